@@ -98,7 +98,7 @@ def all_is_lost(c):
             s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
         says(c, 'the new store does not spoil the old backup', try_backup(s, folder), 1, 'another cluster')
         s.end()
-        says(c, 'nor a restore the new store', run(restore), 1, 'name an empty directory')
+        says(c, 'nor a restore the new store', run(restore), 1, 'specify an empty directory')
 
 
 def a_kill_before_each_rename(c):
@@ -136,14 +136,14 @@ def rot_and_absence(c):
         backup(s, folder)
         used, empty = temp_folder(), temp_folder()
         pathlib.Path(used, 'letter').touch()
-        c.equal('other files are told of, once', ['is no backup' in try_backup(s, x)[1] for x in (used, used, empty)], [True, False, False])
+        c.equal('other files are told of, once', ['is not a backup' in try_backup(s, x)[1] for x in (used, used, empty)], [True, False, False])
         sound = path.read_bytes()
         dat.flip_bit(path, dat.last_records(path)[key_of(fid)])
         says(c, 'rot in the backup is found', run([o.dfs, 'check', folder]), 1, fid)
         says(c, 'and told by a restore', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'restored as it is')
         says(c, 'fix leaves a backup alone', run([o.dfs, 'fix', folder]), 1, '-verify')
         backup(s, folder, '-verify')
-        c.ok('-verify mends it', path.read_bytes() == sound)
+        c.ok('-verify repairs it', path.read_bytes() == sound)
         dat.flip_bit(server.dats()[volume_of(fid)], dat.last_records(path)[key_of(fid)])
         backup(s, folder, '-verify')
         c.ok('rot in the store does not spread', path.read_bytes() == sound)
@@ -152,7 +152,7 @@ def rot_and_absence(c):
             cookie = bytes.fromhex(fid[-8:])
             f.seek(sound.index(cookie))
             f.write(bytes([cookie[0] ^ 1]))
-        says(c, 'rot in its mark is refused', try_backup(s, folder, '-verify'), 1, 'sound in the backup')
+        says(c, 'rot in its mark is refused', try_backup(s, folder, '-verify'), 1, 'intact in the backup')
         c.ok('and does not spread', path.read_bytes() == sound)
         with open(server.dats()[volume_of(fid)], 'r+b') as f:
             f.write(sound)
@@ -166,7 +166,7 @@ def rot_and_absence(c):
         says(c, 'a volume that is away', try_backup(s, folder, '-prune'), 1, 'NOT complete')
         c.ok('is not pruned', path.read_bytes() == sound)
         before = folder_digest(server.data)
-        says(c, 'a data folder takes no backup', try_backup(s, server.data), 1, 'it is a data folder')
+        says(c, 'a data folder takes no backup', try_backup(s, server.data), 1, 'it is a data directory')
         says(c, 'and is none', run([o.dfs, 'restore', server.data, '-dir=' + temp_folder()]), 1, 'dfs.backup')
         c.equal('it is as it was', folder_digest(server.data), before)
 
@@ -216,7 +216,7 @@ def a_lone_server_hides_volumes(c):
             s.wait('its absence', lambda: 'server_down' in s[0].get('/cluster/health').get('Kinds', ()))
             server.start()
             s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
-            says(c, f'{kind}: a first run', try_backup(s, temp_folder()), 1, 'of the store cannot be read')
+            says(c, f'{kind}: a first run', try_backup(s, temp_folder()), 1, 'of the cluster cannot be read')
             c.ok('nothing is pruned', try_backup(s, folder, '-prune')[0] == 1 and pathlib.Path(folder, path.name).exists())
             if spoil != path.unlink:  # which leaves no bytes to purge
                 c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
@@ -224,7 +224,7 @@ def a_lone_server_hides_volumes(c):
     pathlib.Path(folder, path.name).with_suffix('.vif').unlink()
     says(c, 'a restore does without a .vif', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, '4 volumes are restored')
     pathlib.Path(folder, path.name).unlink()
-    says(c, 'and warns of a start too early', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'before a server starts')
+    says(c, 'and warns of a start too early', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'before you start a server')
 
 
 def with_keys_and_tls(c):

@@ -131,8 +131,8 @@ s.end()
 WANT = {fid + ('/' + os.path.basename(path) if TREE[path] else ''): TREE[path] for path, fid in fids.items()}
 fid = fids['a.txt']
 NAME = f'{dat.volume_of(fid)}.dat'
-dfs('check', 0, '7 files are sound', 'check', s.data)
-dfs('show a volume', 0, '000: 1 copy', 'show', f'{s.data}/{NAME}')
+dfs('check', 0, '7 files are intact', 'check', s.data)
+dfs('show a volume', 0, '000: 1 replica', 'show', f'{s.data}/{NAME}')
 dfs('show a record', 0, 'a.txt', 'show', s.data, fid)
 dfs('show rows', 0, f'deletes {gone}', 'show', '-rows', s.data, gone)
 c.ok('export', export(s.data) == (0, WANT))
@@ -154,17 +154,17 @@ for what, spoil in DAMAGE.items():
     spoil(folder / NAME)
     before, rot = tree(folder), what == 'rot'
     dfs(f'{what}: check', 1, fid if rot else 'dfs fix', 'check', folder)
-    dfs(f'{what}: show', 0, 'WRONG' if rot else 'right', 'show', folder, fid)
+    dfs(f'{what}: show', 0, 'WRONG' if rot else 'correct', 'show', folder, fid)
     c.ok(f'{what}: export has the rest', export(folder) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
     c.ok(f'{what}: they change nothing', tree(folder) == before)
     for tool in ('fix', 'check'):
-        dfs(f'{what}: then {tool}', int(rot), f'{7 - rot} files are sound', tool, folder)
+        dfs(f'{what}: then {tool}', int(rot), f'{7 - rot} files are intact', tool, folder)
 (folder / NAME).write_bytes(b'no volume')
 dfs('no superblock', 1, 'cannot be opened', 'check', folder)
 
 for name in ('mixed', 'v2-mixed', 'vacuumed-idx16'):
     folder = shutil.copytree(pathlib.Path(__file__).parents[1] / 'fixtures/volumes' / name, work / name)
     before = folder_digest(folder)
-    dfs(f"SeaweedFS's {name}", 0, 'sound', 'check', folder)
+    dfs(f"SeaweedFS's {name}", 0, 'intact', 'check', folder)
     c.equal('is left as it is', folder_digest(folder), before)
 c.done()

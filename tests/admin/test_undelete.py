@@ -315,7 +315,7 @@ def a_volume_that_opens_slowly_stays(c):
         expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
         switch.unlink()
         c.equal('both have it', everywhere(s, fid), [b'x'] * 2)
-        c.equal('none was set aside', [v for v in s.volume_nodes if 'is set aside' in v.log_text()], [])
+        c.equal('none was set aside', [v for v in s.volume_nodes if 'is quarantined' in v.log_text()], [])
 
 
 def purge_names_a_second_dat(c):
@@ -382,7 +382,7 @@ def a_snapshot_holds_the_room(c):
         v.freeze()  # while the free space changes it cannot tell what a removal has freed
         pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
         v.thaw()
-        s.wait('a look at the space', lambda: 'is low on space' in v.log_text() and 'frees no room' in v.log_text())
+        s.wait('a look at the space', lambda: 'is low on space' in v.log_text() and 'frees no space' in v.log_text())
         c.equal('two have gone', len(os.listdir(attic)), 2)
         shutil.rmtree(snapshot)
         s.wait('that the rest makes room', lambda: not os.listdir(attic))

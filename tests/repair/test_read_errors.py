@@ -73,14 +73,14 @@ for call in ('preadv2', 'sendfile'):
     c.ok(f'{call}: but are counted', metric(a.volume, IO_ERRORS) >= errors + 12)
     fail(5)
     entry = volume_of(a, path)
-    c.ok(f'{call}: five are too many', entry['ReadOnly'] and 'read errors in a row' in entry['Reason'], entry)
+    c.ok(f'{call}: five are too many', entry['ReadOnly'] and 'consecutive read errors' in entry['Reason'], entry)
     c.equal(f'{call}: what is there can be read', ask(a.volume, path)[::2], (200, data))
     st, h, text = ask(a.volume, path, 'PUT', b'new')
     c.ok(f'{call}: nothing is written', st >= 500 and h.get('x-dfs-reason') == 'readonly', (st, h, text))
     c.ok(f'{call}: the master gives out no more ids there', eventually(lambda: all(
         int(split_fid('/' + m.assign()['fid'])[0]) != vid for _ in range(30))))
 
-marked = [v for v, x in volumes_of(a.volume).items() if 'read errors in a row' in x.get('Reason', '')]
+marked = [v for v, x in volumes_of(a.volume).items() if 'consecutive read errors' in x.get('Reason', '')]
 c.ok('it is written down', eventually(lambda: all(
     '"readOnly": true' in open(os.path.join(a.data, f'{v}.vif')).read() for v in marked)), marked)
 c.equal('a ends', a.end(), 0)

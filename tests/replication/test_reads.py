@@ -170,7 +170,7 @@ def a_volume_that_moves_is_never_missing(c):
         s.wait('a second move', lambda: s.listed(volume_of(fid)) == [new])
         s.wait('a delete through the first server', lambda: old.delete(gone) and new.read(gone) == 404)
         s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
-        c.ok('the old copy was set aside first', 'is set aside' in old.log_text())
+        c.ok('the old copy was set aside first', 'is quarantined' in old.log_text())
         s.converge()
         new.kill()
         s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))

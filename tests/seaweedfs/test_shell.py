@@ -395,7 +395,7 @@ def a_source_that_answers_garbage(c):
         mock.start()
         s.wait('the volume', lambda: s.listed(1))
         for suffix, bad, words in (('.dat', good['.dat'][:-8], 'shorter'), ('.dat', good['.dat'] * 2, 'more than'), ('.vif', b'[', '.vif'),
-                                   ('.dat', good['.dat'][::-1], 'does not begin'), ('.idx', b'\1' * len(good['.idx']), 'corrupt')):
+                                   ('.dat', good['.dat'][::-1], 'no valid superblock'), ('.idx', b'\1' * len(good['.idx']), 'corrupt')):
             liar.files = good | {suffix: bad}
             said = refusal(b, 'VolumeCopy', {1: 1, 5: a.full})
             c.ok(f'{suffix}: {words}', words in said and not arriving(b), said)

@@ -161,7 +161,7 @@ def through_the_cache(c):
             with OneVolume(title, disk, mode) as v:
                 v.write_beside_readers(SIZES)
                 c.equal(f'{title}: direct bytes', v.direct_bytes(), 0)
-                c.equal(f'{title}: said so often', v.s.log_text().count('takes no direct writes'), int(mode == 'off'))
+                c.equal(f'{title}: said so often', v.s.log_text().count('does not support direct I/O'), int(mode == 'off'))
 
 
 def memory(c):

@@ -36,7 +36,7 @@ static void write_mark(const struct volume *v, const char *reason)
 void volume_flush_failed(struct volume *v, const char *reason_fmt, ...)
 {
     /* Memory has what the disk lacks; only an opening can tell whether the disk takes it now. */
-    static const char todo[] = "; look at the disk, then restart this server, not the machine";
+    static const char todo[] = "; check the disk, then restart this server, not the machine";
     unsigned bits = atomic_load(&v->no_write);
     bool known = (bits & VOLUME_FLUSH_FAILED) != 0;
     char reason[sizeof v->reason];

@@ -62,7 +62,7 @@ static int rebuild(struct volume *v, char why[256])
     if (atomic_load(&v->shared->stopping))
         return DFS_ECANCELLED;
     if (disk_location_verify(v->location) != 0) {
-        (void)snprintf(why, 256, "its data folder is gone");
+        (void)snprintf(why, 256, "its data directory is missing");
         return DFS_EUNAVAILABLE; /* an open volume is not closed while it could not be opened again */
     }
     (void)volume_on_writer(v, close_for_rebuild, &c);
@@ -90,12 +90,12 @@ static void run_rebuild(struct work *w)
 
     if (rc == 0) {
         /* Another rebuild may have been asked for by now: w is not touched any more. */
-        log_info("volume %" PRIu32 ": its index was built anew in %" PRIu64 " ms from %" PRIu64 " rows", v->id,
+        log_info("volume %" PRIu32 ": its index was rebuilt in %" PRIu64 " ms from %" PRIu64 " entries", v->id,
                  clock_mono_ms() - start_ms, atomic_load_explicit(&v->idx_rows_replayed, memory_order_relaxed));
     } else if (is_final(rc)) {
         volume_set_no_write(v, VOLUME_BROKEN, "%s", why);
     } else if (rc != DFS_ECANCELLED) {
-        log_warning("volume %" PRIu32 ": its index is not built anew yet, it is tried again: %s", v->id, why);
+        log_warning("volume %" PRIu32 ": its index could not be rebuilt yet, will retry: %s", v->id, why);
         atomic_store(&v->rebuild_again, true);
     }
     volume_unref(v);
@@ -148,7 +148,7 @@ void volume_map_suspect(const struct volume_gen *g)
     }
     atomic_fetch_add_explicit(&v->map_rebuilds, 1, memory_order_relaxed);
     atomic_fetch_add_explicit(&v->location->store->map_rebuilds, 1, memory_order_relaxed);
-    log_error("volume %" PRIu32 ": its leveldb index is damaged and is built anew; until then the volume is loading", v->id);
+    log_error("volume %" PRIu32 ": its leveldb index is damaged and is being rebuilt; until then the volume is loading", v->id);
     shared_changed(v->shared);
     submit(v);
 }

@@ -734,7 +734,7 @@ int stage_finish(struct stage *s)
 
 static int other_bytes(const struct stage *s)
 {
-    log_error("an upload's staging file of %llu bytes in '%s' does not give back what was put into it: the upload fails",
+    log_error("an upload's staging file of %llu bytes in '%s' does not read back as it was written: the upload fails",
               (unsigned long long)s->bytes, s->loc->dir);
     errno = EIO;
     return DFS_EIO;

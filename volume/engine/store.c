@@ -48,7 +48,7 @@ void store_options_min_free(struct store_options *o, struct min_free keep)
 static int check_options(const struct store_options *o)
 {
     if (o->dir_count == 0 || o->dir_count > STORE_LOCATIONS_MAX) {
-        log_error("between 1 and %d data folders can be served, not %" PRIu32, STORE_LOCATIONS_MAX, o->dir_count);
+        log_error("between 1 and %d data directories can be served, not %" PRIu32, STORE_LOCATIONS_MAX, o->dir_count);
         return DFS_EINVAL;
     }
     if (o->offset_width != 4 && o->offset_width != 5) {

@@ -141,8 +141,10 @@ static void explain_no_slot(struct store *s, char reason[256])
         else
             full++;
     }
-    (void)snprintf(reason, 256, "no slot for a volume: of %" PRIu32 " data folders %" PRIu32 " have all slots taken, %" PRIu32
-                   " are low on space, %" PRIu32 " are gone", s->location_count, full, low, offline);
+    (void)snprintf(reason, 256,
+                   "no slot for a volume: of %" PRIu32 " data directories %" PRIu32 " have all slots taken, %" PRIu32
+                   " are low on space, %" PRIu32 " are missing",
+                   s->location_count, full, low, offline);
     if (failed > 0)
         (void)snprintf(reason + strlen(reason), 256 - strlen(reason), ", %" PRIu32 " have a stalled or failed disk", failed);
 }
@@ -181,7 +183,7 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
         a.sb.version = NEEDLE_V3;
     /* Which names new collections may have is the master's to say. */
     if (volume_id == 0 || collection_name_text(collection, text) != 0 || a.sb.version > NEEDLE_V3) {
-        (void)snprintf(reason, 256, "not a volume id, collection name or version");
+        (void)snprintf(reason, 256, "invalid volume id, collection name or version");
         return DFS_EINVAL;
     }
     a.collection = collection = bytes_str(text);
@@ -369,9 +371,9 @@ static int set_copies_aside(const struct volume *v)
         if (rc == 0)
             rc = disk_sync_folder(loc->dir);
         if (rc == 0)
-            log_warning("'%s' is set aside: volume %" PRIu32 ", of which another was served, is deleted", path, v->id);
+            log_warning("'%s' is quarantined: it duplicates volume %" PRIu32 ", which is being deleted", path, v->id);
         else
-            log_error("'%s' cannot be set aside, so volume %" PRIu32 " is not deleted: %s", path, v->id, strerror(errno));
+            log_error("'%s' cannot be quarantined, so volume %" PRIu32 " is not deleted: %s", path, v->id, strerror(errno));
     }
     return rc;
 }

@@ -45,9 +45,9 @@ static void expire(struct store *s, struct volume *v, uint64_t now_s, uint64_t u
         return;
     rc = store_delete_if(s, v->id, has_outlived, &now_s);
     if (rc == 0)
-        log_info("volume %" PRIu32 " has outlived its ttl", v->id);
+        log_info("volume %" PRIu32 " has expired (TTL)", v->id);
     else if (rc != DFS_EBUSY)
-        log_warning("cannot remove volume %" PRIu32 ", which has outlived its ttl: %s", v->id, dfs_err_text(rc));
+        log_warning("cannot remove volume %" PRIu32 ", which has expired (TTL): %s", v->id, dfs_err_text(rc));
 }
 
 /* ---- checkpoints ---- */

@@ -20,10 +20,10 @@
 enum kind { LEFTOVER, REMOTE, NOT_OPEN, SECOND, SHARDS };
 
 static const char *const texts[] = {
-    [LEFTOVER] = "files of a volume whose .dat is not here",
-    [REMOTE] = "a volume whose data are on a remote tier",
-    [NOT_OPEN] = "a volume that is not mounted, or whose name is not spelled as a volume's",
-    [SECOND] = "a second volume of this id: the other one is served",
+    [LEFTOVER] = "files of a volume whose .dat is missing",
+    [REMOTE] = "a volume whose data is on a remote tier",
+    [NOT_OPEN] = "a volume that is not mounted, or whose file name is not in canonical form",
+    [SECOND] = "a second volume with this id: the other one is served",
     [SHARDS] = "shards of an erasure-coded volume",
 };
 
@@ -135,12 +135,12 @@ static void remember(struct store *s, struct look *l)
             all[n++] = s->taken[i];
     for (uint32_t i = 0; all != NULL && i < l->count; i++) {
         if (!was_known_locked(s, &l->found[i]) && logged++ < LOGGED_MAX)
-            log_warning("volume id %" PRIu32 " is taken by '%s/%s': %s; left alone", l->found[i].id, l->loc->dir, l->found[i].name,
+            log_warning("volume id %" PRIu32 " is taken by '%s/%s': %s; ignored", l->found[i].id, l->loc->dir, l->found[i].name,
                         l->found[i].what);
         all[n++] = l->found[i];
     }
     if (logged > LOGGED_MAX)
-        log_warning("%" PRIu32 " more ids are taken by files in '%s': /status names them", logged - LOGGED_MAX, l->loc->dir);
+        log_warning("%" PRIu32 " more ids are taken by files in '%s': /status lists them", logged - LOGGED_MAX, l->loc->dir);
     if (all == NULL)
         return;
     free(s->taken);

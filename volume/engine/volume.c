@@ -239,12 +239,22 @@ static const struct no_write_name {
     unsigned bit;
     const char *text;
 } no_write_names[] = {
-    {VOLUME_BROKEN, "broken"},     {VOLUME_OFFLINE, "offline"},   {VOLUME_CLOSING, "closing"}, {VOLUME_UNMOUNTED, "unmounted"},
-    {VOLUME_DISK_FAILED, "its disk has failed"}, {VOLUME_DISK_STALLED, "its disk has stalled"},
-    {VOLUME_LOADING, "loading"},   {VOLUME_FLUSH_FAILED, "flush failed"}, {VOLUME_READ_FAILED, "read errors"},
-    {VOLUME_DAMAGED, "damaged"},   {VOLUME_PROTECTED, "write-protected"}, {VOLUME_DISK_LOW, "disk low"},
-    {VOLUME_TIME_AHEAD, "times over a year ahead of the clock"}, {VOLUME_MARKED, "marked read-only"},
-    {VOLUME_MARKED_PUTS, "marked read-only but for deletes"}, {VOLUME_SEALED, "sealed"},
+    {VOLUME_BROKEN, "broken"},
+    {VOLUME_OFFLINE, "offline"},
+    {VOLUME_CLOSING, "closing"},
+    {VOLUME_UNMOUNTED, "unmounted"},
+    {VOLUME_DISK_FAILED, "its disk has failed"},
+    {VOLUME_DISK_STALLED, "its disk has stalled"},
+    {VOLUME_LOADING, "loading"},
+    {VOLUME_FLUSH_FAILED, "flush failed"},
+    {VOLUME_READ_FAILED, "read errors"},
+    {VOLUME_DAMAGED, "damaged"},
+    {VOLUME_PROTECTED, "write-protected"},
+    {VOLUME_DISK_LOW, "disk low"},
+    {VOLUME_TIME_AHEAD, "timestamps over a year ahead of the clock"},
+    {VOLUME_MARKED, "marked read-only"},
+    {VOLUME_MARKED_PUTS, "marked read-only except for deletes"},
+    {VOLUME_SEALED, "sealed"},
     {0, ""},
 };
 
@@ -287,7 +297,7 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
     if ((before & bits) == bits)
         return;
     if (reason[0] != '\0')
-        log_warning("volume %" PRIu32 " takes no writes (%s): %s", v->id, gravest(bits & ~before)->text, reason);
+        log_warning("volume %" PRIu32 " rejects writes (%s): %s", v->id, gravest(bits & ~before)->text, reason);
     shared_changed(v->shared);
 }
 

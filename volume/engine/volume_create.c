@@ -32,7 +32,7 @@ static void preallocate(struct volume *v, int fd, uint64_t bytes)
     rc = volume_preallocate(loc, fd, bytes);
     if (rc == DFS_EFULL) {
         if (!atomic_exchange(&loc->no_room_told, true))
-            log_warning("data folder '%s' has no room to preallocate %" PRIu64 " bytes: volumes grow as they are written",
+            log_warning("data directory '%s' has no space to preallocate %" PRIu64 " bytes: volumes grow as they are written",
                         loc->dir_as_given, bytes);
         return;
     }
@@ -44,7 +44,7 @@ static void preallocate(struct volume *v, int fd, uint64_t bytes)
         log_warning("cannot preallocate '%s.dat': %s", v->base, dfs_err_text(rc));
     /* Some of it may have been given before it ran out. */
     if (disk_truncate(fd, SUPERBLOCK_BYTES) != 0)
-        log_warning("cannot give back what was preallocated of '%s.dat': %s", v->base, strerror(errno));
+        log_warning("cannot release the preallocated space of '%s.dat': %s", v->base, strerror(errno));
 }
 
 static int write_dat(struct volume *v, const struct superblock *sb, uint64_t preallocate_bytes, int *fd)
@@ -198,7 +198,7 @@ static void trim_tail(struct volume *v, int fd)
     if ((no_write & full) != 0)
         v->preallocated_bytes = 0;
     if (volume_cut(v, fd, v->append_pos) != 0)
-        log_warning("cannot cut '%s.dat' to %" PRIu64 ": %s", v->base, v->append_pos, strerror(errno));
+        log_warning("cannot truncate '%s.dat' to %" PRIu64 ": %s", v->base, v->append_pos, strerror(errno));
 }
 
 /* leveldb: says how far the map is complete.  Without a checkpoint rows may be lost while the map keeps them: it then claims more

@@ -92,10 +92,10 @@ static void rows_failed(struct volume *v, int rc)
 
     v->idx_behind = true;
     if (first)
-        log_error("cannot write '%s.idx' at %" PRIu64 ", its rows wait: %s", v->base, v->idx_bytes,
+        log_error("cannot write '%s.idx' at %" PRIu64 ", its entries stay queued: %s", v->base, v->idx_bytes,
                   errno != 0 ? strerror(errno) : dfs_err_text(rc));
     if (v->idx_pending_count >= VOLUME_INDEX_PENDING_MAX)
-        volume_set_no_write(v, VOLUME_FLUSH_FAILED, "'%s.idx' cannot be written and %u rows wait for it", v->base,
+        volume_set_no_write(v, VOLUME_FLUSH_FAILED, "'%s.idx' cannot be written and %u entries are queued for it", v->base,
                             VOLUME_INDEX_PENDING_MAX);
 }
 

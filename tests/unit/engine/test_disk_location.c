@@ -492,7 +492,7 @@ static void test_folder_is_replaced(void **state)
     assert_true((info.no_write & VOLUME_OFFLINE) != 0);
     assert_int_equal(disk_location_free_slots(s->locations[0]), 0);
     assert_int_equal(store_allocate(s, 9, BYTES_NONE, (struct replica_placement){0}, (struct ttl){0}, 3, 0, reason), DFS_ENOSPC);
-    assert_non_null(strstr(reason, "gone"));
+    assert_non_null(strstr(reason, "missing"));
     assert_false(vrig_exists(data, "9.dat"));
     assert_int_equal(rmdir(data), 0); /* nothing was made in it */
     store_maintain(s);

@@ -62,7 +62,7 @@ static void assert_sealed(struct fixture *f)
     struct volume_info i = info(f);
 
     assert_int_equal(i.no_write, VOLUME_READ_FAILED);
-    assert_non_null(strstr(i.reason, "read errors in a row"));
+    assert_non_null(strstr(i.reason, "consecutive read errors"));
     assert_int_equal(engine_put(&f->e, fid_of(9), "x", 1), DFS_EREADONLY);
     assert_int_equal(engine_delete(&f->e, fid_of(1)), DFS_EREADONLY);
 }

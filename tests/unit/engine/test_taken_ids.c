@@ -66,7 +66,7 @@ static void a_file_alone_keeps_its_id(void **state)
         {"", ".idx", "0123456789abcdefg", "not here"},
         {"", ".cpd", "all that is left", "not here"},
         {"", ".cpx", "0123456789abcdefg", "not here"},
-        {"00", ".dat", "zeros in front", "not spelled"},
+        {"00", ".dat", "zeros in front", "canonical form"},
         {"", ".cut-128", "cut off", "not here"},
     };
     const uint32_t n = ARRAY_LEN(files);

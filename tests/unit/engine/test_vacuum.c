@@ -506,8 +506,8 @@ static void a_commit_belongs_to_its_run(void **state)
     assert_int_equal(store_vacuum_compact(f->e.store, VOLUME, 11, NULL, NULL, NULL), DFS_EBUSY);
     assert_int_equal(store_vacuum_compact(f->e.store, VOLUME, 0, NULL, NULL, NULL), DFS_EBUSY);
     assert_int_equal(store_vacuum_commit(f->e.store, VOLUME, 12, &out), DFS_ESTALE);
-    assert_string_equal(out.why, "the commit of run 000000000000000c of the vacuum of volume 3 is refused: the copy there is that "
-                                 "of run 000000000000000b");
+    assert_string_equal(out.why, "the commit of run 000000000000000c of the vacuum of volume 3 is rejected: the existing copy belongs "
+                                 "to run 000000000000000b");
     assert_int_equal(store_vacuum_cleanup(f->e.store, VOLUME, 12, &out), DFS_ESTALE);
     assert_non_null(strstr(out.why, "the cleanup of run 000000000000000c"));
     assert_true(exists(f, VACUUM_DAT_SUFFIX));
@@ -692,7 +692,7 @@ static void the_reserve_is_given_for_a_copy_that_fits(void **state)
     atomic_store(&fake_free_bytes, 0);
     assert_int_equal(store_vacuum_compact(f->e.store, VOLUME, 0, NULL, NULL, &out), DFS_ENOSPC);
     assert_non_null(strstr(out.why, "no space left: the copy may need "));
-    assert_non_null(strstr(out.why, " 524288 held back"));
+    assert_non_null(strstr(out.why, " 524288 reserved"));
     assert_int_equal(location_ballast_bytes(loc), 512u << 10);
     assert_true(no_leftovers(f));
     for (uint64_t key = 1; key <= KEYS; key++)

@@ -99,7 +99,7 @@ static int settle_old(const struct append_batch *b, struct needle_write *w)
 
 static void seal(struct volume *v, uint64_t pos)
 {
-    volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes, its limit is %" PRIu64 ", and it takes no more behind that", pos,
+    volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes, its limit is %" PRIu64 ", and it accepts no writes beyond that", pos,
                         v->size_limit_bytes);
 }
 
@@ -124,9 +124,9 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
     if (b->end_pos >= stop && !may_pass_limit(w))
         seal(v, b->end_pos);
     else if (end + reserve > idx_addressable_end(v->offset_width))
-        volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes: its offsets of %u bytes end at %" PRIu64
-                            ", and the rest is kept for deletes", b->end_pos, v->offset_width,
-                            idx_addressable_end(v->offset_width));
+        volume_set_no_write(v, VOLUME_SEALED,
+                            "%" PRIu64 " bytes: its offsets of %u bytes end at %" PRIu64 ", and the rest is reserved for deletes",
+                            b->end_pos, v->offset_width, idx_addressable_end(v->offset_width));
     else
         return 0;
     return DFS_EFULL;
@@ -492,8 +492,7 @@ static void take_back_all(struct append_batch *b, int rc)
     int cut = take_back(b);
 
     if (cut != 0)
-        volume_flush_failed(v, "cannot cut '%s.dat' back to %" PRIu64 ": %s", v->base, b->start_pos,
-                            dfs_err_text(cut));
+        volume_flush_failed(v, "cannot truncate '%s.dat' to %" PRIu64 ": %s", v->base, b->start_pos, dfs_err_text(cut));
     for (uint32_t i = 0; i < b->count; i++) {
         struct needle_write *w = b->records[i].w;
         w->unchanged = false;

@@ -91,7 +91,7 @@ static void note_unsupported(struct direct *d, int rc)
     if (d->unsupported || (rc != DFS_EINVAL && rc != DFS_EUNSUPPORTED))
         return;
     d->unsupported = true;
-    log_info("'%s' takes no direct writes: large files go through the page cache", d->loc->dir_as_given);
+    log_info("'%s' does not support direct I/O: large files go through the page cache", d->loc->dir_as_given);
 }
 
 /* In huge pages a piece is one segment of one request.  In small ones it is 256, more than many devices take in a request. */
@@ -126,7 +126,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_
     int rc = 0;
 
     if (d->depth == 0 && !d->unsupported) {
-        log_warning("-poolMB leaves no memory for direct writes to '%s': give it %u for each folder", d->loc->dir_as_given,
+        log_warning("-poolMB leaves no memory for direct writes to '%s': allow %u MiB per data directory", d->loc->dir_as_given,
                     PIECES_MAX * PIECES_PART);
         d->unsupported = true;
     }

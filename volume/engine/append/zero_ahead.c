@@ -65,5 +65,5 @@ void zero_ahead_cut(struct volume *v)
     if (!grows)
         v->preallocated_bytes = 0; /* others may have that room */
     if (volume_cut(v, g->fd, v->append_pos) != 0)
-        log_warning("cannot cut '%s.dat' to %" PRIu64 ": %s", v->base, v->append_pos, strerror(errno));
+        log_warning("cannot truncate '%s.dat' to %" PRIu64 ": %s", v->base, v->append_pos, strerror(errno));
 }

@@ -40,11 +40,11 @@ bool location_ballast_release(struct disk_location *loc)
     if (bytes == 0 || disk_location_path(loc, LOCATION_BALLAST_NAME, path) != 0)
         return false;
     if (disk_unlink(path) != 0) {
-        log_error("cannot give back the reserve '%s': %s", path, strerror(errno));
+        log_error("cannot release the reserve '%s': %s", path, strerror(errno));
         return false;
     }
-    log_warning("data folder '%s' is full: its reserve of %" PRIu64 " bytes is given to deletes and vacuum", loc->dir_as_given,
-                bytes);
+    log_warning("data directory '%s' is full: its reserve of %" PRIu64 " bytes is released for deletes and vacuum",
+                loc->dir_as_given, bytes);
     return true;
 }
 

@@ -18,9 +18,9 @@ static void set_offline(struct disk_location *loc, bool offline)
     if (atomic_exchange(&loc->offline, offline) == offline)
         return;
     if (offline)
-        log_error("data folder '%s' is not the one that was opened: its volumes are withdrawn", loc->dir_as_given);
+        log_error("data directory '%s' is not the one that was opened: its volumes are offline", loc->dir_as_given);
     else
-        log_info("data folder '%s' is back", loc->dir_as_given);
+        log_info("data directory '%s' is available again", loc->dir_as_given);
     shared_changed(loc->shared);
 }
 
@@ -65,7 +65,7 @@ static int give_room_back(struct volume *v, void *arg)
     (void)arg;
     if (g == NULL || !has_idle_room(v) || volume_file_check_open(v, g, v->append_pos, false) != 0 || !has_idle_room(v))
         return 0; /* the check may find it write-protected */
-    log_info("volume %" PRIu32 " gives %" PRIu64 " preallocated bytes back: its disk is running out of space", v->id,
+    log_info("volume %" PRIu32 " releases %" PRIu64 " preallocated bytes: its disk is running out of space", v->id,
              v->preallocated_bytes - v->append_pos);
     v->preallocated_bytes = 0;
     return volume_cut(v, g->fd, v->append_pos);
@@ -107,8 +107,8 @@ static bool judge_space(struct disk_location *loc)
     if (low == was)
         return low;
     atomic_store(&loc->low_space, low);
-    log_warning("data folder '%s' %s: %" PRIu64 " of %" PRIu64 " bytes free", loc->dir_as_given,
-                low ? "is low on space and takes no writes" : "has space again", space.free_bytes, space.total_bytes);
+    log_warning("data directory '%s' %s: %" PRIu64 " of %" PRIu64 " bytes free", loc->dir_as_given,
+                low ? "is low on space and rejects writes" : "has space again", space.free_bytes, space.total_bytes);
     shared_changed(loc->shared);
     return low;
 }
@@ -118,7 +118,7 @@ static void set_low_bit(struct disk_location *loc, struct volume *v, bool low)
     bool has = (atomic_load(&v->no_write) & VOLUME_DISK_LOW) != 0;
 
     if (low && !has)
-        volume_set_no_write(v, VOLUME_DISK_LOW, "data folder '%s' is low on space", loc->dir_as_given);
+        volume_set_no_write(v, VOLUME_DISK_LOW, "data directory '%s' is low on space", loc->dir_as_given);
     else if (!low && has)
         volume_clear_no_write(v, VOLUME_DISK_LOW);
 }
@@ -140,7 +140,7 @@ void disk_location_check(struct disk_location *loc)
             continue;
         set_low_bit(loc, v, low);
         if (offline)
-            volume_set_no_write(v, VOLUME_OFFLINE, "data folder '%s' is gone", loc->dir_as_given);
+            volume_set_no_write(v, VOLUME_OFFLINE, "data directory '%s' is missing", loc->dir_as_given);
         else if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0 || at - loc->identity_cursor < IDENTITY_CHECKS)
             volume_file_review(v);
         at++;

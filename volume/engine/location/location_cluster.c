@@ -40,9 +40,9 @@ void location_cluster_read(struct disk_location *loc)
     if (rc == 0)
         rc = disk_read_file(path, CLUSTER_FILE_MAX, &text, &n);
     if (rc == 0 && !parse(text, &loc->cluster))
-        log_warning("'%s' does not hold the id of a cluster: the folder is taken for one that belongs to none", path);
+        log_warning("'%s' does not contain a cluster id: the directory is treated as belonging to no cluster", path);
     else if (rc != 0 && rc != DFS_ENOTFOUND)
-        log_warning("cannot read '%s', the folder is taken for one that belongs to no cluster: %s", path, dfs_err_text(rc));
+        log_warning("cannot read '%s', so the directory is treated as belonging to no cluster: %s", path, dfs_err_text(rc));
     free(text);
 }
 
@@ -66,7 +66,7 @@ static int keep(struct disk_location *loc, const struct cluster_mark *m)
     if (rc == 0)
         rc = disk_replace_file(path, text, (size_t)n);
     if (rc != 0) {
-        log_warning("cannot write '%s', which says whose the folder is: %s", path, dfs_err_text(rc));
+        log_warning("cannot write '%s', which records the directory's cluster: %s", path, dfs_err_text(rc));
         return rc;
     }
     pthread_mutex_lock(&loc->lock);

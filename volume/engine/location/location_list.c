@@ -33,7 +33,7 @@ static int set_aside(struct disk_location *loc, const char *base)
 
     (void)snprintf(note, sizeof note, "%s" SIDE_SUFFIX_NOTE, base);
     if (disk_stat(note, &st) == 0 && !S_ISREG(st.st_mode)) {
-        log_warning("'%s' is no file: set aside", note);
+        log_warning("'%s' is not a regular file: quarantined", note);
         return volume_set_aside(base, SIDE_SUFFIX_NOTE);
     }
     for (size_t i = 0; i < ARRAY_LEN(suffixes) && rc == 0; i++)
@@ -43,9 +43,9 @@ static int set_aside(struct disk_location *loc, const char *base)
     if (rc == 0)
         rc = disk_unlink(note);
     if (rc == 0)
-        log_warning("'%s' is an unfinished copy of a volume: its files are set aside as '*%s'", base, VOLUME_ASIDE_SUFFIX);
+        log_warning("'%s' is an unfinished copy of a volume: its files are quarantined as '*%s'", base, VOLUME_ASIDE_SUFFIX);
     else
-        log_error("cannot set aside the unfinished copy '%s': %s", base, strerror(errno));
+        log_error("cannot quarantine the unfinished copy '%s': %s", base, strerror(errno));
     return rc;
 }
 
@@ -104,7 +104,7 @@ static int recover_vacuum(struct disk_location *loc, struct bytes base)
         return 0;
     rc = vacuum_recover(path, &swapped);
     if (rc != 0)
-        log_error("cannot finish or clear the vacuum of '%s': %s", path, strerror(errno));
+        log_error("cannot finish or clean up the vacuum of '%s': %s", path, strerror(errno));
     else if (swapped)
         drop_map(path);
     return 0; /* B.cpc still there keeps the volume from being opened */
@@ -138,7 +138,7 @@ static void refuse_if_unfinished(struct volume *v)
     for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
         (void)snprintf(path, sizeof path, "%s%s", v->base, suffixes[i]);
         if (disk_stat(path, &st) != DFS_ENOTFOUND)
-            volume_set_no_write(v, VOLUME_BROKEN, "'%s' tells of unfinished work that could not be finished", path);
+            volume_set_no_write(v, VOLUME_BROKEN, "'%s' marks an interrupted operation that could not be completed", path);
     }
 }
 
@@ -268,7 +268,7 @@ static int add_if_newer(struct disk_location *loc, uint32_t id, struct bytes col
     if (rc == 0 && (strcmp(v->collection, other->collection) != 0 || !is_newer(v, other)))
         rc = DFS_EEXIST;
     if (rc == 0) {
-        log_warning("volume %" PRIu32 " is there twice: '%s.dat' is served, and '%s.dat' is not", id, v->base, other->base);
+        log_warning("volume %" PRIu32 " exists twice: '%s.dat' is served, and '%s.dat' is not", id, v->base, other->base);
         refuse_if_unfinished(v);
         (void)store_table_remove(loc->store, other);
         rc = store_table_add(loc->store, v);
@@ -290,7 +290,7 @@ static int on_dat(const char *name, void *arg)
     if (!name_strip_suffix(bytes_str(name), ".dat", &base))
         return 0;
     if (volume_base_parse(base, &collection, &id) != 0) {
-        log_warning("'%s/%s' does not have the name of a volume: left alone", l->loc->dir, name);
+        log_warning("'%s/%s' is not a valid volume file name: ignored", l->loc->dir, name);
         return 0;
     }
     rc = add_volume(l->loc, id, collection);
@@ -327,7 +327,7 @@ static int sync_names(const struct disk_location *loc)
     int rc = loc->read_only ? 0 : disk_sync_folder(loc->dir);
 
     if (rc != 0)
-        log_error("cannot sync data folder '%s': %s", loc->dir_as_given, strerror(errno));
+        log_error("cannot sync data directory '%s': %s", loc->dir_as_given, strerror(errno));
     return rc;
 }
 
@@ -381,6 +381,6 @@ int disk_location_list(struct disk_location *loc)
     if (rc == 0)
         rc = disk_list(loc->dir, on_cut, &l);
     if (rc != 0)
-        log_error("cannot list data folder '%s': %s", loc->dir_as_given, dfs_err_text(rc));
+        log_error("cannot list data directory '%s': %s", loc->dir_as_given, dfs_err_text(rc));
     return rc;
 }

@@ -26,14 +26,14 @@ static int resolve_dir(struct disk_location *loc, const char *dir)
     int rc = disk_mkdir(dir);
 
     if (rc == 0 && missing) /* said, because a folder that should have been mounted looks just like this */
-        log_info("data folder '%s' was not there: made", dir);
+        log_info("data directory '%s' did not exist and was created", dir);
     if (rc != 0) {
-        log_error("cannot create data folder '%s': %s", dir, strerror(errno));
+        log_error("cannot create data directory '%s': %s", dir, strerror(errno));
         return rc;
     }
     if (realpath(dir, resolved) == NULL || strlen(resolved) + COLLECTION_NAME_MAX + VOLUME_SUFFIX_MAX >= VOLUME_PATH_MAX ||
         strlen(dir) >= sizeof loc->dir_as_given) {
-        log_error("cannot use data folder '%s': %s", dir, strerror(errno == 0 ? ENAMETOOLONG : errno));
+        log_error("cannot use data directory '%s': %s", dir, strerror(errno == 0 ? ENAMETOOLONG : errno));
         return DFS_EINVAL;
     }
     (void)snprintf(loc->dir, sizeof loc->dir, "%s", resolved);
@@ -49,7 +49,7 @@ static int learn_identity(struct disk_location *loc)
     if (rc == 0)
         rc = disk_fstat(loc->dir_fd, &st);
     if (rc != 0) {
-        log_error("cannot open data folder '%s': %s", loc->dir, strerror(errno));
+        log_error("cannot open data directory '%s': %s", loc->dir, strerror(errno));
         return rc;
     }
     loc->dev = st.st_dev;
@@ -58,7 +58,7 @@ static int learn_identity(struct disk_location *loc)
         const struct disk_location *other = loc->store->locations[i];
 
         if (other->dev == loc->dev && other->ino == loc->ino) {
-            log_error("data folders '%s' and '%s' are the same folder", other->dir_as_given, loc->dir_as_given);
+            log_error("data directories '%s' and '%s' are the same directory", other->dir_as_given, loc->dir_as_given);
             return DFS_EEXIST;
         }
     }
@@ -72,13 +72,13 @@ static int serve_read_only(struct disk_location *loc, const char *lock_path)
     int err = errno, rc = disk_lock_existing(lock_path, &loc->lock_fd);
 
     if (rc == DFS_EBUSY) {
-        log_error("data folder '%s' is in use by another process", loc->dir_as_given);
+        log_error("data directory '%s' is in use by another process", loc->dir_as_given);
         return rc;
     }
     loc->read_only = true;
     if (loc->shared->options.look_only)
         return 0;
-    log_warning("data folder '%s' cannot be written: %s; its volumes are served for reading only, until the next start",
+    log_warning("data directory '%s' cannot be written: %s; its volumes are served read-only until the next start",
                 loc->dir_as_given, strerror(err));
     return 0;
 }
@@ -100,9 +100,9 @@ static int take_lock(struct disk_location *loc)
     if (rc == DFS_EREADONLY)
         return serve_read_only(loc, path);
     if (rc == DFS_EBUSY)
-        log_error("data folder '%s' is in use by another process", loc->dir_as_given);
+        log_error("data directory '%s' is in use by another process", loc->dir_as_given);
     else if (rc != 0)
-        log_error("cannot lock data folder '%s': %s", loc->dir_as_given, strerror(errno));
+        log_error("cannot lock data directory '%s': %s", loc->dir_as_given, strerror(errno));
     return rc;
 }
 
@@ -134,16 +134,16 @@ static int read_or_make_uuid(struct disk_location *loc)
     free(text);
     uuid_new(loc->uuid);
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ETOOBIG && rc != DFS_EINVAL) {
-        log_warning("cannot read '%s', the folder has another id until the next start: %s", path, strerror(errno));
+        log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path, strerror(errno));
         return 0;
     }
     if (loc->read_only)
         return 0;
     if (rc != DFS_ENOTFOUND)
-        log_warning("'%s' does not hold an id: making a new one", path);
+        log_warning("'%s' does not contain an id: generating a new one", path);
     rc = disk_replace_file(path, loc->uuid, UUID_BYTES);
     if (rc != 0) /* a full disk must not keep its volumes from being read */
-        log_warning("cannot write '%s', the folder has this id until the next start only: %s", path, strerror(errno));
+        log_warning("cannot write '%s', so the directory keeps its id only until the next start: %s", path, strerror(errno));
     return 0;
 }
 
@@ -188,7 +188,7 @@ static int start_threads(struct disk_location *loc)
     if (rc == 0)
         rc = append_queue_new(loc, &loc->appends);
     if (rc != 0)
-        log_error("cannot start the threads of data folder '%s': %s", loc->dir_as_given, dfs_err_text(rc));
+        log_error("cannot start the threads of data directory '%s': %s", loc->dir_as_given, dfs_err_text(rc));
     return rc;
 }
 

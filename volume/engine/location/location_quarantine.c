@@ -107,7 +107,7 @@ static int move_volume(struct move *m, const struct volume *v)
     for (const char *const *suffix = others; rc == 0 && *suffix != NULL && !store_has_shards(m->loc->store, v->id); suffix++)
         rc = move_file(m, base, *suffix);
     if (rc == 0)
-        log_info("volume %" PRIu32 " is set aside as '%s" QUARANTINE_INFIX "%" PRIu64 "-*'", v->id, v->base, m->second);
+        log_info("volume %" PRIu32 " is quarantined as '%s" QUARANTINE_INFIX "%" PRIu64 "-*'", v->id, v->base, m->second);
     return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
 }
 
@@ -267,7 +267,7 @@ int store_remove_quarantined(struct store *s, const struct quarantined *a)
     if (rc == 0)
         rc = disk_sync_folder(r.loc->dir);
     if (rc == 0)
-        log_info("removed '%s/%s*', a copy that was set aside", r.loc->dir, a->prefix);
+        log_info("removed '%s/%s*', a quarantined replica", r.loc->dir, a->prefix);
     else
         log_warning("cannot remove '%s/%s*': %s", r.loc->dir, a->prefix, dfs_err_text(rc));
     return rc;

@@ -554,7 +554,7 @@ static bool open_database(struct leveldb_map *m, bool tell)
     if (tell)
         log_error("cannot open index '%s': %s", m->path, err);
     else
-        log_warning("index '%s' is thrown away and rebuilt: %s", m->path, err);
+        log_warning("index '%s' is discarded and rebuilt: %s", m->path, err);
     leveldb_free(err);
     return false;
 }

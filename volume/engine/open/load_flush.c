@@ -148,8 +148,8 @@ static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from
     free(c.disk);
     disk_close(&c.direct_fd);
     if (rewritten != 0)
-        log_warning("%" PRIu64 " bytes of '%s' were in memory alone: %s", rewritten, path,
-                    rc == 0 ? "written anew, and on the disk" : "the disk does not take them");
+        log_warning("%" PRIu64 " bytes of '%s' were only in the page cache: %s", rewritten, path,
+                    rc == 0 ? "they were rewritten and are now on disk" : "they cannot be written to disk");
     if (rc != 0)
         disk_drop_cache(fd, from, to - from);
     return rc;
@@ -180,7 +180,7 @@ int load_flush_found(struct load *l)
         return 0;
     if (l->v->location->read_only) { /* its names could not be flushed */
         l->can_write = false;
-        load_remark(l, true, "'%s' may only be read: its folder takes no writes", l->v->base);
+        load_remark(l, true, "'%s' is read-only: its directory is not writable", l->v->base);
         return 0;
     }
     if (!where_to_look(l, &marked, &dat_from, &idx_from))
@@ -198,11 +198,11 @@ int load_flush_found(struct load *l)
     if (rc != 0) { /* nothing is repaired, and nothing appended */
         l->unflushed = true;
         l->can_write = false;
-        load_remark(l, true, "'%s' cannot be flushed, it is read as the disk has it: %s", l->v->base, dfs_err_text(rc));
+        load_remark(l, true, "'%s' cannot be flushed, so only what is on disk is served: %s", l->v->base, dfs_err_text(rc));
     }
     if (rc != 0 || !marked)
         return 0;
-    load_remark(l, false, "a flush of '%s' had failed; all of it is on the disk", l->v->base);
+    load_remark(l, false, "an earlier flush of '%s' failed; all of its data is now on disk", l->v->base);
     if (flush_mark_remove(l->v) != 0) /* the next opening looks once more */
         log_warning("cannot remove '%s" VOLUME_UNFLUSHED_SUFFIX "': %s", l->v->base, strerror(errno));
     return 0;

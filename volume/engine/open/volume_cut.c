@@ -72,12 +72,12 @@ int volume_cut_save(struct volume *v, int dat_fd, uint64_t from, uint64_t to)
         rc = disk_sync_folder(v->location->dir);
     disk_close(&fd);
     if (rc != 0) {
-        log_error("cannot keep bytes of '%s.dat' aside in '%s': %s", v->base, path, strerror(errno));
+        log_error("cannot save bytes of '%s.dat' in '%s': %s", v->base, path, strerror(errno));
         (void)disk_unlink(path);
         return rc;
     }
     atomic_fetch_add(&v->cut_bytes, to - from);
-    log_warning("volume %" PRIu32 ": %" PRIu64 " bytes of '%s.dat' at %" PRIu64 " are kept in '%s'", v->id, to - from, v->base,
+    log_warning("volume %" PRIu32 ": %" PRIu64 " bytes of '%s.dat' at %" PRIu64 " are saved in '%s'", v->id, to - from, v->base,
                 from, path);
     return 0;
 }
@@ -103,7 +103,7 @@ void load_sync_dat(struct load *l)
 {
     if (disk_sync(l->fd) == 0)
         return;
-    load_remark(l, true, "cannot sync what opening changed in '%s.dat': %s", l->v->base, strerror(errno));
+    load_remark(l, true, "cannot sync the repairs to '%s.dat': %s", l->v->base, strerror(errno));
     volume_flush_failed(l->v, "%s", l->reason);
     l->unflushed = true;
     l->can_write = false;
@@ -114,7 +114,7 @@ int load_cut(struct load *l, uint64_t pos)
     int rc = volume_cut_dat(l->fd, pos, l->preallocated_bytes);
 
     if (rc != 0) {
-        log_error("cannot cut '%s.dat' at %" PRIu64 ": %s", l->v->base, pos, strerror(errno));
+        log_error("cannot truncate '%s.dat' at %" PRIu64 ": %s", l->v->base, pos, strerror(errno));
         return rc;
     }
     load_sync_dat(l);
@@ -125,7 +125,7 @@ int load_cut(struct load *l, uint64_t pos)
 
 int load_cut_zeros(struct load *l, uint64_t pos)
 {
-    load_remark(l, false, "'%s.dat' was cut at %" PRIu64 ": %" PRIu64 " bytes of zeros ahead of the data", l->v->base, pos,
+    load_remark(l, false, "'%s.dat' was truncated at %" PRIu64 ": %" PRIu64 " bytes of zeros ahead of the data", l->v->base, pos,
                 l->dat_bytes - pos);
     return load_cut(l, pos);
 }

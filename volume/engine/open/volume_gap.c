@@ -181,7 +181,7 @@ static int walk(struct gap *g, uint64_t pos, uint64_t *stop, struct needle_scan_
 static int leave(struct gap *g, uint64_t from, uint64_t to, const char *what)
 {
     g->load->no_new_idx |= g->at_end;
-    load_remark(g->load, true, "%s in '%s.dat' at %" PRIu64 ", %" PRIu64 " bytes: left as it is", what, g->load->v->base, from,
+    load_remark(g->load, true, "%s in '%s.dat' at %" PRIu64 ", %" PRIu64 " bytes: left unchanged", what, g->load->v->base, from,
                 to - from);
     return 0;
 }
@@ -214,8 +214,10 @@ static int says_much(struct gap *g, uint64_t pos, bool *much)
 /* Deletes and newer versions may have stood in there, and no row knows of them. */
 static int refuse_lost_part(struct load *l, uint64_t from)
 {
-    return load_broken(l, DFS_ECORRUPT, "nothing of '%s.dat' can be read from %" PRIu64 " on, of %" PRIu64
-                       " bytes, and no index tells what was there", l->v->base, from, l->dat_bytes);
+    return load_broken(l, DFS_ECORRUPT,
+                       "nothing of '%s.dat' can be read from %" PRIu64 " on, of %" PRIu64
+                       " bytes, and there is no index for that range",
+                       l->v->base, from, l->dat_bytes);
 }
 
 /* A tail that belongs to no record.  `sure` = proven torn, so that it may go even if not all of it can be kept. */
@@ -235,15 +237,16 @@ static int cut_tail(struct gap *g, uint64_t from, bool sure)
         ((from < l->synced_to && !l->all_rows) || (much && !sure && l->idx_bytes == 0)))
         return refuse_lost_part(l, from);
     if (from < l->synced_to)
-        return leave(g, from, g->to, "damage in what was on the disk");
+        return leave(g, from, g->to, "damage in data that had been flushed");
     if (!sure && (much || g->to - from > load_keep_left(l)))
         return leave(g, from, g->to, "a tail of unknown bytes");
     rc = load_save_aside(l, from, g->to, &kept);
     if (rc == DFS_EIO)
         return rc;
     if (rc != 0)
-        return leave_for_now(g, from, g->to, "a torn tail that cannot be kept aside");
-    load_remark(l, false, "'%s.dat' was cut at %" PRIu64 ": %" PRIu64 " bytes of a torn tail", l->v->base, from, g->to - from);
+        return leave_for_now(g, from, g->to, "a torn tail that cannot be saved");
+    load_remark(l, false, "'%s.dat' was truncated at %" PRIu64 ": %" PRIu64 " bytes of a torn tail", l->v->base, from,
+                g->to - from);
     return load_cut(l, from);
 }
 
@@ -273,12 +276,12 @@ static int cover(struct gap *g, uint64_t from, uint64_t to, bool must_keep)
     if (!l->can_write)
         return leave_for_now(g, from, to, "dead bytes");
     if (must_keep && to - from > load_keep_left(l))
-        return leave(g, from, to, "dead bytes, too many to keep aside,");
+        return leave(g, from, to, "dead bytes, too many to save,");
     rc = load_save_aside(l, from, to, &kept);
     if (rc == DFS_EIO)
         return rc;
     if (rc != 0 || (!kept && must_keep))
-        return leave_for_now(g, from, to, "dead bytes that cannot be kept aside");
+        return leave_for_now(g, from, to, "dead bytes that cannot be saved");
     load_remark(l, false, "%" PRIu64 " dead bytes in '%s.dat' at %" PRIu64 " were covered", to - from, l->v->base, from);
     return load_fill(l, from, to, g->sink);
 }
@@ -383,7 +386,7 @@ static int leave_damage(struct gap *g, uint64_t from, uint64_t to, uint64_t list
 {
     char what[80];
 
-    (void)snprintf(what, sizeof what, "damage (%" PRIu64 " records in it may not be believed)", listed);
+    (void)snprintf(what, sizeof what, "damage (%" PRIu64 " records in it cannot be trusted)", listed);
     return leave(g, from, to, listed == 0 ? "a damaged record" : what);
 }
 
@@ -504,7 +507,7 @@ int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_s
     bool rows_may_lag = from > l->first_pos || to - from <= VOLUME_CUT_KEEP_MAX || load_has_ckp(l);
     g.recent_from = g.at_end && rows_may_lag ? l->unsynced_from : UINT64_MAX;
     if (from % NEEDLE_ALIGN != 0)
-        return leave(&g, from, to, "a record off the grid");
+        return leave(&g, from, to, "a misaligned record");
     while (pos < to && rc == 0) {
         struct needle_scan_item item;
         uint64_t stop;

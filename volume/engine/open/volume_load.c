@@ -44,7 +44,7 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     if (rc != DFS_EREADONLY)
         return rc;
     if (l->can_write)
-        load_remark(l, true, "'%s' may only be read: it had no write permission when it was opened", path);
+        load_remark(l, true, "'%s' is read-only: it had no write permission when it was opened", path);
     l->can_write = false;
     return disk_open(path, O_RDONLY, fd);
 }
@@ -64,7 +64,7 @@ static int read_superblock(struct load *l)
         return load_broken(l, DFS_ECORRUPT, "the superblock of '%s.dat' is zeros", l->v->base);
     rc = superblock_decode(bytes_of(head, sizeof head), &l->sb);
     if (rc == DFS_EVERSION)
-        return load_broken(l, rc, "'%s.dat' is of version %u, which is not known", l->v->base, head[0]);
+        return load_broken(l, rc, "'%s.dat' has unknown version %u", l->v->base, head[0]);
     if (rc != 0)
         return load_broken(l, rc, "the superblock of '%s.dat' is damaged", l->v->base);
     l->first_pos = superblock_end(&l->sb);
@@ -83,7 +83,7 @@ static int open_dat(struct load *l)
     if (rc != 0)
         return load_broken(l, rc, "cannot open '%s.dat': %s", l->v->base, strerror(errno));
     if (!S_ISREG(st.st_mode))
-        return load_broken(l, DFS_EINVAL, "'%s.dat' is no file", l->v->base);
+        return load_broken(l, DFS_EINVAL, "'%s.dat' is not a regular file", l->v->base);
     l->dat_bytes = (uint64_t)st.st_size;
     l->modified_s = (uint64_t)st.st_mtim.tv_sec;
     if ((uint64_t)st.st_blocks * 512 >= l->dat_bytes + (uint64_t)st.st_blksize) /* more than the rest of its last block */
@@ -101,7 +101,7 @@ static void read_vif(struct load *l)
     if (rc != 0) {
         volume_vif_init(&l->vif);
         load_remark(l, true, "'%s' cannot be read: %s%s", path, dfs_err_text(rc),
-                    rc == DFS_ECORRUPT ? "; it is to be JSON in UTF-8: mend it, and mount the volume anew" : "");
+                    rc == DFS_ECORRUPT ? "; it must be JSON in UTF-8: fix it and mount the volume again" : "");
         return;
     }
     l->sb.placement = volume_vif_placement(&l->vif, l->sb.placement);
@@ -122,12 +122,11 @@ static int look_elsewhere(struct load *l)
     struct stat st;
 
     if (find_shard_file(l->v, ".ecj", path, &st) && st.st_size > 0)
-        return load_broken(l, DFS_EUNSUPPORTED, "'%s' tells of files that were deleted from the volume's erasure-coded shards",
-                           path);
+        return load_broken(l, DFS_EUNSUPPORTED, "'%s' lists files that were deleted from the volume's erasure-coded shards", path);
     if (find_shard_file(l->v, ".ecx", path, &st))
-        load_remark(l, true, "the volume has erasure-coded shards, too ('%s'): this form of it is only read", path);
+        load_remark(l, true, "the volume also has erasure-coded shards ('%s'), so its .dat is read-only", path);
     else if (l->vif.remote)
-        load_remark(l, true, "the volume was moved to a remote tier, says its .vif: what is here of it is only read");
+        load_remark(l, true, "according to its .vif the volume was moved to a remote tier, so its local data is read-only");
     else
         return 0;
     l->can_write = false;
@@ -141,7 +140,7 @@ static int open_idx(struct load *l)
 
     if (rc == DFS_ENOTFOUND && !l->v->index_in_dir_idx) {
         if (l->dat_bytes > l->first_pos)
-            load_remark(l, false, "'%s.idx' is missing: it is made from the .dat", l->v->base);
+            load_remark(l, false, "'%s.idx' is missing: it is rebuilt from the .dat", l->v->base);
         return 0;
     }
     if (rc == 0)
@@ -210,16 +209,19 @@ static void choose_width(struct load *l)
         if (said != 0 && (four != 0 || looked < FOREIGN_ROWS))
             return; /* nothing speaks against it */
         l->width = 0;
-        load_remark(l, false, said != 0 ? "'%s.idx' is the index of other data: it is made from the .dat" :
-                    "the rows of '%s.idx' cannot be read with offsets of 4 or of 5 bytes: it is made from the .dat", l->v->base);
+        load_remark(l, false,
+                    said != 0
+                        ? "'%s.idx' belongs to other data: it is rebuilt from the .dat"
+                        : "the entries of '%s.idx' cannot be read with offsets of 4 or of 5 bytes: it is rebuilt from the .dat",
+                    l->v->base);
         return;
     }
     l->width = four > five ? 4 : 5;
     if (said == 0)
         l->width_out = l->width;
     else if (said != l->width)
-        load_remark(l, false, "'%s.vif' says offsets of %u bytes, its .idx has %u: it is written anew", l->v->base, said,
-                    l->width);
+        load_remark(l, false, "'%s.vif' specifies offsets of %u bytes, but the .idx uses %u: the .vif is rewritten", l->v->base,
+                    said, l->width);
 }
 
 /* ---- the end of it ---- */
@@ -340,7 +342,7 @@ static void widen_if_wrapped(struct load *l)
 {
     if (l->dat_bytes <= idx_addressable_end(l->width_out))
         return;
-    load_remark(l, false, "'%s.dat' is longer than offsets of 4 bytes can say: its .idx is written anew with 5", l->v->base);
+    load_remark(l, false, "'%s.dat' is too long for 4-byte offsets: its .idx is rewritten with 5-byte offsets", l->v->base);
     l->width_out = 5;
 }
 
@@ -453,8 +455,8 @@ static int load_from(struct volume *v, enum load_map from, bool again, char why[
 
     while (rc != 0 && map_failed && from < LOAD_MAP_MEMORY) {
         from++;
-        log_warning("volume %" PRIu32 ": its leveldb index fails, %s: %s", v->id,
-                    from == LOAD_MAP_EMPTY ? "it is built anew" : "it is kept in memory until the next start", why);
+        log_warning("volume %" PRIu32 ": its leveldb index failed, %s: %s", v->id,
+                    from == LOAD_MAP_EMPTY ? "it is rebuilt" : "it is kept in memory until the next start", why);
         rc = load_once(v, from, again, &map_failed, why);
     }
     return rc;

@@ -424,7 +424,7 @@ static int collect(struct repair *p)
 
     if (rc != DFS_ECORRUPT)
         return rc;
-    load_remark(l, false, "'%s.idx' has more rows than its .dat can have records: it is made from the .dat", l->v->base);
+    load_remark(l, false, "'%s.idx' has more entries than its .dat can have records: it is rebuilt from the .dat", l->v->base);
     repair_rows_release(&p->rows);
     if (load_has_ckp(l))
         l->ckp_state = CKP_UNUSABLE;
@@ -454,7 +454,7 @@ static int keep_torn(struct repair *p)
     if (rc != 0)
         return rc == DFS_ENOSPC ? 0 : rc;
     load_sync_dat(l);
-    load_remark(l, false, "'%s.dat' ends inside a record that stands over an older one: it is kept, and an error when it is read",
+    load_remark(l, false, "'%s.dat' ends inside a record that replaces an older one: the record is kept, and reading it fails",
                 l->v->base);
     l->dat_bytes = end;
     dat_scan_reset(&l->scan, end);
@@ -498,7 +498,7 @@ static int finish_writing(struct repair *p)
     if (rc == 0)
         return 0;
     if (!l->no_new_idx)
-        load_remark(l, true, "'%s.idx' does not cover the .dat and cannot be written anew", l->v->base);
+        load_remark(l, true, "'%s.idx' does not cover the .dat and cannot be rewritten", l->v->base);
     l->no_new_idx = true;
     disk_close(&l->idx_fd);
     l->idx_bytes = 0;
@@ -510,8 +510,10 @@ static void tell(const struct repair *p)
     struct load *l = p->load;
 
     if (p->scanned > 0 || p->rows.dropped > 0 || p->rows.corrected > 0)
-        load_remark(l, false, "the index of '%s' was mended: %" PRIu64 " records found in the .dat, %" PRIu32
-                    " rows dropped, %" PRIu32 " corrected", l->v->base, p->scanned, p->rows.dropped, p->rows.corrected);
+        load_remark(l, false,
+                    "the index of '%s' was repaired: %" PRIu64 " records found in the .dat, %" PRIu32 " entries dropped, %" PRIu32
+                    " corrected",
+                    l->v->base, p->scanned, p->rows.dropped, p->rows.corrected);
 }
 
 static void release(struct repair *p)
@@ -602,7 +604,7 @@ static bool restore_tombstones(const struct repair *p)
         end += n;
     }
     if (rc != 0 && load_cut(l, l->dat_bytes) != 0)
-        load_remark(l, true, "'%s.dat' ends with tombstones that could not be written whole", l->v->base);
+        load_remark(l, true, "'%s.dat' ends with tombstones that could not be written completely", l->v->base);
     if (rc != 0 || end == l->dat_bytes)
         return false;
     load_remark(l, false, "'%s.dat' ends before tombstones that its index has: they are written again", l->v->base);

@@ -346,9 +346,10 @@ static int keep_lost_rows(struct load *l)
     l->last_append_ns = c->last_append_ns;
     l->lost_rows_kept = true;
     l->can_write = false;
-    load_remark(l, true, "'%s.dat' has %" PRIu64 " bytes, %" PRIu64 " %s: put them back, or remove its .idx%s to go on as it was "
-                "then", l->v->base, l->dat_bytes, c->dat_bytes,
-                l->ckp_state == CKP_MISSING ? "say its rows" : "were on the disk",
+    load_remark(l, true,
+                "'%s.dat' has %" PRIu64 " bytes, %" PRIu64
+                " %s: restore the missing bytes, or remove its .idx%s to continue with the volume as it was then",
+                l->v->base, l->dat_bytes, c->dat_bytes, l->ckp_state == CKP_MISSING ? "according to its index" : "were on the disk",
                 l->ckp_state == CKP_MISSING ? "" : " and .ckp");
     return 0;
 }
@@ -356,8 +357,10 @@ static int keep_lost_rows(struct load *l)
 /* What is left says nothing of what was deleted or overwritten in the part that is gone. */
 static int refuse_lost(struct load *l)
 {
-    return load_broken(l, DFS_ECORRUPT, "'%s.dat' has %" PRIu64 " bytes, %" PRIu64 " were on the disk, and its index is lost too: "
-                       "put them back, or remove its .ckp to go on as it was then", l->v->base, l->dat_bytes, l->lost.dat_bytes);
+    return load_broken(l, DFS_ECORRUPT,
+                       "'%s.dat' has %" PRIu64 " bytes, %" PRIu64 " were on the disk, and its index is lost too: "
+                       "restore the missing bytes, or remove its .ckp to continue with the volume as it was then",
+                       l->v->base, l->dat_bytes, l->lost.dat_bytes);
 }
 
 /* All rows fit, and bytes are left behind them.  Zeros are what a killed process had ahead of its data (zero_ahead.h): where the

@@ -60,7 +60,7 @@ int arrival_begin(struct arrival *a)
         return rc;
     struct disk_location *loc = choose_location(a);
     if (loc == NULL)
-        return reject(a, DFS_ENOSPC, "no space left: no data folder has a slot and room for it");
+        return reject(a, DFS_ENOSPC, "no space left: no data directory has a free slot and enough space for it");
     a->dir_index = loc->index;
     rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
     pthread_mutex_lock(&naming);
@@ -70,7 +70,7 @@ int arrival_begin(struct arrival *a)
             rc = disk_sync_folder(loc->dir);
     }
     pthread_mutex_unlock(&naming);
-    return rc == DFS_EEXIST ? reject(a, rc, "another copy of it is arriving") : rc;
+    return rc == DFS_EEXIST ? reject(a, rc, "it is already being copied to this server") : rc;
 }
 
 int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece)
@@ -112,7 +112,7 @@ static int check_records(struct arrival *a, const struct volume_vif *vif)
 
     a->last_ns = k.last_ns;
     if (rc == DFS_ECORRUPT && k.bad_count > 0)
-        (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %u more: take another source or delete them",
+        (void)snprintf(a->why, sizeof a->why, "needle %" PRIx64 " is corrupt, and %u more: use another source or delete them",
                        k.bad_keys[0], k.bad_count - 1);
     return rc;
 }
@@ -129,7 +129,7 @@ int arrival_verify(struct arrival *a)
         return rc;
     if (disk_read(a->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 ||
         superblock_decode(bytes_of(head, sizeof head), &a->volume->sb) != 0)
-        return reject(a, DFS_ECORRUPT, "its .dat does not begin as a volume does");
+        return reject(a, DFS_ECORRUPT, "its .dat has no valid superblock");
     if (volume_vif_read(volume_path(a->volume, arriving_suffixes[ARRIVAL_VIF], path), &vif) != 0)
         return reject(a, DFS_ECORRUPT, "its .vif cannot be read");
     return check_records(a, &vif);

@@ -45,7 +45,7 @@ int arrival_files_settle(const char *dir, const char *base)
     if (rc == 0 && !whole)
         rc = disk_unlink(dat);
     if (rc != 0)
-        log_error("cannot finish or clear the copy '%s%s*': %s", base, ARRIVING, dfs_err_text(rc));
+        log_error("cannot finish or clean up the copy '%s%s*': %s", base, ARRIVING, dfs_err_text(rc));
     return rc;
 }
 

@@ -23,8 +23,10 @@ static void count_error(struct volume *v, int err, bool cached)
     } while (!atomic_compare_exchange_weak_explicit(&v->read_errors, &before, number | (cached ? ERROR_OF_MEMORY : 0),
                                                     memory_order_relaxed, memory_order_relaxed));
     if (number == VOLUME_READ_ERRORS_MAX)
-        volume_set_no_write(v, VOLUME_READ_FAILED, "'%s.dat' gave %u read errors in a row (%s): look at the disk, then mark the "
-                            "volume writable", v->base, number, strerror(err));
+        volume_set_no_write(v, VOLUME_READ_FAILED,
+                            "'%s.dat' had %u consecutive read errors (%s): check the disk, then mark the "
+                            "volume writable",
+                            v->base, number, strerror(err));
 }
 
 /* Counts read errors of the disk (DFS_EIO) alone: a fault of the file itself, such as a short one, is reported elsewhere. */

@@ -98,14 +98,14 @@ static int locate(struct needle_read *r, const struct volume_gen *g)
     r->pos = needle_offset_bytes(r->value.offset);
     r->record_bytes = needle_record_bytes(g->version, r->value.size);
     if (r->pos + r->record_bytes > atomic_load_explicit(&g->end, memory_order_acquire))
-        return needle_read_corrupt(r, g, "it would pass the end of the data");
+        return needle_read_corrupt(r, g, "it extends past the end of the data");
     return 0;
 }
 
 int needle_read_judge(const struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s)
 {
     if (n->key != r->fid.key || n->body_bytes != r->value.size)
-        return needle_read_corrupt(r, g, "another record stands there");
+        return needle_read_corrupt(r, g, "a different record is at that offset");
     if (!r->skip_cookie && !cookie_eq(n->cookie, r->fid.cookie))
         return DFS_ECOOKIE;
     return needle_expired(g->version, n, now_s) ? DFS_ENOTFOUND : 0;

@@ -88,7 +88,7 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     rc = needle_decode_split(g->version, head, bytes_of(r->buf, trail_bytes), n);
-    return rc != 0 ? needle_read_corrupt(r, g, "what stands behind its data") : 0;
+    return rc != 0 ? needle_read_corrupt(r, g, "the fields after its data") : 0;
 }
 
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)

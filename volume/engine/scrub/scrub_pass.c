@@ -14,7 +14,7 @@
 static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
     [RECORD_BAD_FRAME] = "has a wrong header or wrong lengths", [RECORD_UNREADABLE] = "cannot be read",
-    [RECORD_MISSING] = "would pass the end of the data",
+    [RECORD_MISSING] = "extends past the end of the data",
 };
 
 static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, uint64_t key, bool repaired, const char *fmt, ...)
@@ -94,10 +94,10 @@ static bool is_same_file(const struct scrub_run *r)
 static const char *outcome_words(const struct suspect *d, int rc)
 {
     if (rc == 0)
-        return "mended";
+        return "repaired";
     if (rc == DFS_ENOTFOUND)
-        return d->peer_unreachable ? "kept: not every other copy can be asked" : "kept: no copy is sound";
-    return rc == DFS_ECORRUPT ? "kept: writing there might harm another record" : "kept: it cannot be written";
+        return d->peer_unreachable ? "not repaired: a peer replica is unreachable" : "not repaired: no replica is intact";
+    return rc == DFS_ECORRUPT ? "not repaired: the write could damage another record" : "not repaired: it cannot be written";
 }
 
 static int repair_record(struct scrub_run *r, const struct suspect *d, bool same_file)
@@ -164,7 +164,7 @@ static int repair_superblock(struct scrub_run *r, bool same_file)
     if (rc != 0 || superblock_is_intact(r, there, right))
         return rc;
     rc = same_file ? scrub_write(r, 0, right, sizeof right) : DFS_ECORRUPT;
-    report(r, 0, rc == 0, "the superblock is not the one that was opened; %s", rc == 0 ? "mended" : "kept");
+    report(r, 0, rc == 0, "the superblock has changed since the volume was opened; %s", rc == 0 ? "repaired" : "not repaired");
     r->pass->needs_all |= rc != 0;
     return 0;
 }
@@ -187,7 +187,8 @@ static void check_digest(struct scrub_run *r)
             b->meta_accepted = !b->meta_unread;
             continue;
         }
-        report(r, 0, false, "a record in bucket %" PRIu32 " %s; kept: no other copy tells which", i, state_words[RECORD_INTACT]);
+        report(r, 0, false, "a record in bucket %" PRIu32 " %s; not repaired: no peer replica shows which record it is", i,
+               state_words[RECORD_INTACT]);
         scrub_part_add(&pass->left, i);
     }
 }
@@ -237,7 +238,7 @@ static int repair_all(struct scrub_run *r)
 
 static void report_index_changed(struct scrub_run *r)
 {
-    report(r, 0, false, "the .idx is not the one that was written: unmount the volume, remove that file, and mount it again");
+    report(r, 0, false, "the .idx differs from what this server wrote: unmount the volume, remove that file, and mount it again");
     r->pass->irreparable = true;
     r->summed = r->contiguous = false;
 }
@@ -296,7 +297,7 @@ int store_scrub(struct store *s, struct scrub_pass *pass)
         return DFS_ENOVOLUME;
     rc = run(&r);
     if (direct_reader_has_failed(&r.dat) || direct_reader_has_failed(&r.idx)) {
-        report(&r, 0, false, "more than %u pages cannot be read; the rest was not looked at", DIRECT_READER_FAILED_READS_MAX);
+        report(&r, 0, false, "more than %u pages cannot be read; the rest was not scrubbed", DIRECT_READER_FAILED_READS_MAX);
         pass->irreparable = pass->needs_all = true;
         rc = 0;
     }

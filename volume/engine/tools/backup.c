@@ -66,7 +66,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
                        .rebuilds = b->options->verify,
                        .due_bytes = due_bytes(b, listed),
                        .volume = *listed};
-    char asked[ADDR_TEXT_MAX] = "this folder";
+    char asked[ADDR_TEXT_MAX] = "this directory";
     int rc = DFS_EAGAIN;
 
     for (unsigned i = 0; i < TRIES && rc != 0 && rc != DFS_ENOSPC && rc != DFS_EDENIED; i++) {
@@ -83,7 +83,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
         return;
     }
     if (m.volume.corrupt != 0)
-        console_error(&b->console, "volume %u has no sound copy: %s corrupt in the backup, too; `%s` says which", listed->id,
+        console_error(&b->console, "volume %u has no intact replica: %s corrupt in the backup, too; `%s` lists them", listed->id,
                       phrase_count(m.volume.corrupt, "file is", "files are").text,
                       advice_command("dfs check %s", b->backup_dir.dir).text);
     b->backup_dir.info.volumes += find(listed, b->backup_dir.volumes, b->backup_dir.count) == NULL;
@@ -99,11 +99,11 @@ static void handle_unlisted(struct backup *b, struct backup_volume *n)
     if (b->options->prune && b->console.status == 0)
         catalog_recheck_loss(&b->catalog);
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
-        console_error(&b->console, "volume %u is not up to date: no server offers it; see `dfs status`", n->id);
+        console_error(&b->console, "volume %u is not up to date: no server serves it; see `dfs status`", n->id);
     } else if (!b->options->prune || b->console.status != 0) {
-        console_say(&b->console, "The store no longer has volume %u. It is kept until a run with -prune goes well.", n->id);
+        console_say(&b->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
     } else if (rc == 0 && (rc = backup_dir_remove(&b->backup_dir, n)) == 0) {
-        console_say(&b->console, "The store no longer has volume %u. It is removed.", n->id);
+        console_say(&b->console, "The cluster no longer has volume %u. It is removed.", n->id);
         b->backup_dir.info.volumes--;
     }
     if (rc != 0)
@@ -126,7 +126,7 @@ static int claim_backup_dir(struct backup *b)
     if (l->restored_id[0] == '\0')
         uuid_new(l->restored_id);
     else if (strcmp(now->cluster_id, l->cluster_id) != 0 && !uuid_succeeds(now->cluster_id, l->cluster_id))
-        return console_error(&b->console, "'%s' is the backup of another cluster (%s): take a new folder for this one (%s)",
+        return console_error(&b->console, "'%s' is the backup of another cluster (%s): use a new directory for this one (%s)",
                              b->backup_dir.dir, l->cluster_id, now->cluster_id);
     memcpy(l->cluster_id, now->cluster_id, sizeof l->cluster_id);
     l->key_ceiling = now->key_ceiling > l->key_ceiling ? now->key_ceiling : l->key_ceiling;
@@ -141,13 +141,13 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     struct console *c = &b->console;
 
     if (k->unavailable > 0)
-        console_error(c, "%s no current copy that is up", phrase_count(k->unavailable, "volume has", "volumes have").text);
+        console_error(c, "%s no up-to-date replica online", phrase_count(k->unavailable, "volume has", "volumes have").text);
     else if (k->has_loss)
-        console_error(c, "a volume or a data folder of the store cannot be read: see `dfs status`");
+        console_error(c, "a volume or a data directory of the cluster cannot be read: see `dfs status`");
     if (k->starting)
-        console_error(c, "servers are still starting: volumes may be left out");
+        console_error(c, "servers are still starting: volumes may be missing from the backup");
     if (k->has_shards)
-        console_error(c, "erasure-coded volumes are left out");
+        console_error(c, "erasure-coded volumes are not backed up");
     for (size_t i = 0; i < k->count; i++)
         c->total_bytes += due_bytes(b, &k->volumes[i]);
     for (size_t i = 0; i < k->count; i++)
@@ -169,12 +169,12 @@ int backup_main(const struct file_tool_options *o, int argc, char **argv)
     uint64_t began_s = clock_wall_s();
 
     if (argc != 1)
-        return console_usage("backup", "name one folder for the backup");
+        return console_usage("backup", "specify one directory for the backup");
     if (console_start(&b.console, "backup") != 0)
         return 1;
     int rc = catalog_open(&b.catalog, o->masters);
     if (rc != 0)
-        console_error(&b.console, "cannot ask the masters: %s", b.catalog.why[0] != '\0' ? b.catalog.why : dfs_err_text(rc));
+        console_error(&b.console, "cannot query the masters: %s", b.catalog.why[0] != '\0' ? b.catalog.why : dfs_err_text(rc));
     else if (b.catalog.servers == 0)
         console_error(&b.console, "no volume server is up");
     else if (backup_dir_open(&b.backup_dir, argv[0], true, &b.console) == 0 && claim_backup_dir(&b) == 0)

@@ -173,12 +173,12 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
 
     *s = (struct backup_dir){.dir = dir, .lock_fd = -1};
     if (dir[0] == '\0' || strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
-        return console_error(c, "the name of the folder is empty or too long");
+        return console_error(c, "the directory name is empty or too long");
     int rc = to_write ? disk_mkdir(dir) : 0;
     if (rc == 0)
         rc = (to_write ? disk_lock : disk_lock_existing)(path_of(s, LOCATION_LOCK_NAME, path), &s->lock_fd);
     if (rc == DFS_EBUSY || (rc != 0 && to_write))
-        return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EBUSY ? "another process has it" : strerror(errno));
+        return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EBUSY ? "another process has locked it" : strerror(errno));
     rc = read_fields(path_of(s, BACKUP_INFO_NAME, path), info_fields, &s->info);
     if (rc == 0 && (!uuid_is_text(bytes_str(s->info.restored_id)) || s->info.max_volume_id > UINT32_MAX))
         rc = DFS_ECORRUPT;
@@ -187,9 +187,9 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
                              rc == DFS_EREADONLY ? "no permission" : dfs_err_text(rc));
     rc = disk_list(dir, take_name, s);
     if (rc != 0)
-        return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data folder" : dfs_err_text(rc));
+        return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
     if (s->info.restored_id[0] == '\0' && disk_list(dir, find_unrelated_file, NULL) == DFS_EEXIST)
-        console_say(c, "'%s' is not empty, and is no backup. A new one is begun beside the files that are there.", dir);
+        console_say(c, "'%s' is not empty and is not a backup. A new backup is created next to the existing files.", dir);
     if (s->count > 0)
         qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
     return 0;

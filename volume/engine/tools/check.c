@@ -37,7 +37,7 @@ static int check_volume(struct visit *v)
     if (warning[0] != '\0' && !v->repairs)
         console_error(&v->console, "volume %u needs `dfs fix`: %s", v->info.id, warning);
     else if (warning[0] != '\0' && v->info.no_write != 0)
-        console_error(&v->console, "volume %u cannot be mended, and is served for reading only: %s", v->info.id, warning);
+        console_error(&v->console, "volume %u cannot be repaired and is served read-only: %s", v->info.id, warning);
     int rc = disk_size(v->gen->fd, &bytes);
     if (rc != 0)
         return rc;
@@ -58,14 +58,15 @@ int check_main(const struct file_tool_options *o, bool fix, int argc, char **arg
     if (console_start(c, fix ? "fix" : "check") != 0)
         return 1;
     if (argc == 0)
-        return console_usage(c->tool, "name data folders, or files of volumes");
+        return console_usage(c->tool, "specify data directories or volume files");
     for (int i = 0; i < argc; i++)
         visit_path(&k.visit, argv[i]);
     if (k.volumes > 0)
-        console_say(c, "In %s, %s sound.", phrase_count(k.volumes, "volume", "volumes").text,
+        console_say(c, "In %s, %s intact.", phrase_count(k.volumes, "volume", "volumes").text,
                     phrase_count(k.intact, "file is", "files are").text);
     if (k.corrupt > 0)
-        console_say(c, "%s not. A running server mends such files from other copies; without one, write them anew.",
-                    phrase_count(k.corrupt, "file is", "files are").text);
+        console_say(
+            c, "%s corrupt. A running server repairs such files from other replicas; if there are none, upload the files again.",
+            phrase_count(k.corrupt, "file is", "files are").text);
     return console_clear(c);
 }

@@ -24,5 +24,5 @@ bool volume_choice_has(const char *text, uint32_t id)
 
 const char *volume_choice_check(const char *text)
 {
-    return addr_list_each(bytes_str(text), range_has, &(uint32_t){0}) == 0 ? NULL : "is no list of volumes such as 3,7-12";
+    return addr_list_each(bytes_str(text), range_has, &(uint32_t){0}) == 0 ? NULL : "is not a list of volumes such as 3,7-12";
 }

@@ -116,7 +116,7 @@ int export_main(const struct file_tool_options *o, int argc, char **argv)
     struct visit v = {.volumes = o->volumes, .use = export_volume};
 
     if (argc == 0 || isatty(STDOUT_FILENO) == 1)
-        return console_usage("export", "name data folders or files of volumes, and send the output to a file or a pipe");
+        return console_usage("export", "specify data directories or volume files, and send the output to a file or a pipe");
     if (console_start(&v.console, "export") != 0)
         return 1;
     for (int i = 0; i < argc; i++)

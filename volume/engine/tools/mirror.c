@@ -245,7 +245,7 @@ static bool trusts_old(const struct build *b)
     }
     if (rc == 0 && crc == m->volume.crc[ARRIVAL_DAT])
         return true;
-    console_say(m->console, "Volume %u has changed in the backup, and is fetched anew: look at that disk.", m->volume.id);
+    console_say(m->console, "Volume %u has changed in the backup and is fetched again: check the backup disk.", m->volume.id);
     return false;
 }
 
@@ -358,7 +358,7 @@ static int protect_intact_records(struct update *u)
         for (uint32_t i = 0; i < u->check.bad_count && !held; i++)
             held = holds_intact(&b, u->check.bad_keys[i]);
     release_old(&b);
-    return failed(u, held ? DFS_ECORRUPT : 0, "a file is corrupt there and sound in the backup; write it again or delete it");
+    return failed(u, held ? DFS_ECORRUPT : 0, "a file is corrupt there and intact in the backup; upload it again or delete it");
 }
 
 static int verify(struct update *u)

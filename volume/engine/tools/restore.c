@@ -33,7 +33,7 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
     int fd = -1, rc = backup_dir_read_file(&r->backup_dir, n, file, &fd);
 
     if (rc == DFS_ENOTFOUND && file == ARRIVAL_VIF) { /* a volume opens without one */
-        console_error(&r->console, "the .vif of volume %u is gone from the backup: it is restored without", n->id);
+        console_error(&r->console, "the .vif of volume %u is missing from the backup: the volume is restored without it", n->id);
         return 0;
     }
     if (rc == 0 && file == ARRIVAL_VIF)
@@ -51,7 +51,7 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
     disk_close(&fd);
     *changed |= file != ARRIVAL_VIF && n->has_crc != 0 && crc != n->crc[file];
     if (rc != 0)
-        snprintf(a->why, sizeof a->why, "its %s: %s", backup_suffixes[file], rc == DFS_ESHORT ? "cut short" : dfs_err_text(rc));
+        snprintf(a->why, sizeof a->why, "its %s: %s", backup_suffixes[file], rc == DFS_ESHORT ? "truncated" : dfs_err_text(rc));
     return rc;
 }
 
@@ -73,10 +73,10 @@ static void bring(struct restore *r, const struct backup_volume *n)
     if (rc == 0)
         rc = arrival_verify(&a);
     if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
-        console_error(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` says what is lost", n->id);
+        console_error(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` lists what is lost", n->id);
     else if (rc == 0 && changed)
         console_error(&r->console,
-                      "volume %u has changed in the backup, and is restored as it is: the files' bytes are sound, "
+                      "volume %u has changed in the backup, and is restored as it is: the file contents are intact, "
                       "but an id, a name, a type or a deletion may be wrong",
                       n->id);
     if (rc == 0 || rc == DFS_ECORRUPT)
@@ -95,7 +95,7 @@ static void restore_volume(struct restore *r, const struct backup_volume *n)
     else if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
     else if (info.dat_bytes != n->bytes[ARRIVAL_DAT] || info.compact_revision != n->revision)
-        console_error(&r->console, "volume %u of an earlier restore differs from the backup: name an empty folder", n->id);
+        console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty directory", n->id);
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
@@ -116,9 +116,9 @@ static void restore_all(struct restore *r)
         if (volume_choice_has(r->options->volumes, s->volumes[i].id))
             restore_volume(r, &s->volumes[i]);
     if (c->total_bytes == 0)
-        console_error(c, "the backup has no volume that was asked for");
+        console_error(c, "the backup has none of the requested volumes");
     if (s->count < s->info.volumes)
-        console_error(c, "%s gone from the backup", phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
+        console_error(c, "%s missing from the backup", phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
                 phrase_count(r->files, "file", "files").text);
     if (s->info.complete_s == 0)
@@ -137,7 +137,7 @@ static int check_dirs(struct restore *r)
         store_location_info(r->store, i, &location);
         store_cluster(r->store, i, &mark);
         if (mark.id[0] != '\0' ? strcmp(mark.id, r->backup_dir.info.restored_id) != 0 || mark.term != 0 : location.volumes > 0)
-            return console_error(&r->console, "a server has used '%s': name an empty folder", location.dir_as_given);
+            return console_error(&r->console, "a server has used '%s': specify an empty directory", location.dir_as_given);
     }
     return 0;
 }
@@ -159,9 +159,10 @@ static int populate_store(struct restore *r, master_seed_fn *seed, const char *m
     store_load_wait(r->store);
     restore_all(r);
     if (r->left_out)
-        console_say(&r->console, "Mend that and run this again before a server starts there: afterwards it cannot go on.");
+        console_say(&r->console, "Fix the errors and run this command again before you start a server there: after that, the "
+                                 "restore cannot be resumed.");
     if (master_dir[0] != '\0') /* a dfs.ini of this machine would lead to the ports and peers of the store that was saved */
-        console_say(&r->console, "Name these folders in dfs.ini, or try it: %s",
+        console_say(&r->console, "Set these directories in dfs.ini, or try the restored cluster with: %s",
                     advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
     return 0;
 }
@@ -196,7 +197,7 @@ int restore_main(const struct file_tool_options *o, master_seed_fn *seed, int ar
     int rc = 0;
 
     if (argc != 1 || o->dirs[0] == '\0')
-        return console_usage("restore", "name the folder of the backup, and the new data folders with -dir");
+        return console_usage("restore", "specify the backup directory, and the new data directories with -dir");
     if (console_start(&r.console, "restore") != 0)
         return 1;
     char *dirs = strdup(o->dirs);

@@ -52,14 +52,14 @@ static void show_superblock(const struct visit *v)
     printf("Volume %u, %s.dat\n", i->id, v->volume->base);
     show_text("collection", bytes_str(i->collection));
     printf("  format       version %u, offsets of %u bytes\n", i->version, v->volume->offset_width);
-    printf("  replication  %s: %s\n", placement, phrase_count(replica_placement_copies(i->placement), "copy", "copies").text);
+    printf("  replication  %s: %s\n", placement, phrase_count(replica_placement_copies(i->placement), "replica", "replicas").text);
     show_ttl(i->ttl);
     printf("  vacuumed     %s\n", phrase_count(i->compact_revision, "time", "times").text);
     printf("  length       %" PRIu64 " bytes\n", i->dat_bytes);
     printf("  files        %" PRIu64 " live; %" PRIu64 " deleted or overwritten, with %s\n", i->live_count, i->delete_count,
            phrase_bytes(i->deleted_bytes).text);
     show_time("last write", i->last_append_ns / 1000000000);
-    show_text("remark", bytes_str(i->reason));
+    show_text("note", bytes_str(i->reason));
 }
 
 static void show_needle(const struct record *r, uint8_t version)
@@ -71,12 +71,12 @@ static void show_needle(const struct record *r, uint8_t version)
     show_text("headers", n->pairs);
     printf("  data         %u bytes%s%s\n", n->data_bytes, (n->flags & NEEDLE_COMPRESSED) != 0 ? ", compressed" : "",
            (n->flags & NEEDLE_CHUNK_MANIFEST) != 0 ? ", a list of chunks" : "");
-    printf("  checksum     %08x, %s\n", n->checksum, needle_verify(n, r->data) == 0 ? "right" : "WRONG");
+    printf("  checksum     %08x, %s\n", n->checksum, needle_verify(n, r->data) == 0 ? "correct" : "WRONG");
     show_time("modified", n->last_modified_s);
     show_time("written", n->append_at_ns / 1000000000);
     show_ttl(n->ttl);
     if (needle_expired(version, n, clock_wall_s()))
-        show_text("remark", BYTES_LIT("expired"));
+        show_text("note", BYTES_LIT("expired"));
 }
 
 static void show_record(struct visit *v, const struct fid *asked)
@@ -95,7 +95,7 @@ static void show_record(struct visit *v, const struct fid *asked)
     if (rc == 0) {
         printf("File %s, %s, at byte %" PRIu64 "\n", fid, value.deleted ? "deleted" : "live", needle_offset_bytes(row.offset));
         if (r.needle.cookie != asked->cookie)
-            printf("  cookie       %08x, NOT the one of this id\n", r.needle.cookie);
+            printf("  cookie       %08x, does NOT match this file id\n", r.needle.cookie);
         show_needle(&r, v->info.version);
     } else {
         visit_report_unreadable(v, &row, rc);
@@ -122,9 +122,9 @@ static int show_row(void *arg, const struct idx_row *row)
         return 0;
     visit_fid_of(&s->visit, row, fid);
     if (idx_row_deletes(row))
-        printf("  row %" PRIu64 ": deletes %s\n", s->row_number, fid);
+        printf("  entry %" PRIu64 ": deletes %s\n", s->row_number, fid);
     else
-        printf("  row %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->row_number, fid, row->size,
+        printf("  entry %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->row_number, fid, row->size,
                needle_offset_bytes(row->offset), fate_of(&s->visit, row));
     return 0;
 }
@@ -161,14 +161,14 @@ int show_main(const struct file_tool_options *o, int argc, char **argv)
     char volume[FID_TEXT_MAX];
 
     if (argc == 0)
-        return console_usage("show", "name a data folder, or a file of a volume");
+        return console_usage("show", "specify a data directory or a volume file");
     if (console_start(&s.visit.console, "show") != 0)
         return 1;
     if (argc == 1)
         visit_path(&s.visit, argv[0]);
     for (int i = 1; i < argc; i++) {
         if (fid_parse_spelled(bytes_str(argv[i]), &s.fid) != 0)
-            return console_usage("show", "only file ids may follow the folder or file");
+            return console_usage("show", "only file ids may follow the directory or file");
         snprintf(volume, sizeof volume, "%u", s.fid.volume_id);
         s.visit.volumes = volume;
         visit_path(&s.visit, argv[0]);

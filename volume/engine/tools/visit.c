@@ -68,11 +68,11 @@ static int look_at_name(const char *name, void *arg)
     if (is_dat ? is_being_written(path) : strcmp(name, LOCATION_LOCK_NAME) == 0 && is_locked(path))
         return console_error(c, "'%s' is in use by a server or another tool: stop that first", p->dir);
     if (p->visit->repairs && strcmp(name, BACKUP_INFO_NAME) == 0)
-        return console_error(c, "'%s' is a backup: `dfs backup -verify` mends it", p->dir);
+        return console_error(c, "'%s' is a backup: `dfs backup -verify` repairs it", p->dir);
     if (!is_dat || !is_chosen(p, id) || disk_stat(path, &st) != 0)
         return 0;
     if (p->visit->repairs && st.st_uid != geteuid())
-        return console_error(c, "run this as the owner of '%s', who could not use the new files otherwise", path);
+        return console_error(c, "run this as the owner of '%s', who otherwise could not access the new files", path);
     c->total_bytes += (uint64_t)st.st_size;
     p->chosen++;
     return 0;
@@ -108,7 +108,7 @@ static int visit_store(const struct place *p, struct store *s)
 
     for (uint32_t i = 0; i < count; i++)
         if (is_chosen(p, taken[i].id))
-            console_error(&p->visit->console, "'%s/%s' is left out: %s", p->dir, taken[i].name, taken[i].what);
+            console_error(&p->visit->console, "'%s/%s' is skipped: %s", p->dir, taken[i].name, taken[i].what);
     free(taken);
     if (rc == 0)
         rc = store_snapshot(s, &all, &count);
@@ -163,7 +163,7 @@ void visit_path(struct visit *v, const char *path)
     if (rc == 0)
         rc = disk_list(p.dir, look_at_name, &p);
     if (rc == 0)
-        rc = p.chosen > 0 ? visit_place(&p) : console_error(&v->console, "no volume to look at in '%s'", path);
+        rc = p.chosen > 0 ? visit_place(&p) : console_error(&v->console, "no matching volume in '%s'", path);
     if (rc < 0)
         console_error(&v->console, "cannot open '%s': %s", p.dir, dfs_err_text(rc));
 }

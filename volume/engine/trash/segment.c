@@ -118,7 +118,7 @@ int segment_write(struct volume *v, const struct version_list *list, trash_sourc
     if (rc == DFS_ENOTFOUND) /* it was removed under our hands */
         return DFS_ENOSPC;
     if (rc != 0 && fd == -1)
-        log_warning("cannot make a file in '%s/dfs.attic': %s", v->location->dir, dfs_err_text(rc));
+        log_warning("cannot create a file in '%s/dfs.attic': %s", v->location->dir, dfs_err_text(rc));
     return rc == 0 ? trash_dir_sync(v->location) : rc;
 }
 
@@ -143,7 +143,7 @@ void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns
         rc = disk_write(fd, entry, sizeof entry, bytes - bytes % sizeof entry);
     disk_close(&fd);
     if (rc != 0)
-        log_warning("cannot note that a write of %" PRIu32 ",%" PRIx64 " was refused: %s", v->id, key, dfs_err_text(rc));
+        log_warning("cannot record that a write of %" PRIu32 ",%" PRIx64 " was rolled back: %s", v->id, key, dfs_err_text(rc));
 }
 
 /* ---- reading ---- */

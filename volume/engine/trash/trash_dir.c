@@ -150,9 +150,11 @@ static bool remove_oldest_locked(struct disk_location *first)
     after = max_u64(after, free_bytes_of(o.loc));
     trash_guard_note_removal(&first->trash_guard, (uint64_t)st.st_blocks * S_BLKSIZE, before, after);
     atomic_fetch_add(&o.loc->trash_losses, 1);
-    log_warning("'%s' is removed before -undoDays are over: its disk needs the room", o.path);
+    log_warning("'%s' is removed from the trash before -undoDays has passed: its disk is low on space", o.path);
     if (!trash_guard_allow_removal(&first->trash_guard, after))
-        log_warning("removing files from '%s/" NAME "' frees no room, as under a snapshot: the others stay for now", o.loc->dir);
+        log_warning("removing files from '%s/" NAME
+                    "' frees no space, perhaps because of a snapshot: the remaining files are kept for now",
+                    o.loc->dir);
     return true;
 }
 
@@ -217,7 +219,8 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
     bool removed = false;
 
     if (span_ns != 0 && trash_guard_follow_clock(&loc->trash_guard, span_ns))
-        log_warning("the clock has jumped ahead, or the server was down for long: '%s' keeps what it has for undo", loc->dir);
+        log_warning("the clock has jumped ahead, or the server was down for a long time: expiry of the trash in '%s' is postponed",
+                    loc->dir);
     (void)epoch_reclaim(loc->shared->epoch); /* the old .dat of a vacuum may still take room that nobody needs */
     expire_and_count(loc);
     while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&

@@ -228,10 +228,10 @@ static int put(struct volume *v, struct version_list *list, trash_source_fn *sou
     bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* to wait for its end would stop every vacuum and repair */
     size_t lost = lasts ? wanted : wanted - list->count;
     if (lost > 0) {
-        const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is no room";
+        const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is not enough space";
 
         atomic_fetch_add(&v->location->trash_losses, 1);
-        log_warning("%zu deleted or overwritten files of '%s' are not kept for undo: %s", lost, v->base,
+        log_warning("%zu deleted or overwritten files of '%s' are not saved in the trash: %s", lost, v->base,
                     name_fits(v) ? why : "its name is too long");
     }
     trash_dir_evict(v->location, 0);
@@ -304,6 +304,6 @@ int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), vo
     replica_view_close(&t.view);
     if (rc != DFS_ETOOBIG)
         return rc;
-    log_warning("a few files of '%s' have too many versions: not all are kept for undo", v->base);
+    log_warning("a few files of '%s' have too many versions: not all are saved in the trash", v->base);
     return 0;
 }

@@ -71,7 +71,7 @@ void trash_take_volume(struct volume *v)
         give_back_preallocated(base);
     } else {
         atomic_fetch_add(&v->location->trash_losses, 1);
-        log_warning("'%s' is not kept for undo: %s", v->base, dfs_err_text(rc));
+        log_warning("'%s' is not saved in the trash: %s", v->base, dfs_err_text(rc));
     }
     trash_dir_evict(v->location, 0);
 }

@@ -93,10 +93,10 @@ static int check_row(const struct idx_row *row, void *arg)
     int rc;
 
     if (row->offset.units8 == 0)
-        return row->size == IDX_SIZE_TOMBSTONE || row->size == 0 ? 0 : bad(p, "a row of its index points nowhere");
+        return row->size == IDX_SIZE_TOMBSTONE || row->size == 0 ? 0 : bad(p, "an entry of its index has no valid offset");
     end = pos + needle_record_bytes(p->out->sb.version, idx_row_deletes(row) ? 0 : row->size);
     if (pos < p->first_pos || end > p->dat.bytes)
-        return bad(p, "a row of its index points past its %" PRIu64 " bytes", p->dat.bytes);
+        return bad(p, "an entry of its index points past its %" PRIu64 " bytes", p->dat.bytes);
     if (end > p->rows_end)
         p->rows_end = end;
     if (!looked_at(p, pos))
@@ -106,7 +106,7 @@ static int check_row(const struct idx_row *row, void *arg)
     rc = dat_scan_header(&p->scan, pos, &h);
     if (rc != 0)
         return rc;
-    return idx_row_agrees(row, &h) ? 0 : bad(p, "a row of its index and the record at %" PRIu64 " do not agree", pos);
+    return idx_row_agrees(row, &h) ? 0 : bad(p, "an entry of its index and the record at %" PRIu64 " do not agree", pos);
 }
 
 static int check_rows(struct pair *p)
@@ -115,7 +115,7 @@ static int check_rows(struct pair *p)
 
     for (unsigned width = 5; width >= 4 && rc == DFS_ECORRUPT; width--) {
         if (p->idx.bytes % idx_row_bytes(width) != 0) {
-            (void)bad(p, "its index ends inside a row");
+            (void)bad(p, "its index ends inside an entry");
             continue;
         }
         p->out->width = width;
@@ -138,7 +138,7 @@ static int check_records(struct pair *p, uint64_t from, uint64_t to)
         if (item.kind == NEEDLE_SCAN_BAD_DATA && p->out->damaged_count < COPY_CHECK_DAMAGED_MAX)
             p->out->damaged[p->out->damaged_count++] = item.header.key;
         else if (item.kind != NEEDLE_SCAN_RECORD)
-            return bad(p, "the record at %" PRIu64 " does not verify", pos);
+            return bad(p, "the record at %" PRIu64 " is corrupt", pos);
         if (pos >= p->rows_end && item.header.size != 0)
             return bad(p, "its index ends before its files do");
         pos += item.record_bytes;

@@ -228,7 +228,7 @@ static void commit_map(const struct vacuum *r)
 
     needle_map_begin(r->map);
     if (needle_map_commit(r->map, &ckp) != 0)
-        log_warning("the leveldb map of '%s' will be built anew at the next start", r->volume->base);
+        log_warning("the leveldb map of '%s' will be rebuilt at the next start", r->volume->base);
 }
 
 /* The copy is the volume from here on. */
@@ -262,7 +262,7 @@ static void run_publish(struct writer_cmd *cmd)
     r->map = NULL;
     v->vacuum = NULL;
     if (c->rc != 0)
-        volume_set_no_write(v, VOLUME_DAMAGED, "the exchange of its files was cut short: the next start finishes it");
+        volume_set_no_write(v, VOLUME_DAMAGED, "the swap of its files was interrupted: the next start finishes it");
     else
         /* Before the first write: what a power cut tears of that is then known to be behind what was acknowledged, even where the
          * copy is empty and there is no row to tell.  One that fails says so, and is tried again later. */
@@ -288,7 +288,7 @@ static void run_give_back(struct writer_cmd *cmd)
         return; /* it is closed, or another copy has its place */
     c->rc = volume_cut(v, c->gen->fd, v->append_pos);
     if (c->rc != 0)
-        log_warning("cannot give back what was preallocated of '%s.dat': %s", v->base, strerror(errno));
+        log_warning("cannot release the preallocated space of '%s.dat': %s", v->base, strerror(errno));
 }
 
 /* Leaves nothing behind.  The volume is free for another run only after the files are gone. */
@@ -329,13 +329,14 @@ static int check_room(const struct vacuum *r, struct vacuum_outcome *out)
     if (rc != 0 || space.free_bytes >= need + ROOM_MARGIN_BYTES)
         return rc;
     if (space.free_bytes >= need || (space.free_bytes + reserve >= need && location_ballast_release(loc))) {
-        log_info("vacuum of '%s' with the last %" PRIu64 " bytes of '%s', %" PRIu64 " of them held back for this: its copy may "
-                 "need %" PRIu64, r->volume->base, space.free_bytes + reserve, loc->dir_as_given, reserve, need);
+        log_info("vacuum of '%s' with the last %" PRIu64 " bytes of '%s', %" PRIu64 " of them reserved for this: its copy may "
+                 "need %" PRIu64,
+                 r->volume->base, space.free_bytes + reserve, loc->dir_as_given, reserve, need);
         return 0;
     }
     (void)snprintf(out->why, sizeof out->why,
-                   "no space left: the copy may need %" PRIu64 " bytes, %" PRIu64 " are free and %" PRIu64 " held back for it",
-                   need, space.free_bytes, reserve);
+                   "no space left: the copy may need %" PRIu64 " bytes, %" PRIu64 " are free and %" PRIu64 " reserved for it", need,
+                   space.free_bytes, reserve);
     return DFS_ENOSPC;
 }
 
@@ -415,7 +416,7 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
     before = r->dat_end;
     after = r->dat_bytes;
     if (rc != 0) {
-        log_warning("vacuum of '%s' given up after %" PRIu64 " bytes: %s", v->base, after,
+        log_warning("vacuum of '%s' aborted after %" PRIu64 " bytes: %s", v->base, after,
                     told.why[0] != '\0' ? told.why : dfs_err_text(rc));
         give_up(r);
     } else {
@@ -516,9 +517,10 @@ static void refuse(const struct vacuum_call *c, const char *what, struct vacuum_
     char there[64] = "there is no finished copy";
 
     if (c->found && c->token != 0 && c->found_token != c->token)
-        (void)snprintf(there, sizeof there, "the copy there is that of run %016" PRIx64, c->found_token);
-    (void)snprintf(refused.why, sizeof refused.why, "the %s of run %016" PRIx64 " of the vacuum of volume %" PRIu32
-                   " is refused: %s", what, c->token, c->volume->id, there);
+        (void)snprintf(there, sizeof there, "the existing copy belongs to run %016" PRIx64, c->found_token);
+    (void)snprintf(refused.why, sizeof refused.why,
+                   "the %s of run %016" PRIx64 " of the vacuum of volume %" PRIu32 " is rejected: %s", what, c->token,
+                   c->volume->id, there);
     log_warning("%s", refused.why);
     if (out != NULL)
         *out = refused;

@@ -89,7 +89,7 @@ void vacuum_remove_copy(const struct vacuum *r)
     if (rc == 0 && has_name(r->idx_fd, p.new_idx))
         rc = disk_unlink(p.new_idx);
     if (rc != 0)
-        log_warning("cannot remove the copy of '%s'; the next run or start does", r->volume->base);
+        log_warning("cannot remove the copy of '%s'; the next vacuum or restart will remove it", r->volume->base);
 }
 
 /* With the marker on the disk: the names, then the marker away.  again: after a crash or a failure one or both may have been
@@ -148,7 +148,7 @@ static bool may_finish(const struct swap_paths *p, char why[160])
         return false;
     }
     if (rc == 0 && copy.damaged_count > 0 && !(new_dat && new_idx)) {
-        (void)snprintf(why, 160, "it has damaged records, and the index to compare them by is gone");
+        (void)snprintf(why, 160, "it has damaged records, and the index to check them against is missing");
         return false;
     }
     if (rc == 0 && new_dat && new_idx)
@@ -169,7 +169,7 @@ static int refuse_copy(const struct swap_paths *p, const char *base, const char 
     int rc;
 
     if (!is_there(p->dat)) {
-        log_error("'%s' is all that is left of its volume and cannot take its place: %s; left as it is", p->new_dat, why);
+        log_error("'%s' is all that is left of its volume and cannot replace it: %s; left unchanged", p->new_dat, why);
         return DFS_ECORRUPT;
     }
     rc = volume_set_aside(base, VACUUM_DAT_SUFFIX);
@@ -182,7 +182,7 @@ static int refuse_copy(const struct swap_paths *p, const char *base, const char 
     if (rc == 0)
         rc = vacuum_remove_files(base);
     if (rc == 0)
-        log_warning("the finished vacuum beside '%s' is not taken: %s; the volume goes on as it was, the copy is set aside", p->dat,
+        log_warning("the finished vacuum beside '%s' is not used: %s; the volume is unchanged, and the copy is quarantined", p->dat,
                     why);
     return rc;
 }
@@ -195,7 +195,7 @@ static int look_for_marker(const struct swap_paths *p, const char *base, bool *f
 
     *found = rc == 0 && S_ISREG(st.st_mode);
     if (rc == 0 && !*found) {
-        log_warning("'%s' is no file: set aside", p->commit);
+        log_warning("'%s' is not a regular file: quarantined", p->commit);
         return volume_set_aside(base, VACUUM_COMMIT_SUFFIX);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
@@ -255,12 +255,12 @@ static int check_names(const struct vacuum *r, const struct swap_paths *p)
     struct stat dat, idx;
 
     if (bad != NULL) {
-        log_error("the vacuum of '%s' cannot end: '%s' is gone, or another file", r->volume->base, bad);
+        log_error("the vacuum of '%s' cannot be committed: '%s' was removed or replaced", r->volume->base, bad);
         return DFS_ESTALE;
     }
     if (disk_fstat(r->dat_fd, &dat) != 0 || disk_fstat(r->idx_fd, &idx) != 0 || (uint64_t)dat.st_size < r->dat_bytes ||
         (uint64_t)idx.st_size < r->idx_bytes) {
-        log_error("the vacuum of '%s' cannot end: its copy was cut by somebody else", r->volume->base);
+        log_error("the vacuum of '%s' cannot be committed: its copy was truncated by another process", r->volume->base);
         return DFS_ESTALE;
     }
     if (volume_file_check_open(r->volume, r->gen, r->dat_end, false) != 0)
@@ -292,7 +292,7 @@ int vacuum_swap_files(struct vacuum *r, bool *swapped)
         *swapped = true;
         return 0;
     }
-    log_error("cannot exchange the files of '%s': %s", r->volume->base, strerror(errno));
+    log_error("cannot swap the files of '%s': %s", r->volume->base, strerror(errno));
     /* Was the first name changed?  Its old file is gone then, and the copy is what there is. */
     *swapped = has_name(r->idx_fd, p.idx);
     if (!*swapped && take_marker_back(&p) != 0)

@@ -288,7 +288,7 @@ static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes
 
     *expired = false;
     if (needle_decode(r->gen->version, rec, &n, &data) != 0 || n.key != row->key || n.body_bytes != row->size)
-        report_corrupt(r, row, "not the one that the index names");
+        report_corrupt(r, row, "it does not match its index entry");
     else if (needle_verify(&n, data) != 0)
         report_corrupt(r, row, "checksum");
     else
@@ -370,7 +370,7 @@ static int copy_large(struct vacuum *r, const struct idx_row *row, uint64_t n, b
     if (rc != 0)
         return rc;
     if (data_bytes == 0)
-        report_corrupt(r, row, "not the one that the index names");
+        report_corrupt(r, row, "it does not match its index entry");
     else if (!crc32c_matches(needle.checksum, crc))
         report_corrupt(r, row, "checksum");
     return 0;
@@ -641,8 +641,8 @@ int vacuum_copy_verify(const struct vacuum *r)
     needle_map_stats(r->dropped, &dropped);
     if (old.live_count == made.live_count + dropped.live_count && old.live_bytes == made.live_bytes + dropped.live_bytes)
         return 0;
-    log_error("vacuum of '%s' given up: its copy has %" PRIu64 " needles of %" PRIu64 " bytes and %" PRIu64
-              " expired of %" PRIu64 ", the volume %" PRIu64 " of %" PRIu64,
+    log_error("vacuum of '%s' aborted: its copy has %" PRIu64 " needles of %" PRIu64 " bytes and %" PRIu64 " expired of %" PRIu64
+              ", the volume %" PRIu64 " of %" PRIu64,
               r->volume->base, made.live_count, made.live_bytes, dropped.live_count, dropped.live_bytes, old.live_count,
               old.live_bytes);
     return DFS_ESTALE;
