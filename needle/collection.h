@@ -1,9 +1,9 @@
-/* Names of collections.
+/* Converts collection names to text.
  *
- * New ones are plain (name_is_safe() of net/http/http_util.h).  Folders that are taken over from SeaweedFS have others: whatever a
- * file name can hold.  In the file name they stay as they are; everywhere else, in memory, messages, pages and requests, a name is
- * text: valid UTF-8 without control characters, where each byte that is neither is written as %XX.  So one name has one spelling,
- * and whoever asks for it by its raw bytes finds it too.  Pure; any thread. */
+ * New names are plain (name_is_safe() in net/http/http_util.h), but a directory taken over from SeaweedFS may have any name that
+ * a file name can hold. File names stay unchanged. Everywhere else (memory, messages, pages and requests) a name is valid UTF-8
+ * without control characters, and any other byte is written as %XX. Each name thus has one spelling, and a lookup by its raw
+ * bytes also finds it. Pure; any thread. */
 #ifndef DFS_NEEDLE_COLLECTION_H
 #define DFS_NEEDLE_COLLECTION_H
 
@@ -14,9 +14,9 @@
 /* Longest name as text: a file name of 255 bytes less "_1.dat". */
 #define COLLECTION_NAME_MAX 249u
 
-/* The text of a name, with a closing zero.  DFS_EINVAL: it holds a '/' or a zero, which no file name can; DFS_ETOOBIG. */
+/* Writes the name as NUL-terminated text. DFS_EINVAL: it contains '/' or NUL, which no file name can; DFS_ETOOBIG. */
 int collection_name_text(struct bytes name, char out[COLLECTION_NAME_MAX + 1]);
-/* Whether `name` is that text, or the raw bytes of it. */
+/* Returns whether `name` equals `text`, or is the raw form of it. */
 bool collection_name_is(struct bytes name, const char *text);
 
 #endif

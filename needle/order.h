@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* Of numbers, or of structs that begin with one. */
+/* Compares uint32_t values, or structs that begin with one. */
 static inline int order_by_u32(const void *a, const void *b)
 {
     uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;

@@ -1,4 +1,4 @@
-/* Which bytes are UTF-8, for those who write texts that must be.  Pure; any thread. */
+/* Validates UTF-8. Pure; any thread. */
 #ifndef DFS_NEEDLE_UTF8_H
 #define DFS_NEEDLE_UTF8_H
 

@@ -1,4 +1,4 @@
-/* What a data folder knows of the cluster that it belongs to. */
+/* The cluster identity that a data directory stores. */
 #ifndef DFS_VOLUME_ENGINE_CLUSTER_MARK_H
 #define DFS_VOLUME_ENGINE_CLUSTER_MARK_H
 
@@ -8,8 +8,8 @@
 
 struct cluster_mark {
     char id[UUID_BYTES + 1]; /* "": none yet */
-    uint32_t volume_id;      /* the greatest that the master had handed out */
-    uint64_t term;           /* the greatest that a leader has named; 0 = none */
+    uint32_t volume_id;      /* highest volume id that the master had assigned */
+    uint64_t term;           /* highest term seen from a leader; 0 = none */
 };
 
 #endif

@@ -1,3 +1,4 @@
+/* Checks the files of an open volume for changes by other processes. */
 #include "volume/engine/file_check.h"
 
 #include <inttypes.h>
@@ -7,8 +8,8 @@
 #include "needle/err.h"
 #include "volume/engine/read/gen_read.h"
 
-/* Whether another file was written over this one: the version in the superblock has changed then, mostly.  A volume that was opened
- * although its superblock is damaged is not asked. */
+/* Returns whether another file was written over this one, which usually changes the version in the superblock. The check is
+ * skipped for a damaged volume, whose superblock may have been wrong when it was opened. */
 static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 {
     uint8_t version = 0;
@@ -42,7 +43,7 @@ int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_
     struct stat st;
 
     if (disk_fstat(g->fd, &st) != 0)
-        return 0; /* that says nothing of the file */
+        return 0; /* a failed fstat() says nothing about the file */
     note_mode(v, &st, ".dat");
     return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size)
                                                                                     : 0;
@@ -60,7 +61,7 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     rc = disk_stat(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
         return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
-    /* A vacuum may have begun to exchange the file meanwhile, or be done with it. */
+    /* A vacuum may have started or finished swapping the file meanwhile. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
     volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened", path);

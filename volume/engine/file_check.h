@@ -1,4 +1,4 @@
-/* Noticing that somebody else has cut, replaced or write-protected the files of an open volume.  Internal to the engine. */
+/* Detects that another process has truncated, replaced or write-protected the files of an open volume. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_FILE_CHECK_H
 #define DFS_VOLUME_ENGINE_FILE_CHECK_H
 
@@ -7,13 +7,14 @@
 
 #include "volume/engine/volume.h"
 
-/* Whether the .dat is still the file of its name, as long as what was written (`end`), and not another's content.  If not,
- * DFS_EUNAVAILABLE, and the volume is marked VOLUME_OFFLINE.  Two system calls that seldom wait; not on a loop. */
+/* Checks that the .dat's path still names the open file, that it is at least `end` bytes long, and that it was not overwritten.
+ * Otherwise marks the volume VOLUME_OFFLINE and returns DFS_EUNAVAILABLE. Makes two system calls that seldom block; not on a
+ * loop. */
 int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end);
-/* The same of the open file alone, whatever has its name; its content is looked at only for `front`. */
+/* The same for the open file only, ignoring its path. The check for overwriting is made only if `front` is set. */
 int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front);
-/* volume_file_check() and a look at the permissions; also clears VOLUME_OFFLINE and VOLUME_PROTECTED when their cause is gone.
- * Maintenance. */
+/* Runs volume_file_check() and checks the permissions. Clears VOLUME_OFFLINE and VOLUME_PROTECTED when their cause is gone.
+ * Maintenance thread. */
 void volume_file_review(struct volume *v);
 
 #endif

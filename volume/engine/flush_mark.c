@@ -1,3 +1,4 @@
+/* Writes, reads and removes the marker file that records a failed flush. */
 #include "volume/engine/flush_mark.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@
 
 #define MARK_MAX 4096u
 
-/* Each step helps even if the next one fails: a file by its name alone survives the end of the process, its sync a power cut. */
+/* Each step helps even if the next one fails: the file's existence survives a process exit, and its sync a power failure. */
 static void write_mark(const struct volume *v, const char *reason)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], text[sizeof v->reason + 32];
@@ -35,7 +36,7 @@ static void write_mark(const struct volume *v, const char *reason)
 
 void volume_flush_failed(struct volume *v, const char *reason_fmt, ...)
 {
-    /* Memory has what the disk lacks; only an opening can tell whether the disk takes it now. */
+    /* The page cache holds data that the disk lacks. Only reopening the volume shows whether the disk accepts it now. */
     static const char todo[] = "; check the disk, then restart this server, not the machine";
     unsigned bits = atomic_load(&v->no_write);
     bool known = (bits & VOLUME_FLUSH_FAILED) != 0;
@@ -60,7 +61,7 @@ bool flush_mark_is_there(const struct volume *v, uint64_t *from)
 
     volume_path(v, VOLUME_UNFLUSHED_SUFFIX, path);
     rc = disk_read_file(path, MARK_MAX, &text, &n);
-    *from = rc == 0 ? strtoull(text, NULL, 10) : 0; /* 0, too, where it could not be written whole */
+    *from = rc == 0 ? strtoull(text, NULL, 10) : 0; /* also 0 if the marker was not written completely */
     free(text);
     return rc != DFS_ENOTFOUND;
 }

@@ -1,16 +1,16 @@
-/* Known ways to get replication wrong, so that the tests can show that their checker finds each.  Nothing in `dfs` sets one: only
- * a program that the tests link does, before main(). */
+/* Known replication bugs that the tests inject, to show that their checker detects each one. Nothing in `dfs` enables one: only
+ * a test build does, before main(). */
 #ifndef DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 #define DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 
 enum injected_bug_kind {
     BUG_NONE,
-    BUG_NO_GENERATION_CHECK,     /* a member takes writes of older generations */
-    BUG_NO_SPOOL,                /* a filling member does not get the writes */
-    BUG_RETURNED_REPLICA_SERVES, /* a copy that comes back answers at once */
-    BUG_VACUUM_DROPS_TOMBSTONES, /* also those from behind the agreed cut, and it keeps no note of that */
-    BUG_ROLLBACKS_FORGOTTEN,     /* nobody mends what a dead first server left half done */
-    BUG_DIGEST_BLIND,            /* an overwrite does not take the old version off the digest */
+    BUG_NO_GENERATION_CHECK,     /* a replica accepts writes of older generations */
+    BUG_NO_SPOOL,                /* a backfilling replica does not receive writes */
+    BUG_RETURNED_REPLICA_SERVES, /* a replica that returns serves requests at once */
+    BUG_VACUUM_DROPS_TOMBSTONES, /* including those after the agreed watermark, without recording it */
+    BUG_ROLLBACKS_FORGOTTEN,     /* a write left incomplete by a dead primary is never repaired */
+    BUG_DIGEST_BLIND,            /* an overwrite does not subtract the old version from the digest */
 };
 
 extern enum injected_bug_kind injected_bug;

@@ -1,4 +1,4 @@
-/* The kinds of needle map, and what one holds for a key.  Plain values, which the structs of store.h and needle_io.h embed. */
+/* The kinds of needle map, and the value that a map holds for a key. The structs of store.h and needle_io.h embed these types. */
 #ifndef DFS_VOLUME_ENGINE_NEEDLE_VALUE_H
 #define DFS_VOLUME_ENGINE_NEEDLE_VALUE_H
 
@@ -11,7 +11,7 @@ enum needle_map_kind { NEEDLE_MAP_MEMORY, NEEDLE_MAP_LEVELDB };
 
 struct needle_value {
     struct needle_offset offset; /* of the live record; of the deleted one when deleted */
-    uint32_t size;               /* body bytes of it */
+    uint32_t size;               /* body size of that record */
     bool deleted;
 };
 

@@ -1,4 +1,4 @@
-/* The master's size limit on its way to the writers, which seal and unseal their volumes by it. */
+/* Passes the master's volume size limit to the writers, which seal and unseal their volumes accordingly. */
 #include <stdlib.h>
 
 #include "needle/check.h"

@@ -1,4 +1,4 @@
-/* The age of a volume's files. */
+/* Tracks when the files of a volume with a TTL expire. */
 #include "volume/engine/store_expiry.h"
 
 #include <fcntl.h>
@@ -13,10 +13,10 @@
 #define GRACE_MAX_MINUTES 10u
 #define MINUTE_S 60u
 #define NS_PER_S 1000000000u
-/* Rows between two looks at the clock. */
+/* Index entries to read between two checks of the clock. */
 #define LOOK_ROWS 64u
 
-/* ---- has it? ---- */
+/* ---- has the volume expired? ---- */
 
 static bool outlived(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s, uint64_t grace_minutes)
 {
@@ -38,9 +38,9 @@ bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uin
     return outlived(v, size_limit_bytes, now_s, grace < GRACE_MAX_MINUTES ? grace : GRACE_MAX_MINUTES);
 }
 
-/* ---- what is known ---- */
+/* ---- known expiry times ---- */
 
-/* When the file's own ttl and that of the volume are over; 0 = it has no time, and lives as long as its neighbours. */
+/* Returns when both the file's TTL and the volume's have expired; 0 if the file has no time, and lives as long as the others. */
 static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl of_volume)
 {
     uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
@@ -77,7 +77,7 @@ void expiry_moved(struct volume *v, uint64_t idx_bytes)
         atomic_store(&v->ages_unknown, idx_bytes);
 }
 
-/* ---- looking ---- */
+/* ---- scanning the index ---- */
 
 struct look {
     struct volume *v;
@@ -87,8 +87,8 @@ struct look {
     uint8_t trail[NEEDLE_TRAILER_MAX];
 };
 
-/* The rows in front of *left, newest first, LOOK_ROWS at most.  What no GET can read has no say; a disk that fails keeps the
- * volume where it is. */
+/* Reads up to LOOK_ROWS entries that end at *left. A corrupt record is ignored, because no GET can read it. An I/O error stops
+ * the scan, so the volume is kept. */
 static int look_at_rows(struct look *l, uint64_t *left)
 {
     uint8_t raw[LOOK_ROWS * IDX_ROW_BYTES_MAX];
@@ -113,7 +113,7 @@ static int look_at_rows(struct look *l, uint64_t *left)
     return rc;
 }
 
-/* A vacuum exchanges .idx and generation one after the other. */
+/* A vacuum swaps the .idx and the generation in two steps. */
 static bool belong_together(const struct look *l)
 {
     return !atomic_load(&l->v->swapping) && volume_gen_peek(l->v) == l->gen;
@@ -134,7 +134,7 @@ void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct look *l;
 
-    /* As long as one file is known to live there is nothing to find out. */
+    /* While one file is known to be unexpired, a scan cannot change the result. */
     if (atomic_load(&v->ages_unknown) == 0 || ttl_is_none(v->sb.ttl) || atomic_load(&v->alive_until_s) > now_s ||
         (atomic_load(&v->no_write) & (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING)) != 0)
         return;

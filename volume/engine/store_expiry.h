@@ -1,9 +1,9 @@
-/* When a whole volume with a ttl has expired: it is announced no more, and deleted a little later.
+/* Decides when a whole volume with a TTL has expired. It is then no longer announced, and is deleted a little later.
  *
- * Only the times in the records count: that of the .dat is as old as an archive that was unpacked, or as young as the last start.
- * The writer notes the life of each file that it stores (expiry_note_put).  Of those that were there when the volume was opened
- * nothing is known at first; the maintenance looks their times up, newest rows first, and only as long as the volume seems to have
- * expired.  Until all are known it stays. */
+ * Only the times in the records count: the mtime of the .dat may be that of an unpacked archive, or of the last start. The
+ * writer tracks the expiry of each file that it stores (expiry_note_put). For files that existed when the volume was opened,
+ * maintenance reads the times, newest entries first, and only while the volume appears to have expired. The volume is kept until
+ * all are known. */
 #ifndef DFS_VOLUME_ENGINE_STORE_EXPIRY_H
 #define DFS_VOLUME_ENGINE_STORE_EXPIRY_H
 
@@ -13,19 +13,20 @@
 #include "needle/needle.h"
 #include "volume/engine/volume.h"
 
-/* The volume's files have outlived its ttl by a minute.  Never an empty volume, never one that is not wholly open, nor before the
- * size limit is known, nor one that an operator took the write permission from.  Pure; any thread. */
+/* Returns whether all files of the volume expired at least a minute ago. Always false for a volume that is empty, not fully open
+ * or write-protected by an operator, and before the size limit is known. Pure; any thread. */
 bool volume_expired(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s);
-/* And by a tenth of the ttl, at most 10 minutes, more: the master has forgotten it by now, so it may be removed.  The same. */
+/* Like volume_expired(), after a grace period of a tenth of the TTL, at most 10 minutes. By then the master has forgotten the
+ * volume, so it may be removed. */
 bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uint64_t now_s);
 
-/* A file is stored.  Writer thread, before the map has it. */
+/* Records the expiry of a stored file. Writer thread, before the map is updated. */
 void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n);
-/* The rows in the first idx_bytes of the .idx were written by others, or before.  Loader or writer thread. */
+/* Declares the expiry of the entries in the first idx_bytes of the .idx unknown. Loader or writer thread. */
 void expiry_begin(struct volume *v, uint64_t idx_bytes);
-/* The same, but a look that was over need not begin anew: the rows are those of the same files. */
+/* Like expiry_begin(), for a rewritten .idx of the same files: a scan that has finished is not repeated. */
 void expiry_moved(struct volume *v, uint64_t idx_bytes);
-/* Looks at more of them, if that can tell anything, until clock_mono_ms() says until_ms.  Maintenance: one thread at a time. */
+/* Continues the scan, if it can change the result, until clock_mono_ms() reaches until_ms. One maintenance thread at a time. */
 void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the server's own upkeep needs of the engine: how a disk is doing, and the scrub of one volume. */
+/* The engine's interface for background maintenance: disk health, and the scrub of one volume. */
 #ifndef DFS_VOLUME_ENGINE_STORE_HEALTH_H
 #define DFS_VOLUME_ENGINE_STORE_HEALTH_H
 
@@ -9,9 +9,9 @@
 #include "volume/engine/store_replica.h"
 
 /* ---- disks; any thread ---- */
-/* The first folder that lies on the same device: its index stands for the disk. */
+/* Returns the index of the first data directory on the same device. That index identifies the disk. */
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
-/* A number that rises whenever a client's write is paced on that disk, or a read takes long there. */
+/* Returns a counter that increases whenever a client's write is throttled on the disk, or a read from it is slow. */
 uint64_t store_disk_contention(struct store *s, uint32_t disk);
 
 /* ---- disks that hang or fail; `index` is that of a data directory ---- */
@@ -23,19 +23,20 @@ int store_disk_error(struct store *s, uint32_t index);
 /* Returns a failed disk to service without waiting for its probes.  Any thread. */
 void store_clear_disk(struct store *s, uint32_t index);
 
-/* File calls in one directory, for a thread that serves the other directories too. */
+/* A job that does file I/O in one directory, on behalf of a thread that also serves other directories. */
 struct disk_job {
     void (*run)(void *arg);
     void (*release)(void *arg); /* frees what arg owns when the caller does not get it back; may be NULL */
     size_t arg_bytes;
     uint32_t timeout_ms; /* 0 = the caller waits until the disk is found to hang */
 };
-/* Runs the job on a copy of *arg, and copies that back.  False: the disk hangs, or the time is over.  The job has then not been
- * started, or goes on without the caller, so *arg must not point at anything that ends before the store stops.  Blocks. */
+/* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
+ * has then either not started or continues in the background, so anything that *arg points to must live until the store stops.
+ * Blocks. */
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
 
-/* ---- reasons for a scrub ---- */
-/* A part of a volume, by the buckets of its digest. */
+/* ---- scrub triggers ---- */
+/* A subset of a volume, as a bitmap of digest buckets. */
 struct scrub_part {
     uint64_t bits[DIGEST_BUCKETS / 64];
 };
@@ -50,16 +51,16 @@ static inline bool scrub_part_has(const struct scrub_part *p, uint32_t bucket)
     return (p->bits[bucket / 64] >> bucket % 64 & 1) != 0;
 }
 
-/* A number that rises whenever a reader meets a record in that folder that is corrupt or cannot be read.  Any thread. */
+/* Returns a counter that increases whenever a reader finds a corrupt or unreadable record in the directory. Any thread. */
 uint64_t store_bad_read_count(struct store *s, uint32_t dir_index);
-/* Adds where readers have met such records since the last call.  False: *part had all of that already.  Any thread. */
+/* Adds the buckets in which readers found such records since the last call. Returns false if none is new to *part. Any thread. */
 bool store_take_suspects(struct store *s, uint32_t volume_id, struct scrub_part *part);
-/* When its .dat was last changed by anybody (st_ctim); 0 = not known.  Also after store_stop().  Blocks. */
+/* Returns st_ctim of the volume's .dat; 0 = unknown. May be called after store_stop(). Blocks. */
 uint64_t store_volume_changed_ns(struct store *s, uint32_t volume_id);
-/* Whether another process has appended to its .dat or .idx, or has truncated, replaced or removed its .idx.  Reads no more than the
- * end of the .dat.  Blocks; not after store_stop(). */
+/* Returns whether another process has appended to the .dat or .idx, or has truncated, replaced or removed the .idx. Reads only
+ * the tail of the .dat. Blocks; must not be called after store_stop(). */
 bool store_files_changed(struct store *s, uint32_t volume_id);
-/* The volume whose .dat or .idx has that name; 0 = it is another file.  Pure. */
+/* Returns the id of the volume whose .dat or .idx has this name; 0 for any other file. Pure. */
 uint32_t store_volume_of_file(struct bytes name);
 
 /* ---- the scrub ---- */
@@ -67,28 +68,28 @@ typedef int scrub_use_fn(void *arg, struct bytes record);
 
 struct scrub_pass {
     uint32_t volume_id;
-    const struct scrub_part *part; /* NULL: all of it; an empty one: only the index */
-    bool same_times;               /* sisters have each version with the same append time */
-    /* Is told the bytes read or fetched, may sleep, and ends the pass by an error. */
+    const struct scrub_part *part; /* NULL = the whole volume; empty = only the index */
+    bool same_times;               /* peers store each version with the same append time */
+    /* Receives the number of bytes read or fetched, may sleep, and cancels the pass by returning an error. */
     int (*pace)(void *arg, uint64_t bytes);
-    /* Shows the live record of each sister to use(), until that returns 0.  DFS_ENOTFOUND: all have answered, and none was used;
-     * else why one could not be asked.  NULL: the volume is to have no other copy. */
+    /* Passes each peer's live record to use() until use() returns 0. DFS_ENOTFOUND: all peers responded and no record was used.
+     * Any other error says why a peer was unreachable. NULL if the volume is not replicated. */
     int (*fetch)(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg);
-    /* A fault, in a sentence.  key 0: it is not that of one file. */
+    /* Reports a fault as a sentence. key is 0 if the fault is not specific to one file. */
     void (*found)(void *arg, uint64_t key, bool repaired, const char *what);
     void *arg;
 
     /* out */
     uint64_t rows;
-    struct scrub_part left; /* where faults are left */
-    bool needs_all;         /* what is left cannot be mended by a pass over a part */
-    bool needs_sum;         /* the digest is unknown, or the files are to be believed against it: store_replica_compute_digest() */
-    bool meta_changed;      /* a name or the like has changed, and no sister has it otherwise: it counts as it is */
-    bool irreparable;       /* it cannot be mended in its place: only a new copy helps */
+    struct scrub_part left; /* buckets with unrepaired faults */
+    bool needs_all;         /* the remaining faults need a pass over the whole volume */
+    bool needs_sum;         /* the digest is unknown or the files override it: call store_replica_compute_digest() */
+    bool meta_changed;      /* metadata such as a name has changed and no peer has another value, so it was accepted */
+    bool irreparable;       /* in-place repair is impossible: the replica must be rebuilt */
 };
-/* Reads the records past the page cache, and writes the same version over each one that is corrupt.  Writes and vacuums go on.  One
- * pass at a time for a volume.  Blocks.  DFS_ESTALE: the volume was vacuumed or closed meanwhile; DFS_EBUSY: rows wait for the
- * .idx; the errors of store_replica.h and of pace(). */
+/* Reads the records with direct I/O, and overwrites each corrupt one with an intact copy of the same version. Writes and vacuums
+ * continue. Only one pass may run per volume. Blocks. DFS_ESTALE: the volume was vacuumed or closed meanwhile. DFS_EBUSY:
+ * entries are waiting to be written to the .idx. Also returns the errors of store_replica.h and of pace(). */
 int store_scrub(struct store *s, struct scrub_pass *pass);
 
 #endif

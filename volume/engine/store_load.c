@@ -1,4 +1,4 @@
-/* The loaders: one thread for each data folder opens its volumes while the server already answers. */
+/* Runs one loader thread per data directory, which opens its volumes while the server already serves requests. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/store_internal.h"
 
-/* ---- one folder ---- */
+/* ---- one directory ---- */
 
 static int by_id(const void *a, const void *b)
 {
@@ -17,7 +17,7 @@ static int by_id(const void *a, const void *b)
     return x->id < y->id ? -1 : x->id > y->id;
 }
 
-/* Our volumes that wait to be opened, each with a reference. */
+/* Returns the directory's volumes that are waiting to be opened, each with a reference. */
 static int volumes_to_load(struct disk_location *loc, struct volume ***out, uint32_t *count)
 {
     struct volume **list;
@@ -54,7 +54,7 @@ static void load_all(struct disk_location *loc)
     atomic_store(&loc->to_load, count);
     for (uint32_t i = 0; i < count; i++) {
         if (!atomic_load(&loc->shared->stopping) && volume_load(list[i]) != 0)
-            broken++; /* its reason is in the log, and the others are opened all the same */
+            broken++; /* the reason is in the log; the other volumes are still opened */
         rows += atomic_load_explicit(&list[i]->idx_rows_replayed, memory_order_relaxed);
         atomic_fetch_add(&loc->loaded, 1);
     }
@@ -93,7 +93,7 @@ static int start_loader(struct disk_location *loc)
     return 0;
 }
 
-/* ---- all of them ---- */
+/* ---- all directories ---- */
 
 int store_load_start(struct store *s)
 {
@@ -104,7 +104,7 @@ int store_load_start(struct store *s)
         int rc = start_loader(s->locations[i]);
 
         if (rc != 0) {
-            /* The threads that run go on; this and the later folders stay unloaded and say so to every request. */
+            /* Running loaders continue. This and later directories stay unloaded, which every request reports. */
             pthread_mutex_lock(&s->lock);
             s->loading_locations -= s->location_count - i;
             pthread_cond_broadcast(&s->loaded);

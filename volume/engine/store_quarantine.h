@@ -1,40 +1,41 @@
-/* Copies that come and go because their replica sets say so.
+/* Creates and quarantines replicas when the membership of their replica sets changes.
  *
- * A copy is set aside by giving its files names that are no volume's: "7.dat" becomes "7.aside-SECOND-dat", which frees the id.
- * The .dat goes first, so after a crash the volume is whole or it is aside.  Calls block unless they say otherwise. */
+ * Quarantine renames the files, for example "7.dat" to "7.aside-SECOND-dat", which frees the volume id. The .dat is renamed
+ * first, so after a crash the volume is either complete or quarantined. Calls block unless noted otherwise. */
 #ifndef DFS_VOLUME_ENGINE_STORE_QUARANTINE_H
 #define DFS_VOLUME_ENGINE_STORE_QUARANTINE_H
 
 #include "volume/engine/store.h"
 
-/* Closes the volume and renames its files, unless they were removed with their folder.  DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY,
- * and what the disk says. */
+/* Closes the volume and renames its files, unless they were removed along with their directory. Returns DFS_ENOVOLUME,
+ * DFS_ELOADING, DFS_EBUSY or a disk error. */
 int store_quarantine(struct store *s, uint32_t volume_id);
-/* The same for files of that id whose .dat is gone.  Nothing is touched while the volume is served or store_has_unserved(). */
+/* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or store_has_unserved(). */
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id);
-/* Whether the volume is here unmounted, as shards or on a remote tier.  Does not block. */
+/* Returns whether the volume is present but unmounted, erasure-coded or on a remote tier. Does not block. */
 bool store_has_unserved(struct store *s, uint32_t volume_id);
 
 struct quarantined {
     uint32_t volume_id, dir_index;
     uint64_t since_s, bytes;
-    char prefix[256]; /* of the names of its files */
+    char prefix[256]; /* common to the names of its files */
 };
-/* Of all folders that can be read; *out is malloc'd.  DFS_ENOMEM. */
+/* Lists the quarantined replicas of all readable directories. The caller frees *out. DFS_ENOMEM. */
 int store_list_quarantined(struct store *s, struct quarantined **out, uint32_t *count);
-/* The log tells how it went. */
+/* Deletes a quarantined replica and logs the result. */
 int store_remove_quarantined(struct store *s, const struct quarantined *a);
 
-/* store_allocate() in that folder alone. */
+/* Like store_allocate(), but only in the given directory. */
 int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, struct bytes collection, struct replica_placement rp,
                       struct ttl ttl, uint8_t version, char reason[256]);
-/* fn is called on the deleting thread when a volume's files are gone, for whatever reason, before the volume leaves the store.  One
- * listener, before volumes are loaded. */
+/* Registers fn, which runs on the deleting thread after a volume's files are gone, for whatever reason, and before the volume
+ * leaves the store. There is one listener, which must be registered before volumes are loaded. */
 void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg);
 
-/* Whether files may be made in the folder.  DFS_EREADONLY; DFS_EUNAVAILABLE: it is not the one that was opened. */
+/* Returns 0 if files can be created in the directory. DFS_EREADONLY; DFS_EIO: its disk is unhealthy; DFS_EUNAVAILABLE: it is not
+ * the directory that was opened. */
 int store_dir_writable(struct store *s, uint32_t dir_index);
-/* Gives up the folder's reserve for a full disk; false when there is none. */
+/* Releases the space that the directory reserves for a full disk. Returns false if there is no reserve. */
 bool store_dir_release_reserve(struct store *s, uint32_t dir_index);
 
 #endif

@@ -1,3 +1,4 @@
+/* Sets up the state that a store shares with its directories, and delivers change notifications to loops. */
 #include "volume/engine/store_shared.h"
 
 #include <stdlib.h>
@@ -84,13 +85,13 @@ void shared_nudge_loops(struct store_shared *s)
             loop_post(s->loops[i]->loop, &s->loops[i]->nudge);
 }
 
-/* ---- news ---- */
+/* ---- notifications ---- */
 
 static void on_watcher(struct loop_msg *msg)
 {
     struct store_watcher *w = CONTAINER_OF(msg, struct store_watcher, msg);
 
-    /* Cleared first: what changes from here on is told again. */
+    /* Clear the flag first, so that a change from now on causes another notification. */
     atomic_store(&w->posted, false);
     w->fn(w->arg);
 }

@@ -1,5 +1,5 @@
-/* What a store hands down to its folders and volumes: its settings, its epoch, and the way to tell loops that something has
- * changed.  It knows nothing of folders or volumes, so every part of the engine may use it.  Internal to the engine. */
+/* State that a store shares with its directories and volumes: its options, its epoch, and change notifications for loops. It
+ * does not depend on directories or volumes, so every part of the engine may use it. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_STORE_SHARED_H
 #define DFS_VOLUME_ENGINE_STORE_SHARED_H
 
@@ -20,7 +20,7 @@
 struct store_loop {
     struct loop *loop;
     struct epoch_slot *slot;
-    struct loop_msg nudge; /* makes an idle loop take a step, so that what was retired can be freed */
+    struct loop_msg nudge; /* wakes an idle loop, so that retired objects can be freed */
     atomic_bool nudged;
 };
 
@@ -41,7 +41,7 @@ struct store_shared {
     pthread_mutex_t preallocating; /* taken alone: see preallocate.c */
     struct write_cache write_cache;
 
-    /* private; these only grow, and are read without the lock */
+    /* Private. These arrays only grow, and are read without the lock. */
     pthread_mutex_t lock; /* taken alone */
     atomic_uint loop_count;
     struct store_loop *loops[STORE_LOOPS_MAX];
@@ -49,9 +49,9 @@ struct store_shared {
     struct store_watcher watchers[STORE_WATCHERS_MAX];
 };
 
-/* s is zeroed; o is copied.  DFS_ENOMEM; s has to be released then, too. */
+/* s must be zeroed; o is copied. Call shared_release() even after DFS_ENOMEM. */
 int shared_init(struct store_shared *s, const struct store_options *o);
-/* Frees what still waits in the epoch, so the folders must outlive this call.  No thread may read or write any more. */
+/* Frees the objects still retired in the epoch, so the directories must outlive this call. All reads and writes must have ended. */
 void shared_release(struct store_shared *s);
 
 /* Any thread. */
@@ -67,7 +67,7 @@ void shared_nudge_loops(struct store_shared *s);
 
 /* fn(arg) runs on `loop` after shared_changed(), once for any number of calls.  At most STORE_WATCHERS_MAX; any thread. */
 void shared_watch(struct store_shared *s, struct loop *loop, void (*fn)(void *arg), void *arg);
-/* Something that heartbeats report has changed.  Any thread; never blocks. */
+/* Signals that something reported in heartbeats has changed. Any thread; never blocks. */
 void shared_changed(struct store_shared *s);
 
 #endif

@@ -1,4 +1,4 @@
-/* Finding and remembering ids that are taken. */
+/* Finds and records the volume ids that are taken by unserved files. */
 #include "volume/engine/taken_ids.h"
 
 #include <inttypes.h>
@@ -13,10 +13,10 @@
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/volume_vif.h"
 
-/* Lines in the log for one folder. */
+/* Maximum number of log lines per directory. */
 #define LOGGED_MAX 10u
 
-/* What tells least comes first. */
+/* Ordered from least to most informative. */
 enum kind { LEFTOVER, REMOTE, NOT_OPEN, SECOND, SHARDS };
 
 static const char *const texts[] = {
@@ -32,10 +32,10 @@ struct look {
     uint32_t id; /* 0 = any */
     struct taken_id *found;
     uint32_t count, cap;
-    enum kind last; /* what the last one found is */
+    enum kind last; /* the kind of the last id found */
 };
 
-/* A file of a volume that is served from here. */
+/* Returns whether the file belongs to a volume that is served from this directory. */
 static bool is_served(const struct disk_location *loc, const struct volume *v, const char *name)
 {
     const char *base = v->base + strlen(loc->dir) + 1;
@@ -74,7 +74,7 @@ static int add(struct look *l, uint32_t id)
     return 0;
 }
 
-/* Names come in order, so those of one volume follow one another; the one that tells most is kept. */
+/* Names are sorted, so those of one volume are adjacent. The most informative one is kept. */
 static int note(struct look *l, uint32_t id, const char *name, enum kind kind)
 {
     bool another = l->count == 0 || l->found[l->count - 1].id != id;
@@ -124,7 +124,7 @@ static bool was_known_locked(const struct store *s, const struct taken_id *t)
     return false;
 }
 
-/* What was found takes the place of what was known. */
+/* Replaces the previous results with the new ones. */
 static void remember(struct store *s, struct look *l)
 {
     struct taken_id *all = malloc(((size_t)s->taken_count + l->count + 1) * sizeof *all);

@@ -1,7 +1,7 @@
-/* Volume ids that stand in the names of files though no volume is served by them: shards of an erasure-coded volume, the
- * description of one whose data are on a remote tier, an .idx without its .dat, a second .dat of an id, a volume that was
- * unmounted.  Such files are somebody's data, or say where those are.  Their id stays taken: nothing is written beside them, the
- * master hears of the id, and /status tells what is there: store_taken_ids(). */
+/* Tracks volume ids that occur in file names although no volume is served from those files: erasure-coded shards, the .vif of a
+ * volume on a remote tier, an .idx without its .dat, a second .dat with the same id, or an unmounted volume. Such files hold or
+ * locate somebody's data, so the id stays taken: no volume is created with it, and the master and /status report it
+ * (store_taken_ids()). */
 #ifndef DFS_VOLUME_ENGINE_TAKEN_IDS_H
 #define DFS_VOLUME_ENGINE_TAKEN_IDS_H
 
@@ -9,8 +9,8 @@
 
 #include "volume/engine/store.h"
 
-/* Looks through all folders for files of that id, or (0) of any, and remembers what it finds in the place of what was known.  A
- * folder that cannot be read keeps what was known of it.  Blocks. */
+/* Scans all directories for files with this id (0 = any), and replaces the previous results. The results for a directory that
+ * cannot be read are kept. Blocks. */
 void taken_ids_look(struct store *s, uint32_t id);
 
 #endif

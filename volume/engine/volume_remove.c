@@ -1,3 +1,4 @@
+/* Deletes the files of a volume, or renames one so that it is no longer used. */
 #include "volume/engine/volume_remove.h"
 
 #include <errno.h>
@@ -49,7 +50,7 @@ int volume_remove_files(struct volume *v)
         log_error("cannot remove '%s.dat': %s", v->base, strerror(errno));
         return rc;
     }
-    /* From here on the volume is gone; what stays behind by a crash is found to be an orphan. */
+    /* The volume no longer exists. Files that a crash leaves behind from here on are recognized as orphans. */
     for (size_t i = 0; i < ARRAY_LEN(suffixes); i++)
         if (disk_unlink(volume_path(v, suffixes[i], path)) != 0)
             log_warning("cannot remove '%s': %s", path, strerror(errno));

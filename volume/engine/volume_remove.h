@@ -1,4 +1,4 @@
-/* Taking files of a volume away: for good, or under another name.  All calls block.  Internal to the engine. */
+/* Deletes or renames the files of a volume. All calls block. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_VOLUME_REMOVE_H
 #define DFS_VOLUME_ENGINE_VOLUME_REMOVE_H
 
@@ -6,12 +6,12 @@ struct volume;
 
 #define VOLUME_ASIDE_SUFFIX ".incomplete"
 
-/* Removes the files of a volume that is closed: the .dat first, whose absence is what makes the volume gone, then its folder is
- * synced, then what belonged to it. */
+/* Deletes the files of a closed volume. The .dat is removed first and the directory is synced, because the volume exists as long
+ * as its .dat does. The other files follow. */
 int volume_remove_files(struct volume *v);
-/* Removes a folder of plain files (a leveldb map); missing is 0. */
+/* Removes a directory of regular files (a leveldb map). A missing directory is not an error. */
 int volume_remove_folder(const char *path);
-/* Renames B<suffix> to B<suffix>.incomplete, or with a number behind it where that is taken.  0 when there is none. */
+/* Renames B<suffix> to B<suffix>.incomplete, adding a number if that name is taken. Returns 0 if the file does not exist. */
 int volume_set_aside(const char *base, const char *suffix);
 
 #endif

@@ -1,4 +1,4 @@
-/* A place in the queue of a data folder's writer thread.  A plain value, which struct needle_write embeds. */
+/* A command in the queue of a data directory's writer thread. struct needle_write embeds it. */
 #ifndef DFS_VOLUME_ENGINE_WRITER_CMD_H
 #define DFS_VOLUME_ENGINE_WRITER_CMD_H
 
@@ -6,12 +6,12 @@
 
 struct volume;
 
-/* Something for the writer thread.  Embedded in what it is about; zeroed but for run. */
+/* Embedded in the object that the command acts on. Initialize it to zero, and set run. */
 struct writer_cmd {
     struct writer_cmd *next;
     void (*run)(struct writer_cmd *cmd); /* writer thread; may free the struct */
-    struct volume *volume; /* waits for this volume alone, which must live until then; NULL = for the whole location */
-    bool at_once;          /* waits for nothing */
+    struct volume *volume;               /* wait only for this volume, which must live until then; NULL = for the whole directory */
+    bool at_once;                        /* run without waiting */
 };
 
 #endif

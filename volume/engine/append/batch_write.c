@@ -1,7 +1,7 @@
-/* The bytes of a batch, turn by turn: through the page cache, or past it.
+/* Writes the bytes of a batch in time slices (turns), through the page cache or with direct I/O.
  *
- * A direct batch has three parts: up to the first block boundary through the cache, then the whole blocks as a run (direct.h), and
- * the rest through the cache once all of the run has landed. */
+ * A direct batch has three parts: the bytes up to the first block boundary go through the cache, the whole blocks form a run
+ * (direct.h), and the rest goes through the cache after the run has completed. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -19,9 +19,9 @@
 _Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
 _Static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");
 
-/* ---- the batch as one row of bytes ---- */
+/* ---- the batch as a byte stream ---- */
 
-/* The record that has the next byte; there is one. */
+/* Returns the record that contains the next byte, which must exist. */
 static const struct append_record *next_record(struct append_batch *b)
 {
     while (b->at_off == b->records[b->at].record_bytes) {
@@ -51,7 +51,7 @@ static int next_of_body(struct append_batch *b, const struct append_record *r, s
     return rc;
 }
 
-/* The next 1 to `most` bytes, where they are.  Those of a staging file are read into `spare`, a chunk at most. */
+/* Returns the next 1 to `most` bytes in place. Bytes of a staging file are read into `spare`, at most one chunk at a time. */
 static int next_bytes(struct append_batch *b, size_t most, char *spare, struct bytes *out)
 {
     const struct append_record *r = next_record(b);
@@ -85,7 +85,7 @@ static int copy_next(void *batch, char *to, size_t n)
 
 /* ---- through the cache ---- */
 
-/* One system call, which goes no further than `end`. */
+/* Makes one system call, which writes no further than `end`. */
 static int write_call(struct append_batch *b, uint64_t end)
 {
     char *bounce = append_queue_bounce(b->queue);
@@ -114,7 +114,7 @@ static int write_call(struct append_batch *b, uint64_t end)
     return rc;
 }
 
-/* A window of `paced` may close behind any turn, so there a turn ends with a record: see promise(). */
+/* With `paced` durability a flush window may close after any turn, so a turn must end at the end of a record: see promise(). */
 static int write_cached(struct append_batch *b, uint64_t end)
 {
     uint64_t turn_end = min_u64(end, b->written_pos + APPEND_TURN_BYTES);
@@ -131,7 +131,7 @@ static int write_cached(struct append_batch *b, uint64_t end)
     return rc;
 }
 
-/* Small records go the way of the large ones around them. */
+/* Small records take the same path as the large ones around them. */
 static bool is_mostly_large(const struct append_batch *b)
 {
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
@@ -146,7 +146,7 @@ static int write_cached_and_report_cost(struct append_batch *b)
     return rc;
 }
 
-/* ---- past it ---- */
+/* ---- direct I/O ---- */
 
 static bool goes_direct(const struct append_batch *b)
 {
@@ -156,7 +156,7 @@ static bool goes_direct(const struct append_batch *b)
         return false;
     if (s->options.write_cache == WRITE_CACHE_OFF)
         return true;
-    /* What is answered from memory is not made to wait for the disk. */
+    /* A write that is acknowledged before its flush must not wait for the disk. */
     return b->sync && !write_cache_takes(&s->write_cache, b->large_bytes, clock_mono_ms());
 }
 
@@ -168,8 +168,8 @@ void append_batch_end_run(struct append_batch *b)
     b->route = APPEND_REST;
 }
 
-/* Bytes that the disk did not take are a failed flush, as they would have been on their way from the cache.  Where only this way of
- * writing has failed, all is written again the other way. */
+/* An I/O error counts as a failed flush, as it would in write-back from the cache. If only direct I/O has failed, the whole
+ * batch is written again through the cache. */
 static int settle_run(struct append_batch *b)
 {
     int rc = b->run.rc;
@@ -208,8 +208,8 @@ static int write_direct(struct append_batch *b, bool *waits)
 
 /* ---- turns ---- */
 
-/* Somebody may have cut the file: a write behind its end would make it long again and hide what is gone.  A file whose front was
- * written over is found by the check after the sync, and here when there will be none. */
+/* Another process may have truncated the file, and a write past its end would extend it again and hide the loss. An overwritten
+ * superblock is detected by the check after the sync, or here if there will be no sync. */
 static int begin_writing(struct append_batch *b)
 {
     int rc;

@@ -1,3 +1,4 @@
+/* Splits runs of whole blocks into pieces, and writes them with O_DIRECT on a thread pool. */
 #include "volume/engine/append/direct.h"
 
 #include <fcntl.h>
@@ -9,11 +10,11 @@
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 
-/* Under way in one folder. */
+/* Pieces in flight per directory. */
 #define PIECES_MAX 8u
 #define PIECE_BYTES ((size_t)1 << 20)
 #define HUGE_PAGE_BYTES ((size_t)2 << 20)
-/* Pieces take at most this part of -dirtyMB, and of -poolMB. */
+/* Pieces use at most this fraction (1/n) of -dirtyMB and of -poolMB. */
 #define PIECES_PART 4u
 
 struct direct_piece {
@@ -21,7 +22,7 @@ struct direct_piece {
     struct direct_run *run;
     struct direct_piece *next; /* in its run, or among the free ones */
     uint64_t pos;
-    size_t bytes; /* 0: it makes the file as long as the run */
+    size_t bytes; /* 0 = this piece only extends the file to the end of the run */
     int rc;
     bool landed;
     struct work work;
@@ -34,7 +35,7 @@ struct direct {
     struct work_pool *threads;
     char *memory; /* of all pieces */
     uint32_t depth;
-    uint32_t block_bytes; /* 0: not asked yet */
+    uint32_t block_bytes; /* 0 = not queried yet */
     bool unsupported;     /* not tried again */
     uint64_t bytes_under_way;
     struct direct_piece *free, pieces[PIECES_MAX];
@@ -94,7 +95,7 @@ static void note_unsupported(struct direct *d, int rc)
     log_info("'%s' does not support direct I/O: large files go through the page cache", d->loc->dir_as_given);
 }
 
-/* In huge pages a piece is one segment of one request.  In small ones it is 256, more than many devices take in a request. */
+/* With huge pages a piece is one segment of one request. With small pages it is 256, more than many devices accept per request. */
 static int start_threads(struct direct *d)
 {
     if (d->memory == NULL) {
@@ -108,7 +109,7 @@ static int start_threads(struct direct *d)
     return work_pool_new("direct", d->depth, &d->threads);
 }
 
-/* A descriptor for each run, so that a volume at rest has no second one. */
+/* Each run opens its own descriptor, so that an idle volume does not hold a second one. */
 static int open_again(const struct volume_gen *g, int *fd)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
@@ -185,8 +186,8 @@ static void on_piece_back(struct writer_cmd *cmd)
     d->on_landed(run);
 }
 
-/* ext4 and XFS do writes that make a file longer one at a time; that is all that is lost if it cannot be made longer here.  XFS
- * would wait for the dirty end of the file with the lock held that sendfile() needs on the loops, so that is waited for first. */
+/* ext4 and XFS serialize writes that extend a file, so a failure to extend it here costs only speed. XFS would wait for the
+ * dirty tail of the file while holding a lock that sendfile() needs on the loops, so this waits for the tail first. */
 static int grow_file(const struct direct_run *run)
 {
     int rc = disk_writeback_wait(run->fd, run->start_pos - 1, 1);
@@ -232,14 +233,14 @@ int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg,
     run->sent_pos += bytes;
     d->bytes_under_way += bytes;
     p->cmd = (struct writer_cmd){.run = on_piece_back, .at_once = true};
-    p->work = (struct work){.run = write_piece, .privileged = true}; /* every thread of the pool takes those */
+    p->work = (struct work){.run = write_piece, .privileged = true}; /* any thread of the pool may run it */
     work_submit(d->threads, &p->work);
     return 0;
 }
 
 /* ---- other writers of the file ---- */
 
-/* As a command of the volume, it runs when no batch is under way. */
+/* This is a command for the volume, so it runs when no batch is in flight. */
 static int count_pause(struct volume *v, void *arg)
 {
     (void)arg;

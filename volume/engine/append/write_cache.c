@@ -1,16 +1,17 @@
+/* Keeps the credit that decides whether large records go through the page cache. */
 #include "volume/engine/append/write_cache.h"
 
 #include "needle/bytes.h"
 
 #define MEMORY_AGE_MS 1000u
 #define READ_EARNS 4u
-/* Readers can save up so many bursts: for that long the cache is used after they have gone. */
+/* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
 #define READ_BURSTS 8u
-/* Memory counts as unused while this part of what is available is free. */
+/* Memory counts as unused while this fraction (1/n) of the available memory is free. */
 #define UNUSED_PART 4u
-/* A MB takes 0.2 to 0.4 ms into pages at hand, and 1.4 ms or more into those that a virtual machine's host has to make. */
+/* Copying a MB takes 0.2 to 0.4 ms into pages that are ready, and 1.4 ms or more if a hypervisor must allocate them first. */
 #define CHEAP_NS_PER_KB 700u
-/* Only writing tells what pages cost: it is tried again when so much has gone past the cache. */
+/* The cost of pages can be measured only by writing, so the cache is probed again after this many direct bytes. */
 #define PROBE_BYTES ((uint64_t)1 << 30)
 
 void write_cache_init(struct write_cache *c, const char *root)
@@ -62,7 +63,7 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
     return takes;
 }
 
-/* Twice what they spent, so that the cache stays in use while most pages are cheap. */
+/* Cheap writes earn twice what they spent, so that the cache stays in use while most pages are cheap. */
 void write_cache_took(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns)
 {
     pthread_mutex_lock(&c->lock);
@@ -71,9 +72,9 @@ void write_cache_took(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* ---- who is asked for again ---- */
+/* ---- tracking reads of recent records ---- */
 
-/* Never 0 in its upper half. */
+/* The upper half of the hash is never 0. */
 static uint64_t hash_of(uint32_t volume_id, uint64_t key)
 {
     return (key ^ (uint64_t)volume_id << 32) * 0x9e3779b97f4a7c15u | (uint64_t)1 << 32;

@@ -1,4 +1,4 @@
-/* A stack that senders push onto, and that the writer takes as a whole and turns round. */
+/* A lock-free stack that senders push onto. The writer takes the whole stack and reverses it. */
 #include "volume/engine/append/writer_inbox.h"
 
 #include <pthread.h>
@@ -11,20 +11,20 @@
 #include "net/sys/thread.h"
 #include "volume/engine/location/disk_location.h"
 
-/* Loops whose small writes of one step wake the writer together; those of further loops do it one by one. */
+/* This many loops wake the writer once per step for their small writes; further loops wake it for each write. */
 #define WAKERS_MAX 64u
 
-/* Of one loop: a message to itself, which runs when the loop's step is over. */
+/* A message from a loop to itself, which runs at the end of the loop's step. */
 struct waker {
     struct loop_msg msg;
     struct writer_inbox *inbox;
-    bool posted; /* that loop's own */
+    bool posted; /* used only by that loop */
 };
 
 struct writer_inbox {
     _Alignas(64) _Atomic(struct writer_cmd *) newest;
     atomic_bool closed;
-    atomic_bool sleeping; /* or about to: set before the inbox is looked at for the last time */
+    atomic_bool sleeping; /* set before the writer's last check of the inbox */
     pthread_mutex_t lock; /* for sleeping only */
     pthread_cond_t wake;
     struct waker wakers[WAKERS_MAX];
@@ -65,12 +65,12 @@ static void push(struct writer_inbox *in, struct writer_cmd *cmd)
     while (!atomic_compare_exchange_weak(&in->newest, &head, cmd));
 }
 
-/* After a push.  Either the writer sees what was pushed before it sleeps, or we see that it is going to. */
+/* Called after a push. Either the writer sees the command before it sleeps, or this sees that it is about to sleep. */
 static void wake(struct writer_inbox *in)
 {
     if (!atomic_load(&in->sleeping))
         return;
-    /* The lock puts this behind a look at the inbox that is going on; signalled without it, the writer need not wait for it. */
+    /* Taking the lock orders this after a check of the inbox in progress. Signalling after the unlock spares the writer a wait. */
     pthread_mutex_lock(&in->lock);
     pthread_mutex_unlock(&in->lock);
     pthread_cond_signal(&in->wake);
@@ -90,8 +90,8 @@ static void run_waker(struct loop_msg *msg)
     wake(waker->inbox);
 }
 
-/* The writes of all requests that a loop found readable come in one step.  Woken by the first, the writer would take that alone,
- * often in place of the loop: more calls, more changes of threads, thinner batches. */
+/* A loop submits the writes of all readable requests in one step. If the first one woke the writer, it would handle that write
+ * alone and often preempt the loop, causing more system calls, more context switches and smaller batches. */
 static void wake_after_step(struct writer_inbox *in)
 {
     struct loop *loop = loop_current();
@@ -214,7 +214,7 @@ static void run_cancellable(struct writer_cmd *cmd)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* False: it has been cancelled. */
+/* Returns false if the call was cancelled. */
 static bool wait_or_cancel(struct cancellable_call *c, const struct disk_monitor *monitor)
 {
     pthread_mutex_lock(&c->lock);

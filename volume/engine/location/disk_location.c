@@ -1,4 +1,4 @@
-/* One data folder: its paths, its identity, its space and its slots. */
+/* Reports the paths, identity, free space and volume slots of one data directory. */
 #include "volume/engine/location/disk_location.h"
 
 #include <stdio.h>
@@ -8,9 +8,9 @@
 #include "net/sys/clock.h"
 #include "volume/engine/store_internal.h"
 
-/* What must have been freed before a disk that was full is written to again. */
+/* Space that must be freed before a full disk is written to again. */
 #define FULL_SLACK_BYTES (1u << 20)
-/* After so long the last known figures will do. */
+/* After this timeout the last known values are used. */
 #define SPACE_TIMEOUT_MS 500u
 
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX])
@@ -39,7 +39,7 @@ int disk_location_ask_space(struct disk_location *loc, struct disk_space *out)
         return rc;
     pthread_mutex_lock(&loc->lock);
     loc->space = *out;
-    loc->space_at_ms = now_ms == 0 ? 1 : now_ms; /* 0 is never */
+    loc->space_at_ms = now_ms == 0 ? 1 : now_ms; /* 0 means never */
     pthread_mutex_unlock(&loc->lock);
     return 0;
 }
@@ -70,7 +70,7 @@ void disk_location_found_full(struct disk_location *loc)
     struct disk_space space;
 
     CHECK(loop_current() == NULL);
-    /* With more than that free, it was the write that was large. */
+    /* If more than this is free, the write was too large and the disk is not full. */
     if (disk_location_ask_space(loc, &space) == 0 && space.free_bytes < loc->shared->options.stage_bytes)
         atomic_store(&loc->full_below_bytes, space.free_bytes + FULL_SLACK_BYTES);
 }

@@ -1,4 +1,4 @@
-/* The look at a data folder every few seconds: is it still there, has it room, are its files those that were opened? */
+/* Checks every few seconds that a data directory still exists, has space, and holds the files that were opened. */
 #include <inttypes.h>
 
 #include "net/sys/log.h"
@@ -8,9 +8,9 @@
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
 
-/* Volumes whose files are looked at in one check. */
+/* Volumes whose files are verified per check. */
 #define IDENTITY_CHECKS 512u
-/* Preallocated room is given back so many checks before growing volumes would need it. */
+/* Preallocated space is released this many checks before growing volumes would need it. */
 #define CHECKS_AHEAD 3u
 
 static void set_offline(struct disk_location *loc, bool offline)
@@ -33,7 +33,7 @@ static bool below(const struct min_free *keep, const struct disk_space *space, u
     return (double)space->free_bytes * 100.0 < (double)space->total_bytes * keep->percent * scale;
 }
 
-/* Low below the mark, well again a quarter above it, so that one vacuum or upload does not make it flap. */
+/* Space is low below the threshold and recovers a quarter above it, so that one vacuum or upload does not make the state flap. */
 static bool is_low(struct disk_location *loc, const struct disk_space *space)
 {
     return below(&loc->shared->options.min_free[loc->index], space, atomic_load(&loc->low_space) ? 25 : 0) ||
@@ -71,7 +71,7 @@ static int give_room_back(struct volume *v, void *arg)
     return volume_cut(v, g->fd, v->append_pos);
 }
 
-/* A folder must not refuse writes for want of the room that its own volumes hold empty. */
+/* A directory must not reject writes while its own volumes hold unused preallocated space. */
 static void free_idle_room(struct disk_location *loc)
 {
     uint64_t coming_bytes = CHECKS_AHEAD * atomic_exchange(&loc->grown_bytes, 0);

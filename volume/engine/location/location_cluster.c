@@ -1,8 +1,8 @@
-/* Which cluster a data folder belongs to.
+/* Records which cluster a data directory belongs to, in a small file.
  *
- * A small file in the folder says it, so that the folder is not taken for a part of another cluster whose volumes have the same
- * numbers, and so that a master that has lost its state learns whose it is and how far it had come.  Folders of SeaweedFS and those
- * that no master has seen yet have none. */
+ * The file keeps the directory from being mistaken for part of another cluster with the same volume ids. It also tells a master
+ * that has lost its state the cluster id and the highest volume id. SeaweedFS's directories, and those that no master has seen
+ * yet, have no such file. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@ static bool parse(const char *text, struct cluster_mark *out)
 
     if (sscanf(text, "%36s %" SCNu32 " %" SCNu64, m.id, &m.volume_id, &m.term) < 1 || !uuid_is_text(bytes_str(m.id)))
         return false;
-    if (m.term > FENCING_TOKEN_TERM_MAX) /* damaged: no leader could pass it */
+    if (m.term > FENCING_TOKEN_TERM_MAX) /* corrupt: no leader could exceed this term */
         m.term = 0;
     *out = m;
     return true;
@@ -62,7 +62,7 @@ static int keep(struct disk_location *loc, const struct cluster_mark *m)
     int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
 
     if (rc == 0)
-        rc = disk_location_verify(loc); /* not into what an unmounted disk leaves */
+        rc = disk_location_verify(loc); /* do not write into an empty mount point */
     if (rc == 0)
         rc = disk_replace_file(path, text, (size_t)n);
     if (rc != 0) {

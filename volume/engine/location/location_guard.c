@@ -52,7 +52,7 @@ static bool may_start(struct disk_location *loc, const struct disk_job *job)
     return !disk_monitor_hangs(loc->monitor) && abandoned < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
 }
 
-/* False: the call now belongs to its thread. */
+/* Returns false if the call was abandoned; its thread then owns it. */
 static bool wait_for(struct guarded_call *c)
 {
     struct disk_location *loc = c->loc;

@@ -19,7 +19,7 @@ struct path {
     char text[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 };
 
-/* Empty, and so the name of no file, when it is too long. */
+/* Returns an empty path, which names no file, if the result is too long. */
 static struct path path_of(const char *dir, struct bytes base, const char *suffix)
 {
     struct path p;

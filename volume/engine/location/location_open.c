@@ -1,4 +1,4 @@
-/* Opening and closing a data folder: its lock, its id, its threads. */
+/* Opens and closes a data directory, including its lock, its id and its threads. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -25,7 +25,7 @@ static int resolve_dir(struct disk_location *loc, const char *dir)
     bool missing = disk_stat(dir, &st) == DFS_ENOTFOUND;
     int rc = disk_mkdir(dir);
 
-    if (rc == 0 && missing) /* said, because a folder that should have been mounted looks just like this */
+    if (rc == 0 && missing) /* log it, because a disk that failed to mount looks the same */
         log_info("data directory '%s' did not exist and was created", dir);
     if (rc != 0) {
         log_error("cannot create data directory '%s': %s", dir, strerror(errno));
@@ -65,8 +65,8 @@ static int learn_identity(struct disk_location *loc)
     return 0;
 }
 
-/* Mounted read-only, as a file system is left by the kernel after an error, or not ours to write: nothing that another process
- * does can clash with reading, but one that writes here is kept out where its lock can be seen. */
+/* Handles a directory that is mounted read-only (as the kernel does after an error) or lacks write permission. Reading cannot
+ * conflict with another process, but one that writes here is still excluded if its lock is visible. */
 static int serve_read_only(struct disk_location *loc, const char *lock_path)
 {
     int err = errno, rc = disk_lock_existing(lock_path, &loc->lock_fd);
@@ -91,7 +91,7 @@ static int take_lock(struct disk_location *loc)
 
     if (rc == 0 && loc->shared->options.look_only)
         return serve_read_only(loc, path);
-    if (rc == 0 && disk_stat(loc->dir, &st) == 0 && !disk_mode_writable(&st)) { /* root could, and is not to */
+    if (rc == 0 && disk_stat(loc->dir, &st) == 0 && !disk_mode_writable(&st)) { /* root could write, but must not */
         errno = EACCES;
         return serve_read_only(loc, path);
     }
@@ -117,7 +117,7 @@ static bool uuid_of_text(const char *text, size_t n, char out[40])
     return true;
 }
 
-/* The folder's name for the master, which tells by it that one folder is served twice. */
+/* The master uses the directory's UUID to detect that one directory is served twice. */
 static int read_or_make_uuid(struct disk_location *loc)
 {
     char path[VOLUME_PATH_MAX];
@@ -175,7 +175,7 @@ static int start_threads(struct disk_location *loc)
     if (readers > LOCATION_READERS)
         readers = LOCATION_READERS;
     if (readers < 2)
-        readers = 2; /* one of them is kept for work that others wait for */
+        readers = 2; /* one thread is reserved for work that others wait for */
     rc = work_pool_new("reader", readers, &loc->readers);
     if (rc == 0)
         rc = work_pool_new("syncer", LOCATION_SYNCERS, &loc->syncers);
@@ -250,7 +250,7 @@ static void free_pool(struct work_pool **pool)
 {
     struct work_pool *p = *pool;
 
-    *pool = NULL; /* what its last items drop is freed by them */
+    *pool = NULL; /* its last work items then free what they release themselves */
     if (p != NULL)
         work_pool_free(p);
 }

@@ -1,4 +1,4 @@
-/* The files of copies that are set aside: see store_quarantine.h. */
+/* Renames the files of a replica into quarantine, and lists and removes quarantined replicas. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,14 +28,14 @@ bool store_dir_release_reserve(struct store *s, uint32_t dir_index)
     return location_ballast_release(s->locations[dir_index]);
 }
 
-/* ---- setting aside ---- */
+/* ---- quarantining ---- */
 struct move {
     struct disk_location *loc;
     uint32_t volume_id;
     uint64_t second;
 };
 
-/* Never over another file. */
+/* Never overwrites another file. */
 static int move_file(struct move *m, struct bytes base, const char *suffix)
 {
     char from[PATH_BYTES], to[PATH_BYTES];
@@ -111,7 +111,7 @@ static int move_volume(struct move *m, const struct volume *v)
     return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
 }
 
-/* Unlike one on a disk that was only unmounted, it cannot come back. */
+/* Unlike a file on an unmounted disk, an unlinked file cannot come back. */
 static bool is_unlinked(struct volume *v)
 {
     struct volume_gen *g = volume_gen_ref(v);
@@ -140,14 +140,14 @@ int store_quarantine(struct store *s, uint32_t volume_id)
     if (rc == 0) {
         rc = removed ? 0 : move_volume(&m, v);
         store_table_remove(s, v);
-        (void)move_leftovers(s, m); /* else they only keep the id */
+        (void)move_leftovers(s, m); /* on failure they only keep the id taken */
         shared_changed(&s->shared);
     }
     volume_unref(v);
     return rc;
 }
 
-/* ---- what is aside ---- */
+/* ---- listing and removing ---- */
 static bool parse_name(const char *name, struct quarantined *out)
 {
     const char *id = strrchr(name, '_'), *mark = strstr(id != NULL ? id : name, QUARANTINE_INFIX);
@@ -172,7 +172,7 @@ struct listing {
     int rc;
 };
 
-/* Names come in order, so those of one copy follow one another. */
+/* Names are sorted, so those of one replica are adjacent. */
 static int list_file(const char *name, void *arg)
 {
     struct listing *l = arg;

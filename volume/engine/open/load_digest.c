@@ -1,5 +1,5 @@
-/* The ledger of a volume that is opened: that of its checkpoint, brought up to date by the rows behind it.  Where the checkpoint
- * does not fit the files nothing is read: the digest is unknown, and no cut was ever agreed on. */
+/* Loads the digest state of a volume from its checkpoint, and replays the index entries after it. If the checkpoint does not
+ * match the files, nothing is read: the digest is unknown, and there is no agreed watermark. */
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/open/volume_load.h"
@@ -9,9 +9,9 @@
 #define NS_PER_S 1000000000ull
 
 struct replay {
-    struct digest_state *digest_state; /* a scratch one */
+    struct digest_state *digest_state; /* a scratch state */
     struct version_reader reader;
-    struct needle_map *before; /* the keys of the new rows, and their records at the checkpoint; NULL: none had one */
+    struct needle_map *before; /* the keys of the new entries, with their records at the checkpoint; NULL = none had one */
     uint64_t live_count, now_ns;
 };
 
@@ -25,9 +25,9 @@ static uint64_t rows_of(const struct load *l, uint64_t idx_bytes)
     return idx_bytes / idx_row_bytes(l->width_out);
 }
 
-/* ---- the rows behind the checkpoint ---- */
+/* ---- the entries after the checkpoint ---- */
 
-/* Of a key's new rows only the one that is live adds to the digest. */
+/* Of a key's new entries, only the live one adds to the digest. */
 static int add_new(struct load *l, const struct idx_row *row, void *arg)
 {
     struct replay *r = arg;
@@ -99,9 +99,9 @@ static int replay(struct load *l, const struct volume_gen *g, uint64_t live_coun
     return rc;
 }
 
-/* ---- what the checkpoint is worth ---- */
+/* ---- validating the checkpoint ---- */
 
-/* The rows are not the ones that `k` was made of. */
+/* Used when the index differs from the one that `k` was computed from. */
 static void keep_watermarks_only(const struct load *l, struct digest_persistent *k)
 {
     uint64_t now_ns = clock_wall_ns();
@@ -114,7 +114,7 @@ static void keep_watermarks_only(const struct load *l, struct digest_persistent 
 
 static void begin_unknown(const struct load *l, struct digest_file *f)
 {
-    /* Whoever made these files may have left out tombstones: a vacuum up to when it wrote them, a copy up to its last record. */
+    /* These files may lack tombstones: after a vacuum up to their mtime, and after a copy up to their last record. */
     uint64_t vacuumed_ns = l->sb.compact_revision != 0 ? (l->modified_s + 1) * NS_PER_S : 0;
 
     *f = (struct digest_file){.kept.forgot_ns = plausible(max_u64(l->last_append_ns, vacuumed_ns), clock_wall_ns())};
@@ -162,5 +162,5 @@ void load_digest_state(struct load *l, const struct volume_gen *g)
     digest_state_begin(l->v->digest_state, &f.kept, rows_of(l, l->idx_bytes));
     now_ns = max_u64(clock_wall_ns(), max_u64(f.kept.newest_ns, f.kept.agreed_ns));
     digest_state_close(l->v->digest_state,
-                       max_u64(now_ns, plausible(f.closed_ns, now_ns))); /* a wrong clock must not close it for years */
+                       max_u64(now_ns, plausible(f.closed_ns, now_ns))); /* a wrong clock must not block writes for years */
 }

@@ -1,16 +1,15 @@
-/* What opening a volume finds is made sure to be on the disk before anything relies on it.
+/* Makes sure that the files of a volume being opened are on disk before anything relies on them.
  *
- * What reads well may be in memory alone: a process was killed before its flush, or a flush had failed and the kernel kept the
- * pages as if nothing were wrong.  Once served, or pointed at by a row, a checkpoint or a filler that is durable itself, it must
- * not vanish with the power.  So opening begins with a flush of the files, and where a checkpoint does not vouch for them, with a
- * look at what the disk has, past the memory (O_DIRECT).  What differs is written anew from memory, sector by sector, flushed, and
- * compared again: a flush that says 0 proves nothing here.  If it still differs, the pages are dropped from memory, and the volume
- * is what the disk has.
+ * Readable data may exist only in the page cache: a process was killed before its flush, or a flush failed and the kernel kept
+ * the pages as clean. Once such data is served, or a durable index entry, checkpoint or filler refers to it, it must survive a
+ * power failure. Opening therefore flushes the files, and compares the part that no checkpoint covers with the disk, using
+ * O_DIRECT. Sectors that differ are rewritten from the cache, flushed and compared again, because a successful flush proves
+ * nothing here. If they still differ, the pages are dropped from the cache, and the volume has the contents of the disk.
  *
- * That costs reading what was written since the last checkpoint: some seconds of writing at most.  A volume that was closed is left
- * alone.  One of another system has no checkpoint; it is flushed and believed, unless B.unflushed says that a flush failed here.
+ * This costs a read of what was written since the last checkpoint, at most a few seconds of writes. A cleanly closed volume is
+ * skipped. A volume from another system has no checkpoint; it is flushed and trusted, unless B.unflushed records a failed flush.
  *
- * Where a file system knows no direct reads nothing can be compared: with the mark, all is written anew. */
+ * On a file system without direct reads nothing can be compared. If the marker exists, the whole range is then rewritten. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -25,14 +24,14 @@
 #include "volume/engine/open/volume_load.h"
 
 #define PIECE_BYTES ((size_t)1 << 20)
-/* Of places, lengths and memory of direct reads: as much as any disk asks for. */
+/* Alignment of offsets, lengths and buffers for direct reads; enough for any disk. */
 #define DIRECT_ALIGN ((size_t)4096)
-/* The least that a disk writes: what is right on it is not written over, since a power cut might tear it. */
+/* The smallest unit that a disk writes. A correct sector is never rewritten, because a power failure might tear it. */
 #define SECTOR_BYTES ((size_t)512)
 
 struct comparison {
-    int fd;            /* through memory */
-    int direct_fd;     /* past it; -1: all differs */
+    int fd;        /* buffered */
+    int direct_fd; /* direct; -1 = treat everything as different */
     uint8_t *memory, *disk;
     bool rewrite;
     uint64_t differing_bytes;
@@ -43,7 +42,7 @@ static size_t sector_end(size_t at, size_t n)
     return at + SECTOR_BYTES < n ? at + SECTOR_BYTES : n;
 }
 
-/* From *at on: the next run of sectors that differ; false when there is none. */
+/* Finds the next run of differing sectors at or after *at. Returns false if there is none. */
 static bool next_difference(const struct comparison *c, size_t n, size_t *at, size_t *end)
 {
     while (*at < n && memcmp(c->memory + *at, c->disk + *at, sector_end(*at, n) - *at) == 0)
@@ -54,7 +53,7 @@ static bool next_difference(const struct comparison *c, size_t n, size_t *at, si
     return *at < n;
 }
 
-/* n bytes of the file at pos as the disk has them; what it cannot read, or does not have, differs from anything. */
+/* Reads n bytes at pos directly from the disk. Bytes that are unreadable or missing are made to differ from the cache. */
 static void read_disk(const struct comparison *c, uint64_t pos, size_t n)
 {
     size_t got = 0;
@@ -71,7 +70,7 @@ static int compare_piece(struct comparison *c, uint64_t pos, size_t n)
     size_t end;
 
     if (rc != 0)
-        return rc == DFS_EIO || rc == DFS_ESHORT ? 0 : rc; /* not in memory, then, and for others to deal with */
+        return rc == DFS_EIO || rc == DFS_ESHORT ? 0 : rc; /* then it is not in the cache, and later steps handle the error */
     read_disk(c, pos, n);
     for (size_t at = 0; rc == 0 && next_difference(c, n, &at, &end); at = end) {
         c->differing_bytes += end - at;
@@ -92,10 +91,10 @@ static int compare(struct comparison *c, uint64_t from, uint64_t to)
     return rc;
 }
 
-/* [from, to) of a file is on the disk, or DFS_EIO.  *mended: bytes that were not. */
+/* Makes [from, to) of a file durable, or returns DFS_EIO. *rewritten: the number of bytes that were not on disk. */
 static int settle_range(struct comparison *c, uint64_t from, uint64_t to, uint64_t *rewritten)
 {
-    /* An error is one that nobody was told of yet.  What it cost shows in the comparison. */
+    /* An error here has not been reported before. The comparison shows what it affected. */
     bool sync_failed = disk_datasync(c->fd) != 0;
     int rc;
 
@@ -111,7 +110,7 @@ static int settle_range(struct comparison *c, uint64_t from, uint64_t to, uint64
     return rc == 0 && c->direct_fd != -1 && c->differing_bytes != 0 ? DFS_EIO : rc;
 }
 
-/* Some file systems say only when they are asked to read that they do not do it that way. */
+/* Some file systems accept O_DIRECT in open(), and reject only the read. */
 static void open_direct(struct comparison *c, const char *path)
 {
     size_t got;
@@ -123,7 +122,7 @@ static void open_direct(struct comparison *c, const char *path)
         disk_close(&c->direct_fd);
 }
 
-/* marked: worth writing anew where it cannot be compared. */
+/* marked: a flush has failed, so the range is rewritten even if it cannot be compared. */
 static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from, uint64_t to, bool marked)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
@@ -135,7 +134,7 @@ static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from
     if (from >= to) {
         if (disk_datasync(fd) == 0)
             return 0;
-        from = 0; /* nobody says which bytes that cost */
+        from = 0; /* it is unknown which bytes were affected */
         marked = true;
     }
     c.memory = aligned_alloc(DIRECT_ALIGN, PIECE_BYTES);
@@ -155,7 +154,7 @@ static int settle_file(struct load *l, const char *suffix, int fd, uint64_t from
     return rc;
 }
 
-/* From where on the files are compared with the disk; false: a checkpoint vouches for all of them. */
+/* Finds the offsets from which the files are compared with the disk. Returns false if a checkpoint covers both completely. */
 static bool where_to_look(const struct load *l, bool *marked, uint64_t *dat_from, uint64_t *idx_from)
 {
     struct volume_checkpoint c;
@@ -178,15 +177,15 @@ int load_flush_found(struct load *l)
 
     if (!l->can_write)
         return 0;
-    if (l->v->location->read_only) { /* its names could not be flushed */
+    if (l->v->location->read_only) { /* its directory entries could not be flushed */
         l->can_write = false;
         load_remark(l, true, "'%s' is read-only: its directory is not writable", l->v->base);
         return 0;
     }
     if (!where_to_look(l, &marked, &dat_from, &idx_from))
-        return 0; /* it was closed, or has been quiet since */
+        return 0; /* it was closed cleanly, or not written since the checkpoint */
     rc = settle_file(l, ".dat", l->fd, dat_from, l->dat_bytes, marked);
-    if (rc == 0 && marked && dat_from >= DIRECT_ALIGN && l->dat_bytes >= DIRECT_ALIGN) /* the superblock is written over */
+    if (rc == 0 && marked && dat_from >= DIRECT_ALIGN && l->dat_bytes >= DIRECT_ALIGN) /* the superblock is updated in place */
         rc = settle_file(l, ".dat", l->fd, 0, DIRECT_ALIGN, marked);
     if (rc == 0 && l->idx_fd != -1)
         rc = settle_file(l, ".idx", l->idx_fd, idx_from, l->idx_bytes, marked);
@@ -203,7 +202,7 @@ int load_flush_found(struct load *l)
     if (rc != 0 || !marked)
         return 0;
     load_remark(l, false, "an earlier flush of '%s' failed; all of its data is now on disk", l->v->base);
-    if (flush_mark_remove(l->v) != 0) /* the next opening looks once more */
+    if (flush_mark_remove(l->v) != 0) /* the next opening checks again */
         log_warning("cannot remove '%s" VOLUME_UNFLUSHED_SUFFIX "': %s", l->v->base, strerror(errno));
     return 0;
 }

@@ -1,4 +1,4 @@
-/* Reading the rows of an .idx while its volume is opened, and putting them into a new map. */
+/* Reads the entries of an .idx while its volume is opened, and inserts them into a new map. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -8,9 +8,9 @@
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 
-/* ---- rows ---- */
+/* ---- entries ---- */
 
-/* How far ahead the map's memory is asked for: about as long as it takes to come. */
+/* Prefetch distance for the map's memory, chosen to match the memory latency. */
 #define PREFETCH_ROWS 12u
 
 int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row)
@@ -52,7 +52,7 @@ int load_each_row(struct load *l, uint64_t from, uint64_t to, int (*fn)(struct l
     return rc;
 }
 
-/* Rows of key 0 are rare: a filler, which is no needle, or a needle that somebody gave that key. */
+/* Entries with key 0 are rare. Each is either a filler, which is not a needle, or a needle that a client stored with that key. */
 static int is_filler_row(struct load *l, const struct idx_row *row, bool *filler)
 {
     struct needle_header h;
@@ -119,7 +119,7 @@ int load_new_map(struct load *l, bool empty)
             return rc;
         if (c.idx_rows == 0)
             return 0;
-        /* It may be ahead of the .idx or of another .dat: then it is worth nothing. */
+        /* The map is useless if it is ahead of the .idx or belongs to another .dat. */
         if (load_has_ckp(l) && c.generation == l->sb.compact_revision && c.dat_bytes <= l->dat_bytes &&
             c.idx_rows <= l->ckp.idx_bytes / idx_row_bytes(l->width)) {
             l->map_rows = c.idx_rows;

@@ -1,4 +1,4 @@
-/* What an opening has to say of a volume: in the log, and as its reason in /status. */
+/* Reports warnings and errors from opening a volume, in the log and as the volume's reason in /status. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@ void load_remark(struct load *l, bool damaged, const char *fmt, ...)
     (void)vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
     log_warning("volume %" PRIu32 ": %s", l->v->id, text);
-    /* A remark about damage takes the place of one about a repair. */
+    /* A warning about damage replaces one about a repair. */
     if (l->reason[0] == '\0' || (damaged && !l->damaged))
         memcpy(l->reason, text, sizeof text);
     l->damaged |= damaged;

@@ -1,4 +1,4 @@
-/* A volume that comes from another server as three files.  The store knows nothing of it until it is whole. */
+/* Receives a volume from another server as three files. The store does not see the volume until it is complete. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,9 +10,9 @@
 #include "volume/engine/volume_vif.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
-#define UNWRITTEN_BYTES (8u << 20) /* the flushes of clients' writes wait behind no more than this */
+#define UNWRITTEN_BYTES (8u << 20) /* flushes of clients' writes wait behind at most this much */
 
-/* No second arrival of a volume begins between the renames of the first. */
+/* Keeps a second arrival of a volume from starting between the renames of the first. */
 static pthread_mutex_t naming = PTHREAD_MUTEX_INITIALIZER;
 
 static int reject(struct arrival *a, int rc, const char *why)
@@ -23,7 +23,7 @@ static int reject(struct arrival *a, int rc, const char *why)
 
 /* ---- receiving ---- */
 
-/* The one with the most room.  A copy that is to be replaced leaves its slot to the new one. */
+/* Chooses the directory with the most free space. A replica that will be replaced leaves its slot to the new one. */
 static struct disk_location *choose_location(const struct arrival *a)
 {
     struct disk_location *best = NULL;
@@ -135,7 +135,7 @@ int arrival_verify(struct arrival *a)
     return check_records(a, &vif);
 }
 
-/* ---- the end ---- */
+/* ---- mounting and cleaning up ---- */
 
 static int close_and_settle(struct arrival *a)
 {
@@ -158,7 +158,7 @@ static int take_names(struct arrival *a)
     return rc != 0 ? rc : close_and_settle(a);
 }
 
-/* The place in the table comes first: it keeps everybody else from making files of that id. */
+/* The volume enters the table first, which keeps others from creating files with its id. */
 int arrival_mount(struct arrival *a)
 {
     struct volume *v = a->volume;

@@ -1,4 +1,4 @@
-/* One way to end an arrival: when it is complete, when it has failed, and after a crash. */
+/* Commits or removes the files of an arrival. The same code runs after success, after failure and after a crash. */
 #include "volume/engine/raw/arrival_files.h"
 
 #include <stdio.h>
@@ -19,7 +19,7 @@ static int settle_one(const char *base, const char *suffix, bool keep)
 
     (void)snprintf(from, sizeof from, "%s%s", base, suffix);
     (void)snprintf(to, sizeof to, "%s.%s", base, suffix + strlen(ARRIVING));
-    /* A program that does not know these names may have opened the volume since, and made the file anew. */
+    /* A binary that does not know these names may have opened the volume since, and recreated the file. */
     int rc = keep ? disk_stat(to, &st) : 0;
     if (rc == 0)
         return disk_unlink(from);

@@ -1,7 +1,7 @@
-/* The names of files that are arriving from another server, and what becomes of them after a crash.  Internal to the engine.
+/* The temporary names of files being received from another server, and their recovery after a crash. Internal to the engine.
  *
- * The .dat is made first, removed last, and renamed first.  So while it has its passing name nothing counts, and afterwards all is
- * whole and verified. */
+ * The .dat is created first, removed last and renamed first. While it has its temporary name none of the files is valid;
+ * afterwards all are complete and verified. */
 #ifndef DFS_VOLUME_ENGINE_RAW_ARRIVAL_FILES_H
 #define DFS_VOLUME_ENGINE_RAW_ARRIVAL_FILES_H
 
@@ -12,9 +12,9 @@
 
 extern const char *const arriving_suffixes[ARRIVAL_FILES];
 
-/* Removes the files of that base path in the folder `dir`, or gives the rest of them their names.  Blocks. */
+/* Removes the temporary files of `base` in `dir` or, if the .dat has its final name, renames the others. Blocks. */
 int arrival_files_settle(const char *dir, const char *base);
-/* At the start: does that if the name in the folder is one of these. */
+/* At start-up: calls arrival_files_settle() if `name` is one of the temporary names. */
 void arrival_files_recover(const char *dir, const char *name);
 
 #endif

@@ -1,3 +1,4 @@
+/* Iterates over an index file, and verifies the record of each entry. */
 #include "volume/engine/raw/index_check.h"
 
 #include "needle/err.h"

@@ -1,4 +1,4 @@
-/* Whether the rows of an index that was copied point at sound records.  Blocks; any thread. */
+/* Checks that the entries of a copied index point at intact records. Blocks; any thread. */
 #ifndef DFS_VOLUME_ENGINE_RAW_INDEX_CHECK_H
 #define DFS_VOLUME_ENGINE_RAW_INDEX_CHECK_H
 
@@ -12,20 +12,20 @@ struct index_check {
     uint8_t version;
     unsigned width; /* 0 = whichever fits */
     uint64_t dat_bytes, idx_from, idx_bytes;
-    bool lenient; /* fewer than BAD_KEYS_MAX bad keys pass, if some record is sound */
-    bool (*cancelled)(void *arg); /* asked before each row */
+    bool lenient;                 /* tolerate fewer than BAD_KEYS_MAX bad keys, if some record is intact */
+    bool (*cancelled)(void *arg); /* called before each entry */
     void *arg;
 
     /* out */
-    uint64_t last_pos, last_ns; /* of the last sound record */
+    uint64_t last_pos, last_ns; /* of the last intact record */
     uint32_t bad_count;
-    uint64_t bad_keys[BAD_KEYS_MAX]; /* whose last row so far points at no sound record */
+    uint64_t bad_keys[BAD_KEYS_MAX]; /* keys whose last entry so far points at no intact record */
 };
 
-/* DFS_ECORRUPT: there are bad keys, or the index ends inside a row.  DFS_ECANCELLED, DFS_ENOMEM, DFS_EIO. */
+/* DFS_ECORRUPT: there are bad keys, or the index ends inside an entry. DFS_ECANCELLED, DFS_ENOMEM, DFS_EIO. */
 int index_check_run(struct index_check *k);
 
-/* Calls fn for the whole rows in the bytes [from, to) of an index.  What it returns other than 0 ends the walk, and is returned. */
+/* Calls fn for the whole entries in bytes [from, to) of an index. A nonzero result of fn stops the iteration and is returned. */
 int idx_file_each(int fd, unsigned width, uint64_t from, uint64_t to, int (*fn)(void *arg, const struct idx_row *row), void *arg);
 
 #endif

@@ -1,4 +1,4 @@
-/* A view of a volume, with its lengths and one buffer. */
+/* Reads the records, index entries and files of a volume by offset, and stores extra files next to it. */
 #include <ctype.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -65,9 +65,9 @@ void raw_close(struct raw_volume *r)
     free(reader_of(r));
 }
 
-/* ---- records and rows ---- */
+/* ---- records and index entries ---- */
 
-/* An unmount waits for the readers of a volume, so they give up. */
+/* An unmount waits for the readers of a volume, so they fail once it is closing. */
 static int prepare_read(struct reader *d, size_t n)
 {
     if ((atomic_load(&d->view.volume->no_write) & VOLUME_CLOSING) != 0)
@@ -126,7 +126,7 @@ struct search {
     struct version_reader *reader;
     uint64_t since_ns;
     uint64_t row;   /* the next one */
-    uint64_t first; /* that is later, or stands behind the reader's last */
+    uint64_t first; /* first entry that is later than since_ns or follows the reader's last record */
 };
 
 static int search_row(void *arg, const struct idx_row *row)
@@ -142,8 +142,8 @@ static int search_row(void *arg, const struct idx_row *row)
     return id.time_ns == s->since_ns ? FOUND : 0;
 }
 
-/* Times do not always rise: what stands behind the reader's last record is new to it, however old.  If a vacuum may have taken
- * that record away, nothing tells where it stood, and the reader gets all. */
+/* Times do not always increase, so whatever follows the reader's last record is new to it, however old. If a vacuum may have
+ * removed that record, its position is unknown, and the reader gets everything. */
 int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
 {
     struct replica_view *view = &reader_of(r)->view;
@@ -176,7 +176,7 @@ static int each_piece(struct reader *d, int fd, uint64_t from, uint64_t to, raw_
 
     if (rc != 0 || !S_ISREG(st.st_mode))
         return rc != 0 ? rc : DFS_ENOTFOUND;
-    bool is_dat = fd == d->view.gen->fd; /* which may have zeros behind its end */
+    bool is_dat = fd == d->view.gen->fd; /* a .dat may have zeros after its last record */
     uint64_t bytes = is_dat ? d->shown.info.dat_bytes : fd == d->view.idx_fd ? d->shown.idx_bytes : (uint64_t)st.st_size;
     uint64_t end = min_u64(bytes, to), pos = min_u64(from, end);
     do {

@@ -1,4 +1,4 @@
-/* See gen_read.h. */
+/* Reads a .dat, counting read errors and invalidating the marks of verified records whose pages are loaded again. */
 #include "volume/engine/read/gen_read.h"
 
 #include <errno.h>
@@ -8,10 +8,10 @@
 #include "needle/err.h"
 #include "net/sys/memory.h"
 
-/* In volume->read_errors, beside their number: the last one came from a read that does not wait for the disk. */
+/* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
 
-/* ---- errors in a row ---- */
+/* ---- consecutive errors ---- */
 
 static void count_error(struct volume *v, int err, bool cached)
 {
@@ -62,7 +62,7 @@ static uint64_t read_ahead(const struct volume_gen *g, uint64_t n)
     return 2 * (n > g->read_ahead_bytes ? n : g->read_ahead_bytes);
 }
 
-/* Where what may come in with n bytes at pos ends. */
+/* Returns the end of the range that a read of n bytes at pos may load. */
 static uint64_t end_with_ahead(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
     uint64_t data_end = atomic_load_explicit(&g->end, memory_order_acquire), end = pos + n + read_ahead(g, n);
@@ -70,7 +70,7 @@ static uint64_t end_with_ahead(const struct volume_gen *g, uint64_t pos, uint64_
     return end < data_end ? end : data_end;
 }
 
-/* Asked block by block, so that a hot record beside a cold one stays known. */
+/* Residency is checked block by block, so that a hot record next to a cold one keeps its mark. */
 static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, const struct known_check *own)
 {
     uint64_t end = end_with_ahead(g, pos, n);
@@ -116,7 +116,7 @@ int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t
     return 0;
 }
 
-/* Pages that come in from here on will be read by this check, too; but the front of the first page has been read before. */
+/* This check also reads the pages that are loaded from here on, but it has already read the start of the first page. */
 int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
                             uint64_t pos)
 {
@@ -126,9 +126,9 @@ int volume_gen_read_through(const struct volume_gen *g, const struct known_check
     return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
 }
 
-/* The kernel does not wait, but it begins to read what is absent, and a fast disk may be done before the kernel looks again: bytes
- * that it returns as cached may have come from the disk just now.  (It may also read ahead of what was there.  That is left to the
- * sweep: asking about all of it would make a small read cost three times as much.) */
+/* The kernel does not wait, but it starts reading absent pages, and a fast disk may finish before the kernel checks again. Bytes
+ * returned as cached may therefore have just come from the disk. (The kernel may also read ahead of resident pages. The sweep
+ * handles that, because checking the whole range would triple the cost of a small read.) */
 int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
     uint64_t end = end_with_ahead(g, pos, n);

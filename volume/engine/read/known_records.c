@@ -1,3 +1,4 @@
+/* Tracks the large records that have been verified and have stayed in the page cache since. */
 #include "volume/engine/read/known_records.h"
 
 #include <stdatomic.h>
@@ -6,8 +7,8 @@
 #include "needle/err.h"
 #include "net/sys/memory.h"
 
-/* Up to here a mark is a number of blocks; each further one stands for twice as many as the one before.  Too many is no harm: the
- * sweep asks about more than it must. */
+/* Up to this value a mark is a number of blocks; above it, each step doubles the number. An overestimate is harmless: the sweep
+ * only checks more blocks than necessary. */
 #define EXACT_MAX 200u
 
 static uint8_t mark_of(uint64_t blocks)
@@ -84,9 +85,9 @@ static void forget_block(const struct known_records *k, uint64_t block)
         atomic_store_explicit(&k->marks[block], 0, memory_order_relaxed);
 }
 
-/* ---- records that are being read through ---- */
+/* ---- records that are being verified ---- */
 
-/* Whether it has a byte in a page of [pos, pos + n). */
+/* Returns whether the record has a byte in a page of [pos, pos + n). */
 static bool is_about(const struct known_check *c, uint64_t pos, uint64_t n)
 {
     uint64_t end = atomic_load(&c->end);
@@ -133,7 +134,7 @@ void known_records_forget(const struct known_records *k, uint64_t pos)
     doubt_checks(k, pos, 1, NULL);
 }
 
-/* Where the record starts that reaches into `first` from a block before: only the nearest known one can.  UINT64_MAX: none does. */
+/* Returns the first block of the known record that extends into `first`, or UINT64_MAX. Only the nearest one can. */
 static uint64_t reaches_into(const struct known_records *k, uint64_t first)
 {
     uint64_t longest = atomic_load_explicit(&k->longest, memory_order_relaxed);

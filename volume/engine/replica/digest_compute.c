@@ -1,4 +1,4 @@
-/* The digest from the files, while writes go on: what was live at one moment is read, and what has changed since is added. */
+/* Recomputes the digest from the files while writes continue. It reads what was live at the start, and adds the changes since. */
 #include "needle/err.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/replica/digest_state.h"
@@ -10,9 +10,9 @@
 struct sum {
     struct replica_view view;
     struct digest_watch watch;
-    uint64_t error[DIGEST_BUCKETS]; /* what the files had at that moment, less what the ledger said */
-    uint64_t unseen;              /* needles that were live then */
-    uint64_t may_salvage;         /* so many more of them */
+    uint64_t error[DIGEST_BUCKETS]; /* digest of the files at the start, minus the stored digest */
+    uint64_t unseen;                /* needles that were live at the start and are not read yet */
+    uint64_t may_salvage;           /* how many more unreadable records are tolerated */
     int (*pace)(void *arg, uint64_t bytes);
     void *arg;
     int rc;
@@ -38,7 +38,8 @@ static int begin_on_writer(struct volume *v, void *arg)
     return 0;
 }
 
-/* The writer notes a record as replaced before it changes the map, so the map is asked first.  DFS_ENOTFOUND: it was dead. */
+/* Returns DFS_ENOTFOUND if the record was dead at the start. The writer marks a record as replaced before it changes the map, so
+ * the map is checked first. */
 static int check_was_live(struct sum *s, const struct idx_row *row)
 {
     struct needle_value then;
@@ -61,7 +62,7 @@ static int report_progress(struct sum *s)
     return s->pace != NULL && bytes > 0 ? s->pace(s->arg, bytes) : 0;
 }
 
-/* Without a digest no copy is made.  That is too much for a bad sector, and right for a disk that gives nothing. */
+/* Without a digest no replica can be rebuilt. A bad sector must not cause that, but a disk that returns nothing should. */
 static int read_version(struct sum *s, const struct idx_row *row, struct version_id *out)
 {
     struct version_reader salvager = {.gen = s->view.gen, .salvages = true};
@@ -96,7 +97,7 @@ static void correct(struct digest_state *l, struct sum *s)
     for (uint32_t i = 0; i < DIGEST_BUCKETS; i++) {
         s->differed |= l->kept.summed && s->error[i] != 0;
         digest_state_adjust(l, i, s->error[i]);
-        /* Other sums that are under way must not make the same correction again. */
+        /* Concurrent computations must not apply the same correction again. */
         for (struct digest_watch *w = l->watches; w != NULL; w = w->next)
             w->corrected[i] += s->error[i];
     }

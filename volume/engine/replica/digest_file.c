@@ -1,16 +1,16 @@
-/* Big endian:
+/* Encodes and decodes the saved digest state.  All fields are big endian:
  *   OFFSET SIZE MEANING
  *        0    8 "DFSLDG01"
  *        8   40 times: newest, closed, agreed, forgot, awaited
  *       48    8 live needles
- *       56   12 the heir's .idx: bytes, CRC-32C
+ *       56   12 the successor .idx: bytes, CRC-32C
  *       68    4 CRC-32C of the end of the .dat
- *       72    4 flags: 1 = summed, 2 = awaiting, 4 = there is an heir
+ *       72    4 flags: 1 = summed, 2 = awaiting, 4 = there is a successor
  *       76    4 marks in use
- *       80 1024 marks: time, row
+ *       80 1024 marks: time, entry number
  *     1104 4096 the digest's buckets
- *     5200   16 the gap of the labels: from, to
- *     5216 1024 their sums
+ *     5200   16 the gap of the metadata sums: from, to
+ *     5216 1024 the metadata sums
  *     6240    8 the time before which records are inherited
  *     6248    4 CRC-32C of all before */
 #include "volume/engine/replica/digest_file.h"

@@ -1,4 +1,4 @@
-/* The part of a volume's ledger (ledger.h) that stands in B.ckp, behind the checkpoint that it belongs to.  Pure. */
+/* Encodes the persistent part of the digest state (digest_state.h), which follows its checkpoint in B.ckp. Pure. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_DIGEST_FILE_H
 #define DFS_VOLUME_ENGINE_REPLICA_DIGEST_FILE_H
 
@@ -13,16 +13,16 @@
 
 struct digest_persistent {
     uint64_t newest_ns, agreed_ns, forgot_ns; /* as in replica_facts */
-    uint64_t inherited_ns;                    /* the same */
-    uint64_t awaited_ns;                      /* the agreed cut when `awaiting` began */
+    uint64_t inherited_ns;                    /* as in replica_facts */
+    uint64_t awaited_ns;                      /* the agreed watermark when `awaiting` was set */
     bool awaiting;
-    bool summed;                              /* else the buckets have only what has changed */
+    bool summed; /* if false, the buckets hold only the changes */
     struct time_marks marks;
     uint64_t buckets[DIGEST_BUCKETS];
     struct meta_sums meta_sums;
 };
 
-/* The .idx of a vacuum that is about to take the volume's place: the ledger's times hold for that one, too. */
+/* Identifies the .idx of a vacuum that is about to replace the volume's. The saved times are valid for that .idx too. */
 struct digest_successor {
     bool named;
     uint32_t idx_crc;
@@ -32,13 +32,13 @@ struct digest_successor {
 struct digest_file {
     struct digest_persistent kept;
     uint64_t closed_ns, live_count;
-    uint32_t end_crc; /* of the last bytes of the .dat that the checkpoint covers: equal rows do not prove equal records */
+    uint32_t end_crc; /* of the last bytes of the .dat that the checkpoint covers: equal entries do not prove equal records */
     struct digest_successor successor;
 };
 
-/* With a CRC of its own: the checkpoint in front counts without it. */
+/* The encoding has its own CRC, so the checkpoint before it is valid without it. */
 void digest_file_encode(const struct digest_file *f, uint8_t out[DIGEST_FILE_BYTES]);
-/* rows: those that the checkpoint covers.  DFS_ECORRUPT, and *out is not to be used. */
+/* rows: the number of index entries that the checkpoint covers. After DFS_ECORRUPT, *out must not be used. */
 int digest_file_decode(struct bytes in, uint64_t rows, struct digest_file *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Maintains the digest, the watermarks and the recent tombstone times of one replica in memory. */
 #include "volume/engine/replica/digest_state.h"
 
 #include <stdlib.h>
@@ -9,12 +10,12 @@
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/map/needle_map.h"
 
-/* Above the generation. */
+/* Flags above the 32 bits of the generation. */
 #define GUARD_GIVEN (1ull << 32)
 #define GUARD_BACKFILLING (1ull << 33)
 #define GUARD_AWAITS (1ull << 34)
 
-/* Never the same twice, nor one that a process before had. */
+/* Returns a number that neither this process nor an earlier one has used. */
 static uint64_t unique_number(void)
 {
     static _Atomic uint64_t next;
@@ -114,7 +115,7 @@ uint64_t digest_state_guard_pack(struct replica_guard guard)
 
 void digest_state_set_guard(struct digest_state *l, uint64_t packed)
 {
-    /* At the end of a fill, too, and first: what was noted while it lasted is void. */
+    /* The era also changes when a backfill ends, and before the guard does: rollback entries from the backfill are invalid. */
     if (((atomic_load(&l->guard) | packed) & GUARD_BACKFILLING) != 0)
         atomic_store(&l->era, unique_number());
     atomic_store(&l->guard, packed);
@@ -144,13 +145,13 @@ bool digest_state_blocks_vacuum(const struct digest_state *l)
 
 /* ---- versions ---- */
 
-/* A step ends with the multiple of WATERMARK_STEP_NS that it is named after. */
+/* Step n ends at n * WATERMARK_STEP_NS. */
 static uint64_t step_of(uint64_t time_ns)
 {
     return time_ns / WATERMARK_STEP_NS + (time_ns % WATERMARK_STEP_NS != 0);
 }
 
-/* The date may be that of a restore.  A copy that returns would then give up all that was written since the backup. */
+/* The mtime may be that of a restore. A returning replica would then discard everything written since the backup. */
 static void withdraw_guess(struct digest_state *l)
 {
     if (l->kept.agreed_ns != 0 || l->kept.forgot_ns != l->guessed_ns || l->last_record_ns >= l->guessed_ns)
@@ -160,13 +161,13 @@ static void withdraw_guess(struct digest_state *l)
     digest_state_publish(l);
 }
 
-/* Before the agreed cut moves or is relied on: so it is still the one at which the guard began to await. */
+/* Runs before the agreed watermark moves or is used, so that it still has its value from when `awaits` was set. */
 static void follow_guard(struct digest_state *l)
 {
     bool awaits = digest_state_guard(l).awaits;
 
     if (atomic_load(&l->guard) == 0)
-        return; /* none was given since the start */
+        return; /* no guard has been set since the start */
     if (awaits && !l->kept.awaiting)
         l->kept.awaited_ns = l->kept.agreed_ns;
     l->kept.awaiting = awaits;
@@ -229,7 +230,7 @@ void digest_state_replace(struct digest_state *l, uint64_t key, const struct nee
 
 void digest_state_inherit(struct digest_state *l, uint64_t time_ns)
 {
-    follow_guard(l); /* each comparison begins here */
+    follow_guard(l); /* every reconciliation starts here */
     if (time_ns <= l->kept.inherited_ns)
         return;
     l->kept.inherited_ns = time_ns;
@@ -264,7 +265,7 @@ void digest_state_remember(struct digest_state *l, uint64_t key, uint64_t time_n
         digest_state_drop_recent(l, key_table_mean(&l->recent));
 }
 
-/* ---- cuts ---- */
+/* ---- watermarks ---- */
 
 int digest_state_at(const struct digest_state *l, uint64_t watermark_ns, uint64_t *out)
 {

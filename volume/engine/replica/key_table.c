@@ -1,4 +1,4 @@
-/* Linear probing; at most half of the slots are taken. */
+/* A hash table with linear probing, kept at most half full. */
 #include "volume/engine/replica/key_table.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* See labels.h. */
+/* Hashes the metadata of records, and keeps a sum of the hashes for each digest bucket. */
 #include "volume/engine/replica/meta_sums.h"
 
 #include "needle/crc.h"
@@ -39,7 +39,7 @@ void meta_sums_skip_to(struct meta_sums *l, uint64_t rows)
     if (rows == l->rows)
         return;
     if (rows < l->rows || (l->gap_from < l->gap_to && l->gap_to != l->rows))
-        *l = (struct meta_sums){0}; /* there is room for one gap */
+        *l = (struct meta_sums){0}; /* only one gap can be represented */
     if (l->gap_from >= l->gap_to)
         l->gap_from = l->rows;
     l->gap_to = l->rows = rows;

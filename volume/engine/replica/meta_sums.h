@@ -1,6 +1,6 @@
-/* Sums over what neither a record's checksum nor the digest covers: flags, name, type, date, ttl and pairs, its label.  By them
- * scrub sees that a label has changed, and which copy has the right one.  They are this copy's own, and never compared with a
- * sister's.  Dead records stay in them, so an overwrite reads nothing for them.  Pure. */
+/* Sums over the metadata that neither a record's checksum nor the digest covers: flags, name, MIME type, date, TTL and pairs.
+ * Scrub uses them to detect changed metadata, and to tell which replica has the original. They are local to a replica, and never
+ * compared with a peer's. Dead records stay in the sums, so an overwrite needs no extra read. Pure. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_META_SUMS_H
 #define DFS_VOLUME_ENGINE_REPLICA_META_SUMS_H
 
@@ -10,18 +10,18 @@
 #include "needle/needle.h"
 #include "volume/engine/store_replica.h"
 
-/* Zeroed memory: those of an empty volume. */
+/* A zeroed struct describes an empty volume. */
 struct meta_sums {
-    uint64_t rows;             /* of the .idx */
-    uint64_t gap_from, gap_to; /* rows that the writer has not seen: they are left out until scrub has read them */
+    uint64_t rows;             /* entries of the .idx */
+    uint64_t gap_from, gap_to; /* entries that the writer has not seen; excluded until scrub has read them */
     uint16_t sums[DIGEST_BUCKETS];
 };
 
-/* 0 for a record that has none. */
+/* Returns 0 for a record without metadata. */
 uint16_t meta_hash(uint8_t version, const struct needle *n);
-/* The record of the next row. */
+/* Adds the record of the next index entry. */
 void meta_sums_add(struct meta_sums *l, uint8_t version, const struct needle *n);
-/* The .idx has so many rows now, and the new ones are not known. */
+/* Advances to an .idx of `rows` entries, where the metadata of the new ones is unknown. */
 void meta_sums_skip_to(struct meta_sums *l, uint64_t rows);
 
 static inline bool meta_sums_cover(const struct meta_sums *l, uint64_t row)

@@ -1,5 +1,5 @@
-/* A sister's versions go through the writer's batches like any other write, so they share its turns, its flushes and its ways to
- * fail.  The caller's thread verifies them before, and looks up what the writer would have to wait for. */
+/* Merges versions from a peer replica. They go through the writer's batches like any other write, and share their scheduling,
+ * flushes and failures. The calling thread verifies them first, and does the reads that would block the writer. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
@@ -11,9 +11,9 @@
 #include "volume/engine/replica/replica_rules.h"
 #include "volume/engine/replica/replica_view.h"
 
-/* Versions that are handed to the writer together.  Writes of clients wait behind them. */
+/* Versions passed to the writer at once. Clients' writes queue behind them. */
 #define PART_VERSIONS APPEND_BATCH_RECORDS_MAX
-/* A second round is for what had to be looked up, more for what has changed meanwhile. */
+/* The second round handles versions that needed a lookup; further rounds handle concurrent changes. */
 #define ROUNDS_MAX 5u
 
 struct merge {
@@ -52,7 +52,7 @@ static int decode_record(uint8_t version, struct merged *m)
     return m->intact || v->as_it_is ? 0 : DFS_ECORRUPT;
 }
 
-/* Leaves DFS_EAGAIN in a write that is for the writer. */
+/* Sets rc to DFS_EAGAIN in a write that must go to the writer. */
 static void prepare(struct merge *g, struct merged *m, struct replica_version *v)
 {
     *m = (struct merged){.call = &g->call, .version = v};
@@ -61,7 +61,7 @@ static void prepare(struct merge *g, struct merged *m, struct replica_version *v
         .fid = {.volume_id = g->volume->id, .key = v->key},
         .is_delete = v->record.n == 0,
         .append_at_ns = max_u64(g->version == NEEDLE_V3 ? v->time_ns : 0, TOMBSTONE_TIME_MIN_NS),
-        .durability = DURABILITY_GROUP, /* a torn record with a row would count in the digest as a whole one */
+        .durability = DURABILITY_GROUP, /* an indexed torn record would count in the digest as complete */
         .privileged = true,
         .merged = m,
         .rc = v->rc,
@@ -72,7 +72,7 @@ static void prepare(struct merge *g, struct merged *m, struct replica_version *v
         m->write.append_at_ns = TOMBSTONE_TIME_MIN_NS;
 }
 
-/* Leaves DFS_EAGAIN in the last version of each key. */
+/* Sets rc to DFS_EAGAIN in the last version of each key, and to DFS_EEXIST in the others. */
 static int pick_last_versions(struct replica_version *v, uint32_t count)
 {
     struct key_table seen = {0};
@@ -87,7 +87,7 @@ static int pick_last_versions(struct replica_version *v, uint32_t count)
     return rc;
 }
 
-/* ---- what the writer asks ---- */
+/* ---- lookups for the writer ---- */
 
 static bool data_verify(const struct volume_gen *gen, uint64_t pos, const struct needle *n, char *buf)
 {
@@ -110,7 +110,7 @@ static int look_at_old(const struct replica_view *view, struct merged *m)
     char *buf;
 
     if (old->revision != view->gen->revision)
-        return 0; /* it will ask again */
+        return 0; /* the writer will request it again */
     _Static_assert(CHUNK_BYTES >= NEEDLE_TRAILER_MAX, "one buffer serves for both");
     buf = malloc(CHUNK_BYTES);
     if (buf == NULL)
@@ -186,7 +186,7 @@ static int begin_on_writer(struct volume *v, void *arg)
     return 0;
 }
 
-/* From a command, so that they make one batch. */
+/* Runs as one command, so that the writes form one batch. */
 static int queue_on_writer(struct volume *v, void *arg)
 {
     struct merge *g = arg;
@@ -204,7 +204,7 @@ static int queue_on_writer(struct volume *v, void *arg)
     return rc;
 }
 
-/* The error that ends the call, else DFS_EAGAIN while some are undecided. */
+/* Returns the error that ends the call; otherwise DFS_EAGAIN while some versions are undecided. */
 static int state_of_part(const struct merge *g)
 {
     int state = 0;

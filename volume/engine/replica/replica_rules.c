@@ -1,3 +1,4 @@
+/* Orders writes, rollbacks and versions from peers against the local version of their key. */
 #include "volume/engine/replica/replica_rules.h"
 
 #include "needle/err.h"
@@ -6,25 +7,25 @@
 #include "volume/engine/replica/version_id.h"
 #include "volume/engine/volume.h"
 
-/* ---- what is there ---- */
+/* ---- the local version ---- */
 
 static bool has_times(const struct needle_write *w)
 {
     return w->volume->sb.version == NEEDLE_V3;
 }
 
-/* Of the key's present version, live or not; 0: there is none, or it is not known any more. */
+/* Returns the time of the key's current version, live or not; 0 if there is none, or if it is no longer known. */
 static uint64_t time_here(const struct needle_write *w)
 {
     const struct digest_state *l = w->volume->digest_state;
 
     if (!w->old.live || !has_times(w))
         return key_table_get(&l->recent, w->fid.key);
-    /* No checksum covers the time.  One that cannot be must not make its record win for ever. */
+    /* No checksum covers the time. An impossible time must not make its record win forever. */
     return w->old.append_at_ns <= l->kept.newest_ns ? w->old.append_at_ns : 0;
 }
 
-/* But for the time. */
+/* Returns whether w equals the local version, apart from the time. */
 static bool is_alike(const struct needle_write *w)
 {
     if (w->is_delete || !w->old.live)
@@ -42,7 +43,7 @@ bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
     return false;
 }
 
-/* A write that was sent in several rounds may have replaced itself: what counts is what the first of them found here. */
+/* A write that was sent in several rounds may have replaced itself. What matters is the version that its first round replaced. */
 static bool rollback_applies(const struct needle_write *w, const struct rollback_log *rollbacks, uint64_t time_ns)
 {
     const struct digest_state *l = w->volume->digest_state;
@@ -80,7 +81,7 @@ static int decide_write(struct needle_write *w, const struct rollback_log *rollb
     return w->undo.count == 0 || rollback_applies(w, rollbacks, here_ns) ? 0 : DFS_ESTALE;
 }
 
-/* ---- a sister's versions ---- */
+/* ---- versions from a peer ---- */
 
 static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
 {
@@ -89,7 +90,7 @@ static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
     return here_ns <= yields_ns && (has_times(w) || yields_ns != 0);
 }
 
-/* The record here stays if it verifies. */
+/* The local record is kept if it is intact. */
 static int decide_same_version(struct needle_write *w)
 {
     const struct merged *m = w->merged;
@@ -196,7 +197,7 @@ void replica_rules_stored(const struct needle_write *w, const struct needle *n, 
     if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(l).backfilling)
         rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&l->era), n->key, w->stamped_ns, old_ns, w->old.checksum,
                                                              w->old.live, w->merged != NULL});
-    /* Where a later version has given way, the ring cannot tell any more what was there before that one. */
+    /* Once an older version has replaced a later one, the ring can no longer give digests from before the later one. */
     if (old_max_ns > w->stamped_ns)
         l->steps_from_ns = max_u64(l->steps_from_ns, old_max_ns);
     if (w->old.live)

@@ -1,3 +1,4 @@
+/* Reads the index and the records of a volume concurrently with its writer. */
 #include "volume/engine/replica/replica_view.h"
 
 #include <fcntl.h>
@@ -36,7 +37,7 @@ int replica_view_advance(struct replica_view *view)
     return v->idx_behind ? DFS_EBUSY : 0;
 }
 
-/* A vacuum that was exchanging the files has done so before this runs, and no other one will. */
+/* A vacuum that was swapping the files has finished before this runs, and no other vacuum will swap them. */
 static int open_on_writer(struct volume *v, void *arg)
 {
     struct replica_view *view = arg;
@@ -95,7 +96,7 @@ int replica_view_each_entry(struct replica_view *view, uint64_t from, uint64_t t
         size_t count = to - from < PIECE_ROWS ? (size_t)(to - from) : PIECE_ROWS;
         struct idx_row row;
 
-        rc = replica_access_error(view->volume); /* whoever closes the volume waits for its readers */
+        rc = replica_access_error(view->volume); /* closing the volume waits for its readers */
         if (rc == 0 && disk_read(view->idx_fd, piece, count * row_bytes, from * row_bytes, NULL) != 0)
             rc = DFS_EIO;
         for (size_t i = 0; i < count && rc == 0; i++) {

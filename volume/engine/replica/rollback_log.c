@@ -1,3 +1,4 @@
+/* A ring buffer of recent writes, used to decide whether a rollback applies. */
 #include "volume/engine/replica/rollback_log.h"
 
 #include <stdlib.h>

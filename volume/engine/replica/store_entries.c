@@ -1,4 +1,4 @@
-/* See store_entries.h. */
+/* Lists a replica's index entries, looks them up by key, and reads their records. */
 #include "volume/engine/store_entries.h"
 
 #include <stdlib.h>
@@ -9,10 +9,10 @@
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/volume_vif.h"
 
-/* What one page of a walk may cost. */
+/* Limits on the work for one page of a walk. */
 #define PAGE_INDEX_ROWS (4u << 20)
 #define PAGE_READ_BYTES (4u << 20)
-/* Longer than the pause between two calls of one copy. */
+/* Longer than the pause between two requests of one peer. */
 #define HOLD_MS 10000u
 #define PAGE_FULL 1
 
@@ -22,7 +22,7 @@ static void close_view(struct replica_view *view, struct entry_page *page)
     replica_view_close(view);
 }
 
-/* A record that cannot be read must not keep all the others from being compared. */
+/* An unreadable record must not keep the others from being compared. */
 static int describe(struct replica_view *view, const struct idx_row *row, bool keys_only, struct replica_entry *out)
 {
     bool deletes = idx_row_deletes(row);
@@ -154,7 +154,7 @@ struct extent {
     size_t bytes; /* 0: there is nothing to read */
 };
 
-/* Cuts the page to the records that fit. */
+/* Shortens the page to the records that fit. */
 static int locate(struct replica_view *view, const struct record_read *read, struct entry_page *page, struct extent *at)
 {
     size_t left = read->room;
@@ -191,7 +191,7 @@ static bool is_over(uint8_t version, const struct record_read *read, const struc
     return true;
 }
 
-/* Of a record that would go in pieces: its ttl stands in the last one. */
+/* Checks the expiry of a record that would be sent in pieces, whose TTL is in the last piece. */
 static bool long_one_is_over(const struct volume_gen *g, const struct record_read *read, struct replica_entry *row,
                              struct extent at)
 {
@@ -208,7 +208,7 @@ static bool long_one_is_over(const struct volume_gen *g, const struct record_rea
     return over;
 }
 
-/* The bytes stand in the buffer, at or behind what is used of it. */
+/* `record` is already in the buffer, at or after read->used. */
 static void keep_record(uint8_t version, struct record_read *read, struct bytes record, struct replica_entry *row)
 {
     struct needle n;
@@ -223,7 +223,7 @@ static void keep_record(uint8_t version, struct record_read *read, struct bytes 
     read->used += record.n;
 }
 
-/* Neighbours come with one call; after an error one by one, to find the record that has it. */
+/* Reads adjacent records with one call. After an error it reads them one by one, to find the record that fails. */
 static void read_extents(const struct volume_gen *g, struct record_read *read, struct entry_page *page, const struct extent *at)
 {
     bool singly = false;

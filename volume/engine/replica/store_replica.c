@@ -1,4 +1,4 @@
-/* The short calls of store_replica.h. */
+/* The calls of store_replica.h that only read or update the digest state. */
 #include "volume/engine/store_replica.h"
 
 #include <string.h>
@@ -119,7 +119,7 @@ static int run_forget(struct volume *v, const struct digest_call *c)
     l->kept.forgot_ns = c->time_ns;
     rc = volume_index_save_digest(v, NULL);
     if (rc != 0)
-        l->kept.forgot_ns = before_ns; /* or the next call would take it for saved */
+        l->kept.forgot_ns = before_ns; /* otherwise the next call would assume that it is saved */
     digest_state_publish(l);
     return rc;
 }

@@ -1,3 +1,4 @@
+/* Maintains a bounded table of marks that map append times to index entries. */
 #include "volume/engine/replica/time_marks.h"
 
 #include <float.h>
@@ -12,7 +13,7 @@ static bool is_pinned(const struct time_mark *mark, const uint64_t *pinned_ns, s
     return false;
 }
 
-/* Drops the mark that leaves the smallest gap, measured by the rows behind that gap.  The last one stays. */
+/* Drops the mark that leaves the smallest gap, relative to the number of entries after the gap. The last mark is kept. */
 static void thin_out(struct time_marks *m, uint64_t rows, const uint64_t *pinned_ns, size_t pinned_count)
 {
     double least = DBL_MAX;

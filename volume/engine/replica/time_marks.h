@@ -1,6 +1,6 @@
-/* Where in an .idx the versions after some time begin.  Rows stand in the order of their arrival, not of their times, so they
- * cannot be searched.  Marks are dense near the end and thin out towards the front: what is read in vain is a small part of what
- * has to be read.  Pure. */
+/* A sparse index from append times to entries of an .idx. The entries are in order of arrival and not of time, so a binary
+ * search is impossible. Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those it
+ * needs. Pure. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_TIME_MARKS_H
 #define DFS_VOLUME_ENGINE_REPLICA_TIME_MARKS_H
 
@@ -10,17 +10,17 @@
 #define TIME_MARKS_MAX 64u
 
 struct time_mark {
-    uint64_t time_ns, row; /* no version in front of this row is later */
+    uint64_t time_ns, row; /* no version before entry `row` is later than time_ns */
 };
 
 struct time_marks {
     uint32_t count;
-    struct time_mark at[TIME_MARKS_MAX]; /* neither times nor rows fall */
+    struct time_mark at[TIME_MARKS_MAX]; /* neither times nor entry numbers decrease */
 };
 
-/* Appends a mark.  Another one may go for it, but none that answers for one of the few pinned times. */
+/* Appends a mark. If the table is full it drops another mark, but never one that is needed to look up a pinned time. */
 void time_marks_add(struct time_marks *m, struct time_mark mark, const uint64_t *pinned_ns, size_t pinned_count);
-/* All versions later than time_ns have this row or one behind it. */
+/* All versions later than time_ns are at or after the returned entry. */
 uint64_t time_marks_entry_after(const struct time_marks *m, uint64_t time_ns);
 
 #endif

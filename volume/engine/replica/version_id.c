@@ -1,3 +1,4 @@
+/* Reads the identifying fields of records from a .dat. */
 #include "volume/engine/replica/version_id.h"
 
 #include <stdlib.h>
@@ -7,12 +8,12 @@
 #include "volume/engine/read/gen_read.h"
 
 #define WINDOW_BYTES (64u << 10)
-/* A record that ends this close behind the one before is likely to be followed by more. */
+/* A record that ends this close to the previous one is likely to be followed by more. */
 #define NEAR_BYTES (8u << 10)
-/* What the disk reads for a few bytes. */
+/* The least that the disk reads. */
 #define PAGE_BYTES 4096u
 
-/* A window that cannot be had is no error: the bad sector may be another record's. */
+/* A failure to read the window is not an error: the bad sector may belong to another record. */
 static void move_window(struct version_reader *r, uint64_t pos, uint64_t file_end)
 {
     size_t n = file_end - pos < WINDOW_BYTES ? (size_t)(file_end - pos) : WINDOW_BYTES;

@@ -1,4 +1,4 @@
-/* What tells one version of a needle from another, and its hash (needle/FORMAT.md).  Internal to the engine; any thread. */
+/* The fields that identify a version of a needle, and their hash (needle/FORMAT.md). Internal to the engine; any thread. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_VERSION_ID_H
 #define DFS_VOLUME_ENGINE_REPLICA_VERSION_ID_H
 
@@ -16,7 +16,7 @@ struct version_id {
     uint32_t cookie, size, checksum;
 };
 
-/* inherited_ns: that of the digest which it is for. */
+/* inherited_ns is that of the digest to which the hash is added. */
 static inline uint64_t version_hash(const struct version_id *id, uint64_t inherited_ns)
 {
     bool inherited = id->time_ns < inherited_ns;
@@ -32,18 +32,18 @@ static inline struct version_id version_id_of(uint8_t version, const struct need
     return (struct version_id){n->key, version == NEEDLE_V3 ? n->append_at_ns : 0, n->cookie, n->body_bytes, n->checksum};
 }
 
-/* Reads both ends of records; small ones that follow each other come with one call.  Zeroed but for gen. */
+/* Reads the header and trailer of records, and coalesces reads of small adjacent ones. Initialize it to zero, and set gen. */
 struct version_reader {
     const struct volume_gen *gen;
     uint64_t read_bytes; /* so far */
-    bool salvages;       /* by volume_gen_salvage() */
+    bool salvages;       /* read with volume_gen_salvage() */
 
     /* private */
     uint8_t *window;
     uint64_t window_pos, window_end, last_end;
 };
-/* Key and size are the row's, the rest is what stands at its place, unverified.  A tombstone has size 0, and time 0 if it has no
- * place.  Blocks.  DFS_EIO; DFS_ECORRUPT: the place is outside the file. */
+/* Takes key and size from the index entry, and the other fields from the record, unverified. A tombstone has size 0, and time 0
+ * if its entry has no offset. Blocks. DFS_EIO; DFS_ECORRUPT: the record lies outside the file. */
 int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out);
 void version_reader_release(struct version_reader *r);
 

@@ -1,4 +1,4 @@
-/* See platter.h. */
+/* Reads a file with O_DIRECT through a sliding window, and retries page by page after an error. */
 #include "volume/engine/scrub/direct_reader.h"
 
 #include <fcntl.h>
@@ -32,7 +32,7 @@ void direct_reader_close(struct direct_reader *p)
     p->window = NULL;
 }
 
-/* Whole pages, into the window from byte `at` on. */
+/* Reads whole pages into the window, starting at byte `at`. */
 static bool read_pages(const struct direct_reader *p, size_t at, size_t n)
 {
     uint64_t pos = p->window_pos + at;
@@ -59,7 +59,7 @@ static int read_page_by_page(struct direct_reader *p, size_t n)
     return rc;
 }
 
-/* The window doubles as long as reads follow each other. */
+/* The window doubles as long as reads are sequential. */
 static int move_window(struct direct_reader *p, uint64_t pos, size_t n)
 {
     uint64_t from = pos - pos % memory_page_bytes(), bytes = pos + n - from, before = p->window_end - p->window_pos;

@@ -1,4 +1,4 @@
-/* Folders by their disks: see store_health.h. */
+/* Groups data directories by disk, and reports the load and health of each disk. */
 #include "volume/engine/store_health.h"
 
 #include "needle/check.h"

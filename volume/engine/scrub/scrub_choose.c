@@ -1,9 +1,9 @@
-/* Which bytes a record in doubt had when it was written.
+/* Determines which bytes a suspect record had when it was written.
  *
- * A checksum covers only the data, here and on the sisters.  For the rest the judges are the digest and the labels that this
- * server's writer has kept: of all that is on offer for the records of a bucket, the right choice adds up to them.  So neither a
- * flipped field of ours nor one of a sister can win.  Where nothing adds up, only a record that does not verify is replaced, and
- * only by one that its remains bear witness to. */
+ * A record's checksum covers only its data. The other fields are checked against the digest and the metadata sums that the local
+ * writer has kept: among all candidates for the records of a bucket, the right combination adds up to those sums. A corrupt
+ * field, local or from a peer, therefore cannot win. If no combination adds up, only a record that fails verification is
+ * replaced, and only by a candidate that its remaining fields corroborate. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,23 +12,23 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
 
-/* For one bucket. */
+/* Per bucket. */
 #define COMBINATIONS_MAX (1u << 17)
-/* Each may have waited for a sister that is away. */
+/* Each failed fetch may have waited for an offline peer. */
 #define FAILED_FETCHES_MAX 4u
 
-/* ---- what is on offer ---- */
+/* ---- collecting candidates ---- */
 
 struct offer {
     struct scrub_run *run;
     struct suspect suspect;
     scrub_use_fn *use;
-    bool any;        /* somebody has shown a record that fits */
-    uint16_t meta_sum; /* of the last one */
-    uint8_t *record; /* the chosen one */
+    bool any;          /* some source has supplied a record that fits */
+    uint16_t meta_sum; /* of the last such record */
+    uint8_t *record;   /* the chosen record */
 };
 
-/* Whether it verifies, and is as long as the record in doubt. */
+/* Returns whether the record verifies and has the length of the suspect record. */
 static bool fits(struct offer *o, struct bytes record, struct version_id *id)
 {
     const struct idx_row *row = &o->suspect.seen.row;
@@ -73,7 +73,7 @@ static void add_candidate(struct offer *o, const struct version_id *id, unsigned
         d->candidates[d->candidate_count++] = c;
 }
 
-/* Where the end of the record is destroyed, key and size are all that is known of it. */
+/* If the record's trailer is destroyed, only its key and size are known, so any candidate is corroborated. */
 static bool corroborates(const struct scrub_run *r, const struct inspection *own, const struct version_id *id)
 {
     return id->checksum == own->id.checksum || crc32c_matches(id->checksum, own->data_crc) ||
@@ -98,10 +98,10 @@ static int note_offer(void *arg, struct bytes record)
     intact = (scrub_time_is_possible(o->run, d->seen.id.time_ns) ? LOCAL_TIME : 0) | (d->seen.header_agrees ? LOCAL_COOKIE : 0);
     add_candidate(o, &id, intact, corroborates(o->run, &d->seen, &id));
     add_candidate(o, &id, 0, false);
-    return DFS_ENOTFOUND; /* the next sister, too */
+    return DFS_ENOTFOUND; /* continue with the next peer */
 }
 
-/* The sister's record with the label that stands here, malloc'd.  NULL also where that label gives the data another meaning. */
+/* Returns the peer's record with the local metadata, malloc'd. Also NULL if that metadata changes the meaning of the data. */
 static uint8_t *with_own_metadata(struct offer *o, struct needle theirs, struct bytes data)
 {
     const unsigned meaning = NEEDLE_COMPRESSED | NEEDLE_CHUNK_MANIFEST | NEEDLE_HAS_TTL;
@@ -127,8 +127,8 @@ static uint8_t *with_own_metadata(struct offer *o, struct needle theirs, struct 
     return out;
 }
 
-/* SeaweedFS keeps another label of the same upload, so its record may be of another length.  Then only the checksum says that it
- * is the same version. */
+/* SeaweedFS stores different metadata for the same upload, so its record may have another length. Only the checksum then shows
+ * that it is the same version. */
 static int use_fitted(void *arg, struct bytes record)
 {
     struct offer *o = arg;
@@ -159,7 +159,7 @@ static int ask_memory(struct offer *o)
     return rc;
 }
 
-/* Fails only when the pass is to end. */
+/* Fails only if the pass is cancelled. */
 static int ask_all(struct offer *o)
 {
     struct scrub_run *r = o->run;
@@ -187,7 +187,7 @@ static int gather_candidates(struct scrub_run *r, struct suspect *d)
     return rc;
 }
 
-/* ---- the judge ---- */
+/* ---- choosing by the sums ---- */
 
 static struct suspect *suspect_at(const struct scrub_run *r, uint32_t number)
 {
@@ -206,7 +206,7 @@ static void count_in(struct total *t, const struct suspect *d, int sign)
     t->meta_sums += (uint16_t)(d->meta_covered ? sign * d->candidates[d->chosen].meta_sum : 0);
 }
 
-/* To keep a corrupt record is no choice where a sister has the same version. */
+/* Keeping a corrupt record is not a candidate if a peer has the same version. */
 static uint32_t candidates_to_try(const struct suspect *d)
 {
     uint32_t last = d->candidate_count - 1u;
@@ -217,7 +217,7 @@ static uint32_t candidates_to_try(const struct suspect *d)
     return d->candidate_count;
 }
 
-/* Counts on like an odometer.  False: it has come round. */
+/* Advances to the next combination like an odometer. Returns false after the last one, or at the limit. */
 static bool next_combination(struct scrub_run *r, const struct scrub_bucket *b, struct total *t)
 {
     for (struct suspect *d = suspect_at(r, b->suspects); d != NULL && ++t->steps < COMBINATIONS_MAX; d = suspect_at(r, d->next)) {
@@ -230,7 +230,7 @@ static bool next_combination(struct scrub_run *r, const struct scrub_bucket *b, 
     return false;
 }
 
-/* labels NULL: they are not asked. */
+/* If meta_sums is NULL, only the digest must match. */
 static bool search(struct scrub_run *r, const struct scrub_bucket *b, const uint16_t *meta_sums)
 {
     struct total t = {.hash = b->found, .meta_sums = b->meta_sums};
@@ -245,7 +245,7 @@ static bool search(struct scrub_run *r, const struct scrub_bucket *b, const uint
     return true;
 }
 
-/* Nothing speaks for a sister's label. */
+/* Without matching sums there is no evidence for a peer's metadata. */
 static void keep_own_metadata(struct scrub_run *r, const struct scrub_bucket *b)
 {
     for (struct suspect *d = suspect_at(r, b->suspects); d != NULL; d = suspect_at(r, d->next))
@@ -260,7 +260,7 @@ static void choose_corroborated(struct scrub_run *r, const struct scrub_bucket *
             d->chosen++;
 }
 
-/* True: the sums say that something else is wrong. */
+/* Returns true if the sums show that further records are wrong. */
 static bool choose_by_sums(struct scrub_run *r)
 {
     bool has_sums = r->summed && !r->overflows, more = false;
@@ -280,7 +280,7 @@ static bool choose_by_sums(struct scrub_run *r)
     return more;
 }
 
-/* In a bucket that does not add up, a record that verifies is in doubt if somebody has it otherwise. */
+/* In a bucket that does not add up, a record that verifies becomes suspect if another source has a different one. */
 static int compare_row(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
 {
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
@@ -316,7 +316,7 @@ int scrub_choose(struct scrub_run *r)
     return rc;
 }
 
-/* ---- what was chosen: fetched once more, so that no more than one record is in memory ---- */
+/* ---- fetching the chosen record again, so that only one record is in memory at a time ---- */
 
 static int take_offer(void *arg, struct bytes record)
 {

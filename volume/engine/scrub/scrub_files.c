@@ -14,7 +14,7 @@
 
 #define TAIL_BYTES 512u
 
-/* Zeros do not count: the writer may have left them, and no opening takes them for records. */
+/* Ignores zeros: the writer may have left them, and opening never mistakes them for records. */
 static uint64_t appended_to_dat(const struct volume *v, const struct volume_gen *g)
 {
     static const uint8_t zeros[TAIL_BYTES];
@@ -44,7 +44,7 @@ static int find_changes(struct volume *v, void *arg)
 
     out->idx_replaced = rc == DFS_ENOTFOUND || (rc == 0 && (named.st_dev != own.st_dev || named.st_ino != own.st_ino));
     out->idx_truncated = (uint64_t)own.st_size < v->idx_bytes;
-    if (!out->idx_truncated && !v->idx_behind) /* a failed write may have left a part of its rows */
+    if (!out->idx_truncated && !v->idx_behind) /* a failed write may have left some of its entries */
         out->idx_appended = (uint64_t)own.st_size - v->idx_bytes;
     if (!v->repair_put_off && v->appends.flight_count == 0)
         out->dat_appended = appended_to_dat(v, g);

@@ -1,4 +1,4 @@
-/* The rows of a pass, and which of them were live when it began. */
+/* Reads the index entries for a scrub pass, and determines which were live when the pass began. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
@@ -11,7 +11,7 @@
 
 struct snapshot {
     struct scrub_run *run;
-    uint64_t crc_bytes; /* of the .idx, whose CRC the writer knows */
+    uint64_t crc_bytes; /* length of the .idx whose CRC the writer knows */
     uint32_t crc;
 };
 
@@ -48,7 +48,7 @@ static int see_volume(struct volume *v, void *arg)
     return 0;
 }
 
-/* ---- rows ---- */
+/* ---- entries ---- */
 
 static int row_at(struct scrub_run *r, uint64_t number, struct idx_row *row)
 {
@@ -140,11 +140,11 @@ static int ask_map(struct scrub_run *r)
     return rc;
 }
 
-/* ---- what was written while the map was asked ---- */
+/* ---- keys written during the map lookups ---- */
 
 struct late_key {
     uint64_t key;
-    uint64_t live_row; /* counted from 1; 0 = it was not live */
+    uint64_t live_row; /* entry number, counted from 1; 0 = it was not live */
 };
 
 static int by_late_key(const void *a, const void *b)
@@ -170,7 +170,7 @@ static int find_last_rows(struct scrub_run *r, struct late_key *keys, size_t cou
     return 0;
 }
 
-/* For those keys the map was ahead of the pass.  Their last row in it tells. */
+/* For these keys the map was newer than the pass's snapshot, so their last entry in the snapshot decides. */
 static int mark_live_overtaken(struct scrub_run *r)
 {
     size_t count = (size_t)(r->idx.end / idx_row_bytes(r->volume->offset_width) - r->rows);
@@ -194,7 +194,7 @@ static int mark_live_overtaken(struct scrub_run *r)
 
 /* ---- the files ---- */
 
-/* A pass does not keep the old files of a vacuumed volume from going. */
+/* A pass stops after a vacuum, so that it does not keep the old files from being freed. */
 static int pace(void *arg, uint64_t bytes)
 {
     struct scrub_run *r = arg;

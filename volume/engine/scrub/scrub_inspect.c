@@ -1,4 +1,4 @@
-/* What stands at the place of a row, and whether it verifies. */
+/* Reads and verifies the record that an index entry points at. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "volume/engine/scrub/scrub_run.h"
 
 #define DAY_NS (86400 * 1000000000ull)
-/* 2010: before there were records with times. */
+/* The year 2010, before any record had a time. */
 #define EARLIEST_NS (14610 * DAY_NS)
 
 static int crc_of(struct scrub_run *r, uint64_t pos, uint64_t n, uint32_t *crc, bool *lost)
@@ -25,7 +25,7 @@ static int crc_of(struct scrub_run *r, uint64_t pos, uint64_t n, uint32_t *crc, 
     return 0;
 }
 
-/* Checksum and time are found by the row's size, whatever the header says. */
+/* The checksum and time are located by the size in the index entry, whatever the header says. */
 static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
 {
     uint8_t version = r->gen->version, head[NEEDLE_HEADER_BYTES + 4];

@@ -1,4 +1,4 @@
-/* A pass of scrub: read all, choose, write, and say what is left. */
+/* Runs a scrub pass: reads all records, chooses replacements, writes them, and reports the remaining faults. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -30,8 +30,9 @@ static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, ui
 
 /* ---- reading ---- */
 
-/* Nobody needs the data of a dead record, but a scan of the .dat needs its lengths, and a tombstone's time decides what wins.  Some
- * other writers' rows of deletions point at the record that they delete; those do not tile. */
+/* The data of a dead record is not needed, but a scan of the .dat needs its lengths, and a tombstone's time decides conflicts.
+ * Some other writers point a deletion's index entry at the deleted record; such volumes are not contiguous, and are not
+ * repaired. */
 static bool dead_needs_repair(const struct scrub_run *r, const struct inspection *seen)
 {
     uint64_t time_ns = seen->id.time_ns;
@@ -60,7 +61,7 @@ static int read_row(struct scrub_run *r, const struct idx_row *row, struct suspe
     return scrub_add_suspect(r, d);
 }
 
-/* ---- mending ---- */
+/* ---- repairing ---- */
 
 static int replace(struct scrub_run *r, const struct suspect *d)
 {
@@ -70,7 +71,7 @@ static int replace(struct scrub_run *r, const struct suspect *d)
     if (!suspect_is_repairable(d))
         return DFS_ENOTFOUND;
     if (!r->contiguous && !d->seen.header_agrees)
-        return DFS_ECORRUPT; /* it may be the row that is wrong */
+        return DFS_ECORRUPT; /* the index entry may be what is wrong */
     rc = scrub_fetch_chosen(r, d, &record);
     if (rc != 0)
         return rc;
@@ -79,7 +80,7 @@ static int replace(struct scrub_run *r, const struct suspect *d)
     return rc;
 }
 
-/* Somebody may have copied another file over this one.  Then nothing is written that no sister vouches for. */
+/* Another file may have been copied over this one. In that case only records that a peer confirms are written. */
 static bool is_same_file(const struct scrub_run *r)
 {
     uint64_t speak_for = r->intact_count, against = 0;
@@ -148,7 +149,7 @@ static int see_superblock(struct volume *v, void *arg)
     return volume_gen_peek(v) == r->gen ? 0 : DFS_ESTALE;
 }
 
-/* The writer is asked after the disk: it may have configured the volume anew. */
+/* The disk is read before the writer is asked, because the writer may have reconfigured the volume. */
 static int repair_superblock(struct scrub_run *r, bool same_file)
 {
     uint8_t right[SUPERBLOCK_BYTES];
@@ -169,8 +170,8 @@ static int repair_superblock(struct scrub_run *r, bool same_file)
     return 0;
 }
 
-/* A bucket that does not add up though no sister disputes a record: one that had changed was overwritten or deleted since, or
- * there is no other copy to tell which it is. */
+/* A bucket may not add up although no peer disputes a record. Then either a changed record has since been overwritten or
+ * deleted, or there is no other replica to show which record changed. */
 static void check_digest(struct scrub_run *r)
 {
     struct scrub_pass *pass = r->pass;
@@ -193,7 +194,7 @@ static void check_digest(struct scrub_run *r)
     }
 }
 
-/* On the writer.  The gap is closed by a pass that has read all of it. */
+/* Runs on the writer. A pass that has read the whole gap closes it. */
 static int update_meta_sums(struct volume *v, void *arg)
 {
     struct scrub_run *r = arg;
@@ -218,7 +219,7 @@ static int update_meta_sums(struct volume *v, void *arg)
     return 0;
 }
 
-/* A vacuum that is under way may have copied a record before it was mended. */
+/* A running vacuum may have copied a record before it was repaired. */
 static int check_repairs_persist(struct volume *v, void *arg)
 {
     return volume_gen_peek(v) == arg && v->vacuum == NULL ? 0 : DFS_ESTALE;

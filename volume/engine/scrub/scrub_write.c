@@ -1,7 +1,7 @@
-/* The only writes into the middle of an open .dat.
+/* Repairs records in place. These are the only writes into the middle of an open .dat.
  *
- * No length, row or digest changes, and only stretches that the disk has wrong are written.  So a crash at any point leaves
- * the record mended or still corrupt, and all others as they were. */
+ * No length, index entry or digest changes, and only ranges that are wrong on disk are written. A crash at any point therefore
+ * leaves the record repaired or still corrupt, and all other records unchanged. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,7 +24,7 @@ static int may_write(const struct scrub_run *r)
     return 0;
 }
 
-/* Whether every record with a byte in that page is going to be written anew.  Else a later read may yet bring it. */
+/* Returns whether every record with a byte in the page will be rewritten. Otherwise it is kept, since a later read may succeed. */
 static bool page_is_spare(const struct scrub_run *r, uint64_t page)
 {
     uint64_t end = page + memory_page_bytes(), covered = page == 0 ? SUPERBLOCK_BYTES : 0;
@@ -38,14 +38,15 @@ static bool page_is_spare(const struct scrub_run *r, uint64_t page)
     return covered == memory_page_bytes();
 }
 
-/* To write a part of a page the kernel reads the rest.  A whole one it just writes, and the disk then takes another sector. */
+/* To write part of a page, the kernel must read the rest. It writes a whole page without reading, and the disk remaps the
+ * sector. */
 static int write_lost_page(const struct scrub_run *r, uint64_t pos, const uint8_t *bytes, size_t n)
 {
     size_t page_bytes = memory_page_bytes();
     uint64_t page = pos - pos % page_bytes;
 
     if (page + page_bytes > r->dat.end)
-        return DFS_EIO; /* the writer's */
+        return DFS_EIO; /* the writer appends to this page */
     if (!page_is_spare(r, page))
         return DFS_ECORRUPT;
     uint8_t *whole = calloc(1, page_bytes);
@@ -59,7 +60,7 @@ static int write_lost_page(const struct scrub_run *r, uint64_t pos, const uint8_
     return rc;
 }
 
-/* Inside one page, over what is `there`, which differs; NULL: that cannot be read. */
+/* Writes within one page. `there` holds the current bytes, which differ; NULL if they are unreadable. */
 static int write_piece(const struct scrub_run *r, uint64_t pos, const uint8_t *bytes, size_t n, const uint8_t *there)
 {
     size_t from = 0, to = n;
@@ -74,7 +75,7 @@ static int write_piece(const struct scrub_run *r, uint64_t pos, const uint8_t *b
     return rc == DFS_EIO && there == NULL ? write_lost_page(r, pos, bytes, n) : rc;
 }
 
-/* bytes NULL: any that can be read will do.  Without `mends`, a difference is DFS_EIO. */
+/* If bytes is NULL, any readable content is accepted. Unless `repairs` is set, a difference is DFS_EIO. */
 static int compare(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n, bool repairs)
 {
     uint8_t *zeros = bytes == NULL ? calloc(1, memory_page_bytes()) : NULL;
@@ -110,9 +111,9 @@ int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_
     return rc == 0 ? compare(r, pos, bytes, n, false) : rc;
 }
 
-/* ---- records that no sister is asked for ---- */
+/* ---- records that are repaired without a peer ---- */
 
-/* A time that is lost becomes the oldest there is: it must not win over any version on a sister. */
+/* A lost time becomes the oldest possible one, so that it cannot win over any version on a peer. */
 static uint64_t time_for(const struct scrub_run *r, const struct inspection *seen)
 {
     return scrub_time_is_possible(r, seen->id.time_ns) ? seen->id.time_ns : 1;
@@ -127,7 +128,7 @@ static int write_bodiless(struct scrub_run *r, const struct inspection *seen)
     return scrub_write(r, needle_offset_bytes(seen->row.offset), record, n);
 }
 
-/* If its header is not enough, all of the body counts as data.  Those do not verify, so nobody is given them for a file. */
+/* If repairing the header is not enough, the whole body is declared data. That fails verification, so it is never served. */
 int scrub_reframe(struct scrub_run *r, const struct inspection *seen)
 {
     uint8_t head[NEEDLE_HEADER_BYTES + 4];

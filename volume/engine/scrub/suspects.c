@@ -1,4 +1,4 @@
-/* Reasons for a scrub: see store_health.h. */
+/* Reports the events that trigger a scrub: bad records found by readers, and changes to a volume's files. */
 #include "volume/engine/store_health.h"
 
 #include "needle/check.h"

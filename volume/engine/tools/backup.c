@@ -1,4 +1,4 @@
-/* dfs backup: every volume that the leader knows, each from one of its copies. */
+/* dfs backup: copies every volume that the leader knows from one of its replicas. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 #include "volume/engine/tools/mirror.h"
 #include "volume/engine/tools/tools.h"
 
-#define TRIES 3 /* a vacuum or a move may come in between */
+#define TRIES    3 /* a vacuum or a move may interfere */
 #define RETRY_MS 500u
 
 struct backup {
@@ -18,7 +18,7 @@ struct backup {
     struct console console;
     struct backup_dir backup_dir;
     struct catalog catalog;
-    uint64_t volumes, bytes, fetched_bytes; /* that are up to date */
+    uint64_t volumes, bytes, fetched_bytes; /* of the volumes that are up to date */
 };
 
 static const struct backup_volume *find(const struct backup_volume *like, const struct backup_volume *volumes, size_t count)
@@ -26,7 +26,7 @@ static const struct backup_volume *find(const struct backup_volume *like, const 
     return count > 0 ? bsearch(like, volumes, count, sizeof *volumes, backup_volume_compare) : NULL;
 }
 
-/* A guess at the work, for the progress bar. */
+/* Estimates the work, for the progress bar. */
 static uint64_t due_bytes(const struct backup *b, const struct backup_volume *listed)
 {
     const struct backup_volume *had = b->options->verify ? NULL : find(listed, b->backup_dir.volumes, b->backup_dir.count);
@@ -35,7 +35,7 @@ static uint64_t due_bytes(const struct backup *b, const struct backup_volume *li
     return 1 + (had != NULL && had->bytes[ARRIVAL_DAT] <= bytes ? bytes - had->bytes[ARRIVAL_DAT] : bytes);
 }
 
-/* The copy of the last run goes first: that costs least.  `asked` names who has failed. */
+/* Tries the replica of the last run first, because that is cheapest. `asked` names the server that failed. */
 static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT_MAX])
 {
     struct addr replicas[CATALOG_REPLICAS_MAX];
@@ -91,7 +91,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     b->bytes += m.volume.bytes[ARRIVAL_DAT];
 }
 
-/* Without replica sets, look-ups do not tell a lost volume from a deleted one. */
+/* Without replica sets, a lookup cannot distinguish a lost volume from a deleted one. */
 static void handle_unlisted(struct backup *b, struct backup_volume *n)
 {
     int rc = backup_dir_recover(&b->backup_dir, n);
@@ -117,7 +117,7 @@ static int write_info(struct backup *b)
     return rc == 0 ? 0 : console_error(&b->console, "cannot write in '%s': %s", b->backup_dir.dir, dfs_err_text(rc));
 }
 
-/* Before any volume, so that the label's ids cover all that is here. */
+/* Runs before any volume is copied, so that the ids in dfs.backup cover everything in the directory. */
 static int claim_backup_dir(struct backup *b)
 {
     const struct backup_info *now = &b->catalog.ids;

@@ -1,3 +1,4 @@
+/* Reads and writes the metadata of a backup directory, and commits updates of its volumes atomically. */
 #include "volume/engine/tools/backup_dir.h"
 
 #include <errno.h>
@@ -17,7 +18,7 @@
 const char *const backup_suffixes[ARRIVAL_FILES] = {".dat", ".idx", ".vif"};
 const char *const backup_next_suffixes[ARRIVAL_FILES] = {".next-dat", ".next-idx", ".next-vif"};
 
-/* ---- label and notes ---- */
+/* ---- metadata files ---- */
 
 struct field {
     const char *key;
@@ -132,7 +133,7 @@ static int read_volume_meta(const struct backup_dir *s, struct backup_volume *n)
     return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 int backup_volume_compare(const void *a, const void *b)
 {
@@ -211,7 +212,7 @@ int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume 
     return rc != DFS_ENOTFOUND ? rc : disk_open(backup_dir_path(s, n, backup_suffixes[file], path), O_RDONLY, fd);
 }
 
-/* The names that a note speaks of are on the disk before it. */
+/* The files that the metadata refers to must have durable names first. */
 static int write_volume_meta(const struct backup_dir *s, struct backup_volume *n, bool swapping)
 {
     char path[PATH_MAX];
@@ -262,7 +263,7 @@ int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n)
     return rc;
 }
 
-/* The note goes last, so that the next run finds what is left. */
+/* The metadata is removed last, so that the next run finds any remaining files. */
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n)
 {
     char path[PATH_MAX];

@@ -1,11 +1,11 @@
-/* The folder of a backup.  It looks like a data folder, so that check, export and show read it.
+/* A backup directory.  It is laid out like a data directory, so that check, export and show can read it.
  *
- *   dfs.backup           the label: whose backup it is, and how far its ids had come
- *   B.dat, B.idx, B.vif  a volume, as one of its copies had it
- *   B.backup             its note: how much of these is verified, and where it came from.  Without a note there is no volume
- *   B.next-dat, ...      files that are to take their place; they count from the moment that the note says "Swapping"
+ *   dfs.backup           the cluster that was backed up, and its highest ids
+ *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
+ *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist
+ *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
  *
- * Label and notes are JSON, and are replaced whole.  All calls block. */
+ * dfs.backup and B.backup are JSON, and are replaced atomically.  All calls block. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_BACKUP_DIR_H
 #define DFS_VOLUME_ENGINE_TOOLS_BACKUP_DIR_H
 
@@ -20,22 +20,22 @@
 
 struct backup_info {
     char cluster_id[UUID_BYTES + 1];
-    char
-        restored_id[UUID_BYTES + 1]; /* of the cluster that is restored from it, on however many machines; "" = there is no label */
+    char restored_id[UUID_BYTES + 1]; /* id of the restored cluster, the same on all machines; "" = dfs.backup is missing */
     uint64_t key_ceiling, max_volume_id;
-    uint64_t complete_s; /* when the last run began that has left nothing out; 0 = none has */
-    uint64_t volumes;    /* at least so many are here */
+    uint64_t complete_s; /* start time of the last complete run; 0 = none */
+    uint64_t volumes;    /* the backup holds at least this many */
 };
 
 struct backup_volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
     char server[ADDR_TEXT_MAX];
-    uint64_t bytes[ARRIVAL_VIF]; /* of .dat and .idx; zeros = nothing counts */
-    uint64_t crc[ARRIVAL_VIF];   /* CRC-32C of these bytes: a record's own covers neither its id, name and type, nor a deletion */
-    uint64_t has_crc;            /* the first backups had none */
+    uint64_t bytes[ARRIVAL_VIF]; /* of .dat and .idx; zeros = no valid data */
+    uint64_t crc[ARRIVAL_VIF];   /* CRC-32C of these bytes: a record's checksum covers neither its id, name and type, nor a
+                                  * deletion */
+    uint64_t has_crc;            /* backups by earlier releases have no CRC */
     uint64_t revision, offset_width;
-    uint64_t corrupt; /* files that no copy had sound */
+    uint64_t corrupt; /* files that were intact on no replica */
     uint64_t swapping;
 };
 
@@ -43,26 +43,28 @@ struct backup_dir {
     const char *dir;
     int lock_fd;
     struct backup_info info;
-    struct backup_volume *volumes; /* as they were at the opening, by id; one that cannot be read has no bytes */
+    struct backup_volume *volumes; /* as found at opening, sorted by id; bytes is zero if the metadata is unreadable */
     size_t count;
 };
 
 extern const char *const backup_suffixes[ARRIVAL_FILES], *const backup_next_suffixes[ARRIVAL_FILES];
 
-/* Locks and reads it; to_write makes the folder if need be.  1 after a complaint.  backup_dir_close() follows in any case. */
+/* Locks and reads the directory; to_write creates it if necessary. Returns 1 after printing an error. Always call
+ * backup_dir_close(). */
 int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c);
 void backup_dir_close(struct backup_dir *s);
 int backup_dir_write_info(const struct backup_dir *s);
-/* For qsort() and bsearch() of notes. */
+/* Compares struct backup_volume, for qsort() and bsearch(). */
 int backup_volume_compare(const void *a, const void *b);
 
-/* Returns out. */
+/* Formats the path of one of the volume's files into out, and returns out. */
 const char *backup_dir_path(const struct backup_dir *s, const struct backup_volume *n, const char *suffix, char out[PATH_MAX]);
-/* Opens the file that counts, for reading. */
+/* Opens the valid version of the file for reading. */
 int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd);
-/* Makes the note count, and the next files that there are.  They have been flushed. */
+/* Commits the metadata and any replacement files, which must have been flushed. */
 int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n);
-/* Reads the note of n's id and collection anew; finishes a commit that was cut short, or drops what came after the last one. */
+/* Rereads the metadata for n's id and collection. Finishes an interrupted commit, or discards what was written after the last
+ * one. */
 int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n);
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n);
 

@@ -1,3 +1,4 @@
+/* Parses and matches the list of volume ids and ranges in -volumes. */
 #include "volume/engine/tools/choice.h"
 
 #include "needle/err.h"

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* An empty text has all. */
+/* Returns whether the list contains id. An empty list contains every id. */
 bool volume_choice_has(const char *text, uint32_t id);
 
 #endif

@@ -1,3 +1,4 @@
+/* Prints the messages and the progress bar of the offline tools. */
 #include "volume/engine/tools/console.h"
 
 #include <stdarg.h>

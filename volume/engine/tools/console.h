@@ -1,4 +1,4 @@
-/* What a tool tells its user: lines, and on a terminal a bar below them.  Main thread. */
+/* The output of a tool: lines of text and, on a terminal, a progress bar below them. Main thread. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 #define DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 
@@ -9,24 +9,24 @@
 struct console {
     const char *tool;
     uint64_t total_bytes, done_bytes; /* of all volumes; of those that are finished */
-    int status;                       /* 1 after a complaint */
+    int status;                       /* 1 after an error */
 
     /* private */
     struct progress bar;
     uint64_t began_ms, drawn_ms;
 };
 
-/* Also starts the random numbers, and quiets the log but for errors.  Returns the status. */
+/* Also seeds the random number generator, and limits the log to errors. Returns the exit status. */
 int console_start(struct console *c, const char *tool);
-/* The volume at hand is done so far.  Cheap. */
+/* Reports how many bytes of the current volume are done. Cheap. */
 void console_progress(struct console *c, uint64_t bytes);
-/* Takes the bar away; returns the status. */
+/* Erases the progress bar, and returns the exit status. */
 int console_clear(struct console *c);
-/* A line on standard output. */
+/* Prints a line on standard output. */
 void console_say(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* A line on standard error; returns 1. */
+/* Prints a line on standard error, and returns 1. */
 int console_error(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* The same about the command line; returns EXIT_USAGE. */
+/* Prints a usage error, and returns EXIT_USAGE. */
 int console_usage(const char *tool, const char *why);
 
 #endif

@@ -53,7 +53,7 @@ static void put_entry(char type, struct bytes name, uint64_t time_s, struct byte
     put(zeros, (TAR_BLOCK - content.n % TAR_BLOCK) % TAR_BLOCK);
 }
 
-/* A stored name comes from a client: it must not lead anywhere. */
+/* A stored name comes from a client, so it must not be able to escape the directory. */
 static size_t name_entry(uint32_t volume_id, const struct needle *n, char out[ENTRY_NAME_MAX])
 {
     char *p = out + fid_format(&(struct fid){volume_id, n->cookie, n->key}, out);

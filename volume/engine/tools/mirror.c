@@ -1,3 +1,4 @@
+/* Fetches a volume into a backup directory, incrementally where possible, and verifies it. */
 #include "volume/engine/tools/mirror.h"
 
 #include <fcntl.h>
@@ -27,7 +28,7 @@ struct update {
     struct index_check check;
 };
 
-/* Writing is the first half of the work, and reading back the second. */
+/* Writing is the first half of the work, and verifying the second. */
 static void show_progress(const struct update *u, unsigned half, uint64_t pos)
 {
     uint64_t from = u->appends ? u->mirror->volume.bytes[ARRIVAL_DAT] : 0;
@@ -71,7 +72,7 @@ static int ask_status(struct update *u)
     return 0;
 }
 
-/* Each file is written from front to back, so its CRC comes by the way. */
+/* Each file is written sequentially, so its CRC is computed along the way. */
 static int write_piece(struct update *u, enum arrival_file file, struct bytes piece, uint64_t pos)
 {
     if (file != ARRIVAL_VIF)
@@ -79,7 +80,7 @@ static int write_piece(struct update *u, enum arrival_file file, struct bytes pi
     return disk_write(u->fd[file], piece.p, piece.n, pos);
 }
 
-/* Bytes of a file of the server.  They go to `memory`, or without that to the same place in `file`. */
+/* A byte range of a file on the server. It is stored in `memory` or, if that is NULL, at the same offset in `file`. */
 struct range {
     struct update *update;
     const char *suffix;
@@ -134,7 +135,7 @@ static int fetch_to_file(struct update *u, enum arrival_file file, uint64_t from
     return fetch((struct range){u, backup_suffixes[file], from, to, NULL, file});
 }
 
-/* ---- a copy that has only grown ---- */
+/* ---- a replica that has only grown ---- */
 
 static int open_file(struct update *u, enum arrival_file file, bool next)
 {
@@ -178,14 +179,14 @@ static int append(struct update *u)
     return rc;
 }
 
-/* ---- building anew ---- */
+/* ---- rebuilding ---- */
 
 struct build {
     struct update *update;
     struct needle_map *old_rows; /* the last record of each key */
     struct dat_scan old;
-    uint64_t row;  /* of the new index */
-    uint64_t done; /* the new .dat is written so far */
+    uint64_t row;  /* current entry of the new index */
+    uint64_t done; /* bytes of the new .dat written so far */
     uint8_t fingerprints[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
@@ -225,7 +226,8 @@ static void release_old(struct build *b)
     disk_close(&b->old.fd);
 }
 
-/* If it has changed, any name or type in it may be wrong.  But where no copy is sound, ours may be the last sound records. */
+/* If the old .dat has changed, any name or type in it may be wrong. But if no replica is intact, it may hold the last intact
+ * records. */
 static bool trusts_old(const struct build *b)
 {
     const struct mirror *m = b->update->mirror;
@@ -249,7 +251,7 @@ static bool trusts_old(const struct build *b)
     return false;
 }
 
-/* Where the old .dat has that version, and has it sound; else 0. */
+/* Returns the offset of an intact record of this version in the old .dat, or 0. */
 static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8_t fingerprint[RAW_FINGERPRINT_BYTES])
 {
     struct needle_scan_item item;
@@ -259,7 +261,7 @@ static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8
     if (idx_row_deletes(row) || needle_map_get(b->old_rows, row->key, &value) != 0 || value.size != row->size)
         return 0;
     uint64_t pos = needle_offset_bytes(value.offset);
-    if (dat_scan_time(&b->old, pos, row->size) != be64_get(fingerprint)) /* cheaper than to move the window there */
+    if (dat_scan_time(&b->old, pos, row->size) != be64_get(fingerprint)) /* cheaper than moving the scan window there */
         return 0;
     if (dat_scan_step(&b->old, pos, b->old.file_bytes, &item) != 0 || item.kind != NEEDLE_SCAN_RECORD)
         return 0;
@@ -294,7 +296,7 @@ static int fetch_fingerprints(struct build *b)
                                 b->fingerprints, ARRIVAL_IDX});
 }
 
-/* Records that are not here add up to one range, which is fetched before the next one that is. */
+/* Consecutive missing records form one range, which is fetched before the next record that the backup already has. */
 static int build_row(void *arg, const struct idx_row *row)
 {
     struct build *b = arg;
@@ -328,7 +330,7 @@ static int rebuild(struct update *u)
     return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);
 }
 
-/* ---- the end ---- */
+/* ---- verifying and committing ---- */
 
 static bool on_row_checked(void *arg)
 {
@@ -348,7 +350,7 @@ static bool holds_intact(struct build *b, uint64_t key)
            item.kind == NEEDLE_SCAN_RECORD && item.header.key == key && item.header.size == value.size;
 }
 
-/* A record whose mark is damaged, or whose server sends none, was fetched though it is here: ours may be the last sound one. */
+/* A record is fetched again if its fingerprint is damaged or the server sends none, but the backup may hold the last intact one. */
 static int protect_intact_records(struct update *u)
 {
     struct build b = {.update = u, .old.fd = -1};
@@ -381,7 +383,7 @@ static int verify(struct update *u)
     };
     int rc = index_check_run(&u->check);
     u->next.corrupt = u->check.bad_count;
-    /* A copy that is in ruins must not take the place of a good backup. */
+    /* A badly corrupted replica must not replace a good backup. */
     bool takes = rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX;
     return takes ? protect_intact_records(u) : rc;
 }

@@ -1,8 +1,8 @@
-/* Brings one volume of a backup up to one of its copies.
+/* Updates one volume of a backup from one of its replicas.
  *
- * While that copy has only grown, its new bytes are appended.  After a vacuum, or from another copy, the files are built anew
- * beside the old ones: of the records that are here already, and of ranges from the server for the rest.  What was written is read
- * back from the disk and verified before it counts. */
+ * If that replica has only grown, its new bytes are appended. After a vacuum, or for another replica, the files are rebuilt next
+ * to the old ones, from the records already in the backup and from ranges fetched for the rest. What was written is read from
+ * the disk and verified before it is committed. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
 #define DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
 
@@ -14,18 +14,18 @@ struct mirror {
     const struct backup_dir *backup_dir;
     struct console *console;
     struct grpc_caller *caller;
-    bool rebuilds;      /* also when the copy has only grown */
-    bool takes_corrupt; /* no copy is sound: the other files are worth having */
+    bool rebuilds;      /* rebuild even if the replica has only grown */
+    bool takes_corrupt; /* no replica is intact, so accept corrupt files in order to save the others */
     uint64_t due_bytes; /* the volume's part of the progress bar */
 
-    struct backup_volume volume; /* in and out; settled */
+    struct backup_volume volume; /* in and out; must have passed backup_dir_recover() */
 
     /* out */
-    uint64_t fetched_bytes; /* is added to */
+    uint64_t fetched_bytes; /* incremented */
     char why[GRPC_WHY_MAX]; /* of a failure, or "" */
 };
 
-/* Blocks.  After an error the volume is as it was.  DFS_ECORRUPT: a live file of that copy does not verify. */
+/* Blocks. After an error the volume is unchanged. DFS_ECORRUPT: a live file of the replica is corrupt. */
 int mirror_update(struct mirror *m, const struct addr *server);
 
 #endif

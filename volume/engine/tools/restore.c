@@ -1,6 +1,6 @@
-/* dfs restore: the volumes of a backup arrive in a store as they would from another server.
+/* dfs restore: imports the volumes of a backup into a store, in the same way as volumes from another server.
  *
- * The result is a cluster of its own.  So a restore that is only a drill cannot mix with the store that it came from. */
+ * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
@@ -13,7 +13,7 @@
 #include "volume/engine/tools/choice.h"
 #include "volume/engine/tools/tools.h"
 
-#define SLOTS 1000000u /* only room counts */
+#define SLOTS 1000000u /* only free space limits a restore */
 
 struct restore {
     const struct file_tool_options *options;
@@ -25,7 +25,7 @@ struct restore {
     bool left_out;
 };
 
-/* Sets *changed if it is not as the backup has written it. */
+/* Sets *changed if the file differs from what the backup wrote. */
 static int copy_file(struct restore *r, const struct backup_volume *n, struct arrival *a, enum arrival_file file, bool *changed)
 {
     uint32_t crc = 0;
@@ -127,7 +127,7 @@ static void restore_all(struct restore *r)
         console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
 }
 
-/* Folders are empty, or are those of a restore that was interrupted. */
+/* Each directory must be empty, or belong to an interrupted restore. */
 static int check_dirs(struct restore *r)
 {
     for (uint32_t i = 0; i < store_location_count(r->store); i++) {
@@ -142,7 +142,7 @@ static int check_dirs(struct restore *r)
     return 0;
 }
 
-/* The ids are safe before the first volume is there. */
+/* The ids are made durable before the first volume is restored. */
 static int populate_store(struct restore *r, master_seed_fn *seed, const char *master_dir)
 {
     const struct backup_info *l = &r->backup_dir.info;
@@ -161,7 +161,7 @@ static int populate_store(struct restore *r, master_seed_fn *seed, const char *m
     if (r->left_out)
         console_say(&r->console, "Fix the errors and run this command again before you start a server there: after that, the "
                                  "restore cannot be resumed.");
-    if (master_dir[0] != '\0') /* a dfs.ini of this machine would lead to the ports and peers of the store that was saved */
+    if (master_dir[0] != '\0') /* this machine's dfs.ini would select the ports and peers of the original cluster */
         console_say(&r->console, "Set these directories in dfs.ini, or try the restored cluster with: %s",
                     advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
     return 0;

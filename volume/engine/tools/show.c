@@ -1,4 +1,4 @@
-/* dfs show: superblock, rows and records in words. */
+/* dfs show: prints the superblock, index entries and records of a volume. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@
 struct showing {
     struct visit visit;
     bool rows;
-    struct fid fid; /* volume 0 = none is asked for */
+    struct fid fid; /* volume 0 = no file was requested */
     uint64_t row_number;
 };
 

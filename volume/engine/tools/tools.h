@@ -1,6 +1,6 @@
-/* The commands that work on the files of volumes: backup and restore; check, fix, export and show.  Used by cli only.
+/* The commands that work on volume files: backup, restore, check, fix, export and show. Used only by cli.
  *
- * Each blocks on the main thread, says what failed on standard error, and returns the exit status.  Any of them may be killed. */
+ * Each blocks on the main thread, prints errors on standard error, and returns the exit status. Each can be killed safely. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_TOOLS_H
 #define DFS_VOLUME_ENGINE_TOOLS_TOOLS_H
 
@@ -9,22 +9,22 @@
 
 struct file_tool_options {
     const char *masters;
-    const char *dirs, *master_dir; /* restore; a comma list, and one folder or "" */
+    const char *dirs, *master_dir; /* for restore: a comma-separated list, and one directory or "" */
     const char *volumes;           /* "3,7-12"; "" = all */
     bool verify, prune, rows;
 };
 
-/* NULL, or why the text is no list of volumes. */
+/* Returns NULL if the text is a valid list of volumes, or else the reason why not. */
 const char *volume_choice_check(const char *text);
 
-/* Makes a master's folder whose ids go on behind these; logs why it cannot. */
+/* Creates a master's directory whose ids continue after these. Logs any failure. */
 typedef int master_seed_fn(const char *dir, const char *cluster_id, uint64_t key_ceiling, uint32_t max_volume_id);
 
-/* argv: the folder of the backup. */
+/* argv: the backup directory. */
 int backup_main(const struct file_tool_options *o, int argc, char **argv);
 int restore_main(const struct file_tool_options *o, master_seed_fn *seed, int argc, char **argv);
 
-/* argv: data folders, or files of volumes.  show takes one, and then file ids. */
+/* argv: data directories or volume files. show takes one of them, followed by file ids. */
 int check_main(const struct file_tool_options *o, bool fix, int argc, char **argv);
 int export_main(const struct file_tool_options *o, int argc, char **argv);
 int show_main(const struct file_tool_options *o, int argc, char **argv);

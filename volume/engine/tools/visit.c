@@ -1,3 +1,4 @@
+/* Finds the volumes that a path names, checks that no server uses them, and opens each for a tool. */
 #include "volume/engine/tools/visit.h"
 
 #include <errno.h>
@@ -25,15 +26,15 @@ struct place {
     uint32_t chosen;
 };
 
-/* ---- a folder ---- */
+/* ---- a directory ---- */
 
 static bool is_chosen(const struct place *p, uint32_t id)
 {
     return (p->only_id == 0 || id == p->only_id) && volume_choice_has(p->visit->volumes, id);
 }
 
-/* SeaweedFS locks nothing.  But the kernel gives no lease on a file that is open for writing; it tells that to owner and root.
- * File systems without a device, such as NFS, may refuse leases for reasons of their own. */
+/* SeaweedFS takes no locks, but the kernel denies a read lease on a file that is open for writing. Only the owner and root can
+ * test this. File systems without a device, such as NFS, may deny leases for other reasons. */
 static bool is_being_written(const char *path)
 {
     struct stat st;
@@ -128,7 +129,7 @@ static int visit_place(const struct place *p)
     store_options_min_free(&o, (struct min_free){0});
     o.dirs[o.dir_count++] = p->dir;
     o.look_only = !p->visit->repairs;
-    log_threshold = p->visit->repairs ? LOG_WARNING : LOG_ERROR; /* each change is told */
+    log_threshold = p->visit->repairs ? LOG_WARNING : LOG_ERROR; /* log every repair */
     int rc = store_open(&o, &s);
     if (rc != 0)
         return rc;

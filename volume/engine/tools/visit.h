@@ -1,5 +1,4 @@
-/* Volumes that no server has open, one after the other.  The engine opens them, so a tool sees what a server would serve.
- * Main thread. */
+/* Opens offline volumes one after the other. The engine opens them, so a tool sees what a server would serve. Main thread. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_VISIT_H
 #define DFS_VOLUME_ENGINE_TOOLS_VISIT_H
 
@@ -11,8 +10,8 @@ struct visit {
     /* in */
     struct console console;
     const char *volumes;         /* choice.h */
-    bool repairs;                /* as at a server's start; else nothing is changed */
-    int (*use)(struct visit *v); /* an error is told, and the next volume follows */
+    bool repairs;                /* repair as a starting server does; otherwise nothing is changed */
+    int (*use)(struct visit *v); /* an error is printed, and the next volume follows */
 
     /* during use() */
     struct volume *volume;
@@ -20,12 +19,12 @@ struct visit {
     struct volume_info info;
 };
 
-/* path: a data folder, or any file of one volume.  Complains of what cannot be opened. */
+/* path is a data directory, or any file of one volume. Prints an error for whatever cannot be opened. */
 void visit_path(struct visit *v, const char *path);
 
-/* What the opening has found wrong, or has mended; else "". */
+/* Returns what opening the volume found wrong or repaired, or "". */
 const char *visit_load_warning(const struct visit *v);
-/* Calls fn for each live file, in the order of the .dat.  What it returns other than 0 ends the walk, and is returned. */
+/* Calls fn for each live file, in .dat order. A nonzero result of fn stops the iteration and is returned. */
 int visit_each_file(struct visit *v, int (*fn)(struct visit *v, const struct idx_row *row));
 
 struct record {
@@ -33,11 +32,11 @@ struct record {
     struct needle needle;
     struct bytes data;
 };
-/* Reads the record of a row, without comparing its checksum.  Free out->bytes in any case.  DFS_ECORRUPT, DFS_ENOMEM, DFS_EIO. */
+/* Reads the record of an entry without verifying its checksum. Always free out->bytes. DFS_ECORRUPT, DFS_ENOMEM, DFS_EIO. */
 int visit_read(const struct visit *v, const struct idx_row *row, struct record *out);
-/* With the cookie that stands where the row points, or with zeros. */
+/* Formats the file id of an entry, with the cookie found at its offset, or zeros. */
 void visit_fid_of(const struct visit *v, const struct idx_row *row, char out[FID_TEXT_MAX]);
-/* Names the file of a row that cannot be read for that reason. */
+/* Prints an error that the entry's file cannot be read because of rc. */
 void visit_report_unreadable(struct visit *v, const struct idx_row *row, int rc);
 
 #endif

@@ -1,11 +1,11 @@
-/* See deaths.h. */
+/* Scans a volume's index for overwritten and deleted versions, and reads when each was written and replaced. */
 #include "volume/engine/trash/dead_versions.h"
 
 #include <stdlib.h>
 
 #include "needle/err.h"
 
-/* Rows that are not live, in one share of the keys.  Neighbours stay together, because they do in the file. */
+/* Non-live entries per partition of the keys. Adjacent keys stay together, because they are adjacent in the file. */
 #define PARTITION_ENTRIES    (1u << 18)
 #define NEIGHBOUR_BITS 10
 #define CANCEL_CHECK_ENTRIES 1024u
@@ -14,13 +14,13 @@ struct scan {
     struct replica_view *view;
     const struct version_list *keys;
     uint64_t since_ns, partition, partitions;
-    uint64_t recent_pos; /* no record in front of it is as late as since_ns */
+    uint64_t recent_pos; /* all records before this offset are older than since_ns */
     uint64_t row, recent_row;
-    struct version_reader successors; /* they lie elsewhere in the file */
+    struct version_reader successors; /* a second reader, because successors are elsewhere in the file */
     struct version_list list;
 };
 
-/* Until the records are read, their places stand in for their times. */
+/* Until the records are read, their offsets serve as their times. */
 static int add_row(struct scan *s, const struct idx_row *row)
 {
     uint64_t pos = needle_offset_bytes(row->offset);
@@ -52,7 +52,7 @@ static struct idx_row row_of(const struct file_version *p)
     return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
 }
 
-/* One that gave way to an older version was never acknowledged; one that gave way to its own time was damaged. */
+/* Skips a version that was replaced by an older one (it was never acknowledged) or by one with the same time (it was damaged). */
 static bool read_dead_version(struct scan *s, struct file_version *p, const struct file_version *next)
 {
     struct idx_row row = row_of(p), next_row = row_of(next);

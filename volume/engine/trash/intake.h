@@ -1,13 +1,13 @@
-/* How things get into the attic.  Internal to the engine; blocks. */
+/* Moves dead versions and dropped volumes into the trash. Internal to the engine; blocks. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 #define DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 
 #include "volume/engine/volume.h"
 
-/* For a vacuum that has copied the live needles: boxes what has died lately and is in no box yet.  pace() is told the bytes, and
- * ends it by an error.  Lack of room is no error. */
+/* Writes the recently dead versions that are in no segment yet to a segment. Vacuum calls it after copying the live needles.
+ * pace() receives the number of bytes, and cancels by returning an error. Lack of space is not an error. */
 int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), void *arg);
-/* Takes the .dat of a closed volume, and links to its other files; the caller removes what is left.  A failure is logged. */
+/* Moves the .dat of a closed volume into the trash and hard-links its other files. The caller removes the rest. Logs a failure. */
 void trash_take_volume(struct volume *v);
 
 #endif

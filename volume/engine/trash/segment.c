@@ -1,4 +1,4 @@
-/* See box.h. */
+/* Writes, searches and purges trash segments. */
 #include "volume/engine/trash/segment.h"
 
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 #define ENTRIES_PER_READ  64u
 #define DIRTY_BYTES (8u << 20)
 #define HOUR_NS 3600000000000ull
-/* For more keys than this, reading all rows is cheaper than searching. */
+/* For more keys than this, reading all entries is cheaper than a binary search for each. */
 #define SEARCHED_KEYS_MAX 16u
 
 /* ---- writing ---- */
@@ -43,7 +43,7 @@ static int write_entries(int fd, const struct version_list *list, uint8_t *buf)
     return rc;
 }
 
-/* Takes a span off the front of `rest`, whose n is not used. */
+/* Removes a span from the front of `rest` and returns it. rest->n is not used. */
 static struct trash_span next_span(struct trash_span *rest)
 {
     struct trash_span span = {.versions = rest->versions, .offset = rest->offset};
@@ -60,7 +60,7 @@ static struct trash_span next_span(struct trash_span *rest)
     return span;
 }
 
-/* Nobody is likely to read a box, so it leaves the page cache as it is written. */
+/* A segment is rarely read, so it is dropped from the page cache as it is written. */
 static int write_records(int fd, const struct version_list *list, char *buf, trash_source_fn *source, void *arg)
 {
     struct trash_span rest = {.versions = list->v, .count = list->count};
@@ -115,7 +115,7 @@ int segment_write(struct volume *v, const struct version_list *list, trash_sourc
         (void)disk_unlink(from);
     disk_close(&fd);
     free(buf);
-    if (rc == DFS_ENOTFOUND) /* it was removed under our hands */
+    if (rc == DFS_ENOTFOUND) /* the file was evicted while it was being written */
         return DFS_ENOSPC;
     if (rc != 0 && fd == -1)
         log_warning("cannot create a file in '%s/dfs.attic': %s", v->location->dir, dfs_err_text(rc));
@@ -134,7 +134,7 @@ void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns
         return;
     file_version_encode(&p, entry);
     int rc = trash_dir_create(v->location);
-    if (rc == 0) /* an hour more, so that it outlasts the write, which died a little later */
+    if (rc == 0) /* add an hour, so that the file outlasts the write, which died a little later */
         rc = disk_open(trash_dir_path(v, (written_ns / HOUR_NS + 2) * HOUR_NS, TRASH_ROLLBACK_SUFFIX, path), O_WRONLY | O_CREAT,
                        &fd);
     if (rc == 0)
@@ -151,8 +151,8 @@ void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns
 struct entries {
     int fd;
     uint64_t bytes, first_pos, count;
-    uint64_t pos; /* of the row that is being shown */
-    bool strict;  /* a read that fails is an error, and not damage to step over */
+    uint64_t pos; /* of the entry that is being visited */
+    bool strict;  /* a failed read is an error, and not damage to skip */
 };
 
 static int entries_open(const char *path, int flags, bool is_segment, struct entries *r)
@@ -174,7 +174,7 @@ static int entries_open(const char *path, int flags, bool is_segment, struct ent
     return 0;
 }
 
-/* No row of that key is in front of the one returned. */
+/* Returns an entry number at or before the first entry with this key. */
 static uint64_t entries_seek(const struct entries *r, uint64_t key)
 {
     uint64_t from = 0, to = r->count;
@@ -321,7 +321,8 @@ static int wipe_or_spare(void *arg, const struct file_version *p)
     return rc;
 }
 
-/* All goes that no sound row of another file claims: so does what a damaged row or an interrupted purge has left. */
+/* Zeroes every byte that no intact entry of another file refers to. This includes what a damaged entry or an interrupted purge
+ * left. */
 int segment_wipe(const char *path, const struct version_list *files)
 {
     struct wipe w = {.files = files};

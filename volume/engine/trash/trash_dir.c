@@ -1,4 +1,4 @@
-/* See loft.h. */
+/* Names, lists, expires and evicts the files of the trash directory. */
 #include "volume/engine/trash/trash_dir.h"
 
 #include <inttypes.h>
@@ -14,12 +14,12 @@
 #define NAME "dfs.attic"
 #define TIME_DIGITS 20
 #define STOP 1
-/* Kept free above -minFreeSpace for what is written between two looks: this part of the disk, or so many bytes if that is less. */
+/* Headroom above -minFreeSpace for what is written between two checks: this fraction of the disk, but at most HEADROOM_BYTES. */
 #define HEADROOM_PARTS 20u
 #define HEADROOM_BYTES (1ull << 30)
 
-/* All folders of the process, because several may share a disk.  Read-locked while files go, so that a slow disk holds up no
- * other.  Only the lock of the brakes is taken under it. */
+/* All data directories of the process, because several may share a disk. Eviction takes only the read lock, so that a slow disk
+ * does not delay the others. Only a trash guard's lock is taken under it. */
 static pthread_rwlock_t attached_lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct disk_location *attached;
 
@@ -101,7 +101,7 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
     return disk_list(dir, visit, &(struct walk){loc, volume_id, fn, arg});
 }
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 struct oldest {
     struct disk_location *loc;
@@ -109,7 +109,7 @@ struct oldest {
     char path[TRASH_PATH_MAX];
 };
 
-/* Notes of refused writes stay: they are tiny, and the writes may still be in a .dat. */
+/* Rollback files are never evicted: they are tiny, and the writes that they name may still be in a .dat. */
 static int note_oldest(void *arg, const struct trash_file *f)
 {
     struct oldest *o = arg;
@@ -131,7 +131,7 @@ static uint64_t free_bytes_of(const struct disk_location *loc)
     return disk_space(loc->dir, &space) == 0 ? space.free_bytes : 0;
 }
 
-/* `first` has the brakes of all folders on its disk. */
+/* The guard of `first` serves all directories on its disk. */
 static bool remove_oldest_locked(struct disk_location *first)
 {
     struct oldest o = {.loc = NULL};
@@ -175,7 +175,7 @@ static bool remove_oldest(dev_t dev)
     return removed;
 }
 
-/* A folder that was low is well again a quarter above its mark. */
+/* A directory that was low on space recovers at a quarter above its threshold. */
 static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
 {
     const struct min_free *keep = &loc->shared->options.min_free[loc->index];
@@ -189,7 +189,7 @@ uint64_t trash_dir_capacity(struct disk_location *loc)
     struct disk_space space;
 
     if (disk_space(loc->dir, &space) != 0)
-        return UINT64_MAX; /* the write will tell */
+        return UINT64_MAX; /* the write will report the error */
     uint64_t all = space.free_bytes + atomic_load(&loc->trash_bytes);
     return all - min_u64(all, kept_free(loc, &space));
 }
@@ -221,7 +221,7 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
     if (span_ns != 0 && trash_guard_follow_clock(&loc->trash_guard, span_ns))
         log_warning("the clock has jumped ahead, or the server was down for a long time: expiry of the trash in '%s' is postponed",
                     loc->dir);
-    (void)epoch_reclaim(loc->shared->epoch); /* the old .dat of a vacuum may still take room that nobody needs */
+    (void)epoch_reclaim(loc->shared->epoch); /* this may free the old .dat of a vacuum */
     expire_and_count(loc);
     while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&
            remove_oldest(loc->dev))
@@ -230,7 +230,7 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
         expire_and_count(loc);
 }
 
-/* ---- life ---- */
+/* ---- attach and detach ---- */
 
 static int remove_unfinished(void *arg, const struct trash_file *f)
 {
@@ -251,7 +251,8 @@ static int note_age(void *arg, const struct trash_file *f)
     return 0;
 }
 
-/* A file that should have gone long ago shows a jump since the server last ran.  Then only the newest one tells the time. */
+/* A file that should have expired long ago shows that the clock has jumped since the server last ran. The time of the newest
+ * file is then used instead of the clock. */
 static uint64_t time_at_start(struct disk_location *loc)
 {
     uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.trash_ns;

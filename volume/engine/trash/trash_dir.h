@@ -1,7 +1,9 @@
-/* The folder dfs.attic of a data folder: its names and its room.  Internal to the engine.  Calls block.
+/* Manages the file names and the space of the trash directory, dfs.attic in each data directory. Internal to the engine. Calls
+ * block.
  *
- * A name is TIME-B.SUFFIX, with B as in the volume's files.  TIME has 20 digits, so names are listed oldest first.  It is that of
- * the latest death in the file, in nanoseconds; the file goes -undoDays after it, or earlier when its disk needs the room. */
+ * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in
+ * nanoseconds. It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk
+ * needs the space. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 
@@ -21,25 +23,25 @@ struct trash_file {
 };
 typedef int trash_file_fn(void *arg, const struct trash_file *file);
 
-/* Between these two, a write of this process that finds the disk full makes room here and is tried again. */
+/* While a directory is attached, a write of this process that finds the disk full evicts trash files and is retried. */
 void trash_dir_attach(struct disk_location *loc);
 void trash_dir_detach(struct disk_location *loc);
 
-/* What died before this time is over. */
+/* Versions that died before the returned time have expired. */
 uint64_t trash_dir_horizon_ns(const struct disk_location *loc);
-/* Returns out. */
+/* Formats the path of a trash file into out, and returns out. */
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
-/* Makes the folder if need be.  DFS_EREADONLY also when something else has its name. */
+/* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
 int trash_dir_create(struct disk_location *loc);
-/* Makes changes of names durable. */
+/* Makes renames and removals durable. */
 int trash_dir_sync(const struct disk_location *loc);
-/* The files of a volume, or with 0 all; each is valid during the call.  What fn returns other than 0 ends the walk. */
+/* Calls fn for the files of a volume (0 = all); each is valid during the call. A nonzero result of fn stops the iteration. */
 int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg);
 
-/* Removes what is over, and counts the rest.  Then it removes the oldest files of the disk until `bytes` can be written without
- * coming near -minFreeSpace, none is left, or that frees nothing (brakes.h). */
+/* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without
+ * approaching -minFreeSpace, no file is left, or evicting frees nothing (trash_guard.h). */
 void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
-/* How many bytes it could take if all older ones went. */
+/* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);
 
 #endif

@@ -1,13 +1,13 @@
-/* See brakes.h. */
+/* Detects clock jumps and futile evictions for the trash. */
 #include "volume/engine/trash/trash_guard.h"
 
 #include "needle/bytes.h"
 #include "net/sys/clock.h"
 
-/* Writers may have taken what one removal has freed, and small files do not show at all. */
+/* One futile eviction proves nothing: writers may have used the freed space, and small files have no visible effect. */
 #define FUTILE_COUNT_MIN 2u
 #define FUTILE_BYTES_MIN (1u << 20)
-/* Then one more is tried after a pause, which doubles. */
+/* After that, one more eviction is tried after a pause that doubles each time. */
 #define PAUSE_MS 3600000ull
 #define PAUSE_DOUBLINGS 8u
 
@@ -42,11 +42,11 @@ bool trash_guard_follow_clock(struct trash_guard *b, uint64_t span_ns)
     return jumped_ns == 0 && atomic_compare_exchange_strong(&b->jumped_ns, &jumped_ns, clock_mono_ns());
 }
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes)
 {
-    /* The room has come late; or so much is being written that nobody can tell. */
+    /* Reset if the space was freed late, or if so much is being written that the effect cannot be measured. */
     if (free_bytes >= b->free_bytes + b->futile_bytes / 2 || free_bytes + b->futile_bytes <= b->free_bytes)
         b->futile_bytes = b->futile_count = 0;
     return b->futile_count < FUTILE_COUNT_MIN ||

@@ -1,4 +1,4 @@
-/* The past versions of a volume, in its .dat and in its boxes: see attic.h. */
+/* Lists, reads and stores the past versions of a volume, which are in its .dat and in its trash segments. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -84,7 +84,7 @@ static int take_new_place(void *arg, const struct file_version *p)
     return 0;
 }
 
-/* The boxes come first: they are searched, while the .dat costs a walk over its whole index for each file of an undo. */
+/* Segments are tried first: they allow a binary search, while the .dat costs a full index scan for each file to undelete. */
 int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p)
 {
     struct trash_query q = {.volume_id = volume_id, .keys = &(struct version_list){.v = p, .count = 1}};
@@ -95,7 +95,7 @@ int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p)
     return rc != 0 || past_is_in_segment(p) ? rc : trash_each(s, &q, take_new_place, p);
 }
 
-/* A refused write strikes its dead version, too. */
+/* A rolled-back write also removes its dead version from the list. */
 static int drop_if_present(void *list, const struct file_version *had)
 {
     struct version_list *l = list;
@@ -132,7 +132,7 @@ int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list 
 
 struct reader {
     struct volume_gen *gen;
-    uint64_t segment; /* that fd is of */
+    uint64_t segment; /* the segment that fd refers to */
     int fd;
 };
 
@@ -185,7 +185,7 @@ int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *spa
     return rc;
 }
 
-/* ---- keeping ---- */
+/* ---- storing ---- */
 
 static int by_died_ns_descending(const void *a, const void *b)
 {
@@ -194,7 +194,7 @@ static int by_died_ns_descending(const void *a, const void *b)
     return (x->died_ns < y->died_ns) - (x->died_ns > y->died_ns);
 }
 
-/* Returns the bytes of those that stay. */
+/* Drops the oldest versions that do not fit into `room` bytes, and returns the size of the rest. */
 static uint64_t keep_what_fits(struct version_list *list, uint64_t room)
 {
     uint64_t bytes = 0;
@@ -225,7 +225,7 @@ static int put(struct volume *v, struct version_list *list, trash_source_fn *sou
         return 0;
     trash_dir_evict(v->location, keep_what_fits(list, name_fits(v) ? trash_dir_capacity(v->location) : 0));
     int rc = list->count > 0 ? segment_write(v, list, source, arg) : 0;
-    bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* to wait for its end would stop every vacuum and repair */
+    bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* waiting for these to clear would stop every vacuum and repair */
     size_t lost = lasts ? wanted : wanted - list->count;
     if (lost > 0) {
         const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is not enough space";
@@ -281,7 +281,7 @@ static int read_paced(void *arg, const struct trash_span *span, char *out)
     return rc == 0 ? read_span(t->view.gen, span, out) : rc;
 }
 
-/* A vacuum that was not committed has left its box.  Where that may not be read, its versions are boxed twice. */
+/* An uncommitted vacuum may have left a segment with these versions. If that is not readable, they are stored twice. */
 static int take(void *arg, struct version_list *dead)
 {
     struct taking *t = arg;

@@ -1,6 +1,6 @@
-/* Dropped volumes, and all that the attic has of a volume: see attic.h.
+/* Moves dropped volumes into the trash and back, and lists and purges what the trash holds of a volume.
  *
- * In both directions the other files get a second name before the .dat moves.  So after a crash it has them, wherever it is. */
+ * In both directions the other files are hard-linked before the .dat moves, so after a crash they are wherever the .dat is. */
 #include <fcntl.h>
 #include <stdio.h>
 
@@ -166,9 +166,9 @@ int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *
     int rc = volume_id == 0 ? DFS_EINVAL : each_file(s, volume_id, purge_file, (void *)&files);
 
     for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
-        rc = disk_location_verify(s->locations[i]); /* a folder that is gone may have more */
+        rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */
     if (rc != 0)
         return rc;
-    taken_ids_look(s, volume_id); /* they may have been removed since the last look */
+    taken_ids_look(s, volume_id); /* the files may have been removed since the last scan */
     return store_has_unserved(s, volume_id) ? DFS_EEXIST : 0;
 }

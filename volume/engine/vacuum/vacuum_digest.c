@@ -1,7 +1,7 @@
-/* What a vacuum owes the volume's ledger (replica/digest_state.h).  Writer thread.
+/* Keeps the digest state (replica/digest_state.h) correct across a vacuum. Writer thread.
  *
- * INVARIANT: no tombstone and no expired needle leaves the files unless its time is up to digest_state_keep_after() and up to
- * forgot_ns, and in a strict set both are on the disk before that. */
+ * INVARIANT: a tombstone or an expired needle leaves the files only if its time is at most digest_state_keep_after() and at most
+ * forgot_ns. For a managed replica, both are durable before that. */
 #include "needle/err.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/replica/digest_state.h"
@@ -27,7 +27,7 @@ int vacuum_digest_save(struct vacuum *r)
     struct digest_successor successor = {.named = true, .idx_bytes = r->idx_bytes, .idx_crc = r->idx_crc};
 
     if (digest_state_guard(l).backfilling || r->forgot_ns > digest_state_keep_after(l))
-        return DFS_EBUSY; /* its set has changed meanwhile */
+        return DFS_EBUSY; /* the replica set has changed meanwhile */
     if (injected_bug != BUG_VACUUM_DROPS_TOMBSTONES)
         l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
     digest_state_publish(l);
@@ -46,7 +46,7 @@ void vacuum_digest_publish(const struct vacuum *r)
         l->changes++;
         l->steps_from_ns = max_u64(l->steps_from_ns, r->forgot_ns);
     }
-    digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that no sister can be given must not beat her record */
+    digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that cannot be sent to a peer must not win over its record */
     l->kept.marks = r->marks;
     l->rows = vacuum_copy_rows(r);
     l->kept.meta_sums = (struct meta_sums){.rows = l->rows, .gap_to = l->rows};

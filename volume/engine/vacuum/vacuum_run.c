@@ -1,4 +1,4 @@
-/* What a run of a vacuum holds, from its beginning to its end. */
+/* Allocates, cancels and frees the resources of one vacuum run. */
 #include "volume/engine/vacuum/vacuum_run.h"
 
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 #define OLD_WAIT_STEPS 100
 #define OLD_WAIT_STEP_MS 2u
 
-/* Gives back what only waits for readers to say that they have gone: the old .dat keeps its blocks until then. */
+/* Waits briefly for the readers of the old generation and frees it. The old .dat keeps its blocks until then. */
 void vacuum_wait_for_old(struct volume *v)
 {
     for (int i = 0; i < OLD_WAIT_STEPS; i++) {
@@ -25,7 +25,7 @@ void vacuum_wait_for_old(struct volume *v)
     }
 }
 
-/* Closed and opened again, a volume is another one, with folders of the same names. */
+/* A volume that was closed and reopened is a different object, whose map directories have the same names. */
 static bool is_served(struct volume *v)
 {
     struct volume *there = store_get(v->location->store, v->id);
@@ -77,7 +77,7 @@ int vacuum_run_new(struct volume *v, struct vacuum **out)
         vacuum_run_free(r);
         return rc;
     }
-    /* It holds pointers only while it looks keys up. */
+    /* The run holds map pointers only during lookups. */
     epoch_offline(r->epoch);
     *out = r;
     return 0;
@@ -92,7 +92,7 @@ void vacuum_drop(struct volume *v)
         return;
     atomic_store_explicit(&r->cancel, true, memory_order_relaxed);
     if (r->state != VACUUM_READY)
-        return; /* its thread sees it soon, and cleans up */
+        return; /* its thread will notice the cancellation and clean up */
     v->vacuum = NULL;
     vacuum_remove_copy(r);
     vacuum_run_free(r);
