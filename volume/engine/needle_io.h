@@ -138,23 +138,22 @@ struct needle_write {
         bool damaged;          /* those three may not be what was written */
         uint16_t revision;     /* of the .dat that it was read in */
     } old;
-    struct merged *merged;     /* it is a sister's version: copy/copy_rules.h */
+    struct merged *merged;     /* it is a peer's version: replica/replica_rules.h */
     int rc;
     bool retried;
 };
-/* Checks and queues.  0: done() will be called, never inside.  Negative: refused at once, done() will not be called:
- * DFS_ENOVOLUME, DFS_ELOADING, DFS_EREADONLY, DFS_EFULL (over the volume's limit), DFS_ENOSPC, DFS_ETOOBIG, DFS_EIO (volume
- * broken), DFS_EUNAVAILABLE (closing, or its files are gone), DFS_ECOOKIE, DFS_ENOTFOUND.
- * done() may bring: DFS_ECOOKIE, DFS_ENOTFOUND (delete of what is not there), DFS_ESTALE (given time not above the volume's
- * last), DFS_EIO, DFS_ENOSPC, DFS_EREADONLY, DFS_EFULL, DFS_ENOVOLUME, DFS_ECORRUPT (the old record cannot be read, so its cookie
- * cannot be compared).
+/* Checks and queues.  0: done() will be called, never inside.  Negative: refused at once, done() will not be called: DFS_ENOVOLUME,
+ * DFS_ELOADING, DFS_EREADONLY, DFS_EFULL (over the volume's limit), DFS_ENOSPC, DFS_ETOOBIG, DFS_EIO (volume broken),
+ * DFS_EUNAVAILABLE (closing, or its files are gone), DFS_ECOOKIE, DFS_ENOTFOUND. done() may bring: DFS_ECOOKIE, DFS_ENOTFOUND
+ * (delete of what is not there), DFS_ESTALE (given time not above the volume's last), DFS_EIO, DFS_ENOSPC, DFS_EREADONLY,
+ * DFS_EFULL, DFS_ENOVOLUME, DFS_ECORRUPT (the old record cannot be read, so its cookie cannot be compared).
  *
  * Only the last record may pass a volume's size limit: it has to begin below it.  The first server has decided that for its
  * replicas: their volumes, whose lengths may differ a little, take a replica write up to a sixteenth of the limit beyond.
  *
- * In a strict set (store_replica.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each needle:
- * DFS_ESTALE when the time is closed or the needle has a later version, and last_ns is then a time to pass.  A delete that finds
- * nothing leaves a tombstone all the same, and is DFS_ENOTFOUND when that is stored. */
+ * In a managed set (store_replica.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each
+ * needle: DFS_ESTALE when the time is closed or the needle has a later version, and last_ns is then a time to pass.  A delete that
+ * finds nothing leaves a tombstone all the same, and is DFS_ENOTFOUND when that is stored. */
 int needle_write_start(struct needle_write *w);
 
 #endif

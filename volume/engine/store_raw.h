@@ -43,9 +43,8 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
 #define RAW_FINGERPRINT_BYTES   16u
 void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES]);
 
-/* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL as
- * above; DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received;
- * DFS_ENOSPC. */
+/* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL as above;
+ * DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received; DFS_ENOSPC. */
 int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix, int (*next)(void *arg, struct bytes *piece),
                      void *arg);
 

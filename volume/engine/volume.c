@@ -53,7 +53,7 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
         needle_map_share(map, v->shared->epoch);
     g->map = map;
     g->revision = revision;
-    pthread_mutex_lock(&v->lock); /* readers make generations, too: of the attic's boxes */
+    pthread_mutex_lock(&v->lock); /* readers make generations, too: for trash segments */
     g->version = v->sb.version;
     pthread_mutex_unlock(&v->lock);
     atomic_init(&g->end, end);

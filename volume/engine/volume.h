@@ -244,15 +244,15 @@ int volume_index_add(struct volume *v, const struct idx_row *row);
 void volume_index_flush(struct volume *v);
 /* fsync of .idx, then a side file with its length and the .dat position covered: rows before it need no check when loading. */
 int volume_index_checkpoint(struct volume *v);
-/* The same for the sake of the ledger, also beside a vacuum that is not exchanging the files.  heir may be NULL. */
+/* The same for the sake of the digest state, also beside a vacuum that is not exchanging the files.  successor may be NULL. */
 int volume_index_save_digest(struct volume *v, const struct digest_successor *successor);
-/* What binds a stored ledger to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
+/* What binds a stored digest state to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
 int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out);
 /* Reads B.ckp.  DFS_ENOTFOUND; DFS_ECORRUPT when it is not one. */
 int volume_checkpoint_read(const char *base, struct volume_checkpoint *out);
-/* The same with the ledger behind it; DFS_ECORRUPT also when there is none. */
+/* The same with the digest state behind it; DFS_ECORRUPT also when there is none. */
 int volume_checkpoint_read_digest(const char *base, struct volume_checkpoint *out, struct digest_file *digest_state);
-/* Writes one without a ledger. */
+/* Writes one without a digest state. */
 int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
 /* The .idx is another file now (loading, vacuum): rows go on at its end; crc is that of its bytes. */
 void volume_index_attach(struct volume *v, int idx_fd, uint64_t idx_bytes, uint32_t idx_crc);

@@ -13,7 +13,7 @@
  *       40    4 flags: 1 = damage in front was left as it was
  *       44   16 zero
  *       60    4 CRC-32C of bytes 0..59
- *       64      the ledger as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
+ *       64      the digest state as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
  * Nothing depends on it: one that does not fit the files is ignored, and the rows are checked like any others. */
 #include <errno.h>
 #include <inttypes.h>
@@ -228,7 +228,7 @@ static int write_with_ledger(const struct volume_gen *g, const struct volume_che
     f.live_count = stats.live_count;
     if (successor != NULL)
         f.successor = *successor;
-    (void)volume_end_crc(g, ckp->dat_bytes, &f.end_crc); /* a wrong one costs the ledger, not the checkpoint */
+    (void)volume_end_crc(g, ckp->dat_bytes, &f.end_crc); /* a wrong one costs the digest state, not the checkpoint */
     return write_file(g->volume->base, ckp, &f);
 }
 
@@ -260,7 +260,7 @@ static int learn_idx_crc(struct volume *v)
     return rc;
 }
 
-/* Was something appended, or has the ledger changed, since the last one? */
+/* Was something appended, or has the digest state changed, since the last one? */
 static bool checkpoint_due(const struct volume *v)
 {
     if (atomic_load(&v->digest_state->unsaved) && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)

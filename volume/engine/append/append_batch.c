@@ -3,7 +3,7 @@
  * INVARIANTS
  *   1. Nothing of the volume changes before append_batch_finish(): a batch that fails leaves it as it found it.
  *   2. Places rise by exactly the record's length, times strictly, both in the order of the batch; but a late replica write,
- *      one in a strict set and a sister's version keep the time that they were given.
+ *      one in a managed set and a peer's version keep the time that they were given.
  *   3. A key stands once in all batches that are under way: what comes for it later waits, and sees what became of it. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -138,7 +138,7 @@ static void assign_time(struct append_batch *b, struct needle_write *w, uint64_t
     b->end_ns = max_u64(b->end_ns, w->stamped_ns);
 }
 
-/* A sister's record is written from where it is. */
+/* A peer's record is written from where it is. */
 static bool is_ready_made(const struct needle_write *w)
 {
     return w->merged != NULL && !w->is_delete;
@@ -542,7 +542,7 @@ static int publish_record(struct append_batch *b, struct append_record *r)
         if (needle_read_is_large(r->record_bytes))
             publish_large(b, r);
     }
-    if (rc == DFS_ENOMEM) /* the map and the ledger have parted */
+    if (rc == DFS_ENOMEM) /* the map and the digest state have parted */
         b->volume->digest_state->kept.summed = false;
     /* A row in any case: the record is on the disk, and the index has to cover it.  There is room, see begin_writing(). */
     CHECK(volume_index_add(b->volume, &row) == 0);

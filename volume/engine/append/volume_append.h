@@ -47,7 +47,7 @@ struct append_record {
     struct needle_write *w;
     struct needle n;
     uint64_t pos, record_bytes; /* record_bytes 0: nothing to write, only to be answered after a sync */
-    const char *head, *trail;   /* head: the whole record when it was copied, or is a sister's */
+    const char *head, *trail;   /* head: the whole record when it was copied, or is a peer's */
     uint32_t head_bytes, trail_bytes;
 };
 

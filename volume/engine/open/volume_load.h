@@ -82,7 +82,7 @@ void load_remark(struct load *l, bool damaged, const char *fmt, ...) __attribute
 /* Why the volume is not opened; returns rc. */
 int load_broken(struct load *l, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
-/* ---- load_rows.c ---- */
+/* ---- load_index.c ---- */
 /* Applies a row to the map; pos 0 = a tombstone without a place. */
 int load_apply(struct load *l, const struct idx_row *row);
 /* The same, for load_each_row(). */
@@ -101,7 +101,7 @@ int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row)
 int load_flush_found(struct load *l);
 
 /* ---- load_digest_state.c ---- */
-/* Sets up the volume's ledger; g is about to be published.  What cannot be read leaves the digest unknown. */
+/* Sets up the volume's digest state; g is about to be published.  What cannot be read leaves the digest unknown. */
 void load_digest_state(struct load *l, const struct volume_gen *g);
 
 /* ---- volume_straight.c ---- */

@@ -569,7 +569,7 @@ static void note_last_time(const struct repair *p)
 }
 
 /* Returns its length; 0: the key is not deleted, or its record cannot be read.  The time is the earliest that the tombstone can
- * have had: a later one might win against a sister's later file. */
+ * have had: a later one might win against a peer's later file. */
 static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TOMBSTONE_MAX])
 {
     uint8_t checksum[NEEDLE_CHECKSUM_BYTES];

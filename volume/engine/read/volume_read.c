@@ -184,7 +184,7 @@ static int fetch_blocking(struct needle_read *r)
 
 /* ---- the pool ---- */
 
-/* From here on the box stands in for the .dat. */
+/* From here on the trash segment stands in for the .dat. */
 static int locate_in_attic(struct needle_read *r)
 {
     struct volume_gen *box;

@@ -30,9 +30,8 @@ static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, ui
 
 /* ---- reading ---- */
 
-/* The data of a dead record is not needed, but a scan of the .dat needs its lengths, and a tombstone's time decides conflicts.
- * Some other writers point a deletion's index entry at the deleted record; such volumes are not contiguous, and are not
- * repaired. */
+/* The data of a dead record is not needed, but a scan of the .dat needs its lengths, and a tombstone's time decides conflicts. Some
+ * other writers point a deletion's index entry at the deleted record; such volumes are not contiguous, and are not repaired. */
 static bool dead_needs_repair(const struct scrub_run *r, const struct inspection *seen)
 {
     uint64_t time_ns = seen->id.time_ns;

@@ -1,9 +1,8 @@
 /* Manages the file names and the space of the trash directory, dfs.attic in each data directory. Internal to the engine. Calls
  * block.
  *
- * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in
- * nanoseconds. It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk
- * needs the space. */
+ * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in nanoseconds.
+ * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 

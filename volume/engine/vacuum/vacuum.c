@@ -1,6 +1,6 @@
 /* The calls that start, finish and clear a vacuum, and what they ask of the writer thread.
  *
- *   compact   start (writer) -> room? -> copy -> the dead to the attic -> rounds of catching up -> ready (writer)
+ *   compact   start (writer) -> room? -> copy -> the dead to the trash -> rounds of catching up -> ready (writer)
  *   commit    take (writer) -> rounds -> sync -> hold (writer) -> last round, verify, swap -> publish and let go (writer)
  *
  * While the volume is held its writes wait; those of the location's other volumes go on.  Reads never notice. */

@@ -62,7 +62,7 @@ struct vacuum {
     struct needle_map *dropped; /* expired ones that the old map still has, with their old places */
     uint64_t corrupt;
 
-    /* for the ledger */
+    /* for the digest state */
     struct version_reader reader;
     uint64_t inherited_ns;   /* of the hashes in `expired` */
     uint64_t keep_after_ns;  /* later tombstones and expired needles stay */
@@ -82,7 +82,7 @@ static inline uint64_t vacuum_copy_rows(const struct vacuum *r)
     return r->idx_bytes / idx_row_bytes(r->volume->offset_width);
 }
 
-/* ---- vacuum_ledger.c; writer thread ---- */
+/* ---- vacuum_digest.c; writer thread ---- */
 /* DFS_EBUSY: the volume is being read or filled. */
 int vacuum_digest_start(struct vacuum *r);
 /* Before the swap, when the copy is whole.  DFS_EBUSY: it lacks what has to stay by now; the errors of a checkpoint. */
@@ -102,7 +102,7 @@ void vacuum_wait_for_old(struct volume *v);
 int vacuum_copy_open(struct vacuum *r);
 /* All that is live up to idx_end, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
-/* What that has left out goes to the attic, if it died lately. */
+/* What that has left out goes to the trash, if it died lately. */
 int vacuum_copy_dead(struct vacuum *r);
 /* What was appended between idx_done and idx_end. */
 int vacuum_copy_tail(struct vacuum *r);
