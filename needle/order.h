@@ -1,7 +1,8 @@
-/* Comparisons for qsort() and bsearch().  Pure. */
+/* Comparisons for qsort() and bsearch(), and an atomic maximum. Any thread. */
 #ifndef DFS_NEEDLE_ORDER_H
 #define DFS_NEEDLE_ORDER_H
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 /* Compares uint32_t values, or structs that begin with one. */
@@ -10,6 +11,23 @@ static inline int order_by_u32(const void *a, const void *b)
     uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
     return (x > y) - (x < y);
+}
+
+/* The same for uint64_t. */
+static inline int order_by_u64(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Raises *number to `least` if it is smaller. */
+static inline void atomic_raise_u64(_Atomic uint64_t *number, uint64_t least)
+{
+    uint64_t now = atomic_load(number);
+
+    while (now < least && !atomic_compare_exchange_weak(number, &now, least))
+        ;
 }
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
@@ -52,18 +53,10 @@ static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl 
     return born_s == 0 ? 0 : born_s + minutes * MINUTE_S;
 }
 
-static void lives_until(struct volume *v, uint64_t end_s)
-{
-    uint64_t known = atomic_load(&v->alive_until_s);
-
-    while (end_s > known && !atomic_compare_exchange_weak(&v->alive_until_s, &known, end_s))
-        ;
-}
-
 void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n)
 {
     if (!ttl_is_none(v->sb.ttl))
-        lives_until(v, end_of_life(version, n, v->sb.ttl));
+        atomic_raise_u64(&v->alive_until_s, end_of_life(version, n, v->sb.ttl));
 }
 
 void expiry_begin(struct volume *v, uint64_t idx_bytes)
@@ -104,7 +97,7 @@ static int look_at_rows(struct look *l, uint64_t *left)
             continue;
         rc = volume_gen_read_needle(l->gen, &row, l->trail, &needle);
         if (rc == 0)
-            lives_until(l->v, end_of_life(l->gen->version, &needle, l->v->sb.ttl));
+            atomic_raise_u64(&l->v->alive_until_s, end_of_life(l->gen->version, &needle, l->v->sb.ttl));
         if (rc == DFS_ECORRUPT || rc == DFS_ESHORT)
             rc = 0;
     }

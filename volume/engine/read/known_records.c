@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/memory.h"
 
 /* Up to this value a mark is a number of blocks; above it, each step doubles the number. An overestimate is harmless: the sweep
@@ -49,21 +50,13 @@ void known_records_release(struct known_records *k)
     k->blocks = 0;
 }
 
-static void note_length(struct known_records *k, uint64_t blocks)
-{
-    uint64_t longest = atomic_load_explicit(&k->longest, memory_order_relaxed);
-
-    while (longest < blocks && !atomic_compare_exchange_weak(&k->longest, &longest, blocks))
-        ;
-}
-
 void known_records_add(struct known_records *k, uint64_t pos, uint64_t bytes)
 {
     uint64_t first = pos / KNOWN_BLOCK_BYTES, last = (pos + bytes - 1) / KNOWN_BLOCK_BYTES;
 
     if (first >= k->blocks)
         return;
-    note_length(k, last - first + 1);
+    atomic_raise_u64(&k->longest, last - first + 1);
     atomic_store_explicit(&k->marks[first], mark_of(last - first + 1), memory_order_relaxed);
 }
 
@@ -104,7 +97,7 @@ static void doubt_checks(const struct known_records *k, uint64_t pos, uint64_t n
 
 struct known_check *known_records_check_begin(struct known_records *k, uint64_t pos, uint64_t bytes)
 {
-    note_length(k, bytes / KNOWN_BLOCK_BYTES + 2);
+    atomic_raise_u64(&k->longest, bytes / KNOWN_BLOCK_BYTES + 2);
     for (struct known_check *c = k->checks; c < k->checks + KNOWN_CHECKS_MAX; c++) {
         uint64_t nobody = 0;
 

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/map/needle_map.h"
@@ -23,14 +24,6 @@ static uint64_t unique_number(void)
 
     (void)atomic_compare_exchange_strong(&next, &unset, clock_wall_ns());
     return atomic_fetch_add(&next, 1);
-}
-
-static void raise_to(_Atomic uint64_t *number, uint64_t least)
-{
-    uint64_t now = atomic_load(number);
-
-    while (now < least && !atomic_compare_exchange_weak(number, &now, least))
-        ;
 }
 
 struct digest_state *digest_state_new(void)
@@ -130,12 +123,12 @@ struct replica_guard digest_state_guard(const struct digest_state *l)
 
 void digest_state_close(struct digest_state *l, uint64_t time_ns)
 {
-    raise_to(&l->closed_ns, time_ns);
+    atomic_raise_u64(&l->closed_ns, time_ns);
 }
 
 void digest_state_hold(struct digest_state *l, uint32_t hold_ms)
 {
-    raise_to(&l->held_until_ms, clock_mono_ms() + hold_ms);
+    atomic_raise_u64(&l->held_until_ms, clock_mono_ms() + hold_ms);
 }
 
 bool digest_state_blocks_vacuum(const struct digest_state *l)

@@ -4,6 +4,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/read/gen_read.h"
@@ -141,11 +142,11 @@ static int look_for_tombstones(struct merge *g, struct replica_view *view)
             keys[count++].key = m->version->key;
             after_ns = m->after_ns < after_ns ? m->after_ns : after_ns;
         }
-    qsort(keys, count, sizeof *keys, key_time_compare);
+    qsort(keys, count, sizeof *keys, order_by_u64);
     rc = replica_view_tombstones(view, after_ns, keys, count);
     for (struct merged *m = g->part; m < g->part + g->count && rc == 0; m++) {
         struct key_time wanted = {.key = m->version->key};
-        const struct key_time *found = bsearch(&wanted, keys, count, sizeof *keys, key_time_compare);
+        const struct key_time *found = bsearch(&wanted, keys, count, sizeof *keys, order_by_u64);
 
         m->looked_for_tombstone = found != NULL;
         m->tombstone_ns = found != NULL ? found->time_ns : 0;

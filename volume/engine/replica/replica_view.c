@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/replica/digest_state.h"
 
@@ -129,18 +130,11 @@ struct tombstone_search {
     uint32_t count;
 };
 
-int key_time_compare(const void *a, const void *b)
-{
-    const struct key_time *x = a, *y = b;
-
-    return (x->key > y->key) - (x->key < y->key);
-}
-
 static int note_tombstone(void *arg, const struct idx_row *row)
 {
     const struct tombstone_search *s = arg;
     struct key_time wanted = {.key = row->key};
-    struct key_time *asked = idx_row_deletes(row) ? bsearch(&wanted, s->keys, s->count, sizeof *s->keys, key_time_compare) : NULL;
+    struct key_time *asked = idx_row_deletes(row) ? bsearch(&wanted, s->keys, s->count, sizeof *s->keys, order_by_u64) : NULL;
     struct version_id id;
     int rc;
 

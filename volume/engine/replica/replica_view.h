@@ -45,10 +45,8 @@ int replica_view_each_entry(struct replica_view *view, uint64_t from, uint64_t t
 int replica_view_find(struct replica_view *view, uint64_t key, struct idx_row *out);
 
 struct key_time {
-    uint64_t key, time_ns;
+    uint64_t key, time_ns; /* key is first, for order_by_u64() */
 };
-/* By key, for qsort() and bsearch(). */
-int key_time_compare(const void *a, const void *b);
 /* Sets time_ns of each key to that of its last tombstone if it is later than after_ns, and otherwise to 0. The result is
  * meaningless for a live key. Keys must be strictly increasing. Each call scans the entries after after_ns, so pass many keys. */
 int replica_view_tombstones(struct replica_view *view, uint64_t after_ns, struct key_time *keys, uint32_t count);

@@ -3,6 +3,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/scrub/scrub_run.h"
@@ -143,16 +144,9 @@ static int ask_map(struct scrub_run *r)
 /* ---- keys written during the map lookups ---- */
 
 struct late_key {
-    uint64_t key;
+    uint64_t key;      /* first, for order_by_u64() */
     uint64_t live_row; /* entry number, counted from 1; 0 = it was not live */
 };
-
-static int by_late_key(const void *a, const void *b)
-{
-    const struct late_key *x = a, *y = b;
-
-    return (x->key > y->key) - (x->key < y->key);
-}
 
 static int find_last_rows(struct scrub_run *r, struct late_key *keys, size_t count)
 {
@@ -163,7 +157,7 @@ static int find_last_rows(struct scrub_run *r, struct late_key *keys, size_t cou
 
         if (rc != 0)
             return rc;
-        k = bsearch(&(struct late_key){.key = row.key}, keys, count, sizeof *keys, by_late_key);
+        k = bsearch(&(struct late_key){.key = row.key}, keys, count, sizeof *keys, order_by_u64);
         if (k != NULL)
             k->live_row = idx_row_deletes(&row) ? 0 : i + 1;
     }
@@ -182,7 +176,7 @@ static int mark_live_overtaken(struct scrub_run *r)
         if ((rc = row_at(r, r->rows + i, &row)) == 0)
             keys[i].key = row.key;
     if (rc == 0 && count > 0) {
-        qsort(keys, count, sizeof *keys, by_late_key);
+        qsort(keys, count, sizeof *keys, order_by_u64);
         rc = find_last_rows(r, keys, count);
     }
     for (size_t i = 0; rc == 0 && i < count; i++)
