@@ -98,7 +98,7 @@ def all_is_lost(c):
             s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
         says(c, 'the new store does not spoil the old backup', try_backup(s, folder), 1, 'another cluster')
         s.end()
-        says(c, 'nor a restore the new store', run(restore), 1, 'specify an empty directory')
+        says(c, 'nor a restore the new store', run(restore), 1, 'an empty directory')
 
 
 def a_kill_before_each_rename(c):

@@ -581,10 +581,10 @@ static int scrub_pace(void *arg, uint64_t bytes)
     return 0;
 }
 
-static void scrub_found(void *arg, uint64_t key, bool mended, const char *what)
+static void scrub_found(void *arg, uint64_t key, bool repaired, const char *what)
 {
     (void)arg, (void)what;
-    CHECK(key == 1 && mended);
+    CHECK(key == 1 && repaired);
 }
 
 /* The scrub is about to write. */

@@ -1,5 +1,5 @@
-/* A copy merges, agrees, makes checkpoints and is vacuumed, and the power fails or the process dies at each disk call in turn.
- * Whatever is found afterwards, the ledger must not say anything of it that is untrue. */
+/* A replica merges versions, agrees on watermarks, writes checkpoints and is vacuumed, while the power fails or the process dies
+ * at each disk call in turn. Whatever the files hold afterwards, the digest state must be true of them. */
 #include <inttypes.h>
 
 #include "needle/check.h"
@@ -80,7 +80,7 @@ static void check(const char *dir, const struct progress *p)
     }
     assert_int_equal(store_replica_compute_digest(c.e.store, VOLUME, NULL, NULL, &differed), 0);
     assert_false(differed);
-    /* A fill makes it whole. */
+    /* A backfill makes the replica complete. */
     (void)rrig_merge(&c, facts.newest_ns, last, KEYS);
     assert_int_equal(rrig_facts(&c).digest, digest);
     engine_close(&c.e);
@@ -114,7 +114,7 @@ static bool crash_at(uint64_t call)
     return !p.ended;
 }
 
-static void a_crash_at_each_call_leaves_a_true_ledger(void **state)
+static void a_crash_at_each_call_leaves_a_true_digest_state(void **state)
 {
     uint64_t call = 1;
 
@@ -127,7 +127,7 @@ static void a_crash_at_each_call_leaves_a_true_ledger(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_crash_at_each_call_leaves_a_true_ledger)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_crash_at_each_call_leaves_a_true_digest_state)};
 
     seed = rrig_init();
     printf("DFS_TEST_SEED=%" PRIu64 "\n", seed);

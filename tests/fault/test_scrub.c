@@ -1,5 +1,5 @@
-/* The engine's scrub against every flipped byte, sectors that cannot be read, and a power cut at each of its disk calls.  The sister
- * is a picture of the .dat from before the damage. */
+/* Tests scrub against every flipped byte, unreadable sectors, and a power failure at each of its disk calls. The peer replica is
+ * a snapshot of the .dat from before the damage. */
 #include <errno.h>
 
 #include "tests/support/simdisk.h"
@@ -18,12 +18,12 @@ struct scene {
     char *dir;
     struct engine e;
     size_t data_bytes, dat_bytes;
-    char *intact, *sister;
+    char *intact, *peer;
     struct place {
         size_t pos, used, end; /* used: where its padding begins */
     } live[KEYS + 1];
-    uint64_t lacks; /* the sister, this key */
-    unsigned mended, left;
+    uint64_t lacks; /* the peer, this key */
+    unsigned repaired, left;
     struct scrub_pass pass;
 };
 
@@ -71,7 +71,7 @@ static void set_up(struct scene *s, size_t data_bytes)
     }
     s->live[DELETED] = (struct place){0};
     s->intact = vrig_read_file(s->dir, DAT, &s->dat_bytes);
-    s->sister = vrig_read_file(s->dir, DAT, &s->dat_bytes);
+    s->peer = vrig_read_file(s->dir, DAT, &s->dat_bytes);
 }
 
 static void tear_down(struct scene *s)
@@ -79,7 +79,7 @@ static void tear_down(struct scene *s)
     engine_close(&s->e);
     tmpdir_free(s->dir);
     free(s->intact);
-    free(s->sister);
+    free(s->peer);
     vrig_without_flushes();
 }
 
@@ -90,27 +90,27 @@ static int no_pause(void *arg, uint64_t bytes)
     return 0;
 }
 
-static int from_picture(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
+static int from_snapshot(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
 {
     const struct scene *s = arg;
     const struct place *p = &s->live[key];
 
-    return key != s->lacks && use(use_arg, bytes_of(s->sister + p->pos, p->end - p->pos)) == 0 ? 0 : DFS_ENOTFOUND;
+    return key != s->lacks && use(use_arg, bytes_of(s->peer + p->pos, p->end - p->pos)) == 0 ? 0 : DFS_ENOTFOUND;
 }
 
-static void count(void *arg, uint64_t key, bool mended, const char *what)
+static void count(void *arg, uint64_t key, bool repaired, const char *what)
 {
     struct scene *s = arg;
 
     assert_true(key <= KEYS && what[0] != '\0');
-    s->mended += mended;
-    s->left += !mended;
+    s->repaired += repaired;
+    s->left += !repaired;
 }
 
 static int scrub(struct scene *s)
 {
-    s->mended = s->left = 0;
-    s->pass = (struct scrub_pass){VOLUME, .same_times = true, .pace = no_pause, .fetch = from_picture, .found = count, .arg = s};
+    s->repaired = s->left = 0;
+    s->pass = (struct scrub_pass){VOLUME, .same_times = true, .pace = no_pause, .fetch = from_snapshot, .found = count, .arg = s};
     return store_scrub(s->e.store, &s->pass);
 }
 
@@ -149,7 +149,7 @@ static void check_served(struct scene *s, uint64_t but)
             assert_int_equal(engine_check(&s->e, fid_of(key), data + key, bytes_of_key(s, key)), key == DELETED ? DFS_ENOTFOUND : 0);
 }
 
-static void every_byte_of_a_live_record_is_mended(void **state)
+static void every_byte_of_a_live_record_is_repaired(void **state)
 {
     struct scene s;
 
@@ -159,30 +159,30 @@ static void every_byte_of_a_live_record_is_mended(void **state)
         for (size_t at = s.live[key].pos; at < s.live[key].used; at++) {
             flip(&s, at);
             scrub_leaves_nothing(&s);
-            assert_int_equal(s.mended, 1);
+            assert_int_equal(s.repaired, 1);
             check_live_bytes(&s, s.dir);
         }
     for (size_t at = 0; at < SUPERBLOCK_BYTES; at += at == 0 ? 4 : 1) {
         flip(&s, at);
         scrub_leaves_nothing(&s);
-        assert_int_equal(s.mended, 1);
+        assert_int_equal(s.repaired, 1);
     }
     tear_down(&s);
 }
 
-static void a_flipped_field_of_the_sister_never_wins(void **state)
+static void a_flipped_field_of_the_peer_never_wins(void **state)
 {
     struct scene s;
 
     (void)state;
     set_up(&s, 9);
-    s.sister[s.live[1].pos] ^= 1;       /* cookie */
-    s.sister[s.live[2].pos + 32] ^= 1;  /* name */
-    s.sister[s.live[4].used - 1] ^= 1;  /* time, of a record whose data are needed */
+    s.peer[s.live[1].pos] ^= 1;      /* cookie */
+    s.peer[s.live[2].pos + 32] ^= 1; /* name */
+    s.peer[s.live[4].used - 1] ^= 1; /* time, of a record whose data are needed */
     flip(&s, s.live[4].pos + 22);
     flip(&s, s.live[6].used - 2);
     scrub_leaves_nothing(&s);
-    assert_int_equal(s.mended, 2);
+    assert_int_equal(s.repaired, 2);
     check_live_bytes(&s, s.dir);
     tear_down(&s);
 }
@@ -194,10 +194,10 @@ static void another_version_is_not_taken(void **state)
 
     (void)state;
     set_up(&s, 9);
-    memcpy(s.sister + p->pos, s.intact + SUPERBLOCK_BYTES, p->end - p->pos);
+    memcpy(s.peer + p->pos, s.intact + SUPERBLOCK_BYTES, p->end - p->pos);
     flip(&s, p->pos + 22);
     assert_int_equal(scrub(&s), 0);
-    assert_true(s.left == 1 && s.mended == 0);
+    assert_true(s.left == 1 && s.repaired == 0);
     assert_int_equal(engine_check(&s.e, fid_of(OVERWRITTEN), data, 9), DFS_ECORRUPT);
     tear_down(&s);
 }
@@ -211,12 +211,12 @@ static void names_are_guarded_again_after_a_vacuum(void **state)
     assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
     assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), 0);
     scrub_leaves_nothing(&s);
-    assert_false(s.mended > 0 || s.pass.meta_changed);
+    assert_false(s.repaired > 0 || s.pass.meta_changed);
     engine_close(&s.e);
     vrig_overwrite(s.dir, DAT, SUPERBLOCK_BYTES + 32, "?", 1);
     open_store(&s, s.dir);
     scrub_leaves_nothing(&s);
-    assert_int_equal(s.mended, 1);
+    assert_int_equal(s.repaired, 1);
     tear_down(&s);
 }
 
@@ -239,9 +239,9 @@ static void damage_in_dead_records_does_not_show_at_an_opening(void **state)
             vrig_overwrite(s.dir, DAT, from, garbage, s.live[DELETED + 1].pos - from);
         }
         scrub_leaves_nothing(&s);
-        assert_true(s.mended > 0);
+        assert_true(s.repaired > 0);
         scrub_leaves_nothing(&s);
-        assert_int_equal(s.mended, 0);
+        assert_int_equal(s.repaired, 0);
         engine_close(&s.e);
         idx = tmpdir_path(s.dir, "3.idx");
         assert_int_equal(remove(idx), 0);
@@ -301,13 +301,13 @@ static void an_unreadable_page_is_written_only_when_all_in_it_can_be_had(void **
     page_is_bad = true;
     s.lacks = 4;
     assert_int_equal(scrub(&s), 0);
-    assert_true(s.mended == 0 && s.left > 1 && page_is_bad);
+    assert_true(s.repaired == 0 && s.left > 1 && page_is_bad);
     s.lacks = 0;
     scrub_leaves_nothing(&s);
     assert_false(page_is_bad);
     check_live_bytes(&s, s.dir);
     scrub_leaves_nothing(&s);
-    assert_int_equal(s.mended, 0);
+    assert_int_equal(s.repaired, 0);
     tear_down(&s);
 }
 
@@ -354,7 +354,7 @@ static bool cut_power_at(uint64_t call)
     return cut;
 }
 
-static void a_power_cut_harms_nothing_else_and_the_next_pass_mends(void **state)
+static void a_power_cut_harms_nothing_else_and_the_next_pass_repairs(void **state)
 {
     uint64_t call = 1;
 
@@ -367,14 +367,14 @@ static void a_power_cut_harms_nothing_else_and_the_next_pass_mends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_byte_of_a_live_record_is_mended),
-        cmocka_unit_test(a_flipped_field_of_the_sister_never_wins),
+        cmocka_unit_test(every_byte_of_a_live_record_is_repaired),
+        cmocka_unit_test(a_flipped_field_of_the_peer_never_wins),
         cmocka_unit_test(another_version_is_not_taken),
         cmocka_unit_test(names_are_guarded_again_after_a_vacuum),
         cmocka_unit_test(damage_in_dead_records_does_not_show_at_an_opening),
         cmocka_unit_test(a_changed_index_is_named_and_not_believed),
         cmocka_unit_test(an_unreadable_page_is_written_only_when_all_in_it_can_be_had),
-        cmocka_unit_test(a_power_cut_harms_nothing_else_and_the_next_pass_mends),
+        cmocka_unit_test(a_power_cut_harms_nothing_else_and_the_next_pass_repairs),
     };
 
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;

@@ -1,4 +1,4 @@
-/* A power cut at each step of a vacuum, a purge, a drop and its undo loses no past version. */
+/* A power failure at any step of a vacuum, a purge, a drop or an undelete loses no past version. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -41,7 +41,7 @@ static const char *new_path(char out[PATH_MAX])
     return out;
 }
 
-static void open_with_attic(struct engine *e, const char *dir, uint32_t loops)
+static void open_with_trash(struct engine *e, const char *dir, uint32_t loops)
 {
     struct store_options o;
 
@@ -53,7 +53,7 @@ static void open_with_attic(struct engine *e, const char *dir, uint32_t loops)
 
 static void write_history(struct engine *e, const char *dir, uint64_t keys)
 {
-    open_with_attic(e, dir, 1);
+    open_with_trash(e, dir, 1);
     assert_int_equal(engine_allocate(e, VOLUME), 0);
     for (uint64_t key = 1; key <= keys; key++) {
         assert_int_equal(engine_put(e, fid_of(key), (const char *)&key, sizeof key), 0);
@@ -103,7 +103,7 @@ static void expect_history(const char *dir, bool purged)
 {
     struct engine e;
 
-    open_with_attic(&e, dir, 1);
+    open_with_trash(&e, dir, 1);
     assert_int_equal(trash_each_volume(e.store, bring_back, e.store), 0);
     assert_int_equal(engine_check(&e, fid_of(OVERWRITTEN), "new", 3), 0);
     assert_int_equal(engine_check(&e, fid_of(DELETED), "", 0), DFS_ENOTFOUND);
@@ -143,9 +143,9 @@ static void test_a_power_cut_at_each_step(void **state)
     print_message("%u steps\n", (unsigned)step);
 }
 
-static int spoil_middle_row(const char *name, void *attic)
+static int spoil_middle_row(const char *name, void *trash)
 {
-    char *path = tmpdir_path(attic, name);
+    char *path = tmpdir_path(trash, name);
     int fd = -1;
 
     assert_int_equal(disk_open(path, O_WRONLY, &fd), 0);
@@ -157,7 +157,7 @@ static int spoil_middle_row(const char *name, void *attic)
 
 static void test_a_damaged_row_costs_one_version(void **state)
 {
-    char dir[PATH_MAX], *attic = tmpdir_path(new_path(dir), "dfs.attic");
+    char dir[PATH_MAX], *trash = tmpdir_path(new_path(dir), "dfs.attic");
     struct engine e;
 
     (void)state;
@@ -165,11 +165,11 @@ static void test_a_damaged_row_costs_one_version(void **state)
     assert_int_equal(vacuum(e.store), 0);
     for (uint64_t key = 1; key <= MANY; key++)
         assert_int_equal(times_kept(e.store, key), 1);
-    assert_int_equal(disk_list(attic, spoil_middle_row, attic), 0);
+    assert_int_equal(disk_list(trash, spoil_middle_row, trash), 0);
     for (uint64_t key = 1; key <= MANY; key++)
         assert_int_equal(times_kept(e.store, key), key != MANY / 2 + 1);
     engine_close(&e);
-    free(attic);
+    free(trash);
 }
 
 static void test_a_read_error_fails_a_purge_and_costs_nothing(void **state)
@@ -226,7 +226,7 @@ static void test_what_is_retired_makes_room_first(void **state)
     write_history(&e, new_path(dir), DELETED);
     assert_int_equal(vacuum(e.store), 0);
     engine_close(&e);
-    open_with_attic(&e, dir, 0); /* so that there is no other reader */
+    open_with_trash(&e, dir, 0); /* so that there is no other reader */
     struct epoch *epoch = e.store->shared.epoch;
     assert_int_equal(epoch_register(epoch, &reader), 0);
     atomic_store(&room_is_taken, true);

@@ -1,4 +1,4 @@
-/* The ledger behind a checkpoint.  The input is also tried with the right length and CRC, so that the fields are reached. */
+/* Fuzzes the saved digest state. The input is also tried with a valid length and CRC, so that the fields are reached. */
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "volume/engine/replica/digest_file.h"

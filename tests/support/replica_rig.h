@@ -1,5 +1,5 @@
-/* One volume as a copy in a replica set, for tests of store_replica.h: versions that are a few numbers, and a wall clock that stands
- * still.  Aborts on failures of its own making. */
+/* One replica for tests of store_replica.h, with versions described by a few numbers and a wall clock that the test sets. Aborts
+ * if its own setup fails. */
 #ifndef DFS_TESTS_SUPPORT_REPLICA_RIG_H
 #define DFS_TESTS_SUPPORT_REPLICA_RIG_H
 
@@ -28,16 +28,16 @@ extern _Atomic uint64_t rrig_now_ns;
 /* Clock, log and random numbers; first in main().  Returns DFS_TEST_SEED, or 1. */
 uint64_t rrig_init(void);
 
-/* Opens the folder, makes the volume if it is not there, and sets c->guard. */
+/* Opens the directory, creates the volume if necessary, and sets c->guard. */
 void rrig_open(struct rrig *c, const char *dir, enum needle_map_kind kind);
 void rrig_guard(struct rrig *c, struct replica_guard guard);
 struct replica_facts rrig_facts(struct rrig *c);
 
-/* A replica write.  w (may be NULL) has the generation and the undo, and gets the answer. */
+/* A replica write. w (may be NULL) supplies the generation and the rollback, and receives the result. */
 int rrig_write(struct rrig *c, struct rrig_version v, struct needle_write *w);
-/* As a sister would send it; the record is malloc'd. */
+/* Returns the version as a peer would send it; the record is malloc'd. */
 struct replica_version rrig_record(const struct rrig *c, struct rrig_version v);
-/* On the present terms.  The error of the call, else the answer for the last one. */
+/* Merges with the current terms. Returns the error of the call, or else the result for the last version. */
 int rrig_merge(struct rrig *c, uint64_t yields_ns, const struct rrig_version *v, uint32_t count);
 int rrig_checkpoint(struct rrig *c);
 int rrig_vacuum(struct rrig *c);

@@ -37,7 +37,7 @@ struct needle_read {
     struct fid fid;
     bool meta_only;    /* HEAD: no body, CRC not checked */
     bool read_deleted; /* serve a deleted needle until it is vacuumed */
-    bool read_attic;   /* and after that, while it is kept for undo */
+    bool read_trash;   /* and after that, while it is kept for undo */
     bool skip_cookie;  /* caller is trusted (BatchDelete with skip_cookie_check, manifests) */
     uint32_t whole_bytes; /* a record up to this comes in memory although it is no small one; 0 = small ones only */
     void (*done)(struct needle_read *r, int rc); /* loop thread; only after DFS_EAGAIN */

@@ -263,7 +263,7 @@ struct closing {
     bool (*may)(struct volume *v, void *arg);
     void *arg;
     bool remove; /* its files are to go */
-    bool to_attic;
+    bool to_trash;
 };
 
 static bool is_empty(struct volume *v, void *arg)
@@ -378,12 +378,12 @@ static int set_copies_aside(const struct volume *v)
     return rc;
 }
 
-static int delete_closed(struct volume *v, bool to_attic)
+static int delete_closed(struct volume *v, bool to_trash)
 {
     struct store *s = v->location->store;
     int rc = set_copies_aside(v);
 
-    if (rc == 0 && to_attic)
+    if (rc == 0 && to_trash)
         trash_take_volume(v);
     if (rc == 0)
         rc = volume_remove_files(v);
@@ -412,7 +412,7 @@ static int close_and_delete(struct store *s, uint32_t volume_id, struct closing 
     if (rc == 0) {
         rc = volume_on_writer(v, close_if, &closing);
         if (rc == 0)
-            rc = delete_closed(v, closing.to_attic);
+            rc = delete_closed(v, closing.to_trash);
         else
             volume_clear_no_write(v, VOLUME_CLOSING);
     }
@@ -427,7 +427,7 @@ int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volu
 
 int store_drop_volume(struct store *s, uint32_t volume_id)
 {
-    return close_and_delete(s, volume_id, (struct closing){.remove = true, .to_attic = true});
+    return close_and_delete(s, volume_id, (struct closing){.remove = true, .to_trash = true});
 }
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)

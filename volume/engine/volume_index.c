@@ -216,7 +216,7 @@ int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out
     return rc;
 }
 
-static int write_with_ledger(const struct volume_gen *g, const struct volume_checkpoint *ckp,
+static int write_with_digest(const struct volume_gen *g, const struct volume_checkpoint *ckp,
                              const struct digest_successor *successor)
 {
     const struct digest_state *l = g->volume->digest_state;
@@ -319,7 +319,7 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct digest_
     if (rc != 0)
         volume_flush_failed(v, "cannot sync '%s.idx': %s", v->base, dfs_err_text(rc));
     else
-        rc = write_with_ledger(g, &now, successor);
+        rc = write_with_digest(g, &now, successor);
     if (rc != 0) {
         log_error("cannot checkpoint '%s.idx': %s", v->base, strerror(errno));
         return rc;

@@ -107,7 +107,7 @@ static void start(struct read_op *op)
     op->nr.store = op->l->data->store;
     op->nr.loop = op->l->loop;
     op->nr.done = on_read;
-    op->nr.read_attic = op->nr.read_deleted;
+    op->nr.read_trash = op->nr.read_deleted;
     op->started = true;
     op->lasts = false;
     int rc = needle_read_start(&op->nr);

@@ -1,5 +1,6 @@
-/* A copy against a plain model, step by step from a seed: writes and undos in any order of time, a sister's versions, cuts, vacuums,
- * sums, and openings after a clean stop or a kill.  The model keeps every version in a list and adds the digest up anew each time. */
+/* Compares a replica with a simple model, in random steps from a seed: writes and rollbacks in any order of time, versions from
+ * a peer, watermarks, vacuums, digest computations, and reopening after a clean stop or a kill. The model keeps every version in
+ * a list and recomputes the digest each time. */
 #include <inttypes.h>
 
 #include "needle/check.h"
@@ -17,13 +18,13 @@ struct model {
     struct rrig c;
     char *dir;
     enum needle_map_kind kind;
-    struct rrig_version now[KEYS], before[KEYS]; /* before: key 0 = no undo is due */
+    struct rrig_version now[KEYS], before[KEYS]; /* before: key 0 = no rollback applies */
     struct entry {
         uint64_t index, time_ns, hash;
     } history[HISTORY_MAX];
     uint32_t count;
     uint64_t closed_ns, agreed_ns, dropped_ns;
-    uint64_t cuts_from_ns; /* earlier cuts may be refused */
+    uint64_t watermarks_from_ns; /* earlier watermarks may be rejected */
 };
 
 static uint64_t seed;
@@ -48,7 +49,7 @@ static void close_up_to(struct model *m, uint64_t ns)
     m->closed_ns = ns > m->closed_ns ? ns : m->closed_ns;
 }
 
-/* Few times, so that equal ones are common; some of them are cuts. */
+/* Few times, so that equal ones are common; some of them are watermarks. */
 static uint64_t draw_time(uint32_t back)
 {
     const uint64_t grain_ns = WATERMARK_STEP_NS / 2;
@@ -73,7 +74,7 @@ static void keep(struct model *m, struct rrig_version v)
     assert_true(m->count < HISTORY_MAX);
     m->history[m->count++] = (struct entry){index_of(v), v.time_ns, rrig_hash(&m->c, v)};
     if (v.time_ns < m->now[index_of(v)].time_ns || v.time_ns <= m->agreed_ns)
-        m->cuts_from_ns = rrig_now_ns;
+        m->watermarks_from_ns = rrig_now_ns;
     m->now[index_of(v)] = v;
     m->before[index_of(v)].key = 0;
 }
@@ -109,7 +110,7 @@ static void step_write(struct model *m)
         m->before[index_of(v)] = old;
 }
 
-static void step_undo(struct model *m)
+static void step_rollback(struct model *m)
 {
     uint32_t i = draw(KEYS);
     struct rrig_version v = m->before[i], stands = m->now[i];
@@ -168,7 +169,7 @@ static void agree(struct model *m, uint64_t watermark_ns)
     assert_int_equal(store_replica_agree(m->c.e.store, VOLUME, m->c.guard.generation, watermark_ns), 0);
     m->agreed_ns = watermark_ns > m->agreed_ns ? watermark_ns : m->agreed_ns;
     close_up_to(m, watermark_ns);
-    for (uint32_t i = 0; i < KEYS; i++) /* times that no live record tells are forgotten, and with them the undo */
+    for (uint32_t i = 0; i < KEYS; i++) /* times that no live record has are forgotten, and with them the rollback */
         if (m->now[i].time_ns <= watermark_ns && (!m->now[i].live || !timed(m)))
             m->before[i].key = 0;
 }
@@ -178,7 +179,7 @@ static void step_agree(struct model *m)
     agree(m, draw_time(200));
 }
 
-static void step_fill(struct model *m)
+static void step_backfill(struct model *m)
 {
     uint64_t watermark_ns = rrig_now_ns;
 
@@ -189,18 +190,19 @@ static void step_fill(struct model *m)
         step_write(m);
         merge_one(m, watermark_ns);
     }
-    step_undo(m);
+    step_rollback(m);
     agree(m, watermark_ns);
     rrig_guard(&m->c, (struct replica_guard){.generation = m->c.guard.generation + 1});
 }
 
-static void step_cut(struct model *m)
+static void step_watermark(struct model *m)
 {
     uint64_t watermark_ns = draw_time(draw(2) == 0 ? 30 : 400) / WATERMARK_STEP_NS * WATERMARK_STEP_NS, digest;
     int rc = store_replica_close(m->c.e.store, VOLUME, watermark_ns, &digest);
 
     close_up_to(m, watermark_ns);
-    if (rc == DFS_ESTALE && (watermark_ns < m->cuts_from_ns || watermark_ns + WATERMARK_STEPS * WATERMARK_STEP_NS < rrig_now_ns))
+    if (rc == DFS_ESTALE &&
+        (watermark_ns < m->watermarks_from_ns || watermark_ns + WATERMARK_STEPS * WATERMARK_STEP_NS < rrig_now_ns))
         return;
     assert_int_equal(rc, 0);
     assert_int_equal(digest, digest_at(m, watermark_ns));
@@ -260,7 +262,7 @@ static void step_reopen(struct model *m)
     rrig_open(&m->c, m->dir, m->kind);
     if (killed != NULL)
         agree(m, m->agreed_ns);
-    m->closed_ns = m->cuts_from_ns = rrig_now_ns;
+    m->closed_ns = m->watermarks_from_ns = rrig_now_ns;
     memset(m->before, 0, sizeof m->before);
 }
 
@@ -286,8 +288,8 @@ static void take_a_step(struct model *m)
     static const struct {
         void (*run)(struct model *m);
         uint32_t percent;
-    } steps[] = {{step_write, 50}, {step_merge, 18}, {step_undo, 10},  {step_cut, 13},   {step_agree, 2},
-                 {step_checkpoint, 2}, {step_vacuum, 2}, {step_fill, 1}, {step_reopen, 1}, {step_look, 1}};
+    } steps[] = {{step_write, 50},     {step_merge, 18}, {step_rollback, 10}, {step_watermark, 13}, {step_agree, 2},
+                 {step_checkpoint, 2}, {step_vacuum, 2}, {step_backfill, 1},  {step_reopen, 1},     {step_look, 1}};
     uint32_t lot = draw(100), i = 0;
     struct replica_facts facts;
 
@@ -303,7 +305,7 @@ static void take_a_step(struct model *m)
     assert_in_range(facts.forgot_ns, m->dropped_ns, m->agreed_ns);
 }
 
-static void the_copy_follows_the_model(void **state)
+static void the_replica_follows_the_model(void **state)
 {
     struct model *m = calloc(1, sizeof *m);
     const int *variant = *state;
@@ -325,10 +327,10 @@ static void the_copy_follows_the_model(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        {"version 3", the_copy_follows_the_model, NULL, NULL, (int[]){NEEDLE_V3, NEEDLE_MAP_MEMORY}},
-        {"version 3, leveldb", the_copy_follows_the_model, NULL, NULL, (int[]){NEEDLE_V3, NEEDLE_MAP_LEVELDB}},
-        {"version 2", the_copy_follows_the_model, NULL, NULL, (int[]){NEEDLE_V2, NEEDLE_MAP_MEMORY}},
-        {"version 1", the_copy_follows_the_model, NULL, NULL, (int[]){NEEDLE_V1, NEEDLE_MAP_MEMORY}},
+        {"version 3", the_replica_follows_the_model, NULL, NULL, (int[]){NEEDLE_V3, NEEDLE_MAP_MEMORY}},
+        {"version 3, leveldb", the_replica_follows_the_model, NULL, NULL, (int[]){NEEDLE_V3, NEEDLE_MAP_LEVELDB}},
+        {"version 2", the_replica_follows_the_model, NULL, NULL, (int[]){NEEDLE_V2, NEEDLE_MAP_MEMORY}},
+        {"version 1", the_replica_follows_the_model, NULL, NULL, (int[]){NEEDLE_V1, NEEDLE_MAP_MEMORY}},
     };
 
     seed = rrig_init();

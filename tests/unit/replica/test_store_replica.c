@@ -1,4 +1,4 @@
-/* What test_copy_model.c does not come upon by chance: guards, rounds, bounds, damage, and files that somebody else has changed. */
+/* Cases that test_replica_model.c does not reach by chance: guards, rounds, limits, damage, and files changed by others. */
 #include "needle/check.h"
 #include "tests/support/replica_rig.h"
 #include "tests/support/volume_rig.h"
@@ -71,7 +71,7 @@ static bool sum_differs(void)
     return differed;
 }
 
-static void old_generations_and_shut_times_are_refused(void **state)
+static void old_generations_and_closed_times_are_rejected(void **state)
 {
     struct replica_version v = rrig_record(&c, tombstone(1, 9));
     uint64_t opening = rrig_facts(&c).opening;
@@ -99,7 +99,7 @@ static int undo(uint64_t key, bool of_delete)
     return rrig_write(&c, file(key, 9, 10), &(struct needle_write){.generation = 5, .undo = {{T(2), T(4)}, 2, of_delete, T(1)}});
 }
 
-static void an_undo_looks_through_the_rounds_of_its_write(void **state)
+static void a_rollback_looks_through_the_rounds_of_its_write(void **state)
 {
     const struct rrig_version writes[] = {
         file(1, 1, 10), file(1, 2, 20),  file(1, 4, 20),
@@ -121,7 +121,7 @@ static void an_undo_looks_through_the_rounds_of_its_write(void **state)
     assert_true(rrig_serves(&c, file(1, 9, 10)) && rrig_serves(&c, file(2, 9, 10)));
 }
 
-static void a_seal_or_a_mark_does_not_stop_a_fill(void **state)
+static void a_seal_or_a_mark_does_not_stop_a_backfill(void **state)
 {
     const struct rrig_version two[] = {file(1, 2, 5), file(1, 1, 3 << 20)};
 
@@ -173,7 +173,7 @@ static uint64_t rows_after(uint64_t second)
     return rows;
 }
 
-static void what_an_awaited_copy_has_missed_stays(void **state)
+static void what_an_offline_replica_has_missed_stays(void **state)
 {
     (void)state;
     merge_many(1000, false);
@@ -193,7 +193,7 @@ static void what_an_awaited_copy_has_missed_stays(void **state)
     assert_int_equal(rows_after(0), 0);
 }
 
-static void vacuum_gives_way_to_fills_readers_and_a_new_set(void **state)
+static void vacuum_yields_to_backfills_readers_and_a_new_set(void **state)
 {
     struct replica_view view;
 
@@ -214,7 +214,7 @@ static void vacuum_gives_way_to_fills_readers_and_a_new_set(void **state)
     assert_int_equal(rrig_tombstone(&c, 1, 0), T(1));
 }
 
-static void a_sound_record_replaces_a_damaged_one_and_never_the_reverse(void **state)
+static void an_intact_record_replaces_a_damaged_one_and_never_the_reverse(void **state)
 {
     static const uint64_t places[] = {8, 16, 50, 121, 125}; /* key, length of the data, data, checksum, time */
     struct replica_version bad = rrig_record(&c, file(1, 1, 100));
@@ -254,7 +254,7 @@ static void a_time_that_cannot_be_neither_wins_nor_sets_the_clock(void **state)
     assert_int_equal(write_it(tombstone(2, 2)), 0);
 }
 
-static void a_ledger_does_not_outlive_its_files(void **state)
+static void a_digest_state_does_not_outlive_its_files(void **state)
 {
     (void)state;
     for (uint64_t i = 0; i < 5; i++) {
@@ -319,15 +319,15 @@ static void a_sum_is_right_while_writes_go_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(old_generations_and_shut_times_are_refused),
-        TEST(an_undo_looks_through_the_rounds_of_its_write),
-        TEST(a_seal_or_a_mark_does_not_stop_a_fill),
+        TEST(old_generations_and_closed_times_are_rejected),
+        TEST(a_rollback_looks_through_the_rounds_of_its_write),
+        TEST(a_seal_or_a_mark_does_not_stop_a_backfill),
         TEST(tombstones_that_memory_has_dropped_still_count),
-        TEST(what_an_awaited_copy_has_missed_stays),
-        TEST(vacuum_gives_way_to_fills_readers_and_a_new_set),
-        TEST(a_sound_record_replaces_a_damaged_one_and_never_the_reverse),
+        TEST(what_an_offline_replica_has_missed_stays),
+        TEST(vacuum_yields_to_backfills_readers_and_a_new_set),
+        TEST(an_intact_record_replaces_a_damaged_one_and_never_the_reverse),
         TEST(a_time_that_cannot_be_neither_wins_nor_sets_the_clock),
-        TEST(a_ledger_does_not_outlive_its_files),
+        TEST(a_digest_state_does_not_outlive_its_files),
         TEST(a_sum_is_right_while_writes_go_on),
     };
 

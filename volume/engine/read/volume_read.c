@@ -185,7 +185,7 @@ static int fetch_blocking(struct needle_read *r)
 /* ---- the pool ---- */
 
 /* From here on the trash segment stands in for the .dat. */
-static int locate_in_attic(struct needle_read *r)
+static int locate_in_trash(struct needle_read *r)
 {
     struct volume_gen *box;
     struct file_version found;
@@ -206,8 +206,8 @@ static void run_fetch(struct needle_read *r)
     /* A map in memory was looked at on the loop: pool threads take no part in its epochs. */
     r->rc = r->step == NEEDLE_READ_ATTIC ? DFS_ENOTFOUND : needle_map_may_block(r->gen->map) ? locate(r, r->gen) : 0;
     r->step = NEEDLE_READ_FETCH;
-    if (r->rc == DFS_ENOTFOUND && r->read_attic)
-        r->rc = locate_in_attic(r);
+    if (r->rc == DFS_ENOTFOUND && r->read_trash)
+        r->rc = locate_in_trash(r);
     if (r->rc == 0)
         r->rc = fetch_blocking(r);
 }
@@ -307,7 +307,7 @@ static int fetch_by_pool(struct needle_read *r, const struct volume_gen *g)
     return DFS_EAGAIN;
 }
 
-static int fetch_from_attic(struct needle_read *r)
+static int fetch_from_trash(struct needle_read *r)
 {
     r->gen = volume_gen_ref(r->volume);
     if (r->gen == NULL)
@@ -329,7 +329,7 @@ static int start(struct needle_read *r)
         return fetch_by_pool(r, g);
     rc = locate(r, g);
     if (rc != 0)
-        return rc == DFS_ENOTFOUND && r->read_attic ? fetch_from_attic(r) : rc;
+        return rc == DFS_ENOTFOUND && r->read_trash ? fetch_from_trash(r) : rc;
     if (!read_whole(r)) {
         rc = hold(r, g);
         if (rc != 0)

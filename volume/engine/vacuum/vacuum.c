@@ -187,7 +187,7 @@ static void run_hold(struct writer_cmd *cmd)
         append_queue_hold(c->volume);
 }
 
-static void run_save_ledger(struct writer_cmd *cmd)
+static void run_save_digest(struct writer_cmd *cmd)
 {
     struct vacuum_call *c = call_of(cmd);
 
@@ -446,7 +446,7 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
     if (rc == 0)
         rc = vacuum_copy_superblock(r, &sb);
     if (rc == 0)
-        rc = on_writer_at_once(c, run_save_ledger);
+        rc = on_writer_at_once(c, run_save_digest);
     if (rc == 0)
         rc = volume_gen_new(r->volume, r->dat_fd, r->map, r->sb.compact_revision, r->dat_bytes, &c->gen);
     if (rc == 0) {

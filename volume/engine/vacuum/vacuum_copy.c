@@ -565,7 +565,7 @@ int vacuum_copy_live(struct vacuum *r)
     return rc;
 }
 
-static int pace_attic(void *r, uint64_t bytes)
+static int pace_trash(void *r, uint64_t bytes)
 {
     return breathe(r, bytes);
 }
@@ -574,7 +574,7 @@ int vacuum_copy_dead(struct vacuum *r)
 {
     int rc = vacuum_copy_flush(r); /* the copy has the first claim to the room */
 
-    return rc == 0 ? trash_take_dead(r->volume, pace_attic, r) : rc;
+    return rc == 0 ? trash_take_dead(r->volume, pace_trash, r) : rc;
 }
 
 /* ---- the tail ---- */
