@@ -56,7 +56,7 @@ struct volume_server {
     struct loop *control;    /* heartbeats and lookups */
     struct loop **loop_list; /* the loops of data.loops */
     bool control_started;
-    struct routed_port main_port, public_port, metrics_port;
+    struct routed_port ports[PORT_METRICS + 1]; /* by enum gate_port */
 
     struct store *store;
     struct gate gate;
@@ -314,10 +314,9 @@ static void connect_data_path(struct volume_server *s)
     s->data.sets = s->sets;
     s->data.stamps = &s->stamps;
     s->data.cluster_key = &s->cluster_key;
-    s->data.main_port = &s->main_port.listener;
-    s->main_port = (struct routed_port){{&s->data, PORT_MAIN, NULL}, &s->gate, &s->health};
-    s->public_port = (struct routed_port){{&s->data, PORT_PUBLIC, NULL}, &s->gate, &s->health};
-    s->metrics_port = (struct routed_port){{&s->data, PORT_METRICS, NULL}, &s->gate, &s->health};
+    s->data.main_port = &s->ports[PORT_MAIN].listener;
+    for (enum gate_port kind = PORT_MAIN; kind < ARRAY_LEN(s->ports); kind++)
+        s->ports[kind] = (struct routed_port){{&s->data, kind, NULL}, &s->gate, &s->health};
 }
 
 static void maintain(void *arg);
@@ -443,10 +442,11 @@ static void on_attach(struct loop_msg *msg)
     sem_post(a->ready);
 }
 
-static int run_attach(struct volume_server *s, struct vs_loop *l)
+/* Runs `run` on l, or on the control loop if l is NULL, and waits for its result. */
+static int run_on_loop(struct volume_server *s, struct vs_loop *l, void (*run)(struct loop_msg *msg))
 {
     sem_t ready;
-    struct attach a = {.msg.run = on_attach, .s = s, .l = l, .ready = &ready};
+    struct attach a = {.msg.run = run, .s = s, .l = l, .ready = &ready};
     sem_init(&ready, 0, 0);
     loop_post(l != NULL ? l->loop : s->control, &a.msg);
     while (sem_wait(&ready) != 0) {
@@ -461,13 +461,13 @@ static int start_loops(struct volume_server *s)
     if (rc != 0)
         return rc;
     s->control_started = true;
-    rc = run_attach(s, NULL);
+    rc = run_on_loop(s, NULL, on_attach);
     for (uint32_t i = 0; rc == 0 && i < s->data.loop_count; i++) {
         rc = loop_start(s->data.loops[i].loop);
         if (rc != 0)
             break;
         s->data.loops[i].started = true;
-        rc = run_attach(s, &s->data.loops[i]);
+        rc = run_on_loop(s, &s->data.loops[i], on_attach);
     }
     return rc;
 }
@@ -529,17 +529,6 @@ static void on_control_start(struct loop_msg *msg)
     sem_post(ready);
 }
 
-static void start_control(struct volume_server *s)
-{
-    sem_t ready;
-    struct attach a = {.msg.run = on_control_start, .s = s, .ready = &ready};
-    sem_init(&ready, 0, 0);
-    loop_post(s->control, &a.msg);
-    while (sem_wait(&ready) != 0) {
-    }
-    sem_destroy(&ready);
-}
-
 int volume_server_start(struct volume_server *s)
 {
     const struct volume_options *o = &s->node.o;
@@ -559,11 +548,11 @@ int volume_server_start(struct volume_server *s)
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
     }
-    rc = open_http_port(s, &s->main_port.listener, o->ip_bind, o->port, "-port");
+    rc = open_http_port(s, &s->ports[PORT_MAIN].listener, o->ip_bind, o->port, "-port");
     if (rc == 0 && o->port_public != 0)
-        rc = open_http_port(s, &s->public_port.listener, o->ip_bind, o->port_public, "-port.public");
+        rc = open_http_port(s, &s->ports[PORT_PUBLIC].listener, o->ip_bind, o->port_public, "-port.public");
     if (rc == 0 && o->metrics_port != 0)
-        rc = open_http_port(s, &s->metrics_port.listener, o->metrics_ip, o->metrics_port, "-metricsPort");
+        rc = open_http_port(s, &s->ports[PORT_METRICS].listener, o->metrics_ip, o->metrics_port, "-metricsPort");
     if (rc != 0)
         return rc;
     rc = store_monitor_disks(s->store);
@@ -575,7 +564,7 @@ int volume_server_start(struct volume_server *s)
         log_error("cannot start loading volumes: %s", dfs_err_text(rc));
         return rc;
     }
-    start_control(s);
+    (void)run_on_loop(s, NULL, on_control_start);
     log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->node.self_url, o->ip_bind, o->port, o->port_grpc, o->loops);
     return 0;
 }
@@ -621,11 +610,10 @@ static void on_control_stop(struct loop_msg *msg)
 
 static uint32_t open_connections(const struct volume_server *s)
 {
-    const struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     uint32_t n = 0;
-    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
-        if (ports[i]->http != NULL)
-            n += http_server_connections(ports[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
+        if (s->ports[i].listener.http != NULL)
+            n += http_server_connections(s->ports[i].listener.http);
     return n;
 }
 
@@ -645,7 +633,6 @@ static void on_drain(void *arg)
 static void close_ports(struct volume_server *s)
 {
     struct control_stop *c = calloc(1, sizeof *c);
-    struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     atomic_store(&s->node.stopping, true);
     in_flight_close(&s->data.uploads);
     in_flight_close(&s->data.image_slots);
@@ -657,9 +644,9 @@ static void close_ports(struct volume_server *s)
     } else {
         free(c);
     }
-    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
-        if (ports[i]->http != NULL)
-            http_server_drain(ports[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
+        if (s->ports[i].listener.http != NULL)
+            http_server_drain(s->ports[i].listener.http);
     s->drain_until_ms = clock_mono_ms() + 1000ull * s->node.o.pre_stop_s;
     loop_timer_release(&s->drain_timer);
     loop_timer_init(&s->drain_timer, s->accept_loop, on_drain, s);
@@ -719,7 +706,6 @@ static void stop_loops(struct volume_server *s)
 /* Requests may still be held by the store or by calls to others: those end first, then the ports close what is left. */
 static void free_ports(struct volume_server *s)
 {
-    struct vs_port *ports[] = {&s->main_port.listener, &s->public_port.listener, &s->metrics_port.listener};
     if (s->data.images != NULL)
         work_pool_free(s->data.images);
     if (s->data.pool != NULL)
@@ -735,9 +721,9 @@ static void free_ports(struct volume_server *s)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
     }
-    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
-        if (ports[i]->http != NULL)
-            http_server_free(ports[i]->http);
+    for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
+        if (s->ports[i].listener.http != NULL)
+            http_server_free(s->ports[i].listener.http);
 }
 
 void volume_server_free(struct volume_server *s)

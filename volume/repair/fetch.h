@@ -7,8 +7,8 @@
 
 /* What the sister has of some keys by now.  `records` has one for each ENTRY_LIVE, whole and not verified. */
 typedef int fetch_fn(void *arg, const struct replica_entry *rows, uint32_t count, struct bytes records);
-/* Fetches the keys of up to WIRE_ROWS_MAX rows; their sizes are only a hint.  now_s: store_entries.h.  An error of got() ends it.
- */
+/* Fetches the keys of up to WIRE_ROWS_MAX rows, whose sizes are only a hint.  store_entries.h explains now_s.  An error from
+ * got() ends the fetch. */
 int fetch_records(struct pair *p, const struct replica_entry *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg);
 
 /* Whether the record is the one that the row names, and verifies.  *out points into it. */
