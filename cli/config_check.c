@@ -67,14 +67,14 @@ static int check_directories(const struct config *c)
     int rc = 0;
 
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        rc |= check_directory(config_origin(c, "dir", IN_VOLUME)->where, c->volume.dirs[i]);
+        rc |= check_directory(config_origin(c, "dir", IN(VOLUME))->where, c->volume.dirs[i]);
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         for (uint32_t k = 0; k < i; k++)
             if (is_same_directory(c->volume.dirs[k], c->volume.dirs[i]))
-                rc = config_error(NULL, config_origin(c, "dir", IN_VOLUME)->where, "'%s' and '%s' are the same folder",
+                rc = config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' are the same folder",
                                   c->volume.dirs[k], c->volume.dirs[i]);
     if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
-        rc |= check_directory(config_origin(c, "dir", IN_MASTER)->where, c->master.dir);
+        rc |= check_directory(config_origin(c, "dir", IN(MASTER))->where, c->master.dir);
     return rc;
 }
 
@@ -94,11 +94,11 @@ static int check_log(const struct config *c, const char *name, const char *path)
 
 static int check_ports(const struct config *c)
 {
-    const char *where = config_origin(c, "port", IN_VOLUME)->where;
+    const char *where = config_origin(c, "port", IN(VOLUME))->where;
 
     if (c->cmd != CMD_SERVER || !c->common.run_master || !c->common.run_volume || c->master.port != c->volume.port)
         return 0;
-    return config_error(NULL, where != NULL ? where : config_origin(c, "port", IN_MASTER)->where,
+    return config_error(NULL, where != NULL ? where : config_origin(c, "port", IN(MASTER))->where,
                         "master and volume server cannot both have port %u", c->master.port);
 }
 

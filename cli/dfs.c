@@ -106,7 +106,7 @@ static void take_masters_of_node(struct config *c)
     const char *path = ini_find(""), *masters = NULL;
     struct config node;
 
-    if (path == NULL || access(path, R_OK) != 0 || config_origin(c, "master", IN_ORDERS)->value != NULL)
+    if (path == NULL || access(path, R_OK) != 0 || config_origin(c, "master", IN_ADMIN)->value != NULL)
         return;
     if (config_init(&node) == 0) {
         node.again = true; /* its folders are not looked at */

@@ -22,8 +22,8 @@ void help_overview(FILE *out)
     fprintf(out, "dfs %s: a distributed blob store\n\nusage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n\ncommands:\n",
             DFS_VERSION);
     for (int i = 0; i < CMD_COUNT; i++)
-        fprintf(out, "  %-17s %s\n", command_table[i].name, command_table[i].summary);
-    fprintf(out, "  %-17s %s\n  %-17s %s\n", "version", "print the version", "help", "print this, or `dfs help COMMAND`");
+        fprintf(out, "  %-18s %s\n", command_table[i].name, command_table[i].summary);
+    fprintf(out, "  %-18s %s\n  %-18s %s\n", "version", "print the version", "help", "print this, or `dfs help COMMAND`");
     fprintf(out, "\na store on this machine, and its benchmark:\n  dfs server -dir ./data\n"
                  "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
 }
@@ -93,7 +93,7 @@ void help_man(FILE *out, enum command_id cmd)
     fputs(".El\n", out);
 }
 
-static void ini_section(FILE *out, const char *title, enum command_id cmd, unsigned want, unsigned avoid)
+static void ini_section(FILE *out, const char *title, enum command_id cmd, option_scope want, option_scope avoid)
 {
     fprintf(out, "\n[%s]\n", title);
     for (size_t i = 0; i < option_count; i++) {
@@ -118,8 +118,8 @@ void help_ini(FILE *out)
           "; `dfs config check` lists mistakes, and says which changes take a reload and which a restart.\n",
           out);
     ini_section(out, "common", CMD_SERVER, SHARED, 0);
-    ini_section(out, "master", CMD_MASTER, IN_MASTER, SHARED);
-    ini_section(out, "volume", CMD_VOLUME, IN_VOLUME, SHARED);
+    ini_section(out, "master", CMD_MASTER, IN(MASTER), SHARED);
+    ini_section(out, "volume", CMD_VOLUME, IN(VOLUME), SHARED);
 }
 
 static void offer(FILE *out, const char *begun, const char *word, size_t n)

@@ -72,7 +72,7 @@ int config_init(struct config *c)
     return c->given != NULL ? option_defaults(c) : -1;
 }
 
-struct option_origin *config_origin(const struct config *c, const char *name, unsigned scope)
+struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope)
 {
     size_t i = 0;
 
@@ -82,7 +82,7 @@ struct option_origin *config_origin(const struct config *c, const char *name, un
     return &c->given[i];
 }
 
-static bool config_given(const struct config *c, const char *name, unsigned scope)
+static bool config_given(const struct config *c, const char *name, option_scope scope)
 {
     return config_origin(c, name, scope)->value != NULL;
 }
@@ -184,7 +184,7 @@ static void note_comma(const char *where, const char *name, const char *list, in
 
 static int finish_max(struct config *c, const char *prefix, int dirs)
 {
-    const char *where = config_origin(c, "max", IN_VOLUME)->where, *words[STORE_LOCATIONS_MAX];
+    const char *where = config_origin(c, "max", IN(VOLUME))->where, *words[STORE_LOCATIONS_MAX];
     int n = split_list(c, c->common.max, keep_word, words, STORE_LOCATIONS_MAX);
 
     if (n != 1 && n != dirs)
@@ -205,7 +205,7 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
 
 static int finish_min_free(struct config *c, const char *prefix, int dirs)
 {
-    const char *where = config_origin(c, "minFreeSpace", IN_VOLUME)->where, *words[STORE_LOCATIONS_MAX];
+    const char *where = config_origin(c, "minFreeSpace", IN(VOLUME))->where, *words[STORE_LOCATIONS_MAX];
     int n = split_list(c, c->common.min_free, keep_word, words, STORE_LOCATIONS_MAX);
 
     if (n != 1 && n != dirs)
@@ -232,7 +232,7 @@ static void finish_disk_types(struct config *c, const char *prefix, int dirs)
         count += *p == ',';
     if (count != 1 && count != dirs) {
         if (!c->again)
-            config_error(NULL, config_origin(c, "disk", IN_VOLUME)->where,
+            config_error(NULL, config_origin(c, "disk", IN(VOLUME))->where,
                          "option '-%sdisk' is ignored: it names %d disk types for %d directories", prefix, count, dirs);
         return;
     }
@@ -249,7 +249,7 @@ static int finish_folders(struct config *c, const char *prefix)
     int rc, dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
 
     if (dirs < 0)
-        return config_error(NULL, config_origin(c, "dir", IN_VOLUME)->where,
+        return config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where,
                             "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir,
                             STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
@@ -262,7 +262,7 @@ static int check_grpc_port(const struct config *c, enum command_id daemon, const
 {
     if (port_grpc != 0 || port <= UINT16_MAX - ADDR_GRPC_PORT_STEP)
         return 0;
-    return config_error(NULL, config_origin(c, "port", command_table[daemon].scopes)->where,
+    return config_error(NULL, config_origin(c, "port", command_scope(daemon))->where,
                         "%s port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", command_table[daemon].name,
                         port, ADDR_GRPC_PORT_STEP, prefix);
 }
@@ -284,7 +284,7 @@ static void finish_public_url(struct config *c, const char *prefix)
     if (url[0] == '\0' || (addr_is_public(bytes_str(url)) && !addr_text_is_any(addr_parse(bytes_str(url), &a) == 0 ? a.host : url)))
         return;
     if (!c->again)
-        config_error(NULL, config_origin(c, "publicUrl", IN_VOLUME)->where,
+        config_error(NULL, config_origin(c, "publicUrl", IN(VOLUME))->where,
                      "option '-%spublicUrl' is ignored: '%s' is no address, URL or path that clients can use", prefix, url);
     c->volume.public_url = "";
 }
@@ -317,7 +317,7 @@ static int finish_volume(struct config *c, int cmd)
     v->leveldb_cache_bytes = leveldb_cache[c->common.index];
     v->offset_width = c->common.offset_bytes == 0 ? 4 : 5;
     v->read_check_always = c->common.read_check == 1;
-    if (config_given(c, "read.redirect", IN_VOLUME) && !config_given(c, "readMode", IN_VOLUME))
+    if (config_given(c, "read.redirect", IN(VOLUME)) && !config_given(c, "readMode", IN(VOLUME)))
         v->read_mode = c->common.read_redirect ? VOLUME_READ_REDIRECT : VOLUME_READ_LOCAL;
     finish_public_url(c, prefix);
     if (v->dir_idx[0] != '\0' && (v->dir_idx = keep_folder(c, v->dir_idx, strlen(v->dir_idx))) == NULL)
@@ -350,7 +350,7 @@ static int finish_master(struct config *c, int cmd)
         return config_error(NULL, NULL, "out of memory");
     if (c->again || (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m, why, sizeof why) == 0)
         return 0;
-    return config_error(NULL, config_origin(c, "peers", IN_MASTER)->where, "%s", why);
+    return config_error(NULL, config_origin(c, "peers", IN(MASTER))->where, "%s", why);
 }
 
 /* A master whose gRPC port cannot be guessed is left to the others to name. */
@@ -392,7 +392,7 @@ static int finish_server(struct config *c)
         return config_error(NULL, NULL, "-master=false and -volume=false leave nothing to run");
     if (c->master.dir[0] == '\0')
         c->master.dir = c->volume.dirs[0];
-    return config_given(c, "master", IN_VOLUME) ? 0 : list_masters(c);
+    return config_given(c, "master", IN(VOLUME)) ? 0 : list_masters(c);
 }
 
 static bool holds(const char *folder, const char *name)
@@ -414,7 +414,7 @@ static int check_not_left(const struct config *c, enum command_id daemon, const 
             return 0;
     if (!holds(usual, mark))
         return 0;
-    return config_error(NULL, config_origin(c, "dir", command_table[daemon].scopes)->where,
+    return config_error(NULL, config_origin(c, "dir", command_scope(daemon))->where,
                         "'%s' is in use, and the service would start with nothing in '%s': name the former as `dir` under [%s], or "
                         "move its files",
                         usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
@@ -426,7 +426,7 @@ static int check_service(const struct config *c, int cmd)
         return check_not_left(c, CMD_MASTER, SERVICE_STATE, "state");
     if (check_not_left(c, CMD_VOLUME, SERVICE_DATA, "dfs.cluster") != 0)
         return -1;
-    return cmd == CMD_SERVER && !config_given(c, "dir", IN_MASTER) ? check_not_left(c, CMD_MASTER, SERVICE_DATA, "state") : 0;
+    return cmd == CMD_SERVER && !config_given(c, "dir", IN(MASTER)) ? check_not_left(c, CMD_MASTER, SERVICE_DATA, "state") : 0;
 }
 
 int config_finish(struct config *c, int cmd)
@@ -435,7 +435,7 @@ int config_finish(struct config *c, int cmd)
 
     if (own_address_choose(c, cmd) != 0)
         return -1;
-    if (c->common.service && cmd != CMD_MASTER && !config_given(c, "dir", IN_VOLUME))
+    if (c->common.service && cmd != CMD_MASTER && !config_given(c, "dir", IN(VOLUME)))
         rc = option_set(c, cmd, "dir", SERVICE_DATA, "default of -service");
     if (cmd == CMD_VOLUME || cmd == CMD_SERVER)
         rc |= finish_volume(c, cmd);

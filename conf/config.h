@@ -84,7 +84,7 @@ struct config {
 int config_init(struct config *c);
 
 /* Of the option of that name whose row has all the bits of `scope`, which must exist. */
-struct option_origin *config_origin(const struct config *c, const char *name, unsigned scope);
+struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope);
 
 /* Copies a text and keeps it until config_release(); NULL when out of memory. */
 const char *config_keep(struct config *c, const char *text, size_t n);

@@ -19,14 +19,14 @@
 
 static const char *command_prefix(const struct option *o, enum command_id cmd)
 {
-    if (cmd != CMD_SERVER || (o->scope & SHARED) != 0 || (o->scope & IN_SERVER) != 0)
+    if (cmd != CMD_SERVER || (o->scope & SHARED) != 0 || (o->scope & IN(SERVER)) != 0)
         return "";
-    return (o->scope & IN_MASTER) != 0 ? "master." : "volume.";
+    return (o->scope & IN(MASTER)) != 0 ? "master." : "volume.";
 }
 
 bool option_applies(const struct option *o, enum command_id cmd)
 {
-    return (o->scope & command_table[cmd].scopes) != 0;
+    return (o->scope & command_scope(cmd)) != 0;
 }
 
 bool option_is_shown(const struct option *o, enum command_id cmd)

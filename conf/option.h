@@ -31,66 +31,7 @@ enum option_type {
     OPTION_REFUSED, /* exit 2 with the help text as the reason */
 };
 
-/* Who has the option.  A row may name several commands that share it. */
-enum option_scope {
-    IN_MASTER = 1 << 0,
-    IN_VOLUME = 1 << 1,
-    IN_SERVER = 1 << 2, /* only for rows that `dfs server` alone has */
-    IN_BENCHMARK = 1 << 3,
-    IN_UPLOAD = 1 << 4,
-    IN_DOWNLOAD = 1 << 5,
-    IN_DELETE = 1 << 6,
-    SHARED = 1 << 7, /* with IN_MASTER and/or IN_VOLUME: no prefix in `dfs server` */
-    IN_OBJECTS = 1 << 8, /* dfs benchmark objects */
-    IN_CLEANUP = 1 << 9, /* dfs benchmark cleanup */
-    IN_MIX = 1 << 10,    /* dfs benchmark mix */
-    IN_RECORDS = 1 << 11, /* dfs benchmark records */
-    IN_AGENT = 1 << 12,  /* dfs benchmark agent */
-    IN_PLOT = 1 << 13,   /* dfs benchmark plot */
-    IN_CLUSTER = 1 << 14, /* dfs cluster */
-    IN_CERT = 1 << 15,    /* dfs cert */
-    IN_KEY = 1 << 16,     /* dfs key */
-    IN_BALANCE = 1 << 17, /* dfs balance */
-    IN_DRAIN = 1 << 18,   /* dfs volume drain */
-    IN_ACCEPT = 1 << 19,  /* dfs volume accept */
-    IN_STATUS = 1 << 20,  /* dfs status */
-    IN_UNDO = 1 << 21,    /* dfs undo */
-    IN_PURGE = 1 << 22,   /* dfs purge */
-    IN_CONFIG = 1 << 24,  /* what the help of `dfs config check` lists; it takes all options of a daemon */
-    LIVE = 1 << 25,       /* no command: a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
-    IN_BACKUP = 1 << 26,  /* dfs backup */
-    IN_RESTORE = 1 << 27, /* dfs restore */
-    IN_FILES = 1 << 28,   /* dfs check, fix, export */
-    IN_SHOW = 1 << 29,    /* dfs show */
-    WAS_IGNORED = 1 << 30, /* no command: earlier releases took it with any value, or none; an invalid one still does nothing */
-};
-#define IN_DAEMONS (IN_MASTER | IN_VOLUME | SHARED)
-#define IN_TOOLS (IN_UPLOAD | IN_DOWNLOAD | IN_DELETE | IN_UNDO | IN_PURGE)
-#define IN_ORDERS (IN_STATUS | IN_CLUSTER | IN_BALANCE | IN_DRAIN | IN_ACCEPT)
-/* The modes of the benchmark that put load on a store, those that keep a list of it, and all. */
-#define IN_LOADS (IN_OBJECTS | IN_MIX | IN_RECORDS)
-#define IN_LISTED (IN_OBJECTS | IN_MIX | IN_CLEANUP)
-#define IN_MODES (IN_LOADS | IN_CLEANUP | IN_AGENT)
-
-struct option {
-    const char *name;
-    const char *aliases; /* comma list or NULL; each also with the daemon's prefix in `dfs server` */
-    unsigned scope;      /* enum option_scope */
-    enum option_type type;
-    size_t offset;       /* in struct config */
-    uint64_t scale;      /* OPTION_U64: value = number * scale; 0 = 1 */
-    double min, max;     /* of the number as written; both 0 = any */
-    const char *choices; /* OPTION_CHOICE: "a|b|c" */
-    const char *dflt;    /* as text; NULL = "" */
-    const char *unit;    /* "MB", "s", "host:port"; NULL */
-    const char *help;    /* one sentence, no full stop */
-    /* A check beyond type and range: NULL or a reason (static text) why the value is refused. */
-    const char *(*check)(const char *value);
-};
-
-extern const struct option option_table[];
-extern const size_t option_count;
-
+/* In the order of `dfs help`. */
 enum command_id {
     CMD_SERVER,
     CMD_MASTER,
@@ -124,15 +65,55 @@ enum command_id {
     CMD_COUNT
 };
 
+/* The scope of an option: a bit for each command that takes it, and flags.  `dfs server` also takes the options of both daemons. */
+typedef __uint128_t option_scope;
+#define IN(command) ((option_scope)1 << CMD_##command)
+#define SCOPE_FLAG(n) ((option_scope)1 << (CMD_COUNT + (n)))
+#define SHARED SCOPE_FLAG(0)      /* an option of a daemon that has no prefix in `dfs server` */
+#define LIVE SCOPE_FLAG(1)        /* a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
+#define WAS_IGNORED SCOPE_FLAG(2) /* earlier releases accepted it with any value, or none; an invalid one still does nothing */
+
+#define IN_DAEMONS (IN(MASTER) | IN(VOLUME) | SHARED)
+#define IN_TOOLS (IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
+#define IN_ADMIN (IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
+/* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
+#define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
+#define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))
+#define IN_MODES (IN_LOADS | IN(CLEANUP) | IN(AGENT))
+
+struct option {
+    const char *name;
+    const char *aliases; /* comma list or NULL; each also with the daemon's prefix in `dfs server` */
+    option_scope scope;
+    enum option_type type;
+    size_t offset;       /* in struct config */
+    uint64_t scale;      /* OPTION_U64: value = number * scale; 0 = 1 */
+    double min, max;     /* of the number as written; both 0 = any */
+    const char *choices; /* OPTION_CHOICE: "a|b|c" */
+    const char *dflt;    /* as text; NULL = "" */
+    const char *unit;    /* "MB", "s", "host:port"; NULL */
+    const char *help;    /* sentences; for an ignored or refused option the reason, in lower case */
+    /* A check beyond type and range: NULL or a reason (static text) why the value is refused. */
+    const char *(*check)(const char *value);
+};
+
+extern const struct option option_table[];
+extern const size_t option_count;
+
 struct command {
     const char *name;   /* one word, or two: "benchmark objects" */
-    unsigned scopes;    /* rows it takes */
     const char *args;   /* what follows the options, for usage; NULL = none */
     const char *summary;
     const char *example;
     bool mixed;         /* options may stand behind its words too */
 };
 extern const struct command command_table[CMD_COUNT];
+
+/* An option applies to the command if its scope has one of these bits. */
+static inline option_scope command_scope(enum command_id cmd)
+{
+    return (option_scope)1 << cmd | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) : 0);
+}
 
 /* The command that argv begins with: of two words when there is one of that name.  *words is how many it took.  -1: none. */
 int command_find(int argc, char *const *argv, int *words);

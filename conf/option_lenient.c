@@ -20,7 +20,7 @@ bool option_is_lenient(const struct option *o)
 
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         if (strcmp(o->name, names[i]) == 0)
-            return (o->scope & (IN_MASTER | IN_VOLUME)) != 0;
+            return (o->scope & (IN(MASTER) | IN(VOLUME))) != 0;
     return false;
 }
 

@@ -162,7 +162,7 @@ enum detected { DETECTED, DETECTED_FOR_NOW /* a name in -peers may still turn ou
 static enum detected detect(const struct config *c, enum command_id cmd, char out[ADDR_HOST_MAX + 1])
 {
     struct detection d = {.master_port = runs_master(c, cmd) ? c->master.port : 0};
-    bool by_peers = runs_master(c, cmd) || (cmd == CMD_SERVER && config_origin(c, "master", IN_VOLUME)->value == NULL);
+    bool by_peers = runs_master(c, cmd) || (cmd == CMD_SERVER && config_origin(c, "master", IN(VOLUME))->value == NULL);
     bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
 
     addr_list_each(bytes_str(by_peers ? c->master.peers : c->volume.masters), examine_master, &d);

@@ -97,20 +97,20 @@ int global_options_parse(int argc, char **argv, struct global_options *out)
 /* SeaweedFS's options that have an effect in dfs.  Those of a daemon have its prefix in `dfs server`.  Of two names for one
  * option the first wins. */
 static const struct {
-    unsigned commands;
+    option_scope commands;
     const char *prefix;
     const char *names;
 } variables[] = {
-    {1u << CMD_MASTER | 1u << CMD_VOLUME | 1u << CMD_SERVER, "", "options ip ip.bind whiteList metricsPort metricsIp"},
-    {1u << CMD_MASTER | 1u << CMD_SERVER, "", "disableHttp"},
-    {1u << CMD_VOLUME | 1u << CMD_SERVER, "", "dir dataCenter rack idleTimeout"},
-    {1u << CMD_MASTER, "", "mdir fileSizeLimitMB"},
-    {1u << CMD_VOLUME, "", "mserver master"},
-    {1u << CMD_SERVER, "", "master volume master.dir"},
-    {1u << CMD_MASTER | 1u << CMD_SERVER, "master.",
+    {IN(MASTER) | IN(VOLUME) | IN(SERVER), "", "options ip ip.bind whiteList metricsPort metricsIp"},
+    {IN(MASTER) | IN(SERVER), "", "disableHttp"},
+    {IN(VOLUME) | IN(SERVER), "", "dir dataCenter rack idleTimeout"},
+    {IN(MASTER), "", "mdir fileSizeLimitMB"},
+    {IN(VOLUME), "", "mserver master"},
+    {IN(SERVER), "", "master volume master.dir"},
+    {IN(MASTER) | IN(SERVER), "master.",
      "port port.grpc peers defaultReplication volumeSizeLimitMB volumePreallocate garbageThreshold vacuumIntervalSeconds "
      "electionTimeout"},
-    {1u << CMD_VOLUME | 1u << CMD_SERVER, "volume.",
+    {IN(VOLUME) | IN(SERVER), "volume.",
      "port port.grpc port.public publicUrl id max disk dir.idx index readMode minFreeSpace minFreeSpacePercent fileSizeLimitMB "
      "compactionMBps preStopSeconds concurrentUploadLimitMB concurrentDownloadLimitMB inflightUploadDataTimeout "
      "inflightDownloadDataTimeout"},
@@ -140,7 +140,7 @@ static int read_variables(struct config *c, enum command_id cmd)
     int rc = 0;
 
     for (size_t i = 0; i < ARRAY_LEN(variables); i++) {
-        if ((variables[i].commands & 1u << cmd) == 0)
+        if ((variables[i].commands >> cmd & 1) == 0)
             continue;
         for (const char *p = variables[i].names; *p != '\0'; p += strspn(p, " ")) {
             int n = (int)strcspn(p, " ");

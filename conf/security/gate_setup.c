@@ -9,7 +9,7 @@
 #include "net/tls/tls.h"
 
 #define LINE_TO_ADD "run `dfs key new`, and add key_file = \"/path/of/cluster.key\" under [cluster] in security.toml"
-#define CALLS_AS_A_SERVER (IN_ORDERS | IN_BACKUP | IN_UNDO | IN_PURGE)
+#define CALLS_AS_A_SERVER (IN_ADMIN | IN(BACKUP) | IN(UNDO) | IN(PURGE))
 
 static struct gate_settings at_start;
 
@@ -83,7 +83,7 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
     bool master = cmd == CMD_MASTER || (cmd == CMD_SERVER && c->common.run_master);
     bool volume = cmd == CMD_VOLUME || (cmd == CMD_SERVER && c->common.run_volume);
 
-    if (!master && !volume && (command_table[cmd].scopes & CALLS_AS_A_SERVER) == 0)
+    if (!master && !volume && (command_scope(cmd) & CALLS_AS_A_SERVER) == 0)
         return 0;
     if (!again) {
         at_start = (struct gate_settings){

@@ -16,7 +16,8 @@ static void as_claims(struct bytes claims)
     uint8_t mac[crypto_auth_hmacsha256_BYTES];
     struct hmac_key key;
 
-    w += strlen(sodium_bin2base64(w, sodium_base64_ENCODED_LEN(claims.n, BASE64URL), (const uint8_t *)claims.p, claims.n, BASE64URL));
+    w += strlen(
+        sodium_bin2base64(w, sodium_base64_ENCODED_LEN(claims.n, BASE64URL), (const uint8_t *)claims.p, claims.n, BASE64URL));
     hmac_key_init(&key, BYTES_LIT(SECRET));
     crypto_auth_hmacsha256_update(&key.keyed, (const uint8_t *)token, (size_t)(w - token));
     crypto_auth_hmacsha256_final(&key.keyed, mac);

@@ -1,5 +1,5 @@
-/* The first bytes of a TLS port, in pieces whose size the input's first byte gives; its lowest bit picks HTTP or gRPC.  No input knows
- * the keys of its connection, so the owner must never get a byte, and must hear of the end. */
+/* The first bytes of a TLS port, in pieces whose size the input's first byte gives; its lowest bit picks HTTP or gRPC.  No input
+ * knows the keys of its connection, so the owner must never get a byte, and must hear of the end. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>

@@ -352,7 +352,7 @@ def check_options(t):
             yield f'{path} is missing'
         elif options.read(path) != want:
             yield f'{path} is not what `dfs help` prints: run `make man`'
-    for command in options.COMMANDS:
+    for command in options.commands(t.dfs()):
         if command not in listed:
             yield f'no man page lists the options of `dfs {command}`'
         p = subprocess.run([t.dfs(), *command.split(), '-h'], capture_output=True, text=True, check=False)

@@ -17,10 +17,6 @@ import sys
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\n)', re.M | re.S)
 INI = 'conf/dfs.ini'
-COMMANDS = ('server', 'master', 'volume', 'config check', 'benchmark', 'benchmark objects', 'benchmark cleanup', 'benchmark mix',
-            'benchmark records', 'benchmark agent', 'benchmark plot', 'upload', 'download', 'delete', 'cluster', 'key', 'cert',
-            'status', 'balance', 'volume drain', 'volume accept', 'backup', 'restore', 'check', 'fix', 'export', 'show',
-            'undo', 'purge')
 
 
 def pages():
@@ -32,6 +28,12 @@ def said(dfs, *args):
     return subprocess.run([dfs, 'help', *args], check=True, capture_output=True, text=True).stdout
 
 
+def commands(dfs):
+    """The commands that have options, as `dfs help` lists them."""
+    listed = said(dfs).split('commands:\n')[1].split('\n\n')[0]
+    return [c for c in re.findall(r'^  (\S+(?: \S+)?)  ', listed, re.M) if c not in ('help', 'version')]
+
+
 def read(path):
     with open(os.path.join(ROOT, path), encoding='utf-8') as f:
         return f.read()
@@ -41,13 +43,13 @@ def renewed(dfs, path):
     """(what the file should hold, the commands whose options it lists)."""
     if path == INI:
         return said(dfs, '-ini'), []
-    commands = []
+    found = []
 
     def block(m):
         command = m.group(2) or re.sub(r'^dfs-|\.\d$', '', os.path.basename(path))
-        commands.append(command)
+        found.append(command)
         return m.group(1) + said(dfs, '-man', *command.split()) + m.group(4)
-    return BLOCK.sub(block, read(path)), commands
+    return BLOCK.sub(block, read(path)), found
 
 
 def main():

@@ -105,7 +105,8 @@ static void is_bound_to_its_files(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = BYTES_LIT("3,05637037d6"), .count = cases[i].count}, token);
-        if (token_check(TOKEN_WRITE, bytes_str(token), bytes_str(cases[i].file), NULL) != (cases[i].good ? JWT_GOOD : JWT_OTHER_FILE))
+        if (token_check(TOKEN_WRITE, bytes_str(token), bytes_str(cases[i].file), NULL) !=
+            (cases[i].good ? JWT_GOOD : JWT_OTHER_FILE))
             fail_msg("%s", cases[i].file);
     }
     assert_int_equal(token_issue(&(struct token_grant){.file = BYTES_LIT("3,05637037d6\",\"exp\":\"")}, token), 0);
