@@ -47,7 +47,8 @@ static bool check_node(const char *hosts)
     if (strcspn(hosts, ",") > 0 && strlen(hosts) <= NODE_TEXT_MAX && strpbrk(hosts, " \t") == NULL &&
         addr_list_each(bytes_str(hosts), check_host, NULL) == 0)
         return true;
-    return cannot("make a certificate for", hosts, "a node is a name or an address without a port, or several with commas between");
+    return cannot("create a certificate for", hosts,
+                  "a node must be a host name or an IP address without a port, or a comma-separated list of them");
 }
 
 /* ---- keys and certificates ---- */
@@ -79,12 +80,13 @@ static bool load_or_create_ca(struct identity *ca)
         return ca_read(ca, CERT_DIR "/ca.crt", CERT_DIR "/ca.key") ||
                cannot("use ca.crt and ca.key in", CERT_DIR, openssl_reason());
     if (disk_stat(OWN "/ca.crt", &st) == 0)
-        return cannot("find", CERT_DIR "/ca.key", "run this where '" OWN "' was made, or move '" OWN "' away for a new authority");
+        return cannot("find", CERT_DIR "/ca.key",
+                      "run this in the directory where '" OWN "' was created, or move '" OWN "' away to create a new CA");
     if (!ca_create(ca, CA_DAYS))
         return cannot("make", CERT_DIR "/ca.crt", openssl_reason());
     if (!save(ca, CERT_DIR, "ca.key") || !save(ca, CERT_DIR, "ca.crt"))
         return false;
-    printf(CERT_DIR "/ca.key: a new authority; keep this file to yourself, no server needs it\n");
+    printf(CERT_DIR "/ca.key: created a new certificate authority; keep this file private, no server needs it\n");
     return true;
 }
 
@@ -98,12 +100,12 @@ static bool make_node(const struct identity *ca, const char *hosts, uint32_t day
 {
     char dir[NODE_DIR_BYTES];
     struct identity node = {0};
-    bool ok = ca_issue(ca, hosts, days, &node) || cannot("make a certificate for", hosts, openssl_reason());
+    bool ok = ca_issue(ca, hosts, days, &node) || cannot("create a certificate for", hosts, openssl_reason());
 
     folder_of(hosts, dir);
     ok = ok && save(ca, dir, "ca.crt") && save(&node, dir, "node.key") && save(&node, dir, "node.crt");
     if (ok)
-        printf("%s: for %s and loopback, %u days\n", dir, hosts, days);
+        printf("%s: valid for %s and loopback for %u days\n", dir, hosts, days);
     identity_release(&node);
     return ok;
 }
@@ -114,7 +116,7 @@ static bool link_own(const char *hosts)
 
     if (symlink(folder_of(hosts, dir), OWN) == -1)
         return errno == EEXIST || cannot("make", OWN, strerror(errno));
-    printf(OWN ": this machine's, a link to %s\n", dir);
+    printf(OWN ": this machine's certificate, a link to %s\n", dir);
     return true;
 }
 
@@ -139,7 +141,7 @@ static bool append_sections(const char *own)
         print_sections(f, own);
     if (f == NULL || fclose(f) != 0)
         return cannot("write", TOML, strerror(errno));
-    printf(TOML ": TLS is on; each other node needs this file, and its own folder as %s\n", own);
+    printf(TOML ": TLS is enabled; every other node needs this file, and its own certificate directory as %s\n", own);
     return true;
 }
 
@@ -164,7 +166,7 @@ static bool update_toml(void)
     if (!has_sections)
         return append_sections(own);
     if (!has_ours) {
-        printf(TOML ": not changed, since it has sections for TLS already; put these in their place:\n");
+        printf(TOML ": not changed, since it already has TLS sections; replace them with these:\n");
         print_sections(stdout, own);
     }
     return true;
@@ -175,7 +177,7 @@ int cert_main(uint32_t days, int argc, char **argv)
     struct identity ca = {0};
 
     if (argc == 0) {
-        fprintf(stderr, "dfs cert: name the nodes as their -ip does, this machine first: dfs cert 10.0.0.1 10.0.0.2\n");
+        fprintf(stderr, "dfs cert: list the nodes by their -ip, this machine first: dfs cert 10.0.0.1 10.0.0.2\n");
         return EXIT_USAGE;
     }
     for (int i = 0; i < argc; i++)

@@ -47,11 +47,11 @@ static int check_directory(const char *where, const char *path)
     struct stat st;
 
     if (stat(path, &st) == 0)
-        return S_ISDIR(st.st_mode) ? 0 : config_error(NULL, where, "'%s' is no folder", path);
+        return S_ISDIR(st.st_mode) ? 0 : config_error(NULL, where, "'%s' is not a directory", path);
     if (errno != ENOENT)
-        return config_error(NULL, where, "cannot use folder '%s': %s", path, strerror(errno));
+        return config_error(NULL, where, "cannot use directory '%s': %s", path, strerror(errno));
     if (where != NULL)
-        config_error(NULL, where, "note: there is no folder '%s'; a start would make an empty one", path);
+        config_error(NULL, where, "note: directory '%s' does not exist; dfs would create an empty one at startup", path);
     return 0;
 }
 
@@ -71,7 +71,7 @@ static int check_directories(const struct config *c)
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         for (uint32_t k = 0; k < i; k++)
             if (is_same_directory(c->volume.dirs[k], c->volume.dirs[i]))
-                rc = config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' are the same folder",
+                rc = config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' are the same directory",
                                   c->volume.dirs[k], c->volume.dirs[i]);
     if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
         rc |= check_directory(config_origin(c, "dir", IN(MASTER))->where, c->master.dir);
@@ -89,7 +89,8 @@ static int check_log(const struct config *c, const char *name, const char *path)
     const char *directory = dirname(copy);
     if (stat(directory, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(directory, of_units) == 0))
         return 0;
-    return config_error(NULL, config_origin(c, name, IN_DAEMONS)->where, "there is no folder '%s' for the %s", directory, name);
+    return config_error(NULL, config_origin(c, name, IN_DAEMONS)->where, "directory '%s' for the %s does not exist", directory,
+                        name);
 }
 
 static int check_ports(const struct config *c)
@@ -99,7 +100,7 @@ static int check_ports(const struct config *c)
     if (c->cmd != CMD_SERVER || !c->common.run_master || !c->common.run_volume || c->master.port != c->volume.port)
         return 0;
     return config_error(NULL, where != NULL ? where : config_origin(c, "port", IN(MASTER))->where,
-                        "master and volume server cannot both have port %u", c->master.port);
+                        "the master and the volume server cannot both use port %u", c->master.port);
 }
 
 static void show_row(const char *name, const char *value, bool live, const char *from)
@@ -116,7 +117,7 @@ static void show_option(const struct config *c, const struct option *o)
     if (g->value == NULL) {
         const char *used = o->type == OPTION_TEXT ? *(const char *const *)((const char *)c + o->offset) : value;
 
-        from = strcmp(used, value) == 0 ? "default" : "follows from others";
+        from = strcmp(used, value) == 0 ? "default" : "derived from other options";
         value = used;
     } else if (g->overridden != NULL) {
         snprintf(both, sizeof both, "%s, which overrides %s", from, g->overridden);
@@ -134,7 +135,7 @@ static void show_all(const struct config *c)
             show_option(c, o);
     security_show(c, show_row);
     config_meaning_show(c);
-    printf("\nNo mistakes for `dfs %s`%s%s.\n", command_table[c->cmd].name, c->ini_path != NULL ? " in " : "; no dfs.ini was found",
+    printf("\nNo errors for `dfs %s`%s%s.\n", command_table[c->cmd].name, c->ini_path != NULL ? " in " : "; no dfs.ini was found",
            c->ini_path != NULL ? c->ini_path : "");
 }
 
@@ -146,7 +147,7 @@ int config_check(struct config *c, int argc, char **argv)
     if (rc > 0 || (rc < 0 && c->ini_path == NULL))
         return rc;
     if (c->ini_path != NULL && strcmp(c->ini_path, INI_OF_SERVICE) == 0 && config_origin(c, "service", SHARED)->value == NULL)
-        rc |= option_set(c, cmd, "service", "true", "as in the units");
+        rc |= option_set(c, cmd, "service", "true", "as in the systemd units");
     rc |= config_finish(c, cmd);
     rc |= security_start(c, cmd);
     rc |= check_directories(c);

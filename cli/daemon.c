@@ -98,7 +98,7 @@ static void on_hang_up(struct daemon *d)
         reload_options(&d->reload, d->calls.tune, d->calls.arg);
     access_log = reload_current(&d->reload)->common.access_log;
     if (log_access_open(access_log) != 0)
-        log_warning("cannot open -accessLog '%s' anew: lines go where they went before", access_log);
+        log_warning("cannot reopen -accessLog '%s': still writing to the previous file", access_log);
     security_reload(d->config);
 }
 
@@ -139,7 +139,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         if (d->stopping && clock_mono_ms() - d->stop_ms < SAME_WISH_MS)
             continue;
         if (d->stopping) {
-            log_warning("second signal %u: ending at once", info.ssi_signo);
+            log_warning("second signal %u: exiting immediately", info.ssi_signo);
             _exit(1);
         }
         d->stopping = true;

@@ -163,9 +163,9 @@ static int no_command(const char *of, const char *name)
     const char *near = command_nearest(of, name);
 
     if (near != NULL)
-        fprintf(stderr, "dfs: no command '%s'; the nearest is %s\n", name, near);
+        fprintf(stderr, "dfs: unknown command '%s'; did you mean %s?\n", name, near);
     else
-        fprintf(stderr, "dfs: no command '%s'; `dfs help` lists them\n", name);
+        fprintf(stderr, "dfs: unknown command '%s'; `dfs help` lists the commands\n", name);
     return EXIT_USAGE;
 }
 

@@ -23,8 +23,9 @@ void help_overview(FILE *out)
             DFS_VERSION);
     for (int i = 0; i < CMD_COUNT; i++)
         fprintf(out, "  %-18s %s\n", command_table[i].name, command_table[i].summary);
-    fprintf(out, "  %-18s %s\n  %-18s %s\n", "version", "print the version", "help", "print this, or `dfs help COMMAND`");
-    fprintf(out, "\na store on this machine, and its benchmark:\n  dfs server -dir ./data\n"
+    fprintf(out, "  %-18s %s\n  %-18s %s\n", "version", "print the version", "help",
+            "print this list; `dfs help COMMAND` describes one command");
+    fprintf(out, "\nto run a cluster on this machine and benchmark it:\n  dfs server -dir ./data\n"
                  "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
 }
 
@@ -64,6 +65,8 @@ static void print_roff(FILE *out, const char *text)
     for (const char *p = text; *p != '\0'; p++) {
         if (*p == '\\')
             fputs("\\e", out);
+        else if (*p == ' ' && p > text && p[-1] == '.' && isupper((unsigned char)p[1]))
+            fputc('\n', out); /* mdoc starts each sentence on a new line */
         else if (*p == '-')
             fputs("\\-", out);
         else
@@ -88,7 +91,7 @@ void help_man(FILE *out, enum command_id cmd)
         fputc('\n', out);
         print_roff(out, o->help);
         print_default(out, o);
-        fputs(".\n", out);
+        fputc('\n', out);
     }
     fputs(".El\n", out);
 }
@@ -111,11 +114,11 @@ static void ini_section(FILE *out, const char *title, enum command_id cmd, optio
 
 void help_ini(FILE *out)
 {
-    fputs("; dfs.ini: options of the dfs daemons; the command line wins over it.\n"
-          "; Looked for as ./dfs.ini and /etc/dfs/dfs.ini, or named by -conf.\n"
-          "; For three nodes set ip in [common], and peers, key, dir and defaultReplication in [master]: see dfs.ini(5).\n"
-          "; That page also has the section [security], for keys and certificates.\n"
-          "; `dfs config check` lists mistakes, and says which changes take a reload and which a restart.\n",
+    fputs("; dfs.ini: options of the dfs daemons. The command line takes precedence over this file.\n"
+          "; dfs reads ./dfs.ini or /etc/dfs/dfs.ini, unless -conf names another file.\n"
+          "; For three nodes, set ip in [common], and peers, key, dir and defaultReplication in [master]; see dfs.ini(5).\n"
+          "; That page also describes the [security] section, for keys and certificates.\n"
+          "; `dfs config check` lists errors, and shows which changes need a reload and which need a restart.\n",
           out);
     ini_section(out, "common", CMD_SERVER, SHARED, 0);
     ini_section(out, "master", CMD_MASTER, IN(MASTER), SHARED);

@@ -54,7 +54,7 @@ static void on_period(void *arg)
     if (loop_roll_call(silent))
         notify("WATCHDOG=1");
     else
-        log_error("thread '%s' does not answer: if it stays so, systemd's watchdog ends this process", silent);
+        log_error("thread '%s' is not responding: unless it recovers, the systemd watchdog will kill this process", silent);
     loop_timer_set(&w->timer, w->period_ms);
 }
 

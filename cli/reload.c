@@ -13,8 +13,9 @@
 /* A pipe, or a file that was moved away, would be read as "all defaults". */
 static int check_source(const char *path)
 {
-    return path == NULL || path[0] == '\0' || ini_can_be_read_again(path) ? 0
-                                                                          : config_error(NULL, path, "gone, or no regular file");
+    return path == NULL || path[0] == '\0' || ini_can_be_read_again(path)
+               ? 0
+               : config_error(NULL, path, "the file is missing or is not a regular file");
 }
 
 static int reread_options(const struct config *started, struct config *c)
@@ -58,7 +59,7 @@ static void log_changes(const struct reload *r, const struct config *c)
         if (live) {
             log_info("%s is now '%s'", name, option_value(c, o));
         } else {
-            log_warning("%s has changed: that takes a restart", name);
+            log_warning("%s has changed, which requires a restart", name);
             snprintf(waiting + n, sizeof waiting - n, "%s%s", n == 0 ? "; a restart is needed for " : ", ", name);
         }
     }
@@ -73,8 +74,8 @@ void reload_options(struct reload *r, void (*tune)(const struct config *c, void 
 
     sodium_stackzero(SETTINGS_STACK_BYTES);
     if (rc != 0) {
-        log_error("options not reloaded: all stay as they were");
-        notify("STATUS=options not reloaded: the log says why");
+        log_error("options not reloaded: the previous values stay in effect");
+        notify("STATUS=options not reloaded: see the log for the reason");
         config_release(&c);
         return;
     }

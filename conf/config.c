@@ -177,8 +177,7 @@ static void note_comma(const char *where, const char *name, const char *list, in
 
     if (where != NULL && count == 2 && before > 0 && (thousands ? before < 3 && behind == 3 : behind > 0))
         config_error(NULL, where,
-                     "note: %s '%s' is read as two values, one for each folder; if that is meant, write a blank "
-                     "behind the comma",
+                     "note: %s '%s' is read as two values, one per directory; if that is intended, put a space after the comma",
                      name, list);
 }
 
@@ -188,7 +187,7 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
     int n = split_list(c, c->common.max, keep_word, words, STORE_LOCATIONS_MAX);
 
     if (n != 1 && n != dirs)
-        return config_error(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each folder of -dir (%d)",
+        return config_error(NULL, where, "value '%s' of option '-%smax' must be one number, or one for each directory of -dir (%d)",
                             c->common.max, prefix, dirs);
     note_comma(where, "max", c->common.max, n, true);
     for (int i = 0; i < dirs; i++) {
@@ -197,7 +196,7 @@ static int finish_max(struct config *c, const char *prefix, int dirs)
         unsigned long v = strtoul(text, &end, 10);
 
         if (!isdigit((unsigned char)text[0]) || *end != '\0' || v > 10000000)
-            return config_error(NULL, where, "value '%s' of option '-%smax' is no number of volumes", text, prefix);
+            return config_error(NULL, where, "value '%s' of option '-%smax' is not a number of volumes", text, prefix);
         c->volume.max_volumes[i] = (uint32_t)v;
     }
     return 0;
@@ -210,8 +209,8 @@ static int finish_min_free(struct config *c, const char *prefix, int dirs)
 
     if (n != 1 && n != dirs)
         return config_error(NULL, where,
-                            "value '%s' of option '-%sminFreeSpace' must be one, or one for each folder of -dir (%d); "
-                            "a fraction has a decimal point, not a comma",
+                            "value '%s' of option '-%sminFreeSpace' must be one value, or one for each directory of -dir (%d); "
+                            "write fractions with a decimal point, not a comma",
                             c->common.min_free, prefix, dirs);
     note_comma(where, "minFreeSpace", c->common.min_free, n, false);
     for (int i = 0; i < dirs; i++)
@@ -250,7 +249,7 @@ static int finish_folders(struct config *c, const char *prefix)
 
     if (dirs < 0)
         return config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where,
-                            "value '%s' of option '-dir' has an empty name in it, or more than %d", c->common.dir,
+                            "value '%s' of option '-dir' has an empty entry, or more than %d entries", c->common.dir,
                             STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
     finish_disk_types(c, prefix, dirs);
@@ -263,8 +262,8 @@ static int check_grpc_port(const struct config *c, enum command_id daemon, const
     if (port_grpc != 0 || port <= UINT16_MAX - ADDR_GRPC_PORT_STEP)
         return 0;
     return config_error(NULL, config_origin(c, "port", command_scope(daemon))->where,
-                        "%s port %u leaves no room for the gRPC port at plus %d: give -%sport.grpc", command_table[daemon].name,
-                        port, ADDR_GRPC_PORT_STEP, prefix);
+                        "%s port %u is too high for the default gRPC port, which is %d higher: set -%sport.grpc",
+                        command_table[daemon].name, port, ADDR_GRPC_PORT_STEP, prefix);
 }
 
 static const char *keep_label(struct config *c, const char *name)
@@ -285,7 +284,7 @@ static void finish_public_url(struct config *c, const char *prefix)
         return;
     if (!c->again)
         config_error(NULL, config_origin(c, "publicUrl", IN(VOLUME))->where,
-                     "option '-%spublicUrl' is ignored: '%s' is no address, URL or path that clients can use", prefix, url);
+                     "option '-%spublicUrl' is ignored: '%s' is not an address, URL or path that clients can use", prefix, url);
     c->volume.public_url = "";
 }
 
@@ -415,8 +414,8 @@ static int check_not_left(const struct config *c, enum command_id daemon, const 
     if (!holds(usual, mark))
         return 0;
     return config_error(NULL, config_origin(c, "dir", command_scope(daemon))->where,
-                        "'%s' is in use, and the service would start with nothing in '%s': name the former as `dir` under [%s], or "
-                        "move its files",
+                        "'%s' holds this node's data, but the service would start with no data in '%s': set `dir` under [%s] to "
+                        "the former, or move its files",
                         usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
 }
 

@@ -21,8 +21,8 @@
 #define LINE_MAX_BYTES 8192
 #define WALK_STACK_BYTES 65536u
 #define LINES_MAX 100000u
-#define NO_PAIR "this is no `name = value`, no section and no comment"
-#define TOO_LONG "a line of more than 8190 bytes" /* and its end, and the zero behind it */
+#define NO_PAIR          "expected `name = value`, a [section] or a comment"
+#define TOO_LONG         "the line is longer than 8190 bytes" /* and its end, and the zero behind it */
 
 struct text_file {
     FILE *file;
@@ -62,8 +62,8 @@ static FILE *open_file(const char *path)
     if (f == NULL) {
         config_error(NULL, NULL, "cannot read '%s': %m", path);
     } else if (fstat(fileno(f), &st) == 0 && S_ISDIR(st.st_mode)) {
-        config_error(NULL, NULL, "cannot read '%s': it is a folder (container engines make one where the file to mount is missing)",
-                     path);
+        config_error(NULL, NULL,
+                     "cannot read '%s': it is a directory (container engines create one if the file to mount is missing)", path);
         fclose(f);
         f = NULL;
     }
@@ -74,7 +74,7 @@ static FILE *open_file(const char *path)
 static int close_file(FILE *f, const char *path, int rc)
 {
     if (rc == 0 && ferror(f)) {
-        config_error(NULL, NULL, "cannot read '%s' to its end: %s", path, strerror(errno));
+        config_error(NULL, NULL, "cannot read all of '%s': %s", path, strerror(errno));
         rc = -1;
     }
     fclose(f);
@@ -119,9 +119,9 @@ static const char *what_is_no_text(const char *line, bool at_end)
     if (n == LINE_MAX_BYTES - 1 && !ended)
         return TOO_LONG;
     if (!ended && !at_end) /* a zero byte has cut it */
-        return "this is no text in UTF-8, but perhaps in UTF-16: save the file as UTF-8";
+        return "the file is not UTF-8, and may be UTF-16: save it as UTF-8";
     if (cr != NULL && cr[strspn(cr, "\r\n")] != '\0')
-        return "a carriage return within a line: save the file with the line ends of Unix or Windows";
+        return "the line contains a carriage return: save the file with Unix or Windows line endings";
     return NULL;
 }
 
@@ -158,9 +158,9 @@ static char *next_line(struct text_file *t)
     if (t->comments_behind)
         cut_comment(p);
     if (has_no_break_space(p))
-        wrong = "a no-break space, as text copied from a web page has: write a blank in its place";
+        wrong = "the line contains a no-break space, perhaps copied from a web page: replace it with a normal space";
     else if (strstr(p, "\u200b") != NULL || strstr(p, "\u202f") != NULL || strstr(p, "\ufeff") != NULL)
-        wrong = "an invisible character, as text copied from a web page has: type the line anew";
+        wrong = "the line contains an invisible character, perhaps copied from a web page: retype the line";
     if (wrong != NULL) {
         t->rc = config_error(NULL, t->where, "%s", wrong);
         *p = '\0';
@@ -175,9 +175,9 @@ static void enter_section(struct ini_walk *w, char *line)
     int nearest = 0;
 
     if (*end == '\0')
-        w->in.rc = config_error(NULL, w->in.where, "the name of a section must end with ']'");
+        w->in.rc = config_error(NULL, w->in.where, "a section name must end with ']'");
     else if (end[1 + strcspn(end + 1, "=;#")] == '=')
-        config_error(NULL, w->in.where, "note: what follows the name of a section is not read: give it its own line");
+        config_error(NULL, w->in.where, "note: text after a section name is ignored: put it on its own line");
     *end = '\0';
     name = trim(line + 1);
     for (int i = 1; i < (int)ARRAY_LEN(sections); i++)
@@ -275,7 +275,7 @@ static int on_pair(void *user, const char *section, const char *name, const char
     if (!join(w, &value))
         return 1;
     if (w->section < 0 && w->config != NULL) {
-        w->in.rc = config_error(NULL, w->unknown, "there are [common], [master], [volume] and [security]");
+        w->in.rc = config_error(NULL, w->unknown, "the sections are [common], [master], [volume] and [security]");
         w->section = w->meant;
     }
     if (w->section < 0)

@@ -39,11 +39,11 @@ static const char *take_line(struct bytes line, struct keyring *k)
     if (line.n == 0 || line.p[0] == '#')
         return NULL;
     if (k->count == KEYRING_KEYS_MAX)
-        return "a third key: only the new and the old one may stand here";
+        return "too many keys: the file may hold only the new key and the old key";
     if (line.n < KEY_DIGITS)
-        return "the key is too short: it must have 64 hex digits, as `dfs key new` writes them";
+        return "the key is too short: it must have 64 hex digits, as written by `dfs key new`";
     if (sodium_hex2bin(k->keys[k->count++], KEYRING_KEY_BYTES, line.p, line.n, NULL, NULL, NULL) != 0)
-        return "this is no key: it must have 64 hex digits, as `dfs key new` writes them";
+        return "this is not a key: it must have 64 hex digits, as written by `dfs key new`";
     return NULL;
 }
 
@@ -58,7 +58,7 @@ static int parse(const char *path, struct bytes text, struct keyring *out, char 
             return fail(why, "%s:%zu: %s", path, number, wrong);
         at += n + 1;
     }
-    return out->count != 0 ? 0 : fail(why, "%s:1: no key in this file", path);
+    return out->count != 0 ? 0 : fail(why, "%s:1: the file contains no key", path);
 }
 
 int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
@@ -71,7 +71,7 @@ int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_M
     if (fd == -1)
         return fail(why, "cannot open the key file '%s': %m", path);
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)sizeof text)
-        rc = fail(why, "'%s' is no key file", path);
+        rc = fail(why, "'%s' is not a key file", path);
     else if (read(fd, text, sizeof text) != st.st_size)
         rc = fail(why, "cannot read all of the key file '%s'", path);
     else
@@ -87,8 +87,8 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
 
     if (stat(path, &st) != 0 || (st.st_mode & (S_IRWXG | S_IRWXO)) == 0)
         return true;
-    fail(why, "others have access to the key file (mode %04o): chmod 600 %s, or mount it with that mode", st.st_mode & ALLPERMS,
-         path);
+    fail(why, "other users have access to the key file (mode %04o): chmod 600 %s, or mount it with that mode",
+         st.st_mode & ALLPERMS, path);
     return false;
 }
 
@@ -141,21 +141,23 @@ static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
     char text[PATH_MAX + 512], keys[2][KEY_DIGITS + 1];
 
     if (realpath(key_path, whole) == NULL || strpbrk(whole, "\"\\\n") != NULL)
-        return fail(why, "cannot spell the path of '%s' for a security.toml: set cluster.key_file by hand", key_path);
+        return fail(why, "cannot write the path of '%s' to security.toml: set cluster.key_file by hand", key_path);
     snprintf(directory, sizeof directory, "%.*s", (int)(strrchr(whole, '/') - whole), whole);
     snprintf(path, sizeof path, "%s/security.toml", directory);
     bool has_other = settings_file_has_other_format(directory, "security", other);
     if (has_other || access(path, F_OK) == 0) {
-        printf("%s is left as it is; it needs these lines, and for tokens a key under [jwt.signing]:\n\n"
-               "[cluster]\nkey_file = \"%s\"\n\n", has_other ? other : path, whole);
+        printf("%s was not changed; add these lines to it, and a key under [jwt.signing] to enable tokens:\n\n[cluster]\nkey_file "
+               "= \"%s\"\n\n",
+               has_other ? other : path, whole);
         return 0;
     }
-    snprintf(text, sizeof text, "[cluster]\nkey_file = \"%s\"\n\n[jwt.signing]\nkey = \"%s\"\n\n"
-             "# Without this section, whoever knows the id of a file can read it.\n[jwt.signing.read]\nkey = \"%s\"\n",
+    snprintf(text, sizeof text,
+             "[cluster]\nkey_file = \"%s\"\n\n[jwt.signing]\nkey = \"%s\"\n\n# Without this section, anyone who knows the id of a "
+             "file can read it.\n[jwt.signing.read]\nkey = \"%s\"\n",
              whole, random_digits(keys[0]), random_digits(keys[1]));
     int rc = write_secret(path, text, false, why);
     if (rc == 0)
-        printf("wrote %s, with keys for the tokens of writes and reads\n", path);
+        printf("wrote %s, with signing keys for write and read tokens\n", path);
     return rc;
 }
 
@@ -164,15 +166,15 @@ static int create_key_file(const char *path, char why[KEY_FILE_WHY_MAX])
     struct keyring k = {.count = 1};
 
     if (access(path, F_OK) == 0)
-        return fail(why, "'%s' is there already; `dfs key add` begins an exchange", path);
+        return fail(why, "'%s' already exists; `dfs key add` starts a key rotation", path);
     rand_bytes(k.keys[0], KEYRING_KEY_BYTES);
     int rc = write_keys(path, &k, false, why);
     if (rc != 0)
         return rc;
-    printf("wrote %s, the key between the servers\n", path);
+    printf("wrote %s, the cluster key\n", path);
     rc = write_settings(path, why);
     if (rc == 0)
-        printf("Copy both files to the same folder of every server, then start the servers anew.\n");
+        printf("Copy both files to the same directory on every server, then restart the servers.\n");
     return rc;
 }
 
@@ -186,9 +188,9 @@ static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
     if (!key_file_is_private(path, why)) /* the new file has mode 0600, which could lock the daemon out */
         return DFS_EINVAL;
     if (add && k.count == KEYRING_KEYS_MAX)
-        return fail(why, "'%s' has two keys already; `dfs key drop` ends that exchange", path);
+        return fail(why, "'%s' already has two keys; `dfs key drop` completes that rotation", path);
     if (!add && k.count == 1)
-        return fail(why, "'%s' has only one key; `dfs key add` begins an exchange", path);
+        return fail(why, "'%s' has only one key; `dfs key add` starts a key rotation", path);
     if (add) {
         memcpy(k.keys[1], k.keys[0], KEYRING_KEY_BYTES);
         rand_bytes(k.keys[0], KEYRING_KEY_BYTES);
@@ -196,8 +198,8 @@ static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
     k.count = add ? 2 : 1;
     rc = write_keys(path, &k, true, why);
     if (rc == 0)
-        printf("%s has %s.  Copy it to every server and send each SIGHUP%s.\n", path,
-               add ? "a new key and the old one" : "only the new key", add ? "; after that, `dfs key drop`" : "");
+        printf("%s now has %s.  Copy it to every server and send each server SIGHUP%s.\n", path,
+               add ? "a new key and the old one" : "only the new key", add ? "; after that, run `dfs key drop`" : "");
     return rc;
 }
 
@@ -208,7 +210,7 @@ int key_command(const char *path, int argc, char **argv)
     char why[KEY_FILE_WHY_MAX] = "no source of randomness";
 
     if (!fresh && !add && strcmp(verb, "drop") != 0) {
-        fprintf(stderr, "dfs key: say new, add or drop\n");
+        fprintf(stderr, "dfs key: expected new, add or drop\n");
         return 2;
     }
     if (rand_init() == 0 && (fresh ? create_key_file(path, why) : rotate(path, add, why)) == 0)

@@ -151,8 +151,8 @@ static int complain_unknown(enum command_id cmd, const char *name, bool twice, c
         return config_error(command, where, "option '-%s' is ambiguous here: use -master.%s or -volume.%s", name, name, name);
     nearest(cmd, name, near, sizeof near);
     if (near[0] == '\0')
-        return config_error(command, where, "unknown option '-%s'; 'dfs %s -h' lists them", name, command);
-    return config_error(command, where, "unknown option '-%s'; the nearest is -%s", name, near);
+        return config_error(command, where, "unknown option '-%s'; 'dfs %s -h' lists the options", name, command);
+    return config_error(command, where, "unknown option '-%s'; did you mean -%s?", name, near);
 }
 
 void option_type_text(const struct option *o, char *out, size_t cap)
@@ -372,9 +372,9 @@ static const char *check_quotes(const char *value)
 
     for (size_t i = 0; i < ARRAY_LEN(curly); i++)
         if (strncmp(value, curly[i], strlen(curly[i])) == 0)
-            return "has the curly quotes of a word processor: write straight ones, or none";
+            return "has typographic quotes: use straight quotes, or none";
     if (value[0] == '"' || value[0] == '\'' || strstr(value, "\",") != NULL || strstr(value, "',") != NULL)
-        return "has a stray quote: write one pair around the whole value, or none";
+        return "has a stray quote: put one pair around the whole value, or none";
     return NULL;
 }
 
@@ -398,7 +398,7 @@ static int note_origin(struct config *c, const struct option *o, const char *val
     struct option_origin *g = &c->given[o - option_table];
 
     if (where != NULL && g->where != NULL && strncmp(where, g->where, strcspn(where, ":") + 1) == 0)
-        config_error(NULL, where, "note: '%s' is also set at %s, which has no effect now", o->name, g->where);
+        config_error(NULL, where, "note: '%s' is also set at %s, which this line overrides", o->name, g->where);
     g->overridden = g->where;
     g->value = option_is_secret(o) && value[0] != '\0' ? OPTION_HIDDEN : config_keep(c, value, strlen(value));
     g->where = where != NULL ? config_keep(c, where, strlen(where)) : NULL;
@@ -438,7 +438,7 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
     }
     if (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED) {
         if (!c->again)
-            config_error(command_table[cmd].name, NULL, "option '-%s' is accepted but does nothing here: %s", name, o->help);
+            config_error(command_table[cmd].name, NULL, "option '-%s' is accepted but has no effect: %s", name, o->help);
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
@@ -624,7 +624,7 @@ static int check_no_late_option(enum command_id cmd, int argc, char **argv, int 
         const char *value;
 
         if (split_word(argv[i], name, sizeof name, &value) && access(argv[i], F_OK) != 0)
-            return config_error(command_table[cmd].name, NULL, "option '-%s' must stand before '%s'; nothing was done", name,
+            return config_error(command_table[cmd].name, NULL, "option '-%s' must come before '%s'; nothing was done", name,
                                 argv[rest]);
     }
     return 0;
@@ -642,11 +642,11 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return check_no_late_option(cmd, argc, argv, rest);
     near = command_nearest(command, argv[rest]);
     if (near != NULL)
-        return config_error(command, NULL, "no mode '%s'; the nearest is %s", argv[rest], near);
+        return config_error(command, NULL, "unknown mode '%s'; did you mean %s?", argv[rest], near);
     after = argc - rest - 1;
     if (after == 0)
         return config_error(command, NULL, "'%s' is not an option", argv[rest]);
-    return config_error(command, NULL, "'%s' is not an option, so the %d word%s behind it %s not read", argv[rest], after,
+    return config_error(command, NULL, "'%s' is not an option, so the %d argument%s after it %s not read", argv[rest], after,
                         after == 1 ? "" : "s", after == 1 ? "was" : "were");
 }
 

@@ -202,7 +202,8 @@ int own_address_choose(struct config *c, enum command_id cmd)
     if (o->ip_bind[0] == '\0' && addr_text_is_any(o->ip))
         o->ip_bind = o->ip;
     if (address == NULL && !c->again && detect(c, cmd, host) == NOT_DETECTED)
-        return config_error(NULL, NULL, "this machine has no address at which the masters could reach it: connect it, or give -ip");
+        return config_error(NULL, NULL,
+                            "this machine has no address that the masters could reach: connect it to the network, or set -ip");
     if (address == NULL)
         address = config_keep(c, host, strlen(host));
     if (address == NULL)
@@ -235,7 +236,7 @@ static const char *missing_address(const struct config *c, enum command_id cmd)
     for (size_t i = 0; i < ARRAY_LEN(hosts); i++)
         if (is_late_name(hosts[i]))
             return hosts[i];
-    return configured_address(c) == NULL && detect(c, cmd, host) != DETECTED ? "no -ip is given" : NULL;
+    return configured_address(c) == NULL && detect(c, cmd, host) != DETECTED ? "-ip is not set" : NULL;
 }
 
 bool own_address_wait(const struct config *c, enum command_id cmd)

@@ -128,7 +128,7 @@ static int read_variable(struct config *c, enum command_id cmd, const char *name
     /* A unit may use this name for words that it passes on the command line. */
     if (strcmp(name, "options") == 0 && access(value, F_OK) != 0) {
         if (!c->again)
-            config_error(NULL, variable, "is ignored: it names no file");
+            config_error(NULL, variable, "is ignored: it does not name a file");
         return 0;
     }
     return option_set(c, cmd, name, value[0] != '\0' ? value : "true", variable) != 0 && restricts ? -1 : 0;
@@ -174,14 +174,15 @@ static const struct master_setting {
     {"master.volume_growth.copy_2", "growth.copy2", NULL, NULL},
     {"master.volume_growth.copy_3", "growth.copy3", NULL, NULL},
     {"master.volume_growth.copy_other", "growth.copy4", NULL, NULL},
-    {"master.volume_growth.threshold", NULL, "0.9", "growth begins when volumes are 90 % full, and small ones earlier"},
+    {"master.volume_growth.threshold", NULL, "0.9",
+     "new volumes are created when the existing ones are 90 % full, or earlier if they are small"},
     {"master.volume_growth.reservation_timeout", NULL, NULL, NULL},
     {"master.volume_growth.disable", NULL, "false", "volumes are created on demand, up to -max"},
     {"master.sequencer.type", NULL, "raft", "file keys come from the Raft log, above all keys that are in use"},
     {"master.sequencer.sequencer_snowflake_id", NULL, NULL, NULL},
-    {"master.maintenance.scripts", NULL, "", "dfs runs no scripts; it repairs and vacuums by itself, and `dfs balance` balances"},
+    {"master.maintenance.scripts", NULL, "", "dfs runs no scripts; repair and vacuum are automatic, and `dfs balance` rebalances"},
     {"master.maintenance.sleep_minutes", NULL, NULL, NULL},
-    {"master.replication.treat_replication_as_minimums", NULL, "false", "surplus replicas are retired"},
+    {"master.replication.treat_replication_as_minimums", NULL, "false", "excess replicas are always retired"},
     {"master.mdir", NULL, "", "use -mdir"},
 };
 
@@ -248,7 +249,7 @@ static const char *find_master_file(const struct config *c, bool report)
             path = found.list[i].path;
         else if (report)
             config_error(NULL, found.list[i].path, "is not read: %s",
-                         path != NULL ? "another file comes first" : "unsupported format");
+                         path != NULL ? "another file takes precedence" : "unsupported format");
     }
     return path;
 }
@@ -262,7 +263,7 @@ static void read_master_file(struct config *c, enum command_id cmd)
     if (f.path != NULL && settings_file_read(f.path, on_master_entry, &f, error) != 0)
         config_error(NULL, NULL, "%s; the rest of this file is ignored", error);
     if (f.unknown[0] != '\0' && !c->again)
-        config_error(NULL, f.path, "settings that are ignored: %s", f.unknown);
+        config_error(NULL, f.path, "these settings are ignored: %s", f.unknown);
 }
 
 struct security_reading {

@@ -46,7 +46,7 @@ static int check_length(struct security_settings *s, const struct setting *key)
 {
     if (key->text[0] == '\0' || strlen(key->text) >= SIGNING_KEY_MIN_BYTES)
         return 0;
-    return security_settings_warn(s, "%s: %s is too short: it needs %u bytes or more, such as `openssl rand -hex 32` prints",
+    return security_settings_warn(s, "%s: %s is too short: use at least %u bytes, such as the output of `openssl rand -hex 32`",
                                   key->where, key->name, SIGNING_KEY_MIN_BYTES);
 }
 
@@ -55,10 +55,10 @@ static int check_keys(struct security_settings *s, const struct token_settings *
     if (t->key.text[0] != '\0')
         return check_length(s, &t->key) != 0 ? -1 : check_length(s, &t->other_key);
     if (t->other_key.text[0] != '\0')
-        return security_settings_fail(s, "%s: %s alone asks for no token: add %s", t->other_key.where, t->other_key.name,
+        return security_settings_fail(s, "%s: %s alone does not enable tokens: add %s", t->other_key.where, t->other_key.name,
                                       t->key.name);
     /* A file that is half written, or has been moved away, must not open the store. */
-    return tokens_needed(use) ? security_settings_fail(s, "%s is gone: only a restart switches tokens off", t->key.name) : 0;
+    return tokens_needed(use) ? security_settings_fail(s, "%s was removed: disabling tokens requires a restart", t->key.name) : 0;
 }
 
 static int read_all(struct reading *r, const struct config *c)
@@ -108,7 +108,7 @@ static int add_addresses(struct security_settings *s, const struct setting *sett
     if (list.valid != 0 && list.invalid == 0)
         return 0;
     return (strict ? security_settings_fail : security_settings_warn)(
-        s, "%s: %s is no list of addresses and networks such as 10.0.0.7,192.168.0.0/16: other entries match no client",
+        s, "%s: %s is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16: invalid entries match no client",
         setting->where, setting->name);
 }
 
@@ -148,7 +148,7 @@ static void reload_allowlist(char **next)
         return;
     int rc = (*next)[0] != '\0' ? gate_replace_allowlist(*next) : DFS_EINVAL;
     if (rc != 0) {
-        log_warning("guard.white_list is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "only a restart empties it");
+        log_warning("guard.white_list is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "emptying it requires a restart");
         return;
     }
     free(white_list);
@@ -283,9 +283,9 @@ void security_reload(const struct config *c)
     if (r != NULL && read_all(r, c) == 0 && join_allowlists(&r->settings, c, &list) == 0 && apply(&r->settings, c, true) == 0) {
         reload_allowlist(&list);
         security_log();
-        log_info("security settings read anew");
+        log_info("security settings reloaded");
     } else {
-        log_error("security settings not taken: %s", r != NULL ? r->settings.error : "out of memory");
+        log_error("security settings not reloaded: %s", r != NULL ? r->settings.error : "out of memory");
     }
     free(list);
     sodium_free(r);

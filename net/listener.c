@@ -295,5 +295,5 @@ void listener_free(struct listener *l)
 
 const char *listener_error_text(int rc)
 {
-    return rc == DFS_EBUSY ? "address already in use" : rc == DFS_EINVAL ? "no such address here" : dfs_err_text(rc);
+    return rc == DFS_EBUSY ? "address already in use" : rc == DFS_EINVAL ? "this machine has no such address" : dfs_err_text(rc);
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the Debian package of a program that is built already, and prints its path.  From the top of the tree; needs no root.
+# Packages an existing binary for Debian, and prints the package's path.  Run it from the top of the tree; it does not need root.
 #
 # usage: build-deb.sh PROGRAM FOLDER [VERSION]
 set -eu
@@ -19,7 +19,7 @@ MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr zshd
 strip --strip-debug "$root/usr/bin/dfs"
 mkdir -p "$root/DEBIAN" "$root/lib/systemd/system" "$root/usr/share/dfs" "$2"
 mv "$doc"/*.service "$root/lib/systemd/system"
-sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty: \./data,#empty: /var/lib/dfs,#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
+sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty, \./data is#empty, /var/lib/dfs is#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
 gzip -9nr "$root/usr/share/man"
 install -m 0644 conf/package/copyright "$doc"
 for script in postinst prerm postrm; do
@@ -40,8 +40,8 @@ Recommends: libgd3
 Section: net
 Priority: optional
 Description: distributed blob store
- Keeps files in append-only volumes on several servers, with copies that are
- checked and repaired. It speaks the protocols of SeaweedFS.
+ Keeps files in append-only volumes on several servers, with replicas that are
+ verified and repaired. It implements the protocols of SeaweedFS.
 END
 package=$2/dfs_${version}_$architecture.deb
 SOURCE_DATE_EPOCH=$stamp dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$package" >/dev/null

@@ -1,4 +1,4 @@
-# The program knows its commands, options and choices.  Where it offers nothing, bash offers files.
+# dfs completes its own commands, options and choices.  Where it offers nothing, bash offers files.
 _dfs() {
     local word words=()
 

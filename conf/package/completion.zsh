@@ -1,5 +1,5 @@
 #compdef dfs
-# The program knows its commands, options and choices.  Where it offers nothing, zsh offers files.
+# dfs completes its own commands, options and choices.  Where it offers nothing, zsh offers files.
 local -a found before=("${(@)words[2,CURRENT-1]}")
 
 compset -P 1 '-*=' && before+=("${IPREFIX%=}")

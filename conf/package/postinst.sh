@@ -1,5 +1,5 @@
 #!/bin/sh
-# A first installation starts nothing: a node without its dfs.ini would found a cluster of its own.
+# A first installation starts nothing, because an unconfigured node would bootstrap a cluster of its own.
 set -eu
 [ "$1" = configure ] || exit 0
 
@@ -7,10 +7,10 @@ getent group dfs >/dev/null || groupadd --system dfs
 getent passwd dfs >/dev/null || useradd --system --gid dfs --home-dir /var/lib/dfs --shell /usr/sbin/nologin dfs
 [ -e /var/lib/dfs ] || install -d -o dfs -g dfs -m 0750 /var/lib/dfs
 [ -e /data/dfs ] || [ -n "${2:-}" ] || install -d -o dfs -g dfs -m 0750 /data/dfs
-# No conffile: it holds a key, and every new option would make dpkg ask whether to replace it.
+# dfs.ini is not a conffile: it holds a key, and every new option would make dpkg ask whether to replace it.
 [ -e /etc/dfs/dfs.ini ] || install -D -g dfs -m 0640 /usr/share/dfs/dfs.ini /etc/dfs/dfs.ini
 if [ -e /usr/local/bin/dfs ]; then
-    echo "dfs: /usr/local/bin/dfs hides the program of this package" >&2
+    echo "dfs: /usr/local/bin/dfs shadows the binary of this package" >&2
 fi
 
 [ -d /run/systemd/system ] || exit 0
@@ -19,13 +19,13 @@ cd /
 for daemon in master volume server; do
     unit=dfs-$daemon.service
     if [ -f "/etc/systemd/system/$unit" ]; then
-        echo "dfs: /etc/systemd/system/$unit hides the unit of this package, and is not restarted:" \
+        echo "dfs: /etc/systemd/system/$unit overrides the unit of this package, and is not restarted:" \
             "see /usr/share/doc/dfs/docs/upgrading.md" >&2
     elif ! systemctl --quiet is-active "$unit"; then
         continue
     elif runuser -u dfs -- /usr/bin/dfs config check "$daemon" -conf /etc/dfs/dfs.ini >/dev/null; then
         deb-systemd-invoke restart "$unit"
     else
-        echo "dfs: $unit goes on with the old program: correct dfs.ini, then restart it" >&2
+        echo "dfs: $unit is still running the old version: correct dfs.ini, then restart it" >&2
     fi
 done

@@ -1,5 +1,5 @@
 #!/bin/sh
-# In an upgrade the daemons serve until the new program is in place.
+# During an upgrade, the daemons keep running until the new binary is installed.
 set -eu
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
     for name in s3 filer server volume master; do

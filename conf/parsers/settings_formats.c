@@ -13,7 +13,7 @@
 #define VISITS_MAX 100000u /* aliases can make a small YAML file expand exponentially */
 #define TOO_LONG "the name or the value is too long"
 #define TOO_DEEP "the settings are nested too deeply"
-#define NOT_A_MAPPING "the file must hold names with their values"
+#define NOT_A_MAPPING "the file must contain a mapping of names to values"
 
 /* The first error stays, and ends every loop. */
 struct walk {
@@ -314,7 +314,7 @@ static void read_dotenv_line(struct walk *w, struct bytes line)
         line = bytes_of(line.p + prefix.n, line.n - prefix.n);
     struct bytes rest = line, name = take_until(&rest, "=:");
     if (name.n == line.n)
-        fail(w, "this is no `name=value` and no # comment");
+        fail(w, "expected `name=value` or a # comment");
     rest = bytes_trim(rest);
     const char quote[] = {(char)(rest.n != 0 && (rest.p[0] == '"' || rest.p[0] == '\'') ? rest.p[0] : '\0'), '\0'};
     if (quote[0] != '\0') {

@@ -58,11 +58,11 @@ static bool take(struct parser *t, const char *word)
 static void unexpected(struct parser *t, const char *why)
 {
     if (is_at(t, "\xc2\xa0") || is_at(t, "\xa0"))
-        why = "a no-break space: write a blank in its place";
+        why = "the line contains a no-break space: replace it with a normal space";
     else if (is_at(t, "\xe2\x80"))
-        why = "a typographic quote or an invisible character: write plain quotes and blanks";
+        why = "the line contains a typographic quote or an invisible character: use plain quotes and spaces";
     else if (is_at(t, "\r") && !is_at(t, "\r\n"))
-        why = "a carriage return within a line: save the file with the line ends of Unix or Windows";
+        why = "the line contains a carriage return: save the file with Unix or Windows line endings";
     fail(t, why);
 }
 
@@ -105,7 +105,7 @@ static void skip_empty_lines(struct parser *t)
 
 /* ---- strings ---- */
 
-#define BAD_ESCAPE "a backslash that begins no escape: write it twice, or use 'single quotes'"
+#define BAD_ESCAPE "invalid escape sequence: double the backslash, or use 'single quotes'"
 
 static void read_code_point(struct parser *t, struct text *to, int digits)
 {
@@ -179,7 +179,7 @@ static bool is_of_name(char c)
     return ascii_is_alnum(c) || c == '_' || c == '-';
 }
 
-#define NO_ENTRY "this is no `name = value`, no [section] and no # comment"
+#define NO_ENTRY "expected `name = value`, a [section] or a # comment"
 
 /* Appends to the name of the table that it stands in. */
 static void read_name(struct parser *t)
@@ -200,7 +200,7 @@ static void read_name(struct parser *t)
     } while (take(t, "."));
 }
 
-#define NO_VALUE "a value is a text in \"quotes\", a number, true or false"
+#define NO_VALUE "a value must be a string in \"quotes\", a number, true or false"
 
 static bool is_bare_value(const char *word)
 {
@@ -333,7 +333,7 @@ const char *toml_parse(struct bytes text, unsigned *line, toml_entry_cb *on_entr
     struct parser t = {bytes_skip_bom(text), 1, NULL, {name, 0, sizeof name}, {value, 0, sizeof value}, on_entry, arg};
 
     if (text.n != 0 && memchr(text.p, '\0', text.n) != NULL)
-        fail(&t, "this is no text in UTF-8, but perhaps in UTF-16: save the file as UTF-8");
+        fail(&t, "the file is not UTF-8, and may be UTF-16: save it as UTF-8");
     for (skip_empty_lines(&t); t.rest.n != 0; skip_empty_lines(&t)) {
         if (take(&t, "["))
             read_table_head(&t);

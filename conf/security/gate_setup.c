@@ -48,13 +48,14 @@ static int check_without_key(struct security_settings *s, const struct master_op
     const struct setting *closing = is_set(&o->write.key) ? &o->write.key : &o->read.key;
 
     if (is_set(closing) && ((master != NULL && !tls_is_on(TLS_GRPC_MASTER)) || (volume && !tls_is_on(TLS_GRPC_VOLUME))))
-        return security_settings_warn(s, "%s: %s is set, but the gRPC port needs no token: " LINE_TO_ADD, closing->where,
+        return security_settings_warn(s, "%s: %s is set, but the gRPC port does not check tokens: " LINE_TO_ADD, closing->where,
                                       closing->name);
     if (master != NULL && tls_is_on(TLS_GRPC_MASTER) && master->key[0] == '\0' &&
         addr_list_each(bytes_str(master->peers), is_other_master, (void *)&master) != 0)
-        return security_settings_warn(s, "%s: %s is set, but the Raft port takes every allowed certificate for a master's: add "
-                                      "key = SECRET under [master] in dfs.ini, or " LINE_TO_ADD, o->grpc_master.cert.where,
-                                      o->grpc_master.cert.name);
+        return security_settings_warn(s,
+                                      "%s: %s is set, but the Raft port accepts any allowed certificate as that of a master: add "
+                                      "key = SECRET under [master] in dfs.ini, or " LINE_TO_ADD,
+                                      o->grpc_master.cert.where, o->grpc_master.cert.name);
     return 0;
 }
 
@@ -64,17 +65,17 @@ int gate_check_reload(struct security_settings *s)
     const struct setting *file = &s->options.cluster_key_file;
 
     if (!is_set(file) && keyring_count() != 0)
-        return security_settings_fail(s, "%s is gone: only a restart switches the key off", file->name);
+        return security_settings_fail(s, "%s was removed: disabling the cluster key requires a restart", file->name);
     if (is_set(file) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
-        return security_settings_fail(s, "%s is new: only a restart switches the key on, unless cluster.optional is set",
-                                      file->name);
+        return security_settings_fail(
+            s, "%s was added: enabling the cluster key requires a restart, unless cluster.optional is set", file->name);
     return is_set(file) ? read_keys(s, false) : 0;
 }
 
 static void warn_of_change(const struct setting *s, bool was_on)
 {
     if ((s->number != 0) != was_on)
-        log_warning("%s has changed: that takes a restart", s->name);
+        log_warning("%s has changed, which requires a restart", s->name);
 }
 
 int gate_setup(struct security_settings *s, const struct config *c, enum command_id cmd, bool again)

@@ -68,8 +68,9 @@ static int check_unused(const struct security_files *files, struct security_sett
         if (!f->supported)
             rc = security_settings_warn(s, "'%s' has no effect: dfs cannot read this format; convert it to TOML", f->path);
         else if (lost != NULL)
-            rc = security_settings_warn(s, "'%s' sets %s, but is hidden by '%s': remove one, or name one with -security", f->path,
-                                        lost, files->used);
+            rc = security_settings_warn(
+                s, "'%s' sets %s, but '%s' takes precedence: remove one of the files, or choose one with -security", f->path, lost,
+                files->used);
     }
     return rc;
 }
@@ -80,8 +81,10 @@ static int check_mode(struct security_settings *s, const char *path)
 
     if (s->secret_where == NULL || stat(path, &st) != 0 || (st.st_mode & (S_IROTH | S_IWOTH)) == 0)
         return 0;
-    return security_settings_warn(s, "%s: a signing key in a file that is open to all users (mode %04o): chmod o-rw %s, or "
-                                  "mount it with such a mode", s->secret_where, st.st_mode & ACCESSPERMS, path);
+    return security_settings_warn(s,
+                                  "%s: all users have access to this file, which holds a signing key (mode %04o): chmod o-rw %s, "
+                                  "or mount it with such a mode",
+                                  s->secret_where, st.st_mode & ACCESSPERMS, path);
 }
 
 /* dfs.ini is not shared with SeaweedFS, so an unknown name or a wrong value in it is always an error. */

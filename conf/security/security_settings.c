@@ -187,14 +187,14 @@ static int store(struct security_settings *s, const struct row *r, const char *v
     if (value[0] == '\0')
         return 0;
     if (r->kind == PATH && is_content_of_file(value))
-        return security_settings_fail(s, "%s: %s must be the name of a file, not what is in it", where, r->name);
+        return security_settings_fail(s, "%s: %s must be the path of a file, not its contents", where, r->name);
     if (r->kind == SECONDS && !parse_seconds(value, &number))
         return security_settings_warn(s, "%s: %s must be a number of seconds, or 0 for never", where, r->name);
     if (r->kind == SWITCH && !parse_switch(value, &number))
         return security_settings_warn(s, "%s: %s must be true or false", where, r->name);
     struct setting set = {r->name, keep(s, value), keep(s, where), (uint32_t)number};
     if (set.text == NULL || set.where == NULL)
-        return security_settings_fail(s, "%s: the settings have more than %zu bytes together", where, sizeof s->kept);
+        return security_settings_fail(s, "%s: the settings exceed %zu bytes in total", where, sizeof s->kept);
     *setting_of(s, r) = set;
     return 0;
 }
@@ -232,7 +232,7 @@ static int check_section(struct security_settings *s, const char *name, unsigned
 {
     if (is_section(name))
         return 0;
-    return security_settings_warn(s, "%s:%u: unknown section [%s]; `man dfs.ini` lists them", s->path, line, name);
+    return security_settings_warn(s, "%s:%u: unknown section [%s]; see `man dfs.ini`", s->path, line, name);
 }
 
 /* The name is not repeated: a key in base64 that has slipped onto a line of its own looks like one. */
@@ -243,7 +243,7 @@ static int warn_of_name(struct security_settings *s, const char *name, const cha
     for (size_t i = 1; i < ARRAY_LEN(rows); i++)
         if (name_distance(name, rows[i].name) < name_distance(name, nearest))
             nearest = rows[i].name;
-    return security_settings_warn(s, "%s: unknown setting; the nearest is %s", where, nearest);
+    return security_settings_warn(s, "%s: unknown setting; did you mean %s?", where, nearest);
 }
 
 /* ---- sources ---- */

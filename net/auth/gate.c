@@ -18,7 +18,7 @@
 
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
-#define CHALLENGE_TEXT "the proof of the cluster key was made for another address, and has to name this node"
+#define CHALLENGE_TEXT "the proof of the cluster key was made for another address; it must name this node"
 
 static const char *const rejection_names[GATE_REJECTIONS] = {
     [REJECTED_ALLOWLIST] = "whitelist", [REJECTED_TOKEN] = "token",   [REJECTED_KEY] = "key",
@@ -70,10 +70,10 @@ static bool reject_for_key(struct access_check *v)
                       "the proof of the cluster key is in the legacy form, which no node needs any more: upgrade "
                       "the caller, or set cluster.legacy_proofs");
     if (v->proof == PROOF_STALE)
-        return reject(v, REJECTED_KEY, "the proof of the cluster's key is old, or the clocks are over %d s apart", PROOF_GOOD_S);
+        return reject(v, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
-        return reject(v, REJECTED_KEY, "the caller has another key than this cluster (cluster.key_file)");
-    return reject(v, REJECTED_KEY, "this needs the cluster's key (cluster.key_file) or a client certificate");
+        return reject(v, REJECTED_KEY, "the caller's key is not this cluster's key (cluster.key_file)");
+    return reject(v, REJECTED_KEY, "this request requires the cluster key (cluster.key_file) or a client certificate");
 }
 
 static bool reject_address(struct access_check *v, const char *address)
@@ -84,7 +84,7 @@ static bool reject_address(struct access_check *v, const char *address)
 
 static bool reject_unset(struct access_check *v)
 {
-    return reject(v, REJECTED_CLOSED, "this route does not say who may use it");
+    return reject(v, REJECTED_CLOSED, "this route has no permission defined");
 }
 
 /* A server that has tried with its key is told of that, not of what a client would need. */
@@ -97,7 +97,7 @@ static void count_rejection(struct access_check *v, const char *peer)
         reject_for_key(v);
     atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
     if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
-        log_warning("refused %s (and %llu requests before): %s", peer, (unsigned long long)before, v->why);
+        log_warning("rejected %s (and %llu earlier requests): %s", peer, (unsigned long long)before, v->why);
 }
 
 static bool address_is_listed(struct access_check *v, struct bytes address)
@@ -147,7 +147,7 @@ static bool tolerate(struct access_check *v, const char *peer)
 
     atomic_fetch_add_explicit(&v->gate->tolerated, 1, memory_order_relaxed);
     if (log_every(&rate, LOG_EVERY_MS, &before))
-        log_info("admitted %s (and %llu requests before) only because a key is optional: %s", peer, (unsigned long long)before,
+        log_info("admitted %s (and %llu earlier requests) only because a key is optional: %s", peer, (unsigned long long)before,
                  v->why);
     return true;
 }
@@ -221,7 +221,7 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
     if (!demands_any_key(v))
         return true;
     if (q->port == PORT_PUBLIC)
-        return reject(v, REJECTED_CLOSED, "this port only reads files");
+        return reject(v, REJECTED_CLOSED, "this port is read-only");
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
     return is_listed(v, r, q) && (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
@@ -234,12 +234,13 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
     if (issued_key_counts(v, q))
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
-        return reject(v, REJECTED_ADMIN, "this is served only at -master.port.admin");
+        return reject(v, REJECTED_ADMIN, "this request is served only on -master.port.admin");
     if (!demands_any_key(v))
         return true;
     return gate_allowlist(v->gate)->n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
-           reject(v, REJECTED_ADMIN, "this needs a place on a -whiteList, a client certificate, or -master.port.admin on loopback");
+           reject(v, REJECTED_ADMIN,
+                  "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback");
 }
 
 static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)
@@ -252,7 +253,7 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
         return may_read_status(v, r, q);
     case PERM_UI:
         if (demands_token(v, TOKEN_WRITE) && !settings.ui)
-            return reject(v, REJECTED_CLOSED, "with jwt.signing this page needs access.ui");
+            return reject(v, REJECTED_CLOSED, "this page requires access.ui when jwt.signing is set");
         return may_read_status(v, r, q);
     case PERM_CLIENT:
         return is_listed(v, r, q);
@@ -266,21 +267,20 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
         return may_write(v, r, q);
     case PERM_BATCH:
         if (demands_token(v, TOKEN_WRITE))
-            return reject(v, REJECTED_TOKEN, "wrong jwt: a token is for one file; use DELETE, or /delete of a master");
+            return reject(v, REJECTED_TOKEN, "wrong jwt: a token covers only one file; use DELETE, or /delete on a master");
         return is_listed(v, r, q) && is_not_from_page(v, r);
     case PERM_REPLICA:
         if (demands_key(v) && q->has_dfs_terms)
-            return reject(v, REJECTED_KEY, "only a server of this cluster may ask for that");
+            return reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
         if (demands_key(v) && !settings.replicate_by_token && !http_req_certified(r))
             return reject(v, REJECTED_KEY,
-                          "type=replicate needs the cluster's key, a client certificate or "
-                          "cluster.replicate_by_token");
+                          "type=replicate requires the cluster key, a client certificate or cluster.replicate_by_token");
         return may_write(v, r, q) && is_not_from_page(v, r);
     case PERM_ADMIN:
     case PERM_ADMIN_ALLOWLISTED:
         return may_administrate(v, r, q);
     case PERM_SERVER:
-        return issued_key_counts(v, q) || reject(v, REJECTED_KEY, "only a server of this cluster may ask for that");
+        return issued_key_counts(v, q) || reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
     case PERM_UNSET:
         break;
     }
@@ -423,19 +423,20 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     uint32_t n = 0;
 
     if (gate_has_optional_key())
-        out[n++] = "a key is optional and keeps nobody out: remove `optional` from security.toml once everybody has the key";
+        out[n++] = "a key is optional, so it is not enforced: remove `optional` from security.toml once all servers and clients "
+                   "have the key";
     if (!has_key_file() && grpc_open)
-        out[n++] = "no key between the servers: whoever reaches the gRPC port can delete volumes; `dfs key new` makes one";
+        out[n++] = "no cluster key: anyone who can reach the gRPC port can delete volumes; `dfs key new` generates one";
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
-        out[n++] = "no key between the servers: whoever may write a file can do so as a replica; `dfs key new` makes one";
+        out[n++] = "no cluster key: anyone who may write a file can send it as a replica write; `dfs key new` generates one";
     if (gate_allowlist(g)->n != 0)
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
-        out[n++] = "whoever reaches this master gets tokens: name its clients in -whiteList";
+        out[n++] = "anyone who can reach this master gets tokens: list its clients in -whiteList";
     else if (g->o.of_master && serves_anybody && !has_any_key() && !grpc_open && !g->o.has_admin_port)
-        out[n++] = "no key between the servers: whoever reaches this master can drop collections; `dfs key new` makes one";
+        out[n++] = "no cluster key: anyone who can reach this master can drop collections; `dfs key new` generates one";
     else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !tokens_needed(TOKEN_WRITE))
-        out[n++] = "whoever reaches this server can write files: set jwt.signing.key or -whiteList";
+        out[n++] = "anyone who can reach this server can write files: set jwt.signing.key or -whiteList";
     return n;
 }
 
@@ -506,7 +507,7 @@ int gate_init(struct gate *g, const struct gate_options *o)
     whitelist_init(&g->white_list);
     int rc = whitelist_add(&g->white_list, bytes_str(o->white_list), &bad);
     if (rc != 0) {
-        log_error("-whiteList: '%.*s' is no address or network", (int)bad.n, bad.p);
+        log_error("-whiteList: '%.*s' is not an address or a network", (int)bad.n, bad.p);
         return rc;
     }
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)

@@ -161,12 +161,12 @@ static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64
 {
     static const char *const texts[] = {
         [JWT_MISSING] = "the request has no token",
-        [JWT_MALFORMED] = "the token is no JSON Web Token",
-        [JWT_BAD_ALGORITHM] = "the token is not signed by HS256",
+        [JWT_MALFORMED] = "the token is not a JSON Web Token",
+        [JWT_BAD_ALGORITHM] = "the token is not signed with HS256",
         [JWT_BAD_SIGNATURE] = "the token is not signed with the key that this server has for such requests",
         [JWT_OTHER_FILE] = "the token is for another file",
         [JWT_READ_ONLY] = "the token is for reads only",
-        [JWT_NO_MANIFEST] = "the token writes no chunk manifest",
+        [JWT_NO_MANIFEST] = "the token does not permit writing a chunk manifest",
     };
 
     if (verdict == JWT_EXPIRED)

@@ -278,7 +278,7 @@ static void count_received(struct grpc_call *call)
     memory->received_bytes += now_bytes - before_bytes;
     if (now_bytes > before_bytes && memory->received_bytes > grpc_memory_max.received_bytes && !call->closed) {
         call_reset_stream(call, NGHTTP2_ENHANCE_YOUR_CALM);
-        conn_close_call(call, GRPC_RESOURCE_EXHAUSTED, BYTES_LIT("too much received is waiting in memory"));
+        conn_close_call(call, GRPC_RESOURCE_EXHAUSTED, BYTES_LIT("too much received data is waiting in memory"));
     }
 }
 
@@ -297,7 +297,7 @@ static void refuse_message(struct grpc_call *call, int rc)
 {
     switch (rc) {
     case DFS_ETOOBIG:
-        refuse(call, GRPC_RESOURCE_EXHAUSTED, "message is larger than this method takes");
+        refuse(call, GRPC_RESOURCE_EXHAUSTED, "message exceeds the size limit of this method");
         return;
     case DFS_EUNSUPPORTED:
         refuse(call, GRPC_UNIMPLEMENTED, "compressed messages are not supported");
@@ -418,11 +418,11 @@ static void after_last_message(struct grpc_call *call)
         return;
     call->input = INPUT_END_TOLD;
     if (grpc_reader_partial(&call->reader))
-        grpc_call_finish(call, GRPC_INTERNAL, "the last message was cut short");
+        grpc_call_finish(call, GRPC_INTERNAL, "the last message was truncated");
     else if (call->ops->on_half_close != NULL)
         call->ops->on_half_close(call);
     else if (!call->any_message)
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "no message came");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "no message was received");
 }
 
 void call_peer_ended(struct grpc_call *call)

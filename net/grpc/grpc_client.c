@@ -154,7 +154,7 @@ void client_conn_down(struct grpc_conn *conn, int rc)
     bool may_want_tls = was_current && conn->connected && !h2_was_greeted(conn->h2) && !tls_is_on(ch->tls) && rc != DFS_ETIMEOUT;
     char why[ADDR_TEXT_MAX + 160];
     snprintf(why, sizeof why, conn->connected ? "connection to '%s' is lost: %s%s" : "cannot connect to '%s': %s%s", conn->peer,
-             dfs_err_text(rc), may_want_tls ? "; if it has TLS, security.toml here lacks a certificate for gRPC" : "");
+             dfs_err_text(rc), may_want_tls ? "; if that server uses TLS, the local security.toml needs a gRPC certificate" : "");
     conn_end(conn, GRPC_UNAVAILABLE, why);
     ch = conn->channel;
     if (ch == NULL)
@@ -376,7 +376,7 @@ void client_headers(struct grpc_call *call)
         snprintf(why, sizeof why, "HTTP status %u", call->http_status);
         end_by_us(call, grpc_status_from_http(call->http_status), why);
     } else if (!call->content_type_seen) {
-        end_by_us(call, GRPC_UNKNOWN, "the answer's content-type is not application/grpc");
+        end_by_us(call, GRPC_UNKNOWN, "the response's content-type is not application/grpc");
     }
 }
 
@@ -406,7 +406,7 @@ void client_stream_closed(struct grpc_call *call, uint32_t code)
     }
     if (call->status_seen && (code == NGHTTP2_NO_ERROR || call->input != INPUT_OPEN)) {
         if (call->status == GRPC_OK && grpc_reader_partial(&call->reader))
-            conn_close_call(call, GRPC_INTERNAL, BYTES_LIT("the last message was cut short"));
+            conn_close_call(call, GRPC_INTERNAL, BYTES_LIT("the last message was truncated"));
         else
             conn_close_call(call, call->status, bytes_of(call->message, call->message_n));
         return;
@@ -441,7 +441,7 @@ void client_unary_closed(struct grpc_call *call)
     enum grpc_status status = call->status;
     if (status == GRPC_OK && (call->unary_broken || call->unary_response == NULL)) {
         status = GRPC_INTERNAL;
-        message = BYTES_LIT("the answer is not one message of the expected type");
+        message = BYTES_LIT("the response is not one message of the expected type");
     }
     call->unary_done(call->user, status, message, status == GRPC_OK ? call->unary_response : NULL);
 }

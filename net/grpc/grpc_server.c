@@ -144,7 +144,7 @@ void server_headers(struct grpc_call *call)
         return;
     call->headers_seen = true;
     if (call->bad_method) {
-        refuse_request(call, "405", "gRPC requests are POST");
+        refuse_request(call, "405", "gRPC requests must use POST");
     } else if (!call->content_type_seen) {
         refuse_request(call, "415", "the content-type is not application/grpc");
     } else if (call->bad_timeout) {
@@ -310,7 +310,7 @@ static bool at_limit(const struct grpc_server *s)
     if (s->conn_count < s->opts.max_connections)
         return false;
     if (log_every(&gate, 10000, &swallowed))
-        log_warning("gRPC port %u has its limit of %u connections, refused one (and %llu before)", s->opts.port,
+        log_warning("gRPC port %u is at its limit of %u connections: rejected one (and %llu earlier)", s->opts.port,
                     s->opts.max_connections, (unsigned long long)swallowed);
     return true;
 }
@@ -346,7 +346,7 @@ static void forget_conn(struct grpc_conn *conn)
 
 void server_conn_down(struct grpc_conn *conn)
 {
-    conn_end(conn, GRPC_CANCELLED, "the client is gone");
+    conn_end(conn, GRPC_CANCELLED, "the client has disconnected");
     forget_conn(conn); /* last, for its calls are counted in the server */
 }
 

@@ -276,7 +276,7 @@ static enum step step_head_short(struct http_conn *c)
     }
     if (c->buf_len == c->buf_cap && !grow_for_head(c)) {
         STAT_ADD(c->lane, bad_requests, 1);
-        conn_refuse(c, 431, "request head is too large");
+        conn_refuse(c, 431, "request headers are too large");
         return STEP_AGAIN;
     }
     return STEP_WAIT;
@@ -286,10 +286,12 @@ static const char *refusal_text(int status)
 {
     switch (status) {
     case 414: return "request target is too long";
-    case 431: return "request head is too large";
+    case 431:
+        return "request headers are too large";
     case 501: return "transfer coding is not supported";
     case 505: return "http version is not supported";
-    default: return "malformed request (lines end with CR LF, HTTP/1.1 names its Host)";
+    default:
+        return "malformed request (lines must end with CR LF, and HTTP/1.1 requires Host)";
     }
 }
 

@@ -87,7 +87,7 @@ void exchange_start(struct http_conn *c, struct http_exchange *x)
     STAT_ADD(c->lane, requests, 1);
     if (x->req.head.expect_other) {
         x->close_after = true;
-        http_reply_error(&x->req, 417, "only 100-continue can be expected");
+        http_reply_error(&x->req, 417, "only Expect: 100-continue is supported");
         return;
     }
     x->shown = true;
@@ -155,7 +155,7 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
         if (x->req.replied)
             return STEP_WAIT;
         STAT_ADD(c->lane, bad_requests, 1);
-        conn_refuse(c, 400, "request body was cut short");
+        conn_refuse(c, 400, "request body was truncated");
         return STEP_AGAIN;
     }
     return c->more ? step_receive(c, x) : STEP_WAIT;
@@ -164,7 +164,7 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
 static enum step answer_forgotten(struct http_conn *c, struct http_exchange *x)
 {
     STAT_ADD(c->lane, unanswered, 1);
-    http_reply_error(&x->req, 500, "request was not answered");
+    http_reply_error(&x->req, 500, "request got no response");
     return STEP_AGAIN;
 }
 

@@ -517,7 +517,7 @@ static bool is_whole_range(struct bytes v)
 int http_write_refusal(const struct http_head *h, const char **why)
 {
     if (h->minor == 0 && !h->has_length && (h->method == HTTP_POST || h->method == HTTP_PUT)) {
-        *why = "a body of HTTP/1.0 needs a Content-Length";
+        *why = "an HTTP/1.0 body requires a Content-Length";
         return 411;
     }
     for (uint32_t i = 0; i < h->header_count; i++) {
@@ -525,22 +525,22 @@ int http_write_refusal(const struct http_head *h, const char **why)
         switch (name.n) {
         case 13:
             if (bytes_ieq(name, BYTES_LIT("content-range")) && !is_whole_range(h->headers[i].value)) {
-                *why = "a piece of a file (Content-Range) cannot be stored as the file";
+                *why = "partial writes (Content-Range) are not supported";
                 return 400;
             }
             if (!bytes_ieq(name, BYTES_LIT("if-none-match")))
                 break;
-            *why = "writes under a condition (If-None-Match) are not built";
+            *why = "conditional writes (If-None-Match) are not supported";
             return 501;
         case 8:
             if (!bytes_ieq(name, BYTES_LIT("if-match")))
                 break;
-            *why = "writes under a condition (If-Match) are not built";
+            *why = "conditional writes (If-Match) are not supported";
             return 501;
         case 19:
             if (!bytes_ieq(name, BYTES_LIT("if-unmodified-since")))
                 break;
-            *why = "writes under a condition (If-Unmodified-Since) are not built";
+            *why = "conditional writes (If-Unmodified-Since) are not supported";
             return 501;
         default:
             break;

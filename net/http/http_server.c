@@ -148,7 +148,7 @@ void http_server_free(struct http_server *s)
         all &= lane_release(&s->lanes[i]);
     }
     if (!all) {
-        log_error("http server freed while requests are held: their memory is left alone");
+        log_error("the HTTP server was freed with requests in progress: their memory is not released");
         return;
     }
     free(s->lanes);

@@ -221,7 +221,7 @@ static void *prober_main(void *arg)
 const char *disk_status_text(const struct disk_status *s, char out[DISK_STATUS_TEXT_MAX])
 {
     if (s->error == 0)
-        snprintf(out, DISK_STATUS_TEXT_MAX, "%s do not return", disk_io_name(s->io));
+        snprintf(out, DISK_STATUS_TEXT_MAX, "%s are hanging", disk_io_name(s->io));
     else
         snprintf(out, DISK_STATUS_TEXT_MAX, "%s fail with %s", disk_io_name(s->io), strerror(s->error));
     return out;
@@ -258,7 +258,7 @@ static void *log_change(void *arg)
     char text[DISK_STATUS_TEXT_MAX];
 
     if (c->status.state == DISK_HEALTHY)
-        log_info("the disk of '%s' is in use again", c->dir);
+        log_info("the disk of '%s' is back in service", c->dir);
     else
         log_error("the disk of '%s' has %s: %s", c->dir, disk_state_name(c->status.state), disk_status_text(&c->status, text));
     free(c);

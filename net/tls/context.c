@@ -90,8 +90,10 @@ static void note_misnamed_peer(const char *host)
 
     if (atomic_flag_test_and_set(&noted))
         return;
-    snprintf(text, sizeof text, "the gRPC certificate of %s names another host, and was accepted because it passes grpc.ca; "
-             "-strictSecurity checks the names", host);
+    snprintf(text, sizeof text,
+             "the gRPC certificate of %s names another host, and was accepted because grpc.ca verifies it; -strictSecurity also "
+             "checks host names",
+             host);
     log_warning("%s", text);
     security_notes_add(&notes, text);
     security_notes_publish(NOTES_OF_PEERS, &notes);
@@ -205,7 +207,7 @@ static bool check_file(struct tls_context *c, const struct setting *s, bool secr
     if (!S_ISREG(st.st_mode))
         return tls_fail(s, "is not a file");
     if (secret && (st.st_mode & (S_IROTH | S_IWOTH)) != 0)
-        return tls_warn(&c->notes, c->plan.strict, s, "is open to others: chmod 600 it, or mount it with that mode");
+        return tls_warn(&c->notes, c->plan.strict, s, "is accessible to other users: chmod 600 it, or mount it with that mode");
     return true;
 }
 
@@ -274,7 +276,7 @@ static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *c
     ERR_clear_error();
     if (err == X509_V_OK || !p->grpc)
         return true;
-    return tls_fail(p->cert, "does not pass %s as a %s's: %s", p->ca->name, p->server ? "server" : "client",
+    return tls_fail(p->cert, "is not verified by %s as a %s certificate: %s", p->ca->name, p->server ? "server" : "client",
                     X509_verify_cert_error_string(err));
 }
 
@@ -287,7 +289,7 @@ static bool load_key(struct tls_context *c, const struct tls_plan *p)
     EVP_PKEY *key = openssl_read_key(fd);
     disk_close(&fd);
     if (key == NULL)
-        return tls_fail(p->key, "is no key in PEM form without a passphrase: %s", openssl_reason());
+        return tls_fail(p->key, "is not a PEM key without a passphrase: %s", openssl_reason());
     bool fits = SSL_CTX_use_PrivateKey(c->ssl, key) == 1 && SSL_CTX_check_private_key(c->ssl) == 1;
     EVP_PKEY_free(key);
     return fits || tls_fail(p->key, "is not the key of '%s': %s", p->cert->text, openssl_reason());
@@ -300,14 +302,13 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
     if (!check_file(c, p->cert, false) || !check_file(c, p->key, true))
         return false;
     if (SSL_CTX_use_certificate_chain_file(c->ssl, p->cert->text) != 1)
-        return tls_fail(p->cert, "cannot be used as a certificate in PEM form: %s", openssl_reason());
+        return tls_fail(p->cert, "cannot be used as a PEM certificate: %s", openssl_reason());
     if (!load_key(c, p))
         return false;
     X509 *cert = SSL_CTX_get0_certificate(c->ssl);
     c->misnamed = p->host != NULL && !names_host(c, cert, p->host);
-    if (c->misnamed &&
-        !tls_warn(&c->notes, p->strict, p->cert, "names another host than '%s', by which the others call this server (-ip)",
-                  p->host))
+    if (c->misnamed && !tls_warn(&c->notes, p->strict, p->cert,
+                                 "does not name '%s', the address at which other nodes reach this server (-ip)", p->host))
         return false;
     c->setting = p->cert->name;
     c->invalid = !check_dates(c, p->cert, cert) || !check_chain(c, p, cert);

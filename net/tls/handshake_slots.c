@@ -46,7 +46,7 @@ int handshake_slots_start(void)
 
     int rc = work_pool_new("tls-hello", threads, &normal);
     if (rc == 0)
-        rc = work_pool_new_low_priority("tls-crowd", threads, &low_priority);
+        rc = work_pool_new_low_priority("tls-lowprio", threads, &low_priority);
     if (rc == 0)
         replace_pools(normal, low_priority);
     else

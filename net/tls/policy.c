@@ -102,7 +102,7 @@ static bool read_version(struct tls_context *c, const struct setting *s, long *o
             return true;
         }
     }
-    return s->text[0] == '\0' || tls_warn(&c->notes, c->plan.strict, s, "is no TLS version: write \"TLS 1.2\" or \"TLS 1.3\"");
+    return s->text[0] == '\0' || tls_warn(&c->notes, c->plan.strict, s, "is not a TLS version: write \"TLS 1.2\" or \"TLS 1.3\"");
 }
 
 bool tls_policy_apply(struct tls_context *c)
@@ -124,7 +124,7 @@ bool tls_policy_apply(struct tls_context *c)
     if (min > max)
         return tls_fail(p->cert, "cannot be used: [tls] and openssl.cnf leave no version and cipher suite in common");
     if (lowest == TLS1_3_VERSION && wanted_min < lowest && p->cipher_suites->text[0] != '\0' &&
-        !tls_warn(&c->notes, p->strict, p->cipher_suites, "allows no ECDHE suite with GCM or ChaCha20, so TLS 1.2 is off"))
+        !tls_warn(&c->notes, p->strict, p->cipher_suites, "allows no ECDHE suite with GCM or ChaCha20, so TLS 1.2 is disabled"))
         return false;
     if (wanted_max < min && !tls_warn(&c->notes, p->strict, p->max_version, "is below the minimum, which applies instead"))
         return false;

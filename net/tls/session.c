@@ -175,7 +175,7 @@ static void keep_waiting(struct session *s)
 static const char *failure_text(const struct session *s, int reason)
 {
     if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST)
-        return "it does not speak TLS";
+        return "it does not use TLS";
     if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
         return openssl_reason();
     long verdict = SSL_get_verify_result(s->ssl);
@@ -190,7 +190,7 @@ static const char *failure_text(const struct session *s, int reason)
  * take a reset for the end of a body. */
 static void reject_plain_http(struct session *s)
 {
-    static const char body[] = "{\"error\":\"this port speaks TLS: use https://, or give dfs its security.toml (-security)\"}\n";
+    static const char body[] = "{\"error\":\"this port requires TLS: use https://, or give dfs its security.toml (-security)\"}\n";
     char response[256];
     int bytes = snprintf(response, sizeof response,
                          "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n"

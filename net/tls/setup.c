@@ -292,7 +292,7 @@ static bool plan_http_server(struct planning *g, const struct https_settings *s,
     };
     if (has_https(s) && o->https_client_enabled.number == 0 &&
         !tls_warn(&g->notes, g->strict, &s->cert,
-                  "is not enough, since servers call one another: add enabled = true to [https.client]"))
+                  "is not enough, since servers also call one another: add enabled = true to [https.client]"))
         return false;
     /* With `ca` and no certificate, a volume server of SeaweedFS serves nobody; ours must not serve everybody. */
     return check_pair(g, &s->cert, &s->key, volume && is_set(&s->ca)) && check_pair(g, &s->key, &s->cert, !volume) &&
@@ -343,16 +343,16 @@ static bool limits_names(const char *names, const char *domain)
 static bool checks_clients_as_before(const struct tls_plan *p, const struct tls_context *before)
 {
     if (is_set(p->ca) != before->verifies)
-        return tls_fail(p->ca, "is not taken: only a restart switches client certificates on or off");
+        return tls_fail(p->ca, "is not reloaded: enabling or disabling client certificates requires a restart");
     if (p->grpc && limits_names(before->plan.names, before->plan.domain) && !limits_names(p->names, p->domain))
-        return tls_fail(p->cert, "is not taken: the allowed names are gone, and only a restart lets every name in");
+        return tls_fail(p->cert, "is not reloaded: the allowed names were removed, and allowing every name requires a restart");
     return true;
 }
 
 static bool make_context(const struct tls_plan *p, const struct tls_context *before, struct tls_context **out)
 {
     if (settled && p->on != (before != NULL))
-        return tls_fail(p->cert, "is not taken: only a restart switches TLS on or off");
+        return tls_fail(p->cert, "is not reloaded: enabling or disabling TLS requires a restart");
     if (!p->on)
         return true;
     if (before != NULL && p->server && !checks_clients_as_before(p, before))
@@ -391,7 +391,7 @@ static void settle(const struct security_options *o, bool is_master, const struc
     if (on[TLS_HTTP_VOLUME]) {
         kernel_has_it = ask_kernel();
         if (!kernel_has_it)
-            log_info("this kernel offers no TLS (modprobe tls): files are encrypted by OpenSSL, without sendfile");
+            log_info("this kernel has no TLS offload (modprobe tls): OpenSSL encrypts the files, without sendfile");
     }
     settled = true;
 }

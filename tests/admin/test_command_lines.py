@@ -124,25 +124,25 @@ for words in (['server', '-h'], ['server', '-help'], ['help', 'server'], ['help'
     status, text = run([o.dfs, *words], cwd=temp_folder())
     c.ok(' '.join(words) + ' is exit 0', status == 0 and len(text) > 10, f'{status} {text[:200]}')
 c.ok('server -h names both port options', all(w in run([o.dfs, 'server', '-h'])[1] for w in ('-master.port', '-volume.port')))
-ends('an unknown command', 2, ['serve'], 'the nearest is server')
-ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help` lists them')
-ends('help for an unknown command', 2, ['help', 'downlaod'], 'the nearest is download')
-ends('help for an unknown mode', 2, ['help', 'benchmark', 'objcts'], 'the nearest is benchmark objects')
-c.equal('no command', run([o.dfs])[0], 2)
+ends('an unknown command', 2, ['serve'], 'did you mean server')
+ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help` lists the commands')
+ends('help for an unknown command', 2, ['help', 'downlaod'], 'did you mean download')
+ends('help for an unknown mode', 2, ['help', 'benchmark', 'objcts'], 'did you mean benchmark objects')
+c.equal('unknown command', run([o.dfs])[0], 2)
 ends('an unknown option', 2, ['server', '-nosuch=1'], 'nosuch')
 # What was mistyped is named, and what is most like it: as it is spelled for this command.
 for words, says in (
-        (['benchmark', 'objcts'], "no mode 'objcts'; the nearest is benchmark objects"),
+        (['benchmark', 'objcts'], "unknown mode 'objcts'; did you mean benchmark objects"),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
-        (['server', '-volume.indx=memory'], "unknown option '-volume.indx'; the nearest is -volume.index"),
-        (['server', '-volumme.port=3'], "unknown option '-volumme.port'; the nearest is -volume.port"),
-        (['server', '-volumeSizeLimtMB=3'], "unknown option '-volumeSizeLimtMB'; the nearest is -master.volumeSizeLimitMB"),
-        (['master', '--portt', '3'], "unknown option '-portt'; the nearest is -port"),
-        (['volume', '-dirr=x'], "unknown option '-dirr'; the nearest is -dir"),
-        (['benchmark', '-seize=1'], "unknown option '-seize'; the nearest is -size"),
-        (['benchmark', 'mix', '-mixx=a'], "unknown option '-mixx'; the nearest is -mix"),
-        (['upload', '-colection=a', 'f'], "unknown option '-colection'; the nearest is -collection"),
-        (['master', '-xyzzyxyzzyxyzzy'], "unknown option '-xyzzyxyzzyxyzzy'; 'dfs master -h' lists them"),
+        (['server', '-volume.indx=memory'], "unknown option '-volume.indx'; did you mean -volume.index"),
+        (['server', '-volumme.port=3'], "unknown option '-volumme.port'; did you mean -volume.port"),
+        (['server', '-volumeSizeLimtMB=3'], "unknown option '-volumeSizeLimtMB'; did you mean -master.volumeSizeLimitMB"),
+        (['master', '--portt', '3'], "unknown option '-portt'; did you mean -port"),
+        (['volume', '-dirr=x'], "unknown option '-dirr'; did you mean -dir"),
+        (['benchmark', '-seize=1'], "unknown option '-seize'; did you mean -size"),
+        (['benchmark', 'mix', '-mixx=a'], "unknown option '-mixx'; did you mean -mix"),
+        (['upload', '-colection=a', 'f'], "unknown option '-colection'; did you mean -collection"),
+        (['master', '-xyzzyxyzzyxyzzy'], "unknown option '-xyzzyxyzzyxyzzy'; 'dfs master -h' lists the options"),
         (['server', '-volume.index=memry'],
          "value 'memry' of option '-volume.index' must be one of memory|leveldb|leveldbMedium|leveldbLarge"),
         (['volume', '-durability=groop'], "value 'groop' of option '-durability' must be one of none|paced|group")):
@@ -205,7 +205,7 @@ with open(f + '/p.opts', 'w') as h:
 with open(f + '/q.opts', 'w') as h:
     h.write('indx=memory\n')
 ends('F21 a mistyped name in a file', 2, ['volume', '-options=q.opts', *common],
-     "q.opts:1: unknown option '-indx'; the nearest is -index", folder=f)
+     "q.opts:1: unknown option '-indx'; did you mean -index", folder=f)
 os.unlink(f + '/fb/vol_dir.uuid')
 runs('F21 spaces and quotes in a file; the command line wins', ['volume', '-options=p.opts', *common], f)
 c.ok('F21 the folder of the file was used', os.path.exists(f + '/fb/vol_dir.uuid'), os.listdir(f + '/fb'))
@@ -218,15 +218,15 @@ runs('F21 server -filer=false runs', ['server', '-filer=false', '-dir=fa', '-ip=
 
 for word in ('-filer.port=8888', '-filer.dir=x', '-s3.port=8333', '-webdav.port=7333'):
     ends(f'F21 server {word}: it says that there is none, and goes on', 1, ['server', word, '-dir=/dev/null/fa'],
-         'dfs has none' if 'webdav' in word else 'dfs has no ', folder=f)
+         'dfs does not provide' if 'webdav' in word else 'dfs has no ', folder=f)
 
 # A container engine makes a folder where the file to mount is missing.
 f = temp_folder()
 os.makedirs(f + '/dfs.ini')
 for daemon in ('server', 'master', 'volume'):
-    ends(f'{daemon}: a folder named dfs.ini', 2, [daemon], "'dfs.ini': it is a folder", folder=f)
+    ends(f'{daemon}: a folder named dfs.ini', 2, [daemon], "'dfs.ini': it is a directory", folder=f)
     for option in ('conf', 'options'):
-        ends(f'{daemon}: a folder for -{option}', 2, [daemon, f'-{option}={f}'], f"'{f}': it is a folder")
+        ends(f'{daemon}: a folder for -{option}', 2, [daemon, f'-{option}={f}'], f"'{f}': it is a directory")
 
 # Standard files that are closed or full: nothing printed goes into other files, and what is lost shows in the status.
 s = Server(o.dfs, options=['-volume.max=20'])
@@ -289,8 +289,8 @@ c.equal('dfs.ini: ends with', dm.end(), 0)
 with open(f + '/bad.ini', 'w') as h:
     h.write('[master]\nport = 9333\nnosuch = 1\n')
 ends('dfs.ini: an unknown name', 2, ['server', '-conf', 'bad.ini', '-dir', 'data'], 'bad.ini:3', folder=f)
-for text, says in (('[master]\nvolumeSizeLimtMB = 3\n', "typo.ini:2: unknown option '-volumeSizeLimtMB'; the nearest is -volumeSizeLimitMB"),
-                   ('[mastr]\nport = 3\n', 'typo.ini:1: unknown section [mastr]: there are [common], [master], [volume] and [security]'),
+for text, says in (('[master]\nvolumeSizeLimtMB = 3\n', "typo.ini:2: unknown option '-volumeSizeLimtMB'; did you mean -volumeSizeLimitMB"),
+                   ('[mastr]\nport = 3\n', 'typo.ini:1: unknown section [mastr]: the sections are [common], [master], [volume] and [security]'),
                    ('[volume]\n\nindex = leveldbb\n', "typo.ini:3: value 'leveldbb' of option '-index' must be one of memory|leveldb")):
     with open(f + '/typo.ini', 'w') as h:
         h.write(text)

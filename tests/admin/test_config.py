@@ -41,13 +41,13 @@ def values_and_sources(c):
     status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8')
     c.ok('no key is shown', status == 0 and KEY not in text, text)
     for row in ('master.garbageThreshold 0.5 reload dfs.ini:5', 'volume.dirtyMB 8 restart command line, which overrides dfs.ini:8',
-                'volume.port 8080 restart default', 'master.dir disk restart follows from others',
+                'volume.port 8080 restart default', 'master.dir disk restart derived from other options',
                 'jwt.signing.key (hidden) reload dfs.ini:11'):
         c.ok(row, row in re.sub(' +', ' ', text).splitlines(), text)
     pathlib.Path(folder, 'security.toml').unlink(missing_ok=True)
     c.equal('the daemon may be named last', check(CLEAN, '-port', '81', 'volume'), check(CLEAN, 'volume', '-port=81'))
     c.ok('a second line is no second disk', "dfs.ini:10: note: 'dir' is also set at dfs.ini:3" in check(CLEAN + 'dir = disk2')[1])
-    c.ok('a folder that would be made is named', "no folder 'disk;disk2'" in check('dir = disk;disk2')[1])
+    c.ok('a folder that would be made is named', "directory 'disk;disk2' does not exist" in check('dir = disk;disk2')[1])
     for line, doubt in (('minFreeSpace = 1,5GiB', True), ('max = 1,000', True), ('minFreeSpace = 2, 5', False), ('max = 100,200', False)):
         status, text = check('[volume]\ndir = disk,.\n' + line)
         c.equal(f'two folders, and {line}', (status, 'is read as two values' in text), (0, doubt))
@@ -66,9 +66,9 @@ def values_that_are_easy_to_misread(c):
 
 
 def all_mistakes_at_once(c):
-    lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'no folder'),
+    lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'not a directory'),
              ('[mastr]', '[master]'), ('port = 99999', '65535'), ('peers = 127.0.0.1:x', 'peers'), ('[volume', "']'"),
-             ('peers = a:1', '[master]'), ('max = 1,2', 'each folder'), ('minFreeSpace = much', '5GiB'), ('nonsense', 'name = value'),
+             ('peers = a:1', '[master]'), ('max = 1,2', 'each directory'), ('minFreeSpace = much', '5GiB'), ('nonsense', 'name = value'),
              ('[security]', None), ('jwt.singing.key = ' + KEY, 'jwt.signing.key'), ('access.ui = perhaps', 'true or false')]
     status, text = check('\n'.join(line for line, _ in lines))
     c.ok('each is told once', status == 2 and len(text.splitlines()) == len(lines) - 1 and KEY not in text, text)
@@ -86,9 +86,9 @@ def as_people_save_it(c):
             ('[volume]', '\ufeff[volume]')))):
         c.ok('as the clean file', check(text) == clean, repr(text))
     for text, cause in ((CLEAN.encode('utf-16'), 'UTF-16'), (CLEAN.encode('utf-16-be'), 'UTF-16'), *((CLEAN.replace(a, b), x) for a, b, x in (
-            ('\n', '\r', 'line ends'), ('0.5', '0,5', 'decimal point'), ('2.5', '2,5', 'decimal point'), ('1024', '1.024', 'separators'),
-            ('1024', '1 GB', 'unit'), ('disk', '\u201cdisk\u201d', 'curly'), ('disk', '"disk", "disk2"', 'quote'), ('disk', '"disk', 'quote'),
-            ('dirtyMB', 'DIRTY_MB', 'nearest is -dirtyMB'), ('disk', 'disk\u200b', 'invisible'), ('[volume]\n', '[volume] ', 'own line')))):
+            ('\n', '\r', 'line endings'), ('0.5', '0,5', 'decimal point'), ('2.5', '2,5', 'decimal point'), ('1024', '1.024', 'separators'),
+            ('1024', '1 GB', 'unit'), ('disk', '\u201cdisk\u201d', 'typographic'), ('disk', '"disk", "disk2"', 'quote'), ('disk', '"disk', 'quote'),
+            ('dirtyMB', 'DIRTY_MB', 'did you mean -dirtyMB'), ('disk', 'disk\u200b', 'invisible'), ('[volume]\n', '[volume] ', 'own line')))):
         said = check(text)[1]
         c.ok(cause, re.search(rf'dfs.ini:\d+: .*{cause}', said), said)
 
@@ -148,8 +148,8 @@ def one_loop_stands_still(c):
         c.equal(f'{name} is held', [ptrace(x, thread, None, None) for x in (PTRACE_SEIZE, PTRACE_INTERRUPT)], [0, 0])
         os.waitpid(thread, ANY_THREAD)
         for _ in range(2):  # the first round takes the signs from before
-            count = s.log_text().count(f"'{name}' does not answer")
-            wait_for('the log', lambda name=name, count=count: s.log_text().count(f"'{name}' does not answer") > count + 1)
+            count = s.log_text().count(f"'{name}' is not responding")
+            wait_for('the log', lambda name=name, count=count: s.log_text().count(f"'{name}' is not responding") > count + 1)
             signs = []
             while select.select([s.socket], [], [], 0)[0]:
                 signs.append(s.hear())
@@ -170,7 +170,7 @@ def which_store_a_tool_asks(c):
     for tool, word in (('delete', fid), ('download', fid), ('upload', 'dfs.ini')):
         status, text = run([o.dfs, tool, '-master', s.master, word, '-master', f'{host}:{nobody}'], cwd=here)
         c.equal(f'{tool} with an option too late', (status, text),
-                (2, f"dfs {tool}: option '-master' must stand before '{word}'; nothing was done\n"))
+                (2, f"dfs {tool}: option '-master' must come before '{word}'; nothing was done\n"))
     c.equal('nor with one that is unknown', [run([o.dfs, 'delete', '-master', s.master, fid, x])[0] for x in ('--help', '-mastr')], [2, 2])
     c.equal('the file is still there', get(f'http://{s.volume}/{fid}')[0], 200)
     c.equal('a file may be named like an option', run([o.dfs, 'upload', '-master', s.master, 'dfs.ini', '-ttl'], cwd=here)[0], 0)

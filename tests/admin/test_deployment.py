@@ -206,7 +206,7 @@ def from_released_units(units, ignored):
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
     c.equal('old units, new program: the same folders and ports', places(), before)
     switch = upgrading['From units that were installed by hand'].replace('dfs-server', units)
-    c.ok('a line that had no effect is refused', 'is in use' in node.attempt(switch.replace(units, units.split()[0]))[1])
+    c.ok('a line that had no effect is refused', "holds this node's data" in node.attempt(switch.replace(units, units.split()[0]))[1])
     node.path(INI).write_text(options)
     node.type(switch)
     wait_for('the file under the new units', lambda: read(node, fid, b'old'))

@@ -67,7 +67,8 @@ class Traffic:
 
     def denied(self):
         """The failures that a gate has caused, at the node that was asked or behind it, and reads of wrong content."""
-        return [x for x in self.failures if x[0] in (200, 401) or any(word in x[2] for word in (b'401', b"cluster's key", b'jwt'))]
+        words = (b'401', b"cluster's key", b'cluster key', b'jwt')
+        return [x for x in self.failures if x[0] in (200, 401) or any(word in x[2] for word in words)]
 
     def lost(self):
         return [fid for fid, data in list(self.kept.items())[::10] if self.read(self.g[0], fid) != data]

@@ -305,7 +305,7 @@ def a_disk_hangs(c):
         switch.write_text('for good')
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
             client.request('PUT', '/' + fid, b'x')
-            health.expect(AT_RISK, 'disk_failed no_writes', 'flushes do not return',
+            health.expect(AT_RISK, 'disk_failed no_writes', 'flushes are hanging',
                          server=(server.volume, AT_RISK, 'disk_failed', 200))
         c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()

@@ -53,7 +53,7 @@ def rows(source, table):
     """The paths of a table of routes."""
     with open(os.path.join(ROOT, source)) as f:
         found = re.split(r'^    \{', re.search(rf' {table}\[\] = \{{\n(.*?)^\}};', f.read(), re.S | re.M)[1], flags=re.M)[1:]
-    unsaid = [row for row in found if not re.search(r'\bNEED_(?!UNSAID)', row)]
+    unsaid = [row for row in found if not re.search(r'\bPERM_(?!UNSET)', row)]
     c.ok(f'{source}: each of {len(found)} routes says what it needs', found and not unsaid, unsaid)
     return [row.split('"')[1] for row in found]
 
@@ -88,7 +88,7 @@ def volume_methods():
                                              pathlib.Path(ROOT, 'net/cluster/file_version.h')])
     macros = dict(re.findall(r'#define (\w+) "(/\w+_pb\..*)"', code))
     tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
-    found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, NEED_(?!UNSAID)', tables, re.M)
+    found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, PERM_(?!UNSET)', tables, re.M)
     c.ok(f'each of {len(found)} methods of a volume server says what it needs', 30 < len(found) == tables.count('\n    {'))
     return [macros.get(macro, '') + name for macro, name in found]
 
@@ -160,7 +160,7 @@ def dumped_memory(pid):
 
 def leaks(c):
     s.p.send_signal(signal.SIGHUP)
-    c.ok('the keys are read anew', s.says('read anew'))
+    c.ok('the keys are read anew', s.says('security settings reloaded'))
     keys = [k.key, *keys_in(k.toml)]
     with open(f'/proc/{s.pid}/cmdline') as f:
         places = {'ps': f.read(), 'the log': s.log_text(), 'statuses, metrics and errors': '\n'.join(shown), '`dfs key new`': k.said}
@@ -181,7 +181,7 @@ def other_keys_in_core_dumps(c):
     number = bytes.fromhex(re.search('priv:(.*)pub:', text, re.S)[1].replace(':', ''))
     one = site.server()
     one.p.send_signal(signal.SIGHUP)
-    c.ok('certificates are read anew, and used', one.says('read anew') and site.put(one.master, b'x'))
+    c.ok('certificates are read anew, and used', one.says('security settings reloaded') and site.put(one.master, b'x'))
     sought = {'folder': site.folder.encode(), 'key': number, 'as a number': number[::-1], 'as PEM': text.splitlines()[1].encode()}
     c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
 
@@ -211,7 +211,7 @@ def passed_on_assigns(c):
 
 def warnings(c):
     """Servers that listen at every address do so in a network of their own."""
-    for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no key between the servers'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
+    for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no cluster key'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
                           (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):
         one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_folder(), 'one')
@@ -231,9 +231,9 @@ def bad_input(c):
             (named, good, 0o644, 'chmod 600'), (named, good, 0o640, 'chmod 600'),
             (named, '# new\n' + good[2:], 0o600, 'k:2: the key is too short'),
             (named, f'\ufeff {OTHER_KEY}\t\r\nabc\r\n', 0o600, 'k:2: the key is too short'),
-            (named, 'zz' + good[2:], 0o600, 'k:1: this is no key'), (named, '00' + good, 0o600, 'k:1: this is no key'),
-            (named, '', 0o600, 'no key in'), (named, 3 * good, 0o600, 'k:3: a third'), (named, 100 * good, 0o600, 'is no key file'),
-            (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is no key file'),
+            (named, 'zz' + good[2:], 0o600, 'k:1: this is not a key'), (named, '00' + good, 0o600, 'k:1: this is not a key'),
+            (named, '', 0o600, 'contains no key'), (named, 3 * good, 0o600, 'k:3: too many keys'), (named, 100 * good, 0o600, 'is not a key file'),
+            (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is not a key file'),
             (f'[jwt.signing]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = '),
             (f'[jwt.signing.read]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = ')):
         write_private(folder + '/security.toml', toml)

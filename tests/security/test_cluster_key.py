@@ -28,7 +28,7 @@ def signal_and_wait(node, words):
 
 def hand_to(node):
     shutil.copy(k.file, node.folder)
-    signal_and_wait(node, 'security settings read anew')
+    signal_and_wait(node, 'security settings reloaded')
 
 
 def refusals():
@@ -84,7 +84,7 @@ with Cluster(o.dfs, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.m
     g.wait('`dfs balance` with it', lambda: run([o.dfs, 'balance', '-master=' + g.masters, k.option])[0] == 0)
 
     stranger = VolumeServer(o.dfs, g.masters, wait=False)
-    c.ok('a volume server without the key is told what is missing', stranger.says("needs the cluster's key"), stranger.log_text())
+    c.ok('a volume server without the key is told what is missing', stranger.says("requires the cluster key"), stranger.log_text())
     c.ok('and stays out', stranger.volume not in nodes_of(g.leader().master))
     c.equal('it ends', stranger.end(), 0)
 

@@ -111,13 +111,13 @@ def renewal(c):
             second = renewed('a link is replaced', first)
             site.cert('spare,127.0.0.1')
             os.truncate(site.path('tls/node.crt'), 200)
-            rejected('half a certificate', 'in PEM form', second)
+            rejected('half a certificate', 'PEM certificate', second)
             shutil.copy(site.path('certs/spare/node.crt'), site.path('tls'))
             rejected('a certificate without its key', 'is not the key of', second)
             shutil.copy(site.path('certs/spare/node.key'), site.path('tls'))
             third = renewed('the files are overwritten', second)
             shutil.copy(other.path('tls/ca.crt'), site.path('tls'))
-            rejected('a CA that would lock this node out', 'does not pass grpc.ca', third)
+            rejected('a CA that would lock this node out', 'is not verified by grpc.ca', third)
             c.ok('a client of the other CA stays out', not speaks_grpc(site, s.grpc, other.path('tls')))
             with open(site.path('tls/ca.crt'), 'a') as bundle, open(site.path('certs/ca.crt')) as own:
                 bundle.write(own.read())
@@ -151,10 +151,10 @@ def host_names(c):
     s = Server(o.dfs, site.folder)
     c.ok('a file is stored', eventually(lambda: s.put(b'x')))
     c.ok('the status notes both weaknesses', eventually(
-        lambda: all(w in ask(s.master, '/cluster/health')[2] for w in (b'open to others', b'names another host'))))
+        lambda: all(w in ask(s.master, '/cluster/health')[2] for w in (b'accessible to other users', b'does not name'))))
     purge = [o.dfs, 'purge', '-master=' + s.full, '-all', '-dry']
     status, said = run(purge, cwd=site.folder)
-    c.ok('a tool works, with warnings', status == 0 and 'open to others' in said and 'names another host' in said, said)
+    c.ok('a tool works, with warnings', status == 0 and 'accessible to other users' in said and 'names another host' in said, said)
     os.chmod(site.path('tls/node.key'), 0o600)
     status, said = run([*purge, '-strictSecurity'], cwd=site.folder)
     c.ok('a strict one does not', status != 0 and 'names another host' in said, said)

@@ -80,7 +80,7 @@ def benchmark(c, s):
     write_toml(s.folder, s.sections)
     for n in s.g.nodes:
         n.p.send_signal(signal.SIGHUP)
-    c.ok('the key for reads is added', all(n.says('security settings read anew') for n in s.g.nodes))
+    c.ok('the key for reads is added', all(n.says('security settings reloaded') for n in s.g.nodes))
 
 
 def tools(c, s):

@@ -102,12 +102,12 @@ def generated_settings(c):
 
 def warnings(c):
     for files, words in (
-            ({'security.toml': '', 'home/.seaweedfs/security.toml': TOML}, "sets jwt.signing.key, but is hidden by './security.toml'"),
+            ({'security.toml': '', 'home/.seaweedfs/security.toml': TOML}, "sets jwt.signing.key, but './security.toml' takes precedence"),
             ({'security.ini': TOML}, 'cannot read this format'),
-            ({'security.toml': TOML}, 'the gRPC port needs no token'),
+            ({'security.toml': TOML}, 'the gRPC port does not check tokens'),
             ({'security.toml': '[jwt.signing.read]\nkey = "short"'}, 'is too short'),
             ({'security.toml': '[[new.section]]\nratio = 0.5\nat = 2020-01-01 10:00:00Z\nlist = [[1], [{a = 0x1f}]]'}, 'unknown section'),
-            ({'security.yaml': 'jwt:\n  signing:\n    kye: x'}, 'security.yaml:3: unknown setting; the nearest is jwt.signing.key'),
+            ({'security.yaml': 'jwt:\n  signing:\n    kye: x'}, 'security.yaml:3: unknown setting; did you mean jwt.signing.key'),
             ({'security.yaml': 'access: {ui: maybe}'}, 'must be true or false'),
             ({'security.json': '{"jwt.signing.expires_after_seconds": -1}'}, 'security.json: jwt.signing.expires_after_seconds must be'),
             ({'security.toml': 'guard.white_list = "localhost"'}, 'match no client'),
@@ -136,7 +136,7 @@ def white_list_with_names(c):
     for entries in (',', '10.0.0.x'):
         folder = site({'etc/dfs.ini': f'[common]\nwhiteList = {entries}\n'})
         results = [check(folder, *x) for x in (['-whiteList=' + entries], ['-whiteList=' + entries, '-strictSecurity'], ['-conf=etc/dfs.ini'])]
-        c.equal(f'{entries!r} is an error with -strictSecurity and in dfs.ini', [(r[0], 'no list of' in r[1]) for r in results],
+        c.equal(f'{entries!r} is an error with -strictSecurity and in dfs.ini', [(r[0], 'not a list of' in r[1]) for r in results],
                 [(0, True), (2, True), (2, True)])
 
 
@@ -171,7 +171,7 @@ def notes_in_the_status(c):
         ask(a['url'], '/' + a['fid'], 'PUT', b'x', h)[0] for h in ({}, bearer(token('short', a['fid'], 600)))], [401, 201])
     servers = {m.master, *(v.volume for v in volumes)}
     c.ok('each server has a note', eventually(lambda: set(notes(m.master, '/cluster/health')) == servers))
-    words = ('open to all users', 'too short', 'needs no token')
+    words = ('all users have access', 'too short', 'does not check tokens')
     c.ok('which is fine, and has the warnings', all(
         f['Severity'] == 'fine' and all(w in f['What'] for w in words) for f in notes(m.master, '/cluster/health').values()),
          notes(m.master, '/cluster/health'))

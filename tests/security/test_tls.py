@@ -107,7 +107,7 @@ def strangers(c):
     edit(site, r'\[grpc\]', r'\g<0>\nallowed_wildcard_domain = ".site.example"')
     edit(site, r'\[https\.volume\]', r'\g<0>\nca = "tls/ca.crt"')
     s = site.server()
-    for lost, words in ((r'allowed_.*', 'allowed names are gone'), (r'\nca = "tls/ca.crt"', 'switches client certificates')):
+    for lost, words in ((r'allowed_.*', 'allowed names were removed'), (r'\nca = "tls/ca.crt"', 'disabling client certificates')):
         shutil.copy(site.path('security.toml'), site.path('whole'))
         edit(site, lost, '')
         s.p.send_signal(signal.SIGHUP)
@@ -128,7 +128,7 @@ def strangers(c):
     c.ok('our client refuses another authority', status != 0 and 'unable to get local issuer' in text, text)
     edit(site, r'\[grpc\.client\][^\[]*', '')
     status, text = run([o.dfs, 'purge', f'-master={s.full}', '-all', '-dry'], cwd=site.folder)
-    c.ok('a tool without its certificate says so', status == 1 and 'lacks a certificate for gRPC' in text, text)
+    c.ok('a tool without its certificate says so', status == 1 and 'needs a gRPC certificate' in text, text)
     ends_well(s)
 
 
@@ -209,7 +209,7 @@ def reload(c):
         try:
             for left, days, soon in ((1, 1, False), (20, 90, False), (16, 90, True), (61, 900, False), (59, 900, True)):
                 site.cert(f'-days={days}', '127.0.0.1', days_ago=days - left)
-                hang_up('read anew')
+                hang_up('security settings reloaded')
                 c.equal(f'{left} of {days} days left: status and metrics', warns(), ({soon}, [b'5' if soon else b'0']))
             second = set(serials())
             c.ok('every port shows the new certificate', len(second) == 1 and second != first)
@@ -221,9 +221,9 @@ def reload(c):
             shutil.copytree(site.path('certs/client'), site.path('elsewhere'))
             edit(site, 'tls/', 'elsewhere/')
             edit(site, r'\Z', '[cluster]\nkey_file = "none"\n')
-            hang_up('only a restart switches the key')
+            hang_up('the cluster key requires a restart')
             edit(site, r'(?s).+', '')
-            hang_up('only a restart switches TLS')
+            hang_up('disabling TLS requires a restart')
             c.equal('what is refused changes nothing', set(serials()), second)
         finally:
             stop.set()
@@ -243,9 +243,9 @@ def bad_input(c):
     for what, spoil, words in (
             ('a key that others can read', lambda x: os.chmod(x.path('tls/node.key'), 0o644), 'chmod 600'),
             ('another key', lambda x: shutil.copy(other.path('tls/node.key'), x.path('tls')), 'is not the key of'),
-            ('another authority', lambda x: shutil.copy(other.path('tls/ca.crt'), x.path('tls')), 'does not pass grpc.ca'),
+            ('another authority', lambda x: shutil.copy(other.path('tls/ca.crt'), x.path('tls')), 'is not verified by grpc.ca'),
             ('half a certificate', lambda x: os.truncate(x.path('tls/node.crt'), 200), 'PEM'),
-            ('half a key', lambda x: os.truncate(x.path('tls/node.key'), 100), 'is no key'),
+            ('half a key', lambda x: os.truncate(x.path('tls/node.key'), 100), 'is not a PEM key'),
             ('an empty authority', lambda x: os.truncate(x.path('tls/ca.crt'), 0), 'cannot be used'),
             ('no file', lambda x: os.unlink(x.path('tls/node.crt')), 'No such file'),
             ('no authority', lambda x: edit(x, r'\[grpc\][^[]*', ''), 'add ca = "FILE" to [grpc]'),
@@ -254,7 +254,7 @@ def bad_input(c):
         site = Site(o.dfs)
         spoil(site)
         refused(what, site, words)
-    refused('another host', other, "names another host than '127.0.0.2'", ['-ip=127.0.0.2'])
+    refused('another host', other, "does not name '127.0.0.2'", ['-ip=127.0.0.2'])
     if o.scale == 'full':  # a sanitizer wants to be the first library
         env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': other.path('shift')}
         for what, days, words in (('expired', 900, 'expired'), ('not valid yet', -2, 'clock right?')):

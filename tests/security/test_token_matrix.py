@@ -138,7 +138,7 @@ class Store:
                    '/col/delete': ['?collection=none'], '/collection/info': ['?collection=grown']}
         for port, addr, source in (('master', self.master, 'master/api/master_http.c'), ('volume', self.volume, 'volume/routes.c'),
                                    ('public', self.public, 'volume/routes.c')):
-            for path in names_in(source, r'\{"(/[^"]*)", NEED_'):
+            for path in names_in(source, r'\{"(/[^"]*)", PERM_'):
                 for query in queries.get(path, ['']):
                     yield f'{port} page {path}{query}', [self.page_cell(addr, path + query.format(fid), x) for x in KINDS.values()]
 

@@ -30,15 +30,15 @@ SMALL = ['-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.growth=1']
 def bad_settings(c):
     key = f'key = "{WRITE_KEY}"\n'
     for name, text, mode, said in (
-            ('security.toml', '[jwt.signing]\n' + key, 0o644, 'toml:2: a signing key in a file that is open to all users (mode 0644)'),
+            ('security.toml', '[jwt.signing]\n' + key, 0o644, 'toml:2: all users have access to this file, which holds a signing key (mode 0644)'),
             ('security.toml', '[jwt.signing]\nkey = "the key for"\n', 0o600, 'security.toml:2: jwt.signing.key is too short'),
             ('security.toml', '\n[jwt.singing]\n' + key, 0o600, 'security.toml:2: unknown section [jwt.singing]'),
             ('security.toml', '[jwt.signing]\nother_' + key, 0o600, 'security.toml:2: jwt.signing.other_key alone'),
             ('security.toml', '[jwt.signing]\n' + key, 0o600, 'key_file'),
             ('security.toml', '[guard]\nwhite_list = "10.0.0.0/99"\n', 0o600, 'security.toml:2'),
             ('security.toml', '#' * 200000, 0o600, 'too large'),
-            ('dfs.ini', '[security]\njwt.signing.' + key, 0o604, 'open to all users'),
-            ('dfs.ini', '[security]\njwt.singing.' + key, 0o600, 'dfs.ini:2: unknown setting; the nearest is jwt.signing.key')):
+            ('dfs.ini', '[security]\njwt.signing.' + key, 0o604, 'all users have access'),
+            ('dfs.ini', '[security]\njwt.singing.' + key, 0o600, 'dfs.ini:2: unknown setting; did you mean jwt.signing.key')):
         folder = temp_folder()
         os.chmod(write_private(f'{folder}/{name}', text), mode)
         status, out = run([o.dfs, 'master', '-strictSecurity', '-ip.bind=127.0.0.1', f'-port={free_port()}'], cwd=folder)
@@ -83,7 +83,7 @@ def sources_and_exchange(c):
     c.equal('0 seconds are for ever', claims_of(second), {'fid': fid})
     for what, keys in (('without a key', {}), ('with a short key', {'key': 'x'}), ('with a misspelled name', {'key': old, 'kye': old})):
         c.equal(f'a file {what} changes nothing', taken_with(**keys), [new])
-    c.equal('and the log says so', s.log_text().count('security settings not taken'), 3)
+    c.equal('and the log says so', s.log_text().count('security settings not reloaded'), 3)
     write_private(folder + '/dfs.ini', f'[security]\njwt.signing.key = "{STRANGE_KEY}" ; wins\n')
     c.equal('dfs.ini wins over security.toml', taken_with(key=new), [STRANGE_KEY])
     status, out = run([o.dfs, 'delete', '-master=' + s.master, fid], cwd=folder)

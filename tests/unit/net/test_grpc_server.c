@@ -457,7 +457,7 @@ static void test_cut_message(void **state)
     flush();
     expect(&b, 1);
     assert_string_equal(b.grpc_status, "13");
-    assert_string_equal(b.grpc_message, "the last message was cut short");
+    assert_string_equal(b.grpc_message, "the last message was truncated");
 }
 
 /* A client whose clock is slow is told by us. */

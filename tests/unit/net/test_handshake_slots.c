@@ -75,7 +75,7 @@ static void test_a_crowd_leaves_room(void **state)
     assert_true(handshake_slot_is_contended(&last->handshake_slot));
     assert_false(handshake_slot_is_contended(&other->handshake_slot));
     handshake_slots_stop();
-    assert_string_equal(last->thread, "tls-crowd");
+    assert_string_equal(last->thread, "tls-lowprio");
     assert_string_equal(beyond->thread, "");
     assert_string_equal(other->thread, "tls-hello");
 }
