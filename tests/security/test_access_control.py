@@ -86,7 +86,7 @@ def volume_methods():
     """The paths of all its tables, which spell them with macros."""
     code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')),
                                              pathlib.Path(ROOT, 'net/cluster/file_version.h')])
-    macros = dict(re.findall(r'#define (\w+) "(/\w+_pb\..*)"', code))
+    macros = dict(re.findall(r'#define (\w+) +"(/\w+_pb\..*)"', code))
     tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
     found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, PERM_(?!UNSET)', tables, re.M)
     c.ok(f'each of {len(found)} methods of a volume server says what it needs', 30 < len(found) == tables.count('\n    {'))
