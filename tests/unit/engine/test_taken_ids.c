@@ -62,12 +62,12 @@ static void a_file_alone_keeps_its_id(void **state)
         {"", ".ecx", "index", "erasure-coded"},
         {"my photos_", ".ec13", "shard", "erasure-coded"},
         {"", ".vif", tier, "remote tier"},
-        {"", ".vif", "{\"version\":3}", "not here"},
-        {"", ".idx", "0123456789abcdefg", "not here"},
-        {"", ".cpd", "all that is left", "not here"},
-        {"", ".cpx", "0123456789abcdefg", "not here"},
+        {"", ".vif", "{\"version\":3}", "is missing"},
+        {"", ".idx", "0123456789abcdefg", "is missing"},
+        {"", ".cpd", "all that is left", "is missing"},
+        {"", ".cpx", "0123456789abcdefg", "is missing"},
         {"00", ".dat", "zeros in front", "canonical form"},
-        {"", ".cut-128", "cut off", "not here"},
+        {"", ".cut-128", "cut off", "is missing"},
     };
     const uint32_t n = ARRAY_LEN(files);
     char reason[256], name[64];
