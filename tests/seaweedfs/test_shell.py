@@ -352,7 +352,7 @@ def broken_copies_leave_nothing(c):
         for stop in b.kill, b.end:
             slow = pool.submit(refusal, b, 'VolumeCopy', {1: 1, 5: a.full, 7: 1})
             s.wait('its files', lambda: len(arriving(b)) == 3)
-            c.ok('a second copy at once', 'arriving' in refusal(b, 'VolumeCopy', {1: 1, 5: a.full}))
+            c.ok('a second copy at once', 'already being copied' in refusal(b, 'VolumeCopy', {1: 1, 5: a.full}))
             c.ok(f'{stop.__name__} ends the call', stop() in (b, 0) and slow.result())
             s.bring_up(b)
             c.equal('and nothing is left', arriving(b), [])
@@ -365,7 +365,7 @@ def broken_copies_leave_nothing(c):
         for suffix in 'idx', 'vif':  # as a crash behind the first rename leaves them
             pathlib.Path(b.data, f'1.{suffix}').rename(pathlib.Path(b.data, f'1.arriving-{suffix}'))
         s.bring_up(b)
-        c.ok('the renames are finished', 'arriving' not in str(arriving(b)) and 'is missing' not in b.log_text(), arriving(b))
+        c.ok('the renames are finished', 'arriving' not in str(arriving(b)) and ".idx' is missing" not in b.log_text(), arriving(b))
         lies_on(c, s, [b], files)
 
 

@@ -26,8 +26,8 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
     volume_set_no_write(v, VOLUME_OFFLINE,
-                        "'%s.dat' was truncated or overwritten by another process: it had %" PRIu64 " bytes and has %" PRIu64,
-                        v->base, end, bytes);
+                        "'%s.dat' was truncated or overwritten externally: it had %" PRIu64 " bytes, now %" PRIu64, v->base, end,
+                        bytes);
     return DFS_EUNAVAILABLE;
 }
 

@@ -7,14 +7,12 @@
 
 #include "volume/engine/volume.h"
 
-/* Checks that the .dat's path still names the open file, that it is at least `end` bytes long, and that it was not overwritten.
- * Otherwise marks the volume VOLUME_OFFLINE and returns DFS_EUNAVAILABLE. Makes two system calls that seldom block; not on a
- * loop. */
+/* Checks that the path still names the open .dat, that it has at least `end` bytes, and that it was not overwritten. Otherwise
+ * sets VOLUME_OFFLINE and returns DFS_EUNAVAILABLE. Makes two system calls that seldom block; not on a loop. */
 int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end);
 /* The same for the open file only, ignoring its path. The check for overwriting is made only if `front` is set. */
 int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front);
-/* Runs volume_file_check() and checks the permissions. Clears VOLUME_OFFLINE and VOLUME_PROTECTED when their cause is gone.
- * Maintenance thread. */
+/* For maintenance: also checks the permissions, and clears VOLUME_OFFLINE and VOLUME_PROTECTED when their cause is gone. */
 void volume_file_review(struct volume *v);
 
 #endif

@@ -14,8 +14,7 @@ struct volume;
 
 #define VOLUME_UNFLUSHED_SUFFIX ".unflushed"
 
-/* Reports that written bytes may be lost. Stops writes (VOLUME_FLUSH_FAILED) and writes the marker, as far as the disk allows.
- * May block; not on a loop. */
+/* Written bytes may be lost: sets VOLUME_FLUSH_FAILED and writes the marker, if the disk allows. May block; not on a loop. */
 void volume_flush_failed(struct volume *v, const char *reason_fmt, ...) __attribute__((format(printf, 2, 3)));
 
 /* Returns whether the marker exists. *from: the length of the .dat that a checkpoint covered before the failure. Loader thread. */

@@ -371,9 +371,9 @@ static int set_copies_aside(const struct volume *v)
         if (rc == 0)
             rc = disk_sync_folder(loc->dir);
         if (rc == 0)
-            log_warning("'%s' is quarantined: it duplicates volume %" PRIu32 ", which is being deleted", path, v->id);
+            log_warning("'%s' is renamed: it duplicates volume %" PRIu32 ", which is being deleted", path, v->id);
         else
-            log_error("'%s' cannot be quarantined, so volume %" PRIu32 " is not deleted: %s", path, v->id, strerror(errno));
+            log_error("'%s' cannot be renamed, so volume %" PRIu32 " is not deleted: %s", path, v->id, strerror(errno));
     }
     return rc;
 }

@@ -31,8 +31,7 @@ struct disk_job {
     uint32_t timeout_ms; /* 0 = the caller waits until the disk is found to hang */
 };
 /* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
- * has then either not started or continues in the background, so anything that *arg points to must live until the store stops.
- * Blocks. */
+ * has then not started or continues in the background, so whatever *arg points to must live until the store stops. Blocks. */
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
 
 /* ---- scrub triggers ---- */

@@ -32,8 +32,7 @@ int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, s
  * leaves the store. There is one listener, which must be registered before volumes are loaded. */
 void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg);
 
-/* Returns 0 if files can be created in the directory. DFS_EREADONLY; DFS_EIO: its disk is unhealthy; DFS_EUNAVAILABLE: it is not
- * the directory that was opened. */
+/* Checks that files can be created. DFS_EREADONLY; DFS_EIO: unhealthy disk; DFS_EUNAVAILABLE: the directory was replaced. */
 int store_dir_writable(struct store *s, uint32_t dir_index);
 /* Releases the space that the directory reserves for a full disk. Returns false if there is no reserve. */
 bool store_dir_release_reserve(struct store *s, uint32_t dir_index);

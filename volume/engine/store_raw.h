@@ -73,13 +73,11 @@ struct arrival {
     struct volume *volume;
     int fd[ARRIVAL_FILES];
 };
-/* Chooses a directory and creates the files. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or the volume is
- * already being received. */
+/* Chooses a directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or it is already being received. */
 int arrival_begin(struct arrival *a);
 int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);
-/* Flushes the files, checks each live index entry against its record, and verifies the record's checksum. A few corrupt records
- * are accepted if the volume is under-replicated: there may be no other source, and the volume then rejects deletes.
- * DFS_ECORRUPT, DFS_ECANCELLED. */
+/* Flushes the files, and verifies each live index entry and its record. A few corrupt records are accepted if the volume is
+ * under-replicated: there may be no other source, and it then rejects deletes. DFS_ECORRUPT, DFS_ECANCELLED. */
 int arrival_verify(struct arrival *a);
 /* Gives the files their final names and opens the volume. DFS_EEXIST: the store already has a volume with this id. */
 int arrival_mount(struct arrival *a);

@@ -39,9 +39,8 @@ static inline uint32_t digest_bucket_of(uint64_t key)
     return (uint32_t)(((key >> 6) * 0x9e3779b97f4a7c15ull) >> 55);
 }
 
-/* An inherited record is one from before inherited_ns, which SeaweedFS may have written. SeaweedFS's replicas of one upload
- * differ slightly in append time, and may differ in Size. The hash of such a record therefore omits Size, and rounds the time to
- * 18 minutes. */
+/* Records before inherited_ns are inherited from SeaweedFS, whose replicas of one upload differ slightly in append time and may
+ * differ in Size. The hash of such a record therefore omits Size, and rounds the time to 18 minutes. */
 static inline uint64_t digest_coarse_time(uint64_t time_ns)
 {
     return time_ns >> 40;

@@ -1,7 +1,6 @@
-/* Tracks volume ids that occur in file names although no volume is served from those files: erasure-coded shards, the .vif of a
- * volume on a remote tier, an .idx without its .dat, a second .dat with the same id, or an unmounted volume. Such files hold or
- * locate somebody's data, so the id stays taken: no volume is created with it, and the master and /status report it
- * (store_taken_ids()). */
+/* Tracks volume ids that occur in the names of unserved files: erasure-coded shards, the .vif of a volume on a remote tier, an
+ * .idx without its .dat, a second .dat with the same id, or an unmounted volume. Such files hold or locate somebody's data, so
+ * the id stays taken: no volume is created with it, and the master and /status report it (store_taken_ids()). */
 #ifndef DFS_VOLUME_ENGINE_TAKEN_IDS_H
 #define DFS_VOLUME_ENGINE_TAKEN_IDS_H
 
@@ -9,8 +8,7 @@
 
 #include "volume/engine/store.h"
 
-/* Scans all directories for files with this id (0 = any), and replaces the previous results. The results for a directory that
- * cannot be read are kept. Blocks. */
+/* Rescans all directories for files with this id (0 = any). An unreadable directory keeps its previous results. Blocks. */
 void taken_ids_look(struct store *s, uint32_t id);
 
 #endif

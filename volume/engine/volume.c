@@ -239,22 +239,12 @@ static const struct no_write_name {
     unsigned bit;
     const char *text;
 } no_write_names[] = {
-    {VOLUME_BROKEN, "broken"},
-    {VOLUME_OFFLINE, "offline"},
-    {VOLUME_CLOSING, "closing"},
-    {VOLUME_UNMOUNTED, "unmounted"},
-    {VOLUME_DISK_FAILED, "its disk has failed"},
-    {VOLUME_DISK_STALLED, "its disk has stalled"},
-    {VOLUME_LOADING, "loading"},
-    {VOLUME_FLUSH_FAILED, "flush failed"},
-    {VOLUME_READ_FAILED, "read errors"},
-    {VOLUME_DAMAGED, "damaged"},
-    {VOLUME_PROTECTED, "write-protected"},
-    {VOLUME_DISK_LOW, "disk low"},
-    {VOLUME_TIME_AHEAD, "timestamps over a year ahead of the clock"},
-    {VOLUME_MARKED, "marked read-only"},
-    {VOLUME_MARKED_PUTS, "marked read-only except for deletes"},
-    {VOLUME_SEALED, "sealed"},
+    {VOLUME_BROKEN, "broken"},     {VOLUME_OFFLINE, "offline"},   {VOLUME_CLOSING, "closing"}, {VOLUME_UNMOUNTED, "unmounted"},
+    {VOLUME_DISK_FAILED, "its disk has failed"}, {VOLUME_DISK_STALLED, "its disk has stalled"},
+    {VOLUME_LOADING, "loading"},   {VOLUME_FLUSH_FAILED, "flush failed"}, {VOLUME_READ_FAILED, "read errors"},
+    {VOLUME_DAMAGED, "damaged"},   {VOLUME_PROTECTED, "write-protected"}, {VOLUME_DISK_LOW, "disk low"},
+    {VOLUME_TIME_AHEAD, "timestamps over a year ahead of the clock"}, {VOLUME_MARKED, "marked read-only"},
+    {VOLUME_MARKED_PUTS, "marked read-only except for deletes"}, {VOLUME_SEALED, "sealed"},
     {0, ""},
 };
 

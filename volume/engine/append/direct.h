@@ -40,8 +40,7 @@ int direct_new(struct disk_location *loc, void (*on_landed)(struct direct_run *r
 /* No piece may be in flight. NULL is allowed. */
 void direct_free(struct direct *d);
 
-/* Starts a run for the whole blocks inside [from, to) of the generation's .dat; the range is at least a chunk. Returns false if
- * they must go through the cache. */
+/* Starts a run for the whole blocks in [from, to) of the .dat, which is at least a chunk. False: use the cache instead. */
 bool direct_begin(struct direct *d, struct direct_run *run, const struct volume_gen *g, uint64_t from, uint64_t to);
 /* Ends a run, which need not be complete. None of its pieces may be in flight. */
 void direct_end(struct direct *d, struct direct_run *run);

@@ -33,7 +33,7 @@ static int set_aside(struct disk_location *loc, const char *base)
 
     (void)snprintf(note, sizeof note, "%s" SIDE_SUFFIX_NOTE, base);
     if (disk_stat(note, &st) == 0 && !S_ISREG(st.st_mode)) {
-        log_warning("'%s' is not a regular file: quarantined", note);
+        log_warning("'%s' is not a regular file: renamed to *" VOLUME_ASIDE_SUFFIX, note);
         return volume_set_aside(base, SIDE_SUFFIX_NOTE);
     }
     for (size_t i = 0; i < ARRAY_LEN(suffixes) && rc == 0; i++)
@@ -43,9 +43,9 @@ static int set_aside(struct disk_location *loc, const char *base)
     if (rc == 0)
         rc = disk_unlink(note);
     if (rc == 0)
-        log_warning("'%s' is an unfinished copy of a volume: its files are quarantined as '*%s'", base, VOLUME_ASIDE_SUFFIX);
+        log_warning("'%s' is an unfinished copy of a volume: its files are renamed to '*%s'", base, VOLUME_ASIDE_SUFFIX);
     else
-        log_error("cannot quarantine the unfinished copy '%s': %s", base, strerror(errno));
+        log_error("cannot rename the unfinished copy '%s': %s", base, strerror(errno));
     return rc;
 }
 

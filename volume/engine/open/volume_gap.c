@@ -215,8 +215,7 @@ static int says_much(struct gap *g, uint64_t pos, bool *much)
 static int refuse_lost_part(struct load *l, uint64_t from)
 {
     return load_broken(l, DFS_ECORRUPT,
-                       "nothing of '%s.dat' can be read from %" PRIu64 " on, of %" PRIu64
-                       " bytes, and there is no index for that range",
+                       "nothing of '%s.dat' can be read from %" PRIu64 " on, of %" PRIu64 " bytes, and no index covers it",
                        l->v->base, from, l->dat_bytes);
 }
 

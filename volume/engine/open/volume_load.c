@@ -210,9 +210,8 @@ static void choose_width(struct load *l)
             return; /* nothing speaks against it */
         l->width = 0;
         load_remark(l, false,
-                    said != 0
-                        ? "'%s.idx' belongs to other data: it is rebuilt from the .dat"
-                        : "the entries of '%s.idx' cannot be read with offsets of 4 or of 5 bytes: it is rebuilt from the .dat",
+                    said != 0 ? "'%s.idx' belongs to other data: it is rebuilt from the .dat"
+                              : "the entries of '%s.idx' fit neither offset width: it is rebuilt from the .dat",
                     l->v->base);
         return;
     }
@@ -220,7 +219,7 @@ static void choose_width(struct load *l)
     if (said == 0)
         l->width_out = l->width;
     else if (said != l->width)
-        load_remark(l, false, "'%s.vif' specifies offsets of %u bytes, but the .idx uses %u: the .vif is rewritten", l->v->base,
+        load_remark(l, false, "'%s.vif' specifies offsets of %u bytes, but the .idx uses %u: the .idx is rewritten", l->v->base,
                     said, l->width);
 }
 

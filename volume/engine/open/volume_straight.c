@@ -348,7 +348,7 @@ static int keep_lost_rows(struct load *l)
     l->can_write = false;
     load_remark(l, true,
                 "'%s.dat' has %" PRIu64 " bytes, %" PRIu64
-                " %s: restore the missing bytes, or remove its .idx%s to continue with the volume as it was then",
+                " %s: restore the file, or remove its .idx%s to revert to its older state",
                 l->v->base, l->dat_bytes, c->dat_bytes, l->ckp_state == CKP_MISSING ? "according to its index" : "were on the disk",
                 l->ckp_state == CKP_MISSING ? "" : " and .ckp");
     return 0;
@@ -359,7 +359,7 @@ static int refuse_lost(struct load *l)
 {
     return load_broken(l, DFS_ECORRUPT,
                        "'%s.dat' has %" PRIu64 " bytes, %" PRIu64 " were on the disk, and its index is lost too: "
-                       "restore the missing bytes, or remove its .ckp to continue with the volume as it was then",
+                       "restore the file, or remove its .ckp to revert to its older state",
                        l->v->base, l->dat_bytes, l->lost.dat_bytes);
 }
 

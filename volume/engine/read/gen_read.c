@@ -24,8 +24,7 @@ static void count_error(struct volume *v, int err, bool cached)
                                                     memory_order_relaxed, memory_order_relaxed));
     if (number == VOLUME_READ_ERRORS_MAX)
         volume_set_no_write(v, VOLUME_READ_FAILED,
-                            "'%s.dat' had %u consecutive read errors (%s): check the disk, then mark the "
-                            "volume writable",
+                            "'%s.dat' had %u consecutive read errors (%s): check the disk, then mark the volume writable",
                             v->base, number, strerror(err));
 }
 

@@ -1,6 +1,5 @@
-/* A sparse index from append times to entries of an .idx. The entries are in order of arrival and not of time, so a binary
- * search is impossible. Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those it
- * needs. Pure. */
+/* A sparse index from append times to entries of an .idx, which are in order of arrival and so allow no binary search by time.
+ * Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those it needs. Pure. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_TIME_MARKS_H
 #define DFS_VOLUME_ENGINE_REPLICA_TIME_MARKS_H
 

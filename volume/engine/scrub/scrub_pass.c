@@ -30,8 +30,8 @@ static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, ui
 
 /* ---- reading ---- */
 
-/* The data of a dead record is not needed, but a scan of the .dat needs its lengths, and a tombstone's time decides conflicts. Some
- * other writers point a deletion's index entry at the deleted record; such volumes are not contiguous, and are not repaired. */
+/* The data of a dead record is not needed, but a scan of the .dat needs its lengths, and a tombstone's time decides conflicts.
+ * Some other writers point a deletion's index entry at the deleted record; such entries are not contiguous. */
 static bool dead_needs_repair(const struct scrub_run *r, const struct inspection *seen)
 {
     uint64_t time_ns = seen->id.time_ns;
@@ -187,7 +187,7 @@ static void check_digest(struct scrub_run *r)
             b->meta_accepted = !b->meta_unread;
             continue;
         }
-        report(r, 0, false, "a record in bucket %" PRIu32 " %s; not repaired: no peer replica shows which record it is", i,
+        report(r, 0, false, "a record in bucket %" PRIu32 " %s; not repaired: no peer shows which one", i,
                state_words[RECORD_INTACT]);
         scrub_part_add(&pass->left, i);
     }

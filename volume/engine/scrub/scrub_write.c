@@ -38,8 +38,7 @@ static bool page_is_spare(const struct scrub_run *r, uint64_t page)
     return covered == memory_page_bytes();
 }
 
-/* To write part of a page, the kernel must read the rest. It writes a whole page without reading, and the disk remaps the
- * sector. */
+/* To write part of a page the kernel must read the rest. A whole page needs no read, and the disk remaps the sector. */
 static int write_lost_page(const struct scrub_run *r, uint64_t pos, const uint8_t *bytes, size_t n)
 {
     size_t page_bytes = memory_page_bytes();

@@ -33,7 +33,7 @@ struct backup_volume {
     uint64_t bytes[ARRIVAL_VIF]; /* of .dat and .idx; zeros = no valid data */
     uint64_t crc[ARRIVAL_VIF];   /* CRC-32C of these bytes: a record's checksum covers neither its id, name and type, nor a
                                   * deletion */
-    uint64_t has_crc;            /* backups by earlier releases have no CRC */
+    uint64_t has_crc;            /* early backups have no CRC */
     uint64_t revision, offset_width;
     uint64_t corrupt; /* files that were intact on no replica */
     uint64_t swapping;
@@ -49,8 +49,7 @@ struct backup_dir {
 
 extern const char *const backup_suffixes[ARRIVAL_FILES], *const backup_next_suffixes[ARRIVAL_FILES];
 
-/* Locks and reads the directory; to_write creates it if necessary. Returns 1 after printing an error. Always call
- * backup_dir_close(). */
+/* Locks and reads the directory, which to_write creates if needed. Returns 1 after printing an error. Always close it. */
 int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c);
 void backup_dir_close(struct backup_dir *s);
 int backup_dir_write_info(const struct backup_dir *s);
@@ -63,8 +62,7 @@ const char *backup_dir_path(const struct backup_dir *s, const struct backup_volu
 int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd);
 /* Commits the metadata and any replacement files, which must have been flushed. */
 int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n);
-/* Rereads the metadata for n's id and collection. Finishes an interrupted commit, or discards what was written after the last
- * one. */
+/* Rereads the metadata of n. Finishes an interrupted commit, or discards what was written after the last one. */
 int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n);
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n);
 

@@ -65,8 +65,7 @@ int check_main(const struct file_tool_options *o, bool fix, int argc, char **arg
         console_say(c, "In %s, %s intact.", phrase_count(k.volumes, "volume", "volumes").text,
                     phrase_count(k.intact, "file is", "files are").text);
     if (k.corrupt > 0)
-        console_say(
-            c, "%s corrupt. A running server repairs such files from other replicas; if there are none, upload the files again.",
-            phrase_count(k.corrupt, "file is", "files are").text);
+        console_say(c, "%s corrupt. A running server repairs such files from other replicas; otherwise upload them again.",
+                    phrase_count(k.corrupt, "file is", "files are").text);
     return console_clear(c);
 }

@@ -226,8 +226,7 @@ static void release_old(struct build *b)
     disk_close(&b->old.fd);
 }
 
-/* If the old .dat has changed, any name or type in it may be wrong. But if no replica is intact, it may hold the last intact
- * records. */
+/* A changed .dat may have wrong names or types. But if no replica is intact, it may hold the last intact records. */
 static bool trusts_old(const struct build *b)
 {
     const struct mirror *m = b->update->mirror;

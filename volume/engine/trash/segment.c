@@ -321,8 +321,7 @@ static int wipe_or_spare(void *arg, const struct file_version *p)
     return rc;
 }
 
-/* Zeroes every byte that no intact entry of another file refers to. This includes what a damaged entry or an interrupted purge
- * left. */
+/* Zeroes all bytes that no intact entry of another file refers to, including those of damaged entries and interrupted purges. */
 int segment_wipe(const char *path, const struct version_list *files)
 {
     struct wipe w = {.files = files};

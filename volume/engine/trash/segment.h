@@ -24,8 +24,7 @@ int segment_write(struct volume *v, const struct version_list *list, trash_sourc
 void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns);
 /* Calls fn for the versions that died at or after since_ns, and for all rolled-back writes. keys: sorted; NULL = all. */
 int segment_each(struct volume *v, uint64_t since_ns, const struct version_list *keys, file_version_fn *fn, void *arg);
-/* Finds the key's last version in a segment, and opens the segment as a generation without a map, which reads like a .dat.
- * DFS_ENOTFOUND. */
+/* Finds the key's last version in a segment, and opens that as a generation without a map, like a .dat. DFS_ENOTFOUND. */
 int segment_find(struct volume *v, uint64_t key, struct file_version *found, struct volume_gen **out);
 /* Overwrites the records that match the keys and cookies of a sorted list. */
 int segment_wipe(const char *path, const struct version_list *files);

@@ -54,9 +54,8 @@ struct trash_volume {
 int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_volume *v), void *arg);
 /* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST. */
 int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
-/* Overwrites, in all segments, the versions that match the keys and cookies of a sorted list; with NULL, removes the segments.
- * In both cases it removes the dropped replicas of the volume. DFS_EEXIST: the purge is done, but a directory still has a second
- * .dat with this id, or shards. */
+/* Overwrites the versions that match the keys and cookies of a sorted list in all segments; NULL removes the segments. Always
+ * removes the volume's dropped replicas. DFS_EEXIST: done, but a directory has a second .dat with this id, or shards. */
 int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files);
 
 #endif

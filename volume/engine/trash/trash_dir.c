@@ -152,9 +152,7 @@ static bool remove_oldest_locked(struct disk_location *first)
     atomic_fetch_add(&o.loc->trash_losses, 1);
     log_warning("'%s' is removed from the trash before -undoDays has passed: its disk is low on space", o.path);
     if (!trash_guard_allow_removal(&first->trash_guard, after))
-        log_warning("removing files from '%s/" NAME
-                    "' frees no space, perhaps because of a snapshot: the remaining files are kept for now",
-                    o.loc->dir);
+        log_warning("removing files from '%s/" NAME "' frees no space (a snapshot?): the rest are kept for now", o.loc->dir);
     return true;
 }
 
@@ -219,8 +217,7 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
     bool removed = false;
 
     if (span_ns != 0 && trash_guard_follow_clock(&loc->trash_guard, span_ns))
-        log_warning("the clock has jumped ahead, or the server was down for a long time: expiry of the trash in '%s' is postponed",
-                    loc->dir);
+        log_warning("the clock has jumped ahead or the server was long offline: trash expiry in '%s' is postponed", loc->dir);
     (void)epoch_reclaim(loc->shared->epoch); /* this may free the old .dat of a vacuum */
     expire_and_count(loc);
     while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&

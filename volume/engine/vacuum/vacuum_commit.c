@@ -182,7 +182,7 @@ static int refuse_copy(const struct swap_paths *p, const char *base, const char 
     if (rc == 0)
         rc = vacuum_remove_files(base);
     if (rc == 0)
-        log_warning("the finished vacuum beside '%s' is not used: %s; the volume is unchanged, and the copy is quarantined", p->dat,
+        log_warning("the finished vacuum beside '%s' is not used: %s; the volume is unchanged and the copy is renamed", p->dat,
                     why);
     return rc;
 }
@@ -195,7 +195,7 @@ static int look_for_marker(const struct swap_paths *p, const char *base, bool *f
 
     *found = rc == 0 && S_ISREG(st.st_mode);
     if (rc == 0 && !*found) {
-        log_warning("'%s' is not a regular file: quarantined", p->commit);
+        log_warning("'%s' is not a regular file: renamed to *" VOLUME_ASIDE_SUFFIX, p->commit);
         return volume_set_aside(base, VACUUM_COMMIT_SUFFIX);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
