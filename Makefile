@@ -64,7 +64,7 @@ DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
 DEPS_BENCH := wrk nginx-light strace fio
 # For the run on a RAID10, where the kernel has one or a module for it.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
-DEPS_SEEDS := ceph-mon ceph-osd ceph-common
+DEPS_CEPH := ceph-mon ceph-osd ceph-common
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 # Collects in $missing the packages of its argument that are not installed.
 FIND_MISSING = missing=""; for p in $(1); do \
@@ -176,8 +176,8 @@ deps-bench: deps ## what the benchmarks need beside it: a load generator, nginx 
 	$(INSTALL_MISSING)
 
 # For one workload only, and the run goes on without them: their cells then say that they are not there.
-deps-seeds: deps-bench ## the same for the seeds' workloads: Ceph's programs beside them
-	@missing=""; for p in $(DEPS_SEEDS); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
+deps-reference: deps-bench ## the same, and Ceph for its reference workload
+	@missing=""; for p in $(DEPS_CEPH); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
 	( $(INSTALL_MISSING) ) || echo "going on without$$missing" >&2
 
 demo: deps-build ## build, start a server, upload and download a file, and run a short benchmark
@@ -313,41 +313,27 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
-bench: deps-bench ## dfs, weed and nginx interleaved, against the targets; writes bench/RESULTS.md (40 minutes, nothing else running)
+# bench/RESULTS.md comes from one run: it is replaced only when every section has been measured.
+BENCH_SECTIONS := replicas security masters undelete reference
+bench: deps-reference ## compare dfs with SeaweedFS and others, and write bench/RESULTS.md (run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
-	@python3 tests/bench/bench.py --build $(B) --results bench/RESULTS.md --plot bench/cliff.svg
-	@python3 tests/bench/large.py --build $(B) --results bench/RESULTS.md --cliff-from build/bench/records.jsonl
-	@python3 tests/bench/replicas.py --build $(B) --results bench/RESULTS.md
-	@python3 tests/bench/security.py --build $(B) --results bench/RESULTS.md
-	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
+	@python3 tests/bench/bench.py --build $(B) --results build/bench/RESULTS.md --plot build/bench/cliff.svg
+	@for s in $(BENCH_SECTIONS); do python3 tests/bench/$$s.py --build $(B) --results build/bench/RESULTS.md || exit 1; done
+	@cp build/bench/RESULTS.md bench/ && { test ! -e build/bench/cliff.svg || mv build/bench/cliff.svg bench/; }
 
-bench-masters: deps-bench ## only its last section: takeovers, a single master beside the last release, a fleet of servers
-	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
-	@python3 tests/bench/masters.py --build $(B) --results bench/RESULTS.md
-
-bench-large: deps-bench ## only its section on objects of 1 MB (eleven minutes, 45 GB of disk)
-	@$(SUBMAKE) dfs
-	@python3 tests/bench/large.py --build $(B) --results bench/RESULTS.md
-
-bench-copies: deps-bench ## only its section on two copies, and on mending them (four minutes)
-	@$(SUBMAKE) dfs
-	@python3 tests/bench/replicas.py --build $(B) --results bench/RESULTS.md
-
-bench-security: deps-bench ## only its section on tokens, TLS and bad clients (two minutes)
-	@$(SUBMAKE) dfs
-	@python3 tests/bench/security.py --build $(B) --results bench/RESULTS.md
-
-bench-quick: deps-bench ## all but those sections in three minutes, one round, without slow disks; writes build/bench/RESULTS.md
+bench-quick: deps-bench ## one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
 	@$(SUBMAKE) dfs $(BENCH_BIN)
-	@mkdir -p build/bench
-	@python3 tests/bench/bench.py --build $(B) --quick --results build/bench/RESULTS.md
+	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
 
-bench-fleet: ## three masters with a million volumes on thousands of servers (three minutes)
+BENCH_PARTS := $(BENCH_SECTIONS:%=bench-%) bench-large
+bench-reference: deps-reference
+$(BENCH_PARTS): bench-%: deps-bench
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
+	@python3 tests/bench/$*.py --build $(B)
+
+bench-fleet:
 	@$(SUBMAKE) dfs $(FLEET)
 	@python3 tests/scale/measure.py --build $(B)
-
-seeds: deps-seeds ## the workloads that other systems publish, each beside that system; writes bench/SEEDS.md (a quarter of an hour)
-	@tests/seeds.sh --results bench/SEEDS.md
 
 lint: $(B)/dfs tidy ## clang-tidy, ruff, shellcheck; who may include what, headers alone, seams, options = man pages = -h
 	@python3 tests/lint/lint.py --build $(B)
@@ -399,7 +385,7 @@ clean: ## remove everything that was built
 help: ## this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-seeds demo bench bench-quick bench-fleet seeds unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) bench-copies bench-large bench-masters bench-security
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

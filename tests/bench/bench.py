@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
-"""Measures dfs beside SeaweedFS, nginx and a floor, interleaved, and says how far each target is.
+"""Compares dfs with SeaweedFS, nginx and a minimal HTTP server, and reports each target as met or missed.
 
-usage: bench.py [--quick] [--rounds N] [--only TEST[,TEST ...]] [--build DIR] [--results FILE.md] [--plot FILE.svg]
-                [--records FILE.jsonl] [--port N] [--report-only]
-
-Rounds are outermost, tests inside, servers innermost, so that what else the machine does hits all alike.  Each server starts
-fresh in an empty folder.  Nothing here fails because a machine is slow: the exit status says only whether it could measure.
+Every comparison uses one client for all servers.  Each round runs each test on all servers in turn, so that other activity on the
+machine affects them alike, and each server starts with an empty directory.  The exit status says only whether everything could be
+measured: nothing fails because a machine is slow.
 """
 import argparse
 import json
@@ -24,37 +22,35 @@ import servers
 import special
 import warm
 from kit.client import get_json
+from kit.release import released_program
 from kit.system import weed_binary
 
 KB, MB = 1024, 1000000
 ASSIGN_ANSWER_BYTES, GRPC_ASSIGNS = 96, 15000
-STORES = ('dfs', 'dfs-none', 'weed')
+STORES = ('dfs', 'dfs-none', 'weed', 'weed-fsync')
 
 
 class Sizes:
-    """How much of everything; dfs gets more requests than weed, so that both run for seconds."""
+    """The length of the tests.  A faster server gets more small requests, so that each runs for some seconds."""
 
     def __init__(self, quick):
         self.rounds = 1 if quick else 3
-        self.small = {'weed': 15000 if quick else 40000, 'dfs': 80000 if quick else 300000}
-        self.large = {'weed': 500 if quick else 1500, 'dfs': 1200 if quick else 3000}
-        self.fill_small = 10000 if quick else 20000
-        self.fill_large = 200 if quick else 500
-        self.wrk_s = 3 if quick else 6
+        self.small = {'weed': 20000, 'weed-fsync': 8000}
+        self.small_of_dfs = 50000
+        self.large = 1200
+        self.fill_small, self.fill_large = 10000, 200
+        self.wrk_s = 3
         self.calls_s = 2
 
     def n(self, size, kind):
-        table = self.small if size == KB else self.large
-        return table['weed' if kind == 'weed' else 'dfs']
+        return self.small.get(kind, self.small_of_dfs) if size == KB else self.large
 
 
-def by_own_benchmark(setup, sizes, kind, size, c):
+def write_then_read(setup, sizes, kind, size, c):
     server = servers.start_store(setup, kind)
     try:
-        n = sizes.n(size, kind)
-        w = clients.own_benchmark(setup, server, 'write', size, n, c)
-        r = clients.own_benchmark(setup, server, 'read', size, n, c)
-        return {'write': w, 'read': r, 'rss_mb': server.rss_mb()}
+        results = {phase: clients.dfs_benchmark(setup, server, phase, size, sizes.n(size, kind), c) for phase in ('write', 'read')}
+        return {**results, 'rss_mb': server.rss_mb()}
     finally:
         server.stop()
 
@@ -94,7 +90,7 @@ def by_wrk_post(setup, sizes, kind, size, connections):
     try:
         path = os.path.join(setup.data, 'ranges.txt')
         volumes = servers.ranges(setup, path)
-        r = clients.wrk(setup, server, 'post.lua', connections, sizes.wrk_s, [path, size])
+        r = clients.wrk(setup, server, 'post.lua', connections, sizes.wrk_s, [path, size, *['?fsync=true'] * (kind == 'weed-fsync')])
         return {'write': r, 'volumes': volumes, 'rss_mb': server.rss_mb()}
     finally:
         server.stop()
@@ -140,7 +136,7 @@ def calls_of_get(setup, sizes, kind, connections):
     else:
         server = servers.start_store(setup, kind)
     try:
-        if kind in STORES:
+        if kind not in ('nginx', 'floor'):
             clients.dfs_benchmark(setup, server, 'write', KB, 1000, 16)
         lines = os.path.join(setup.data, 'list.txt')
         clients.wrk(setup, server, 'get.lua', connections, 1, [lines])
@@ -163,11 +159,10 @@ def calls_of_post(setup, sizes, kind, connections):
 
 # name: (servers, function of (setup, sizes, kind), every round?, in a quick run?)
 TESTS = {
-    '1k16': (STORES, lambda s, z, k: by_own_benchmark(s, z, k, KB, 16), True, True),
-    '1k16-growth1': (('dfs-growth1',), lambda s, z, k: by_own_benchmark(s, z, k, KB, 16), True, False),
-    '1k100': (STORES, lambda s, z, k: by_own_benchmark(s, z, k, KB, 100), True, True),
-    '1m16': (STORES, lambda s, z, k: by_own_benchmark(s, z, k, MB, 16), True, True),
-    '1m100': (STORES, lambda s, z, k: by_own_benchmark(s, z, k, MB, 100), True, False),
+    '1k16': (STORES, lambda s, z, k: write_then_read(s, z, k, KB, 16), True, True),
+    '1k100': (STORES, lambda s, z, k: write_then_read(s, z, k, KB, 100), True, True),
+    '1m16': (STORES, lambda s, z, k: write_then_read(s, z, k, MB, 16), True, True),
+    '1m100': (STORES, lambda s, z, k: write_then_read(s, z, k, MB, 100), False, False),
     'get64': (('floor', 'dfs', 'nginx', 'weed'), lambda s, z, k: by_wrk_get(s, z, k, KB, 64), True, True),
     'get1m16': (('dfs', 'nginx', 'weed'), lambda s, z, k: by_wrk_get(s, z, k, MB, 16), True, True),
     'post64': (STORES, lambda s, z, k: by_wrk_post(s, z, k, KB, 64), True, True),
@@ -209,7 +204,7 @@ def brief(record):
 def warm_up(setup, sizes, test):
     """The first test once for nothing: what runs first after the memory was touched pays for pages that the host took back."""
     kinds, function, _, _ = TESTS[test]
-    for kind in kinds:
+    for kind in kinds[:1]:
         try:
             servers.settle()
             function(setup, sizes, kind)
@@ -241,7 +236,7 @@ def run(options, setup, sizes):
         warmed = warm.memory(options.quick)
         print(f"touched {warmed['gib']:.1f} GiB of memory in {warmed['s']:.0f} s", file=sys.stderr, flush=True)
         records.write(json.dumps({'machine': report.machine(setup.data), 'quick': options.quick, 'rounds': sizes.rounds,
-                                  'warmed': warmed}) + '\n')
+                                  'warmed': warmed, 'baseline': options.baseline}) + '\n')
         if not options.quick:
             warm_up(setup, sizes, chosen[0])
         for number in range(sizes.rounds):
@@ -249,6 +244,8 @@ def run(options, setup, sizes):
                 kinds, function, every_round, _ = TESTS[test]
                 if number > 0 and not every_round:
                     continue
+                if setup.baseline:
+                    kinds = ('dfs', 'baseline')[::-1 if number % 2 else 1] * ('dfs' in kinds)
                 for kind in kinds:
                     record = measure(setup, sizes, function, {'test': test, 'kind': kind, 'round': number})
                     bad += 'error' in record
@@ -262,13 +259,14 @@ def main():
     a = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     a.add_argument('--quick', action='store_true')
     a.add_argument('--rounds', type=int, default=0)
-    a.add_argument('--only', default='')
+    a.add_argument('--only', default='', help='some of ' + ','.join(TESTS))
+    a.add_argument('--baseline', metavar='COMMIT', help='compare dfs with this commit instead of the other servers')
     a.add_argument('--build', default=build)
     a.add_argument('--port', type=int, default=26100)
     a.add_argument('--records', default='')
     a.add_argument('--results', default='')
     a.add_argument('--plot', default='')
-    a.add_argument('--report-only', action='store_true', help='only write the report of --records anew')
+    a.add_argument('--report-only', action='store_true', help='only write the report of --records again')
     o = a.parse_args()
     o.build = os.path.abspath(o.build)
     os.makedirs(os.path.join(servers.ROOT, 'build/bench'), exist_ok=True)
@@ -281,6 +279,7 @@ def main():
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1]),) * 2)
         setup = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port)
         setup.weed = weed_binary()
+        setup.baseline = o.baseline and released_program(o.baseline, measured=True)
         sizes = Sizes(o.quick)
         sizes.rounds = o.rounds or sizes.rounds
         setup.folder()
@@ -288,7 +287,8 @@ def main():
     text, plot = report.make(o.records)
     print(text)
     if o.results:
-        report.write_page(o.results, text)
+        with open(o.results, 'w') as f:
+            f.write(text)
     if o.plot and plot:
         with open(o.plot, 'w') as f:
             f.write(plot)

@@ -1,4 +1,4 @@
-"""The clients that put load on a server: each program's own benchmark, and wrk; what they measured, as one shape.
+"""The clients that put load on a server, and their results in one form.
 
 A result has requests_per_s, n, failed, p50, p99, p999, max (ms; None when the client does not say), server_us and client_us
 (CPU time a request), and for benchmarks series (completed requests in each second).
@@ -83,6 +83,8 @@ def dfs_benchmark(setup, server, phase, size, n, c, options=()):
     report = os.path.join(folder, 'report.json')
     argv = [setup.dfs, 'benchmark', '-server', setup.master, '-size', str(size), '-n', str(n), '-c', str(c), '-list',
             os.path.join(folder, 'list.txt'), '-json', report, '-read=false' if phase == 'write' else '-write=false', *options]
+    if server.kind == 'weed-fsync':
+        argv.append('-fsync')
     _, _, server_s, client_s = run_measured(argv, server, folder)
     with open(report) as f:
         r = of_phase(json.load(f)['phases'][0])
@@ -107,11 +109,6 @@ def weed_benchmark(setup, server, phase, size, n, c):
             'failed': number(r'Failed requests:\s+(\d+)'), 'p50': number(r' 50%\s+([\d.]+)'), 'p99': number(r' 99%\s+([\d.]+)'),
             'p999': None, 'max': number(r'Total:\s+[\d.]+\s+[\d.]+\s+([\d.]+)'), 'server_us': per_request_us(server_s, done),
             'client_us': per_request_us(client_s, done), 'series': [float(x) for x in re.findall(r'% +([\d.]+)/s', text)]}
-
-
-def own_benchmark(setup, server, phase, size, n, c):
-    run = weed_benchmark if server.kind == 'weed' else dfs_benchmark
-    return run(setup, server, phase, size, n, c)
 
 
 def wrk_argv(script, url, connections, seconds, arguments, threads=2):

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""Measures objects of 1 MB beside the last release, SeaweedFS, nginx and the disk itself, in turns.
+"""Measures files of 1 MB in detail, against an earlier commit, SeaweedFS, nginx and the disk itself, in alternating rounds.
 
-With --results only its own section of that page is written anew.  Nothing fails because a machine is slow: the exit status says only
-whether it could measure."""
+It is for evaluating a change to the write path.  The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
 import json
@@ -23,7 +22,7 @@ from bench import KB, MB
 from servers import ROOT
 from kit.client import metric
 from kit.process import Process
-from kit.release import BEFORE_SETS, released_program
+from kit.release import released_program
 from kit.system import weed_binary
 
 CLIENTS = 16
@@ -46,12 +45,12 @@ class Sizes:
         self.cliff, self.seed = scaled(special.CLIFF_OBJECTS), scaled(40000)
 
     def objects(self, kind):
-        return self.large if kind in ('dfs', 'before', 'fio-direct', 'fio-direct-huge') else self.large_short
+        return self.large if kind in ('dfs', 'baseline', 'fio-direct', 'fio-direct-huge') else self.large_short
 
 
 @contextlib.contextmanager
 def store(setup, kind, extra=()):
-    server = servers.start_store(setup, 'weed' if kind == 'weed-by-dfs' else kind, extra)
+    server = servers.start_store(setup, kind, extra)
     try:
         yield server
     finally:
@@ -65,9 +64,8 @@ def whole(result):
     return result
 
 
-def write(setup, server, kind, size, n):
-    client = clients.weed_benchmark if kind == 'weed' else clients.dfs_benchmark
-    return whole(client(setup, server, 'write', size, n, CLIENTS))
+def write(setup, server, size, n):
+    return whole(clients.dfs_benchmark(setup, server, 'write', size, n, CLIENTS))
 
 
 def read_back(setup, server, n):
@@ -92,15 +90,15 @@ def large_writes(setup, sizes, kind, age):
             bytes_per_s = fio.large_writes(setup.data, n * MB, CLIENTS, ['--end_fsync=1', '--invalidate=0'])
         return {'figures': {'bytes_per_s': bytes_per_s}, 'pages': found}
     with store(setup, kind) as server, pages.of_age(age, n * MB) as found:
-        out = {'write': write(setup, server, kind, MB, n), 'pages': found}
-        if age == 'new' and kind in ('dfs', 'before'):
+        out = {'write': write(setup, server, MB, n), 'pages': found}
+        if age == 'new' and kind in ('dfs', 'baseline'):
             out['read'] = read_back(setup, server, n)
         return out
 
 
 def burst(setup, sizes, kind):
     with store(setup, kind) as server:
-        return {'write': write(setup, server, kind, MB, sizes.burst), 'read': read_back(setup, server, sizes.burst)}
+        return {'write': write(setup, server, MB, sizes.burst), 'read': read_back(setup, server, sizes.burst)}
 
 
 @contextlib.contextmanager
@@ -135,7 +133,7 @@ def small_writes(setup, sizes, kind):
     if kind == 'fio':
         return {'figures': {'flush_ms': fio.flush_ms(setup.data)}}
     with store(setup, kind) as server:
-        out = {'write': write(setup, server, kind, KB, sizes.small_of_weed if kind.startswith('weed') else sizes.small)}
+        out = {'write': write(setup, server, KB, sizes.small_of_weed if kind.startswith('weed') else sizes.small)}
         if kind == 'dfs':
             seconds, flushes = (metric(setup.volume, 'SeaweedFS_volumeServer_flush_seconds_' + x) for x in ('sum', 'count'))
             out['figures'] = {'flush_ms': seconds / flushes * 1000, 'writes_per_flush': sizes.small / flushes}
@@ -166,14 +164,14 @@ def seed(setup, sizes, kind):
 
 # name: (servers, function of (setup, sizes, kind))
 TESTS = {
-    'new': ((*large_report.DIRECT, 'dfs', 'dfs-off', 'weed', 'weed-by-dfs', 'before', 'dfs-on', 'fio-buffered'),
+    'new': ((*large_report.DIRECT, 'dfs', 'dfs-off', 'weed', 'weed-fsync', 'baseline', 'dfs-on', 'fio-buffered'),
             lambda s, z, k: large_writes(s, z, k, 'new')),
-    'used': (('fio-buffered', 'dfs-on', 'before', 'dfs', 'dfs-off', 'weed'), lambda s, z, k: large_writes(s, z, k, 'used')),
-    'steady': (('dfs', 'before'), lambda s, z, k: small_beside_large(s, z, k, z.steady_per_s)),
-    'flat-out': (('dfs', 'before'), lambda s, z, k: small_beside_large(s, z, k, 0)),
-    'burst': (('dfs', 'before'), burst),
-    'small': (('fio', 'before', 'dfs', 'weed', 'weed-by-dfs', 'dfs-none'), small_writes),
-    'get': (('nginx-mib', 'nginx', 'dfs', 'before'), hot_gets),
+    'used': (('fio-buffered', 'dfs-on', 'baseline', 'dfs', 'dfs-off', 'weed'), lambda s, z, k: large_writes(s, z, k, 'used')),
+    'steady': (('dfs', 'baseline'), lambda s, z, k: small_beside_large(s, z, k, z.steady_per_s)),
+    'flat-out': (('dfs', 'baseline'), lambda s, z, k: small_beside_large(s, z, k, 0)),
+    'burst': (('dfs', 'baseline'), burst),
+    'small': (('fio', 'baseline', 'dfs', 'weed', 'weed-fsync', 'dfs-none'), small_writes),
+    'get': (('nginx-mib', 'nginx', 'dfs', 'baseline'), hot_gets),
     'cliff': (('dfs',), lambda s, z, k: special.cliff(s, z, k, objects=z.cliff)),
     'seed': (('dfs',), seed),
 }
@@ -199,15 +197,13 @@ def measure(setup, sizes, test, kind, number):
 def run(o):
     """Yields the head, then the records."""
     setup, sizes = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port), Sizes(o.scale)
-    setup.weed, setup.before = weed_binary(), released_program(BEFORE_SETS, measured=True)
-    yield {'machine': report.machine(setup.folder()), 'rounds': o.rounds, 'scale': o.scale, 'before': BEFORE_SETS, 'clients': CLIENTS,
+    setup.weed, setup.baseline = weed_binary(), released_program(o.baseline, measured=True)
+    yield {'machine': report.machine(setup.folder()), 'rounds': o.rounds, 'scale': o.scale, 'baseline': o.baseline, 'clients': CLIENTS,
            'sizes': vars(sizes)}
     for test, kind, number in turns(o.only, o.rounds):
         if test in ('get', *ONCE):
             pages.release()
-        if test == 'cliff' and o.cliff_from:
-            yield from (x for x in report.read_records(o.cliff_from).rows if x['test'] == test)
-        elif not o.servers or kind in o.servers:
+        if not o.servers or kind in o.servers:
             yield measure(setup, sizes, test, kind, number)
 
 
@@ -215,14 +211,13 @@ def main():
     a = argparse.ArgumentParser(description=__doc__)
     a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
     a.add_argument('--only', default=list(TESTS), type=lambda x: x.split(','), help='some of ' + ','.join(TESTS))
-    a.add_argument('--servers', default=[], type=lambda x: x.split(','), help='only these, such as dfs,before,fio-direct')
+    a.add_argument('--servers', default=[], type=lambda x: x.split(','), help='only these, such as dfs,baseline,fio-direct')
     a.add_argument('--rounds', type=int, default=3)
     a.add_argument('--scale', type=float, default=1, help='share of the objects and seconds, to see that everything runs')
     a.add_argument('--port', type=int, default=26200)
-    a.add_argument('--cliff-from', default='', help='take the cliff test from these records of bench.py')
+    a.add_argument('--baseline', metavar='COMMIT', default='184e384')
     a.add_argument('--records', default=os.path.join(ROOT, 'build/bench/large.jsonl'), type=os.path.abspath)
-    a.add_argument('--report-only', action='store_true', help='only write the report of --records anew')
-    a.add_argument('--results', default='')
+    a.add_argument('--report-only', action='store_true', help='only write the report of --records again')
     o = a.parse_args()
     unknown = set(o.only) - set(TESTS) | set(o.servers) - {kind for kinds, _ in TESTS.values() for kind in kinds}
     if unknown:
@@ -233,10 +228,7 @@ def main():
             for record in run(o):
                 print(json.dumps(record), file=f, flush=True)
     records = report.read_records(o.records)
-    text = large_report.section(records)
-    print(text)
-    if o.results:
-        report.write_section(o.results, text)
+    print(large_report.section(records))
     sys.exit(any('error' in x for x in records.rows))
 
 

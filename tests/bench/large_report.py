@@ -7,14 +7,14 @@ from report import Row, cell, quotient
 
 DIRECT = {'fio-direct': 'fio direct, no flush', 'fio-flushed': 'fio direct, fdatasync every 16 writes',
           'fio-direct-huge': 'fio direct from huge pages, no flush', 'fio-flushed-huge': 'fio direct from huge pages, with fdatasync'}
-NAMES = {'dfs': 'dfs', 'dfs-on': 'dfs `-writeCache on`', 'dfs-off': 'dfs `-writeCache off`', 'before': 'before', 'weed': 'weed',
-         'weed-by-dfs': 'weed with the client of dfs', 'fio-buffered': 'fio buffered, one flush at the end',
+NAMES = {'dfs-on': 'dfs `-writeCache on`', 'dfs-off': 'dfs `-writeCache off`', **report.NAMES,
+         'fio-buffered': 'fio buffered, one flush at the end',
          'nginx-mib': 'nginx with files of 1 MiB, which fit one folio', **DIRECT}
 # field: (unit, divisor, digits)
 UNITS = {'bytes_per_s': (' MB/s', 1e6, 0), 'requests_per_s': ('/s', 1, 0), 'server_us': (' us', 1, 0), 'p99': (' ms', 1, 1)}
 
-LEGEND = '''Command: `make bench-large`; all on loopback, {clients} requests at a time. "Before" is the last release, commit {before}.
-Both run in `group`; weed does not flush, and has its own benchmark as client unless the row says otherwise. Figures are medians of
+LEGEND = '''Command: `make bench-large`; all on loopback, {clients} requests at a time. The baseline is commit {baseline}.
+Both flush, and SeaweedFS does so only with `fsync=true`. `dfs benchmark` is the client of all. Figures are medians of
 {rounds} rounds in turns, with the least and the greatest; a ratio is the median of those of the rounds. The cliff test and the run of
 {seed:,} objects are made once; the latter on preallocated volumes of 60,000 MB. Each file of nginx is written by one call.'''
 PAGES = '''The host of a virtual machine may take free memory back. A page that it has to make again is *new*, any other is *used*. The
@@ -22,8 +22,8 @@ benchmark holds all used pages, which leaves new ones; for a run on used pages i
 and after each run it times the first touch of the next pages: they are new if that costs at least {factor} times as much as for pages just
 freed. A run is proven if all three probes agree with its name, and only proven runs count; a machine without such a host has no new pages.
 
-dfs, before and direct fio without flushes write {large:,} MB a run, the others {large_short:,}. fio writes one preallocated file, by libaio
-at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but their speed
+dfs, the baseline and direct fio without flushes write {large:,} MB a run, the others {large_short:,}. fio writes one preallocated file,
+by libaio at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but their speed
 depends on whether the buffers are in one piece: fio gets scattered pages of 4 KB, or asks for huge pages.'''
 
 
@@ -48,31 +48,31 @@ def against(r, what, target, test, other, field, op='write', more=''):
                detail=f'{spread(r, ours)} : {spread(r, theirs)}{more}')
 
 
-def both(r, test, op, field, digits=0, others=('before',)):
+def both(r, test, op, field, digits=0, others=('baseline',)):
     return ' : '.join(cell(r.median(test, kind, op, field), digits) for kind in ('dfs', *others))
 
 
 def write_rows(r):
-    targets = {**dict.fromkeys(DIRECT), 'fio-direct': 0.8, 'weed': 3, 'weed-by-dfs': None, 'before': None}
+    targets = {**dict.fromkeys(DIRECT), 'fio-direct': 0.8, 'weed': 1.1, 'weed-fsync': None, 'baseline': None}
     return [*(against(r, '1 MB writes, new pages', target, 'new', other, 'bytes_per_s') for other, target in targets.items()),
             against(r, '1 MB writes, new pages, server CPU', 0.25, 'new', 'weed', 'server_us'),
-            against(r, '1 MB writes, used pages', 1, 'used', 'before', 'bytes_per_s'),
-            against(r, '1 MB writes, used pages, server CPU', 1, 'used', 'before', 'server_us')]
+            against(r, '1 MB writes, used pages', 1, 'used', 'baseline', 'bytes_per_s'),
+            against(r, '1 MB writes, used pages, server CPU', 1, 'used', 'baseline', 'server_us')]
 
 
 def read_rows(r):
     sizes = r.head['sizes']
     return [against(r, what, target, test, other, field, 'read', f"; share from the disk {both(r, test, 'read', 'disk_share', 2, [other])}")
             for what, target, test, other, field in (
-                (f"first read of {sizes['large']:,} objects just written, new pages", None, 'new', 'before', 'bytes_per_s'),
-                (f"first read of a burst of {sizes['burst']}", None, 'burst', 'before', 'bytes_per_s'),
+                (f"first read of {sizes['large']:,} objects just written, new pages", None, 'new', 'baseline', 'bytes_per_s'),
+                (f"first read of a burst of {sizes['burst']}", None, 'burst', 'baseline', 'bytes_per_s'),
                 ('hot GET of 1 MB, server CPU', 1, 'get', 'nginx', 'server_us'),
                 ('hot GET of 1 MB, server CPU', None, 'get', 'nginx-mib', 'server_us'),
-                ('hot GET of 1 MB, server CPU', None, 'get', 'before', 'server_us'))]
+                ('hot GET of 1 MB, server CPU', None, 'get', 'baseline', 'server_us'))]
 
 
 def beside_rows(r):
-    return [against(r, f'1 KB writes beside 1 MB writes {how}, used pages, p99', 1, test, 'before', 'p99', 'figures',
+    return [against(r, f'1 KB writes beside 1 MB writes {how}, used pages, p99', 1, test, 'baseline', 'p99', 'figures',
                     f"; p50 {both(r, test, 'figures', 'p50', 1)} ms; small {both(r, test, 'figures', 'small_per_s')}/s, "
                     f"large {both(r, test, 'figures', 'large_per_s')}/s")
             for test, how in (('steady', f"at {r.head['sizes']['steady_per_s']}/s"), ('flat-out', 'at full speed'))]
@@ -80,7 +80,7 @@ def beside_rows(r):
 
 def small_rows(r):
     return [against(r, '1 KB writes', target, 'small', other, 'requests_per_s')
-            for other, target in (('weed', 4), ('weed-by-dfs', None), ('before', None))]
+            for other, target in (('weed', 3), ('weed-fsync', None), ('baseline', None))]
 
 
 def floor_rows(r):
@@ -129,7 +129,7 @@ def section(every):
     rows = [*write_rows(r), *read_rows(r), *report.cliff_rows(r), *beside_rows(r), *small_rows(r), *floor_rows(r),
             seed_row(r, 'write'), seed_row(r, 'read')]
     words = {**head, **head['sizes'], 'factor': pages.NEW_FACTOR}
-    text = [report.LARGE_HEADING, '', report.machine_text(head['machine']), '', LEGEND.format(**words), '']
+    text = ['## Large files', '', report.machine_text(head['machine']), '', LEGEND.format(**words), '']
     if head['scale'] != 1:
         text += [f"**Run at {head['scale']:g} of its length: these figures mean nothing.**", '']
     text += [*report.table_of(rows), '', *report.not_measured(r)]

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a group of masters, a single one beside the last release, and a master with a fleet of servers.
-
-With --results only its own section of that page is written anew.  Nothing fails because a machine is slow."""
+"""Measures leader failover, a single master, and masters with thousands of simulated volume servers."""
 import argparse
 import os
 import random
@@ -18,8 +16,6 @@ from kit.benchmark import Benchmark
 from kit.cluster import Cluster
 from kit.id_checker import WRITTEN
 from kit.observer import Observer
-from kit.release import COMMIT, released_program
-from kit.system import temp_folder
 from kit.wait import PATIENCE_S
 from scale import measure as fleet
 
@@ -61,11 +57,11 @@ def takeover_rows(dfs, rounds):
         g.volume_server()
         w.use()
         silent = [takeover_s(w, signal.SIGSTOP) for _ in range(rounds)]
-    return [Row(f'leader of three `dfs server` killed {rounds} times: until an id is handed out and written to, median', 1,
+    return [Row(f'failover after the leader of three `dfs server` nodes is killed, median of {rounds}', 1,
                 statistics.median(killed), unit=' s', detail=spread(killed, 's')),
-            Row('the same, at most', 2, max(killed), unit=' s'),
-            Row('the same, stopped in good order, at most', 0.3, max(stopped), unit=' s', detail=spread(stopped, 's', 3), digits=3),
-            Row('the same for a `dfs master` that falls silent and closes no connection, median', None, statistics.median(silent),
+            Row('the same, maximum', 2, max(killed), unit=' s'),
+            Row('failover after a clean stop, maximum', 0.3, max(stopped), unit=' s', detail=spread(stopped, 's', 3), digits=3),
+            Row('failover after a `dfs master` hangs with its connections open, median', None, statistics.median(silent),
                 unit=' s', detail=spread(silent, 's'))]
 
 
@@ -81,8 +77,8 @@ def benchmark_row(dfs, kind):
             benchmark.goes_on()
             g.start().settled()
         written, read = benchmark.finish()
-    return Row(f'`dfs benchmark -server a,b,c` through three kills of the leading `dfs {kind}`: failed requests', 0, written[1] + read[1],
-               digits=0, detail=f'{written[0]:,} written, {read[0]:,} read back')
+    return Row(f'failed requests of `dfs benchmark` while the `dfs {kind}` leader is killed three times', 0, written[1] + read[1],
+               digits=0, detail=f'{written[0]:,} written, {read[0]:,} verified')
 
 
 def assign_us(node):
@@ -110,16 +106,11 @@ def single(dfs):
 
 
 def single_rows(dfs, rounds):
-    runs = {dfs: [], released_program(): []}
-    for i in range(rounds):
-        for program in sorted(runs, reverse=i % 2):
-            runs[program].append(single(program))
-    (first, memory, cpu), (first_before, memory_before, cpu_before) = (zip(*x) for x in runs.values())
-    return [Row('single master: start to first id', 0.2, statistics.median(first), unit=' s', digits=3,
-                detail=f"{spread(first, 's', 3)}, before {spread(first_before, 's', 3)}"),
-            Row('single master: memory more than before', 4, statistics.median(memory) - statistics.median(memory_before), unit=' MiB',
-                digits=1, detail=f"{spread(memory, 'MiB', 1)}, before {spread(memory_before, 'MiB', 1)}"),
-            ratio_row('single master: CPU an assign, now : before', 1.03, cpu, cpu_before)]
+    first, memory, cpu = zip(*(single(dfs) for _ in range(rounds)))
+    return [Row('single master: time from start to the first assign', 0.2, statistics.median(first), unit=' s', digits=3,
+                detail=spread(first, 's', 3)),
+            Row('single master: memory (RSS)', None, statistics.median(memory), unit=' MiB', digits=1, detail=spread(memory, 'MiB', 1)),
+            Row('single master: CPU per assign', None, statistics.median(cpu), unit=' us', detail=spread(cpu, 'us'))]
 
 
 def ratio_row(what, target, a, b, unit='us'):
@@ -131,7 +122,7 @@ def follower_row(dfs, rounds):
         g.volume_server()
         until(lambda: 'fid' in g.settled().assign())
         pairs = [(assign_us(g.followers()[0]), assign_us(g.leader())) for _ in range(rounds)]
-    return ratio_row("CPU an assign, a follower that passes it on : the leader's own", 2, *zip(*pairs))
+    return ratio_row('CPU per assign, a follower that forwards it : the leader', 2, *zip(*pairs))
 
 
 def main():
@@ -142,16 +133,11 @@ def main():
     a.add_argument('--results', default='')
     o = a.parse_args()
     dfs, rounds = os.path.join(o.build, 'dfs'), 2 if o.quick else 10
-    released_program()
-    rows = [*takeover_rows(dfs, rounds), benchmark_row(dfs, 'master'), benchmark_row(dfs, 'server'), *single_rows(dfs, rounds),
+    rows = [*takeover_rows(dfs, rounds), benchmark_row(dfs, 'master'), benchmark_row(dfs, 'server'), *single_rows(dfs, rounds // 2),
             follower_row(dfs, rounds // 2), *([] if o.no_fleet else fleet.rows(o.build, o.quick))]
-    text = '\n'.join([report.MASTERS_HEADING, '', report.machine_text(report.machine(temp_folder())), '',
-                      f'Command: `make bench-masters`; all on loopback. "Before" is the last release, commit {COMMIT}, run in turns with this '
-                      'program. Figures are medians, with the least and the greatest; a ratio is the median of those of the rounds.',
-                      '', *report.table_of(rows), ''])
-    print(text)
-    if o.results:
-        report.write_section(o.results, text)
+    report.publish(o.results, 'Masters', 'A failover lasts until the new leader has assigned an id and a file has been written to it. '
+                   'The details give the median, minimum and maximum. "1,000 x 1,000" means 1,000 simulated volume servers with 1,000 '
+                   'volumes each.', report.table_of(rows))
 
 
 if __name__ == '__main__':

@@ -34,4 +34,4 @@ IOZONE = {
 }
 
 # Sheepdog: a block device in a guest
-SHEEPDOG = ('random read 4 KiB, 10 under way, no cache: 230 to 250 IOPS', 'random read and write 4:1, the same: 180 to 250 IOPS')
+SHEEPDOG = {'random reads of 4 KiB, queue depth 10, no cache': '230 to 250', 'the same with 4 reads per write': '180 to 250'}

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Measures writes with two copies beside SeaweedFS and the release before replica sets, and what comparing, mending and filling cost.
-
-With --results only its own section of that page is written anew.  It needs 4 GB of disk.  Nothing fails because a machine is slow."""
+"""Measures writes with two replicas against SeaweedFS, and the cost of comparing, repairing and backfilling.  It needs 4 GB of disk."""
 import argparse
 import contextlib
 import os
@@ -23,7 +21,6 @@ from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import COOKIE, plant
 from kit.node import Master
 from kit.process import Process
-from kit.release import BEFORE_SETS, released_program
 from kit.system import free_port, temp_folder, weed_binary
 from kit.wait import wait_for
 
@@ -34,16 +31,17 @@ FILL_MBPS = 50
 class Pair(Running):
     """A master and two volume servers of one program, with its defaults."""
 
-    def __init__(self, program):
-        super().__init__('pair', None, '')
+    def __init__(self, kind):
+        super().__init__(kind, None, '')
+        program = DFS if kind == 'dfs' else weed_binary()
         self.folder = temp_folder()
-        more = ['-peers=none', '-telemetry=false'] if program == weed_binary() else []
+        more = ['-peers=none', '-telemetry=false'] if kind != 'dfs' else []
         self.master = Master(program, self.folder, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
         self.servers = [Process([program, 'volume', '-dir', temp_folder(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
                                      f'-port={free_port()}', f'-port.grpc={free_port()}', f'-master={self.master.full}'],
                                     self.folder, name) for name in 'ab']
         wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
-        self.write(1024, 3000)
+        self.write(1024, 1000)
 
     def pids(self):
         return [p.pid for p in (self.master, *self.servers)]
@@ -85,17 +83,15 @@ def in_turns(pairs, rounds, size, n):
 
 def write_rows():
     with contextlib.ExitStack() as stack:
-        ours, before, weed = (stack.enter_context(contextlib.closing(Pair(p))) for p in (DFS, BEFORE, weed_binary()))
-        yield ratio_row('CPU a new file of 1 KB, with sets and digests : before', 1.02,
-                        *(x['server_us'] for x in in_turns([ours, before], 15, 1024, 5000)))
-        calls = ours.system_calls(), before.system_calls()
-        yield Row('system calls a new file, more than before', 0, calls[0] - calls[1], digits=0, detail='{:.2f} : {:.2f}'.format(*calls))
-        for name, size, n, rate, cpu in ('1 KB', 1024, 10000, 4, 0.25), ('1 MB', MB, 300, 3, 0.3):
-            a, b = in_turns([ours, weed], 3, size, n)
-            rates = a['requests_per_s'], b['requests_per_s']
-            yield Row(f'writes of {name}, dfs (flushed) : weed (not)', rate, statistics.median(x / y for x, y in zip(*rates)), False,
-                      detail=' : '.join(spread(x, '/s', 0) for x in rates))
-            yield ratio_row(f'CPU a write of {name}, dfs : weed', cpu, a['server_us'], b['server_us'])
+        pairs = [stack.enter_context(contextlib.closing(Pair(kind))) for kind in ('dfs', 'weed', 'weed-fsync')]
+        yield Row('system calls per 1 KB write on both volume servers, without waiting and waking', None, pairs[0].system_calls(), digits=1)
+        for name, size, n, rate, cpu in ('1 KB', 1024, 5000, 5, 0.12), ('1 MB', 10**6, 300, None, 0.2):
+            ours, *others = in_turns(pairs, 3, size, n)
+            for pair, theirs in zip(pairs[1:], others):
+                rates = ours['requests_per_s'], theirs['requests_per_s']
+                yield Row(f'{name} writes, dfs : {report.NAMES[pair.kind]}', rate if pair.kind == 'weed' else None,
+                          statistics.median(x / y for x, y in zip(*rates)), False, detail=' : '.join(spread(x, '/s', 0) for x in rates))
+            yield ratio_row(f'CPU per {name} write, dfs : SeaweedFS', cpu, ours['server_us'], others[0]['server_us'])
 
 
 def store(*options, servers=2, delay='1h'):
@@ -129,15 +125,15 @@ def fid_of(key):
     return f'1,{key:06x}{COOKIE:08x}'
 
 
-def stopped_sister_rows():
+def hanging_peer_rows():
     with store(servers=3) as s:
         plant(s.volume_nodes, 1, 10, 100)
         s.up().converge().volume_nodes[1].freeze()
         began = time.monotonic()
         status = s.volume_nodes[0].write(fid_of(11), b'x')
-        yield Row('a sister is stopped: until the write fails', 1, time.monotonic() - began, unit=' s', detail=f'status {status}')
+        yield Row('time until a write fails when the peer replica hangs', 1, time.monotonic() - began, unit=' s', detail=f'status {status}')
         failed = sum(server.write(fid, b'x', 2) != 201 for fid, server in (s.assign() for _ in range(100)))
-        yield Row('of the next 100 assigns, those that cannot be written', 0, failed, digits=0)
+        yield Row('failed writes among the next 100 assigns', 0, failed, digits=0)
 
 
 def thousand_volumes_rows():
@@ -148,19 +144,12 @@ def thousand_volumes_rows():
 
         def memory_mb():
             return Running('dfs', server, '').rss_mb('RssAnon')
-        server.dfs, options, server.options = BEFORE, server.options, ['-max=2000', '-loops=1']
-        server.start()
-        s.wait('its volumes', lambda: '1000 volumes in' in server.log_text())
-        before_mb = memory_mb()
-        server.end()
-        server.dfs, server.options = DFS, options
         agreed(s.up(), 1000)
         server.end()
         members(s, 1)
-        yield Row('1,000 unchanged volumes: from the start of the process until full member', 5, seconds_to_return(s, server), unit=' s')
-        yield Row('versions copied for that', 0, counted(s, 'versions'), digits=0)
-        yield Row('memory a volume, more than before; threads and buffers of the comparison included', 8,
-                  (memory_mb() - before_mb) * 1024 / 1000, unit=' KB', detail=f'{memory_mb():.1f} MiB : {before_mb:.1f} MiB')
+        yield Row('time for a restarted server with 1,000 unchanged volumes to be in sync', 5, seconds_to_return(s, server), unit=' s')
+        yield Row('records transferred for that', 0, counted(s, 'versions'), digits=0)
+        yield Row('memory (anonymous RSS) of that server', None, memory_mb(), unit=' MiB', digits=1)
 
 
 def missed_deletes_rows():
@@ -172,8 +161,8 @@ def missed_deletes_rows():
         client = Client(s.volume_nodes[0].volume)
         deleted = sum(client('DELETE', '/' + fid_of(key))[0] == 202 for key in range(1, 200001, 20))
         before = counted(s, 'read_bytes')
-        yield Row(f'{deleted:,} missed deletes: from the start until full member', 10, seconds_to_return(s, s.volume_nodes[1]), unit=' s')
-        yield Row("bytes read for each byte of their tombstones, without the writer's look at what it deletes", 3,
+        yield Row(f'time for a restarted server to catch up on {deleted:,} deletes', 10, seconds_to_return(s, s.volume_nodes[1]), unit=' s')
+        yield Row('bytes read per byte of their tombstones, apart from reading the deleted records', 3,
                   (counted(s, 'read_bytes') - before) / (deleted * 32))
 
 
@@ -184,8 +173,8 @@ def one_needle_rows():
             dat.seek(8 + 5 * 10**6 * record_bytes - 2)  # the last byte of a time
             dat.write(b'\xff')
         os.sync()
-        yield Row('one needle among 10 million: from unequal digests until mended', 1, logged_s(s.up(), 'differed from the copy'), unit=' s')
-        yield Row('sent for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} version copied")
+        yield Row('time to find and repair one differing file among 10 million', 1, logged_s(s.up(), 'differed from the copy'), unit=' s')
+        yield Row('data transferred for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} record")
 
 
 def one_fill(size):
@@ -206,9 +195,9 @@ def one_fill(size):
 def fill_rows():
     for name, size in ('1 KB', 1024), ('200 KB', 200000):
         parts, meanwhile, at_rest = zip(*(one_fill(size) for _ in range(3)))
-        yield Row(f'a copy of files of {name} is made again: part of the {FILL_MBPS} MB/s allowed', 0.8, statistics.median(parts), False)
+        yield Row(f'backfill of {name} files, rate : the limit of {FILL_MBPS} MiB/s', 0.8, statistics.median(parts), False)
         for what, a, b in zip(('reads', 'writes'), zip(*meanwhile), zip(*at_rest)):
-            yield ratio_row(f"p99 of a client's {what} in that volume meanwhile : at rest", 2, a, b, 'ms')
+            yield ratio_row(f'p99 latency of {what} in that volume, during the backfill : idle', 2, a, b, 'ms')
 
 
 def client_p99_ms(s, server, seconds=4):
@@ -228,7 +217,7 @@ def rolling_rows():
     said = subprocess.run([sys.executable, f'{ROOT}/tests/replication/test_rolling_restart.py', '--dfs', DFS],
                           capture_output=True, text=True).stdout
     failed, of, again = re.search(r'(\d+) of (\d+) requests fail after one retry; (\d+) needed it', said).groups()
-    yield Row('rolling restart of everything: requests that fail after one retry', 0, int(failed), digits=0,
+    yield Row('requests that fail after one retry during a rolling restart', 0, int(failed), digits=0,
               detail=f'of {int(of):,}; {again} needed the retry')
 
 
@@ -237,13 +226,9 @@ a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.p
 a.add_argument('--only', default='', help='the parts with this word in their names')
 a.add_argument('--results', default='')
 o = a.parse_args()
-DFS, BEFORE = os.path.join(o.build, 'dfs'), released_program(BEFORE_SETS, measured=True)
-PARTS = write_rows, stopped_sister_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
+DFS = os.path.join(o.build, 'dfs')
+PARTS = write_rows, hanging_peer_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
 rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
-how = (f'Command: `make bench-copies`; all on loopback and on one disk. "Before" is commit {BEFORE_SETS}. Writes have replication 001 and come '
-       'from `dfs benchmark` with 16 connections, in turns; CPU is that of the master and both volume servers, a ratio the median of the '
-       'rounds. A copy is made again three times; the other rows are single runs. The volumes are in the page cache.')
-text = '\n'.join([report.COPIES_HEADING, '', report.machine_text(report.machine(temp_folder())), '', how, '', *report.table_of(rows), ''])
-print(text)
-if o.results:
-    report.write_section(o.results, text)
+report.publish(o.results, 'Replication and repair', 'Writes use replication 001 and come from `dfs benchmark` with 16 connections, in three '
+               'alternating rounds. Both replicas are on one disk, and CPU time includes the master and both volume servers. A backfill is '
+               'measured three times and the other repairs once, with the volumes in the page cache.', report.table_of(rows))

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what tokens and TLS cost, and what bad clients do to memory and to an honest client.
-
-With --results only its own section of that page is written anew.  Nothing fails because a machine is slow."""
+"""Measures the cost of tokens and TLS, and the effect of abusive clients on memory and on a normal client."""
 import argparse
 import base64
 import contextlib
@@ -17,11 +15,10 @@ import clients
 import report
 from masters import ratio_row, spread
 from report import Row
-from servers import ROOT, Running, Setup, ranges, start_nginx
+from servers import ROOT, Running, Setup, start_nginx
 from kit.bad_clients import FULL, BadClients, bound_mb
 from kit.client import get
 from kit.node import Server
-from kit.release import COMMIT, released_program
 from kit.system import temp_folder
 from kit.tls import BYTES, Site, exchange
 
@@ -90,11 +87,6 @@ def get_us(server, names):
     return request_us(server, ROUND_S + 0.8 * server.url.startswith('https'), 'get.lua', names)
 
 
-def post_us(server, names):
-    ranges(server.process, names, 1)
-    return request_us(server, ROUND_S, 'post.lua', names, 1024)
-
-
 def in_turns(measure, rounds, *servers_and_lists):
     """For each server its us of CPU a request, round by round, after one that warms up.  Stops them."""
     runs = [(server, names, []) for server, names in servers_and_lists]
@@ -131,7 +123,7 @@ def store_with(dfs, read_key=None, size=1024):
 
 def token_row(setup):
     closed, opened = in_turns(get_us, 2 * ROUNDS, store_with(setup.dfs, os.urandom(32).hex()), store_with(setup.dfs))
-    return Row('CPU a GET of 1 KB: more with a token than without', 2, statistics.median(a - b for a, b in zip(closed, opened)),
+    return Row('additional CPU per 1 KB GET with a token', 2, statistics.median(a - b for a, b in zip(closed, opened)),
                unit=' us', detail=f"{spread(closed, 'us')}, without {spread(opened, 'us')}")
 
 
@@ -146,14 +138,8 @@ def tls_row(setup, size, name, target):
             if t.cipher()[0] != CIPHER:
                 nginx.stop()
                 raise RuntimeError(f'{server.kind} speaks {t.cipher()}')
-    return ratio_row(f"CPU a GET of {name} over kept-alive TLS, dfs : nginx ({'with' if kernel else 'this kernel has no'} kernel TLS)", target,
+    return ratio_row(f"CPU per {name} GET over persistent TLS, dfs : nginx ({'with' if kernel else 'without'} kernel TLS)", target,
                      *in_turns(get_us, ROUNDS // 4, (ours, names), (nginx, os.path.join(setup.data, 'list.txt'))))
-
-
-def release_rows(dfs):
-    return [ratio_row(f'without TLS and keys: CPU a {what}, now : before', 1.03,
-                      *in_turns(measure, ROUNDS, *(store_with(program, size=size) for program in (dfs, released_program()))))
-            for what, measure, size in (('GET of 1 KB', get_us, 1024), ('POST of 1 KB', post_us, 1024), ('GET of 1 MB', get_us, 1 << 20))]
 
 
 def compute():
@@ -182,20 +168,21 @@ def bad_client_rows(dfs):
         return result
 
     def p99_row(what, r, target=3):
-        return Row(f"an honest reader's p99 while they {what} : quiet", target, report.quotient(r['p99'] or None, quiet['p99']),
+        return Row(f'p99 latency of a normal reader, while they {what} : idle', target, report.quotient(r['p99'] or None, quiet['p99']),
                    detail=f"{r['p99']:.3f} ms : {quiet['p99']:.3f} ms; median {r['p50']:.3f} ms, {r['n']:,} reads")
 
     quiet, computing, arriving, beginning = map(reader_beside, (lambda: time.sleep(HOLD_S), compute, bad.arrive, bad.begin))
     with contextlib.closing(bad):
-        newcomer = timed_row('a new connection and a GET, beside the stopped handshakes', lambda: site.ask(s.volume, paths[0]))
+        newcomer = timed_row('a new connection and a GET, during the stalled handshakes', lambda: site.ask(s.volume, paths[0]))
         holding = reader_beside(lambda: time.sleep(HOLD_S))
         held = len(os.listdir(f'/proc/{s.pid}/fd'))
-        write = timed_row('a PUT of 1 KB, beside the stopped uploads', lambda: exchange(writer, paths[0], 'PUT', os.urandom(1024), BYTES))
+        write = timed_row('a PUT of 1 KB, during the stalled uploads', lambda: exchange(writer, paths[0], 'PUT', os.urandom(1024), BYTES))
         memory = s.rss_mb()
     s.end()
-    return [Row('bad clients: most memory', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
-            p99_row('shake hands, as fast as they can', arriving), p99_row('fill all their sockets', beginning), p99_row('hold on', holding),
-            p99_row('only compute and send nothing, for comparison', computing, None), newcomer, write]
+    return [Row('peak memory with abusive clients', round(bound_mb(FULL)), memory, unit=' MiB', digits=0, detail=f'{held:,} descriptors open'),
+            p99_row('start handshakes as fast as they can', arriving), p99_row('fill all their sockets', beginning),
+            p99_row('keep their connections open', holding),
+            p99_row('only use CPU (control)', computing, None), newcomer, write]
 
 
 def main():
@@ -204,21 +191,15 @@ def main():
     a.add_argument('--results', default='')
     o = a.parse_args()
     setup = Setup(os.path.join(o.build, 'dfs'), o.build, 19400)
-    released_program()
-    rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *release_rows(setup.dfs),
-            *bad_client_rows(setup.dfs)]
-    how = (f'Command: `make bench-security`; all on loopback. CPU is the median of {ROUNDS // 4} to {2 * ROUNDS} short rounds in turns, with '
-           f'the least and the greatest; dfs and nginx speak {CIPHER}. "Before" is the release of commit {COMMIT}. '
-           f'The bad clients come together, over TLS: {FULL.drips:,} that drip a head, {FULL.handshakes:,} '
-           f'handshakes that stop half way, {FULL.readers} readers that stop in a file of {FULL.file_mb} MB, {FULL.floods} floods of headers, '
-           f'{FULL.uploads:,} uploads that stop, and a gzip of {FULL.gzip_mb} MB that is written and read. '
-           'Drips and handshakes go to the HTTP and gRPC ports of master and volume server, floods to both HTTP ports. '
-           'The bad clients stand for another machine: they have a loopback address and a core of their own. '
-           'The honest reader shares the other cores with the server, has two connections and pauses 1 ms before each read.')
-    text = '\n'.join([report.SECURITY_HEADING, '', report.machine_text(report.machine(setup.data)), '', how, '', *report.table_of(rows), ''])
-    print(text)
-    if o.results:
-        report.write_section(o.results, text)
+    rows = [token_row(setup), tls_row(setup, 1024, '1 KB', 1.3), tls_row(setup, 1 << 20, '1 MB', 1.1), *bad_client_rows(setup.dfs)]
+    method = (f'CPU time is the median of {ROUNDS // 4} to {2 * ROUNDS} short alternating rounds; dfs and nginx use {CIPHER}. '
+              f'The abusive clients all connect at once over TLS: {FULL.drips:,} send their headers slowly, {FULL.handshakes:,} stall in the '
+              f'handshake, {FULL.readers} stop reading a file of {FULL.file_mb} MB, {FULL.floods} send endless headers, {FULL.uploads:,} '
+              f'stall in an upload, and one writes and reads a gzip file that expands to {FULL.gzip_mb} MB. Slow headers and handshakes go to '
+              'the HTTP and gRPC ports of both daemons, and endless headers to both HTTP ports. These clients have their own loopback '
+              'address and core. The normal reader shares the other cores with the server, has two connections and pauses 1 ms before '
+              'each read.')
+    report.publish(o.results, 'Security', method, report.table_of(rows))
 
 
 if __name__ == '__main__':

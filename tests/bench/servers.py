@@ -18,8 +18,8 @@ from kit.wait import wait_for  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
 IP = '127.0.0.1'
-COPIES_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-growth1': ['-master.growth=1'],
-                 'dfs-on': ['-volume.writeCache=on'], 'dfs-off': ['-volume.writeCache=off']}
+OPTIONS_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-on': ['-volume.writeCache=on'],
+                  'dfs-off': ['-volume.writeCache=off']}
 
 
 class Setup:
@@ -30,7 +30,7 @@ class Setup:
         self.mport, self.mgrpc, self.vport, self.vgrpc, self.other = (port + i for i in range(5))
         self.master, self.volume = f'{IP}:{self.mport}', f'{IP}:{self.vport}'
         self.master_of_weed = f'{IP}:{self.mport}.{self.mgrpc}'
-        self.weed = self.before = None  # the programs of SeaweedFS and of the last release
+        self.weed = self.baseline = None  # the binaries of SeaweedFS and of an earlier commit of dfs
 
     def folder(self):
         """A folder of this run alone; the one before is gone."""
@@ -147,14 +147,14 @@ def start_store(setup, kind, extra=()):
              f'-volume.port.grpc={setup.vgrpc}']
     shared = ['server', '-dir', data, '-master.dir', mdir, '-ip', IP, '-ip.bind', IP, '-volume.max=60',
               f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}', *ports]
-    if kind == 'weed':
+    if kind.startswith('weed'):
         process = Process([setup.weed, '-logdir', folder, *shared], folder, kind)
-    elif kind == 'before':
-        process = Process([setup.before, *shared, *extra], folder, kind)
+    elif kind == 'baseline':
+        process = Process([setup.baseline, *shared, *extra], folder, kind)
     else:
-        process = Process([setup.dfs, *shared, *COPIES_OF_DFS[kind], *extra], folder, kind)
+        process = Process([setup.dfs, *shared, *OPTIONS_OF_DFS[kind], *extra], folder, kind)
     commands.note(process.argv, folder)
-    server = Running(kind, process, f'http://{setup.volume}', kind != 'weed')
+    server = Running(kind, process, f'http://{setup.volume}', not kind.startswith('weed'))
     try:
         wait_for_assign(setup, process)
     except BaseException:

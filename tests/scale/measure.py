@@ -47,17 +47,17 @@ def cold_start(group, fleet):
     time.sleep(1)  # until the servers dial at their slowest
     late, began = fleet()['late_answers'], time.monotonic()
     until_served(group.start(), fleet)
-    return Row('all masters started cold: until each knows every volume, and an id', 10, time.monotonic() - began, unit=' s',
-               detail=f'{max(map(cpu_s, group.nodes)):.1f} s of CPU a master; '
-                      f"{fleet()['late_answers'] - late} streams given up")
+    return Row('cold start of all masters, until each knows every volume and assigns succeed', 10, time.monotonic() - began, unit=' s',
+               detail=f'{max(map(cpu_s, group.nodes)):.1f} s of CPU per master; '
+                      f"{fleet()['late_answers'] - late} heartbeat streams timed out")
 
 
 def at_rest(group, fleet, seconds):
     until_quiet(group)
     before, lists = {n: cpu_s(n) for n in group.nodes}, fleet()['full_lists']
     time.sleep(seconds)
-    return Row('CPU at rest, the busiest master', 0.1, max(cpu_s(n) - s for n, s in before.items()) / seconds, unit=' core', digits=3,
-               detail=f"{fleet()['full_lists'] - lists:,} full lists in {seconds} s")
+    return Row('idle CPU of the busiest master', 0.1, max(cpu_s(n) - s for n, s in before.items()) / seconds, unit=' core', digits=3,
+               detail=f"{fleet()['full_lists'] - lists:,} full volume lists in {seconds} s")
 
 
 def assigns(group, fleet, seconds, what='', query=''):
@@ -66,9 +66,9 @@ def assigns(group, fleet, seconds, what='', query=''):
     s = fleet.load(leader, ASSIGNS_PER_S, count, query)
     if s['refused'] or s['misled']:
         raise RuntimeError(f'assigns have failed: {s}')
-    return Row(f'assign p99 at {ASSIGNS_PER_S:,}/s{what}', 5, s['p99_ms'], unit=' ms',
+    return Row(f'p99 latency of assigns at {ASSIGNS_PER_S:,}/s{what}', 5, s['p99_ms'], unit=' ms',
                detail=f"p50 {s['p50_ms']:.2f}, max {s['max_ms']:.0f} ms; {(cpu_s(leader) - before) / seconds:.2f} core; "
-                      f"{s['made'] - made} volumes made")
+                      f"{s['made'] - made} volumes created")
 
 
 def long_answers(group, fleet):
@@ -89,7 +89,7 @@ def long_answers(group, fleet):
         began = time.monotonic()
         leader.kill()
         group.wait('an id', lambda: 'fid' in group.awake()[0].assign())
-        yield Row('leader killed: until an id', None, time.monotonic() - began, unit=' s')
+        yield Row('failover after the leader is killed', None, time.monotonic() - began, unit=' s')
 
 
 def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=False, **fleet_options):
@@ -106,12 +106,12 @@ def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=Fal
                 out.append(assigns(group, fleet, PULSE_S, ', one data center', 'dataCenter=dc1'))
                 group.wait('a first volume', lambda: 'fid' in group.leader().assign('collection=new'))
                 out.append(assigns(group, fleet, PULSE_S, ', a collection that grows', 'collection=new'))
-            out.append(Row('most memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
+            out.append(Row('peak memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
                            digits=0, detail=f'{masters} masters' if masters > 1 else 'one master'))
             if more:
                 out += long_answers(group, fleet)
     for row in out:
-        row.what = f'fleet {servers:,} x {volumes:,}: {row.what}'
+        row.what = f'{servers:,} x {volumes:,}: {row.what}'
     return out
 
 
@@ -119,7 +119,7 @@ def rows(build, quick=False):
     """Those that have targets, for tests/bench."""
     if quick:
         return fleet_rows(build, 1000, 1000, seconds=PULSE_S)
-    return [row for size in MEMORY_MB for row in fleet_rows(build, *size)]
+    return [row for i, size in enumerate(MEMORY_MB) for row in fleet_rows(build, *size, seconds=PULSE_S, more=i == 0)]
 
 
 def main():
@@ -130,7 +130,7 @@ def main():
     a.add_argument('--copies', type=int, default=1, help='of each volume, in one rack')
     a.add_argument('--full-lists', action='store_true', help='each pulse, as servers of SeaweedFS send them')
     o = a.parse_args()
-    print('| what | target | measured | | figures |\n| --- | --- | --- | --- | --- |')
+    print('| measurement | target | result | | details |\n| --- | --- | --- | --- | --- |')
     for size in o.fleet or MEMORY_MB:
         for row in fleet_rows(o.build, *size, o.masters, more=True, copies=o.copies, full_lists=o.full_lists):
             print(row.cells(), flush=True)

@@ -1,22 +1,25 @@
 #!/usr/bin/env python3
-"""What undo costs: one volume with half of its files deleted is vacuumed without it and with it.  Prints the table of
-docs/benchmarks.md."""
+"""Measures the cost of undelete: a volume with half of its files deleted is vacuumed without it and with it."""
+import argparse
 import os
 import pathlib
 import re
 import shutil
 import statistics
 import struct
-import sys
 import time
 
-sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.checks import arguments
+import report
+from servers import ROOT
+
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.system import temp_folder
 
-o = arguments(__doc__)
+a = argparse.ArgumentParser(description=__doc__)
+a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
+a.add_argument('--results', default='')
+o = a.parse_args()
 RUNS = 3
 MB = 1 << 20
 
@@ -66,7 +69,7 @@ def measure(s, saved, days):
 
 
 def table_rows(count, size):
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1000'],
+    with ReplicaCluster(os.path.join(o.build, 'dfs'), servers=1, master_options=['-volumeSizeLimitMB=1000'],
                server_options=['-durability=none', '-backgroundMBps=10000', '-scrubDays=0']).up(0) as s:
         v, = s.volume_nodes
         assert v.delete(s.put(bytes(size), '000')) == 202
@@ -78,10 +81,10 @@ def table_rows(count, size):
         saved = shutil.copytree(v.data, temp_folder() + '/saved')
         for days in 0, 7:
             medians = map(statistics.median, zip(*(measure(s, saved, days) for _ in range(RUNS))))
-            print(f'| {count:,} of {size:,} bytes | {days} |', *(f'{x:,.0f} |' for x in medians), flush=True)
+            yield ' '.join([f'| {count:,} of {size:,} bytes | {days} |', *(f'{x:,.0f} |' for x in medians)])
 
 
-print('| files | `-undoDays` | `.dat`, MB | attic, MB | processor, ms | most memory, MB | after a restart, MB |')
-print('| --- ' * 7 + '|')
-for files in (200, MB), (20_000, 1024), (1_000_000, 100):
-    table_rows(*files)
+report.publish(o.results, 'Undelete', 'Half of the files in a volume are deleted, and the volume is vacuumed without undelete and with it. '
+               f'With undelete, the vacuum reads and writes the deleted data as well as the live data. Figures are medians of {RUNS} runs.',
+               ['| files | `-undoDays` | `.dat`, MiB | trash, MiB | CPU, ms | peak memory, MiB | memory after a restart, MiB |',
+                '| --- ' * 7 + '|', *(row for files in ((200, MB), (20_000, 1024), (1_000_000, 100)) for row in table_rows(*files))])
