@@ -64,13 +64,13 @@ static void delete_batch(struct http_req *r, const struct health_sources *s)
 /* What others of this kind of server have and this one does not. */
 static void reply_no_admin(struct http_req *r, struct bytes path)
 {
-    vs_reply_error(r, 501, "'%.*s' is not built: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
+    vs_reply_error(r, 501, "'%.*s' is not implemented: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
 }
 
 static void reply_no_query(struct http_req *r, const struct health_sources *s)
 {
     (void)s;
-    vs_reply_error(r, 501, "'/query' is not built: objects are read whole or in ranges, not searched");
+    vs_reply_error(r, 501, "'/query' is not implemented: files can only be read whole or in ranges");
 }
 
 /* ---- routes ---- */
@@ -137,9 +137,9 @@ static void reply_no_route(struct http_req *r)
     if (r->head.method == HTTP_OPTIONS)
         reply_options(r);
     else if (vs_port_of(r)->kind == PORT_METRICS)
-        vs_reply_error(r, 404, "only /metrics is here");
+        vs_reply_error(r, 404, "this port serves only /metrics");
     else if (vs_port_of(r)->kind == PORT_PUBLIC)
-        http_reply_not_allowed(r, "GET, HEAD, OPTIONS", "this port only reads");
+        http_reply_not_allowed(r, "GET, HEAD, OPTIONS", "this port is read-only");
     else
         vs_reply_error(r, 400, "unsupported method %.*s", BYTES_SHOWN(r->head.method_text, 64));
 }
@@ -195,7 +195,7 @@ static void on_request(struct http_req *r)
     if (is_for_file(r))
         server_metrics_file_begun(&vs_of(r)->metrics, r->head.method);
     if (r->head.expect_other) {
-        vs_reply_error(r, 417, "only 100-continue can be expected");
+        vs_reply_error(r, 417, "the only supported Expect header is 100-continue");
         return;
     }
     if (vs_path(r, &path) != 0)

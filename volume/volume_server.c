@@ -129,7 +129,7 @@ static int check_options(struct volume_server *s)
 {
     struct volume_options *o = &s->node.o;
     if (o->dir_count == 0 || o->dir_count > STORE_LOCATIONS_MAX) {
-        log_error("-dir: between 1 and %u folders", STORE_LOCATIONS_MAX);
+        log_error("-dir must list between 1 and %u directories", STORE_LOCATIONS_MAX);
         return DFS_EINVAL;
     }
     if (o->dir_idx[0] != '\0')
@@ -141,12 +141,12 @@ static int check_options(struct volume_server *s)
     if (o->metrics_ip[0] == '\0')
         o->metrics_ip = o->ip_bind;
     if (o->port == 0) {
-        log_error("-port: 0 is no port");
+        log_error("-port must not be 0");
         return DFS_EINVAL;
     }
     if (o->port_grpc == 0) {
         if (o->port > UINT16_MAX - ADDR_GRPC_PORT_STEP) {
-            log_error("-port %u leaves no room for gRPC at port + %u: say -port.grpc", o->port, ADDR_GRPC_PORT_STEP);
+            log_error("-port %u leaves no room for gRPC at port + %u: set -port.grpc", o->port, ADDR_GRPC_PORT_STEP);
             return DFS_EINVAL;
         }
         o->port_grpc = (uint16_t)(o->port + ADDR_GRPC_PORT_STEP);
@@ -234,7 +234,7 @@ static int new_loops(struct volume_server *s)
     for (uint32_t i = 0; rc == 0 && i < count; i++) {
         char name[32];
         struct vs_loop *l = &s->data.loops[i];
-        snprintf(name, sizeof name, "vs-%s%u", i < s->node.o.loops ? "" : "crowd-", i % s->node.o.loops);
+        snprintf(name, sizeof name, "vs-%s%u", i < s->node.o.loops ? "" : "lowprio-", i % s->node.o.loops);
         l->data = &s->data;
         rc = loop_new(name, &l->loop);
         if (rc == 0) {

@@ -423,7 +423,7 @@ def a_move_counts_what_it_cannot_take(c):
         box.symlink_to(box)
         s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', source.volume)[0] == 0)
         s.wait('its end', lambda: all(s.full(x) == [target] for x in s.sets()))
-        c.ok('it is told', 'is not copied here' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
+        c.ok('it is told', 'cannot copy the trash' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
 
 
 def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):

@@ -173,7 +173,7 @@ def one_needle_rows():
             dat.seek(8 + 5 * 10**6 * record_bytes - 2)  # the last byte of a time
             dat.write(b'\xff')
         os.sync()
-        yield Row('time to find and repair one differing file among 10 million', 1, logged_s(s.up(), 'differed from the copy'), unit=' s')
+        yield Row('time to find and repair one differing file among 10 million', 1, logged_s(s.up(), 'differed from the replica'), unit=' s')
         yield Row('data transferred for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} record")
 
 
@@ -189,7 +189,7 @@ def one_fill(size):
         gone.end()
         s.wait('the copy to begin', lambda: 1 in target.dats())
         meanwhile = client_p99_ms(s, source)
-        return total / logged_s(s, 'is filled from') / (FILL_MBPS * MB), meanwhile, at_rest
+        return total / logged_s(s, 'was backfilled from') / (FILL_MBPS * MB), meanwhile, at_rest
 
 
 def fill_rows():

@@ -275,7 +275,7 @@ def chunk_lists(c, s):
             else:
                 answer = ask(s.volume, p + '?cm=true', 'PUT', body)
             c.ok(f'{how}: a chunk list with {name}: refused with the reason, nothing is stored', answer[0] == 400
-                 and b'no valid one: ' in answer[2] and ask(s.volume, p)[0] == 404, answer)
+                 and b'not a valid chunk manifest: ' in answer[2] and ask(s.volume, p)[0] == 404, answer)
     p = new_id(s)
     c.equal('a good one', (ask(s.volume, p + '?cm=true', 'PUT', good.encode())[0], ask(s.volume, p)[2]), (201, b'A' * 10))
 

@@ -105,7 +105,7 @@ def refusals_name_the_cause():
         why = m.assign('collection=b').get('error', '')
         c.ok('and when its slots are taken both causes are told', '1 had no free slot' in why and '1 had no room' in why, why)
         shutil.move(other.data, other.data + '.away')
-        wait_for('the loss of a folder to be told', lambda: 'is gone' in m.assign('collection=b').get('error', ''))
+        wait_for('the loss of a folder to be told', lambda: 'is missing' in m.assign('collection=b').get('error', ''))
         c.ok('a folder that is gone', True)
         shutil.move(other.data + '.away', other.data)
         for p in (v, other, m):
@@ -118,7 +118,7 @@ def refusals_name_the_cause():
     m = Master(o.dfs, folder=m.folder, ports=m.ports, name='again')
     wait_for('the server', m.nodes)
     a = m.assign()
-    c.ok('a folder that was gone before the first heartbeat', 'is gone' in a.get('error', ''), a)
+    c.ok('a folder that was gone before the first heartbeat', 'is missing' in a.get('error', ''), a)
     v.end()
     m.end()
     m = Master(o.dfs)

@@ -96,7 +96,7 @@ def takeover_and_fence(c):
     c.equal('a later term is on the disk before the answer', (call(v, 'AllocateVolume', 901, f'{cluster} {later}'), kept(v)[2]),
             (Code.OK, str(later)))
     c.equal('it ends well', v.end(), 0)
-    c.equal('the log names what was carried out', re.findall(r'carrying out (\w+) of term (\d+)', v.log_text()),
+    c.equal('the log names what was carried out', re.findall(r'executing (\w+) of term (\d+)', v.log_text()),
             [('AllocateVolume', str(later))])
 
 
@@ -207,7 +207,7 @@ def two_leaders(c):
         c.ok('a new master does not take the id of a cluster that has a leader',
              new.says('is rejected') and new.status()['TopologyId'] != kept(v)[0])
         refusal = copy.get('/vol/grow?count=1')
-        c.ok('the copy makes no volume', 'refused AllocateVolume' in refusal.get('error', ''), refusal)
+        c.ok('the copy makes no volume', 'rejected AllocateVolume' in refusal.get('error', ''), refusal)
         c.equal('and does not outbid the leader', status(v)['Term'], term)
         ours.kill()
         g.wait('the copy to go on once the leader is gone', lambda: status(v)['Term'] > term)

@@ -74,7 +74,7 @@ class Scenario:
         self.miss_a_delete()
         with self.m.flushes(self.master, 'slow'):
             self.b.start()
-            self.s.wait('the last comparison', lambda: f'volume {self.volume} is filled' in self.b.last_log_text())
+            self.s.wait('the last comparison', lambda: f'volume {self.volume} was backfilled' in self.b.last_log_text())
             self.master.freeze()
         self.caller.put(self.a, self.fids[0])
         self.part(self.a, self.b)  # so that nothing is mended before the read

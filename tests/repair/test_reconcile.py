@@ -160,7 +160,7 @@ def a_stale_copy(c):
         for fid in [*fids[:10], never := s.fid()]:
             s.delete(fid)
         s.verify('it has the deletes, and nothing of its own')
-        c.ok('that is said', 'gives up' in b.log_text())
+        c.ok('that is said', 'discards' in b.log_text())
         c.ok('tombstones are taken over', dat.last_records(b.dats()[s.id])[key_of(never)].deletes)
         c.ok('only the two files are fetched', 100000 < counted(b, 'received_bytes') < 400000, counted(b, 'received_bytes'))
 
@@ -182,7 +182,7 @@ def a_whole_copy_under_writes(c):
         s.verify('filled')
         had = {key_of(fid) for fid in fids[:10]}
         c.equal('what it had is stored once', sum(r.key in had for r in dat.records(b.dats()[s.id])), len(had))
-        if b.last_log_text().count('is filled from') == 1 and len(s.files) > 63:
+        if b.last_log_text().count('was backfilled from') == 1 and len(s.files) > 63:
             c.ok('and not fetched again', counted(b, 'received_bytes') < 6000000 + 5 * MB - MB, counted(b, 'received_bytes'))
         c.equal('all end well', s.end(), {})
 
@@ -212,7 +212,7 @@ def a_backup_returns(c, when):
             s.delete(fids.pop())
         s.verify('nothing is lost, nothing is back')
         if when == 'unnoticed':
-            c.ok('the status says why', 'as a restored backup would be' in str(s.copies()['History']), s.copies())
+            c.ok('the status says why', 'possibly after a restore from backup' in str(s.copies()['History']), s.copies())
 
 
 def a_backup_beside_a_sister_that_crashed(c):
@@ -265,7 +265,7 @@ def a_backup_is_believed(c, how):
                    lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
             s[0].restart()
         a.start()
-        s.wait('its return', lambda: 'is filled from' in a.last_log_text() or s.id not in a.dats())
+        s.wait('its return', lambda: 'was backfilled from' in a.last_log_text() or s.id not in a.dats())
         s.wait('two copies', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
         s.members = s.converge().full(s.id)
         s.verify('nothing is lost, nothing is back')
@@ -476,7 +476,7 @@ def a_bad_source(c, fault):
         new.start()
         s.wait('its IN', lambda: new in s.full(s.id))
         if fault == 'garbles':
-            c.ok('it is said', 'makes no sense' in new.log_text() and 'corrupt' not in new.log_text(), new.log_text())
+            c.ok('it is said', 'is invalid' in new.log_text() and 'corrupt' not in new.log_text(), new.log_text())
         for v in sources:
             v.fault.unlink(missing_ok=True)
             v.thaw()

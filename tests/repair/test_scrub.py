@@ -78,7 +78,7 @@ def flipped_bytes_are_mended_with_nobody_asking(c):
         s.wait('them to say so', lambda: [(x.said().get('Mended'), x.said().get('Corrupt')) for x in (a, b)] == [(14, 0), (4, 0)])
         s.wait('the leader to hear it', lambda: s.copies().get('MendedRecords') == 18)
         c.ok('a metric counts them', b'dfs_volume_scrub_mended_total 14\n' in ask(a.server.volume, '/metrics')[2])
-        c.equal('no digest gave way', [x.server for x in (a, b) if 'computed anew' in x.server.log_text()], [])
+        c.equal('no digest gave way', [x.server for x in (a, b) if 'was recomputed' in x.server.log_text()], [])
 
 
 def what_a_reader_finds_is_mended(c):

@@ -200,7 +200,7 @@ c.equal('G78 and is not readable at the first server', ask(fresh[1], fresh[0])[0
 patience = [ask(fresh[1], fresh[0], 'PUT', b'never acknowledged') for _ in range(6)]
 # By now the master may have missed its beats: then there is one holder too few, which is told as well.
 c.ok('G76 the server remembers who did not answer', all(p[0] >= 500 for p in patience) and
-     any(b'has not answered for' in p[2] or b'writable replication locations' in p[2] for p in patience),
+     any(b'has not responded for' in p[2] or b'writable replication locations' in p[2] for p in patience),
      [(p[0], p[2][:120]) for p in patience])
 gone = with_victim[0]
 other = [x for x in cl.holders(gone) if x != victim.volume][0]

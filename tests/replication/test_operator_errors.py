@@ -141,7 +141,7 @@ def another_volume_is_put_in_its_place(c):
         swap()
         wrong.start()
         right.start()
-        s.wait('the line', lambda: any('has another volume of this number' in v.last_log_text() for v in s.servers()))
+        s.wait('the line', lambda: any('has a different volume with this id' in v.last_log_text() for v in s.servers()))
         c.equal('nobody can tell, so nothing is changed', right.content(volume_of(fid)), ours)
         c.ok('and the file is not denied', wrong.read(fid) in (b'ours', 503), wrong.read(fid))
 

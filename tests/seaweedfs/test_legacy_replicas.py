@@ -52,9 +52,9 @@ with MixedCluster(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=
     files |= {deleted: 404, rewritten: b'new'}
     agreed(both)
     a.wipe().start()
-    s.wait('a new copy', lambda: 'is filled from' in a.last_log_text())
+    s.wait('a new copy', lambda: 'was backfilled from' in a.last_log_text())
     s.converge()
     c.equal('a new copy has the records of its source', s.differences(volume_id), {})
     c.equal('every file is right on both', [(v.name, fid) for v in both for fid, data in files.items() if v.read(fid) != data], [])
-    c.ok('no digest was doubted', 'both are scrubbed' not in a.log_text() + b.log_text())
+    c.ok('no digest was doubted', 'scrubbing both replicas' not in a.log_text() + b.log_text())
 c.done()

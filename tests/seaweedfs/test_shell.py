@@ -321,9 +321,9 @@ def only_listed_sources(c):
         (a, b), port = s.volume_nodes, ear.getsockname()[1]
         volume_on(s, [a])
         named = f'{a.host}:{port}.{port}'
-        c.ok('no copy from a stranger', 'lists no copy' in refusal(b, 'VolumeCopy', {1: 1, 5: named}))
-        c.ok('no tail', 'lists no copy' in refusal(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
-        c.ok('no fetch', 'no address' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
+        c.ok('no copy from a stranger', 'lists no replica' in refusal(b, 'VolumeCopy', {1: 1, 5: named}))
+        c.ok('no tail', 'lists no replica' in refusal(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
+        c.ok('no fetch', 'does not connect to addresses' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
         c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
         c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
         c.ok('the source stays listed', a in s.listed(1))
@@ -332,7 +332,7 @@ def only_listed_sources(c):
         s.wait('a strict set', lambda: not refusal(a, 'VolumeSyncStatus', {1: 2}) and a.sets()[2]['Role'] == 'full')
         s[0].kill()
         s.wait('the end of the lease', lambda: not a.sets()[2]['Leased'])
-        c.ok('a member in doubt is no source', 'no word from a master' in refusal(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
+        c.ok('a member in doubt is no source', 'no lease from the leader' in refusal(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
 
 
 def a_fresh_copy_is_no_surplus(c):
@@ -438,7 +438,7 @@ def mends_undo_no_write(c, mix):
                 return True
             fid, v = fids.pop(rng.randrange(len(fids))), rng.choice([a, b])
             files[fid] = write(s, v, fid, b'\0' + rng.randbytes(9)) if rng.random() < 0.5 else delete(s, v, fid)
-            return 'are mended' in a.log_text() + b.log_text()
+            return 'records in a set with legacy replicas' in a.log_text() + b.log_text()
         write_all()
         fall_behind(s, b, write_all)
         s.wait('mends among the writes', one_more)

@@ -145,7 +145,7 @@ class Trial:
         self.case('ReceiveFile of an empty message', {})
         self.case('ReceiveFile of a path', {1: message({1: FULL, 2: '/../x'})}, view=error_has(2, 'invalid'))
         self.case('ReceiveFile cut short', {1: message({1: FULL, 2: '.half', 6: 2})}, {2: b'x'}, view=error_has(2, '1 of 2'))
-        self.case('ReceiveFile of a .vif', {1: message({1: ROTTEN, 2: '.vif'})}, {2: b'{}'}, view=error_has(2, 'not overwritten'))
+        self.case('ReceiveFile of a .vif', {1: message({1: ROTTEN, 2: '.vif'})}, {2: b'{}'}, view=error_has(2, 'cannot overwrite'))
 
     def tails(self):
         times = {'0': 0, 'a record': self.records[3].time_ns, 'between two': self.records[3].time_ns + 1,
@@ -209,7 +209,7 @@ class Trial:
         self.case('WriteNeedleBlob of a few bytes', {**self.blob(1), 4: b'abc'}, says='blob')
         self.case('VolumeStatus after the blobs', {1: NEW})
         self.reads('the blobs', *(fid(key, NEW) for key in (SMALL, NAMED, LARGE, OVERWRITTEN)))
-        self.case('WriteNeedleBlob corrupt', {**self.blob(1), 4: self.blob(1)[4].replace(b'named', b'nomed')}, says='sound')
+        self.case('WriteNeedleBlob corrupt', {**self.blob(1), 4: self.blob(1)[4].replace(b'named', b'nomed')}, says='intact')
         self.case('FetchAndWriteNeedle', {1: NEW, 2: 1, 15: message({1: 'none', 2: 'none'}), 16: b''}, says='get remote client')
         for name, fids, skip in (('nothing', [], 0), ('a file', fid(SMALL, NEW), 0), ('it again', fid(SMALL, NEW), 0), ('no fid', 'x', 0),
                                  ('a manifest', fid(MANIFEST), 0), ('another cookie', fid(LARGE, NEW, 7), 0),

@@ -46,7 +46,7 @@ def close(connections):
 
 
 def crowd_threads(s):
-    return [tid for tid, name in thread_names(s.pid).items() if name.startswith('vs-crowd')]
+    return [tid for tid, name in thread_names(s.pid).items() if name.startswith('vs-lowprio')]
 
 
 def slices_ns(s):

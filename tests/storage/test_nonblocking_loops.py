@@ -26,7 +26,7 @@ CALLS = ('open,openat,creat,read,readv,pread64,preadv,preadv2,write,writev,pwrit
          'fallocate,ftruncate,truncate,rename,renameat,renameat2,unlink,unlinkat,mkdir,mkdirat,rmdir,stat,lstat,fstat,newfstatat,statx,'
          'statfs,fstatfs,getdents64,sendfile,mincore,copy_file_range,splice,msync,fadvise64,readahead,flock,close')
 # Loops that serve requests, heartbeats or assigns; all others may wait.
-LOOPS = re.compile(r'vs-(crowd-)?\d+$|vs-control$|dfs-master$|dfs-main$')
+LOOPS = re.compile(r'vs-(lowprio-)?\d+$|vs-control$|dfs-master$|dfs-main$')
 folder = temp_folder()
 s = Server(o.dfs, folder=folder, options=['-volume.fileSizeLimitMB=8', '-volume.max=100', '-master.volumeSizeLimitMB=64'])
 ledger = Ledger()

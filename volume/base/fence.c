@@ -64,7 +64,7 @@ static bool take_cluster_locked(struct fence *f, const char *id)
     if (f->belongs && !uuid_succeeds(id, f->mark.id))
         return false;
     if (f->belongs)
-        log_warning("cluster %s was recovered as %s: masters of the old one are refused from now on", f->mark.id, id);
+        log_warning("cluster %s was recovered as %s: masters of the old cluster are rejected from now on", f->mark.id, id);
     memcpy(f->mark.id, id, sizeof f->mark.id);
     f->mark.term = 0;
     f->news = f->belongs;
@@ -94,12 +94,12 @@ int fence_admit(struct fence *f, const struct fencing_token *m, const char *what
     pthread_mutex_lock(&f->lock);
     bool holds = hear_locked(f, m);
     if (holds) { /* under the lock, so that the lines stand in the order of the decisions */
-        log_info("carrying out %s of term %" PRIu64 ", cluster %s", what, m->term, m->cluster_id);
+        log_info("executing %s of term %" PRIu64 ", cluster %s", what, m->term, m->cluster_id);
     } else {
-        snprintf(why, cap, "refused %s of term %" PRIu64 ", cluster %s: this server follows term %" PRIu64 " of cluster %s", what,
+        snprintf(why, cap, "rejected %s of term %" PRIu64 ", cluster %s: this server follows term %" PRIu64 " of cluster %s", what,
                  m->term, m->cluster_id, f->mark.term, f->mark.id);
         if (log_every(&f->rejections, 1000, &more))
-            log_warning("%s (and %" PRIu64 " calls before)", why, more);
+            log_warning("%s (and %" PRIu64 " earlier calls)", why, more);
     }
     pthread_mutex_unlock(&f->lock);
     return holds ? 0 : DFS_ESTALE;

@@ -285,7 +285,7 @@ static int job_start(struct job *j)
     struct bytes fencing_token = grpc_call_mandate(j->call);
     j->fenced = j->method->effect != RPC_LOOKS && fencing_token.n > 0;
     if (j->fenced && fencing_token_parse(fencing_token, &j->fencing_token) != 0)
-        return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate is not the id of a cluster and a term");
+        return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate must contain a cluster id and a term");
     switch (j->method->place) {
     case RPC_ON_STORE:
         j->work = (struct work){.privileged = true, .run = run_on_store};
@@ -297,7 +297,7 @@ static int job_start(struct job *j)
     case RPC_ON_THREAD:
     case RPC_ON_RECEIVER:
         if (g->waiting_count == RPC_WAITING_MAX)
-            return rpc_fail(&j->rpc, DFS_EBUSY, "%u calls wait already: try again later", g->waiting_count);
+            return rpc_fail(&j->rpc, DFS_EBUSY, "%u calls are already waiting: try again later", g->waiting_count);
         STAILQ_INSERT_TAIL(&g->waiting, j, entry);
         g->waiting_count++;
         start_waiting(g);
@@ -370,7 +370,7 @@ static void on_half_close(struct grpc_call *call)
     if (j != NULL)
         announce(j, &j->half_closed);
     else
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "no message came");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the call has no request message");
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)

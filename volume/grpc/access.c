@@ -39,14 +39,14 @@ static const char *why_not_whole(const struct set_view *set)
     case SET_LEGACY:
         return NULL;
     case SET_FULL:
-        return !set->checked ? "has not been compared with the others yet" : !set->leased ? "has no word from a master" : NULL;
+        return !set->checked ? "has not been compared with its peers yet" : !set->leased ? "has no lease from the leader" : NULL;
     case SET_BACKFILLING:
-        return "is still being filled";
+        return "is still being backfilled";
     case SET_UNKNOWN:
     case SET_OUTSIDE:
         break;
     }
-    return "is not known to be a member of its set";
+    return "is not known to be a member of its replica set";
 }
 
 int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
@@ -62,7 +62,7 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
         if (why == NULL)
             return 0;
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)
-            return rpc_fail(c, DFS_ESTALE, "the copy of volume %u on %s %s", volume_id, deps_of(c)->node->self_url, why);
+            return rpc_fail(c, DFS_ESTALE, "the replica of volume %u on %s %s", volume_id, deps_of(c)->node->self_url, why);
     }
 }
 
@@ -185,8 +185,8 @@ int access_listed(struct rpc *c, uint32_t volume_id, const char *server, uint32_
         ask(c, &q);
     }
     if (q.rc == DFS_ENOTFOUND)
-        return rpc_fail(c, q.rc, "not found volume id %u on %s: the master lists no copy there", volume_id, q.url);
-    return q.rc == 0 ? 0 : rpc_fail(c, q.rc, "no master says where volume %u is", volume_id);
+        return rpc_fail(c, q.rc, "not found volume id %u on %s: the master lists no replica there", volume_id, q.url);
+    return q.rc == 0 ? 0 : rpc_fail(c, q.rc, "cannot look up volume %u on any master", volume_id);
 }
 
 int access_source(struct rpc *c, uint32_t volume_id, const char *server, struct addr *out)

@@ -57,7 +57,7 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
     struct copy *k = arg;
     struct bytes piece = bytes_in(((const VolumeServerPb__CopyFileResponse *)message)->file_content);
     if (piece.n > k->file_bytes_max - k->arrival.bytes[k->file])
-        return failed(k, DFS_EPROTO, "it sends more than was asked for");
+        return failed(k, DFS_EPROTO, "the source sent more data than was requested");
     int rc = arrival_append(&k->arrival, k->file, piece);
     return rc != 0 ? rc : pace(k, piece.n);
 }
@@ -75,7 +75,7 @@ static int fetch_file(struct copy *k, enum arrival_file file, const char *suffix
     k->file = file;
     int rc = grpc_caller_each(deps_of(k->call)->caller, &ask, take_piece, k);
     if (rc == 0 && file != ARRIVAL_VIF && k->arrival.bytes[file] != bytes)
-        return failed(k, DFS_ECORRUPT, "a file is shorter than was said");
+        return failed(k, DFS_ECORRUPT, "a file is shorter than the source announced");
     return failed(k, rc, ask.why);
 }
 
@@ -87,7 +87,7 @@ static int check_no_member(struct copy *k)
     sets_view(deps_of(k->call)->sets, k->q->volume_id, &set);
     if (set.role == SET_LEGACY || set.role == SET_OUTSIDE || !store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info))
         return 0;
-    return failed(k, DFS_EEXIST, "this server has a copy, which its set keeps up to date");
+    return failed(k, DFS_EEXIST, "this server already has a replica, which its replica set keeps up to date");
 }
 
 static bool has_legacy_member(const struct copy *k)
@@ -121,7 +121,7 @@ static int install(struct copy *k)
     const struct call_deps *s = deps_of(k->call);
     int rc = check_no_member(k);
     if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* with it the volume may have taken writes again */
-        rc = failed(k, DFS_EEXIST, "the copy on this server has come back meanwhile");
+        rc = failed(k, DFS_EEXIST, "the replica on this server came back during the copy");
     if (rc == 0)
         rc = store_quarantine(s->store, k->q->volume_id);
     if (rc != 0 && rc != DFS_ENOVOLUME)
@@ -131,7 +131,7 @@ static int install(struct copy *k)
     sets_report_brought(s->sets, k->q->volume_id, rc == 0);
     if (rc != 0)
         return rc;
-    log_info("volume %u is copied from %s: %" PRIu64 " bytes", k->q->volume_id, k->q->source_data_node, k->bytes);
+    log_info("volume %u was copied from %s: %" PRIu64 " bytes", k->q->volume_id, k->q->source_data_node, k->bytes);
     return 0;
 }
 
@@ -146,7 +146,7 @@ static int bring(struct copy *k)
 {
     const VolumeServerPb__ReadVolumeFileStatusResponse *status = k->status;
     if (status->volume_info != NULL && status->volume_info->n_files > 0)
-        return failed(k, DFS_EINVAL, "its data are on a remote tier");
+        return failed(k, DFS_EINVAL, "its data is on a remote tier");
     if (status->idx_file_size > UINT64_MAX - status->dat_file_size)
         return failed(k, DFS_EPROTO, "");
     if (k->q->disk_type[0] == '\0') /* the source's type, if this server has it */
@@ -182,7 +182,7 @@ static int wait_until_it_counts(struct copy *k)
         if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_legacy(&set)))
             return 0;
         if (rpc_gone(c) || clock_mono_ms() > until_ms)
-            return rpc_fail(c, DFS_ESTALE, "volume %u is copied, but no master has taken the copy in yet", k->q->volume_id);
+            return rpc_fail(c, DFS_ESTALE, "volume %u was copied, but no master has accepted the new replica yet", k->q->volume_id);
     }
 }
 
@@ -219,7 +219,8 @@ static int volume_copy(struct rpc *c)
     struct copy k = {.call = c, .q = c->request};
     disk_type_name(bytes_str(k.q->disk_type), k.disk_type);
     if (k.q->disk_type[0] != '\0' && !store_has_disk_type(deps_of(c)->store, k.disk_type))
-        return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': there is none", disk_type_shown(k.disk_type));
+        return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': this server has no such disk",
+                        disk_type_shown(k.disk_type));
     k.replaces_member = has_legacy_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)

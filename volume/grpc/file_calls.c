@@ -115,7 +115,7 @@ static int copy_file(struct rpc *c)
         return access_read(c, q->volume_id, send_file, NULL);
     if (q->ignore_source_file_not_found && !store_has_shards(deps_of(c)->store, q->volume_id))
         return 0;
-    return rpc_fail(c, DFS_ENOTFOUND, "not found ec volume id %u: dfs serves no shards", q->volume_id);
+    return rpc_fail(c, DFS_ENOTFOUND, "not found ec volume id %u: dfs does not serve erasure-coded shards", q->volume_id);
 }
 
 /* ---- ReceiveFile ---- */
@@ -133,11 +133,11 @@ static int next_piece(void *arg, struct bytes *piece)
         int rc = rpc_receive(r->call, &message);
         const VolumeServerPb__ReceiveFileRequest *q = message;
         if (rc == 0 && q == NULL && r->bytes < r->announced_bytes)
-            return rpc_fail(r->call, DFS_ESHORT, "%" PRIu64 " of %" PRIu64 " bytes came", r->bytes, r->announced_bytes);
+            return rpc_fail(r->call, DFS_ESHORT, "%" PRIu64 " of %" PRIu64 " bytes were received", r->bytes, r->announced_bytes);
         if (q == NULL)
             return rc;
         if (q->data_case != VOLUME_SERVER_PB__RECEIVE_FILE_REQUEST__DATA_FILE_CONTENT)
-            return rpc_fail(r->call, DFS_EPROTO, "unknown message type: only content follows the file info");
+            return rpc_fail(r->call, DFS_EPROTO, "unknown message type: only content may follow the file info");
         *piece = bytes_in(q->file_content);
     }
     return 0;
@@ -151,13 +151,13 @@ static int store_file(struct rpc *c, struct receiving *r)
     if (q->data_case != VOLUME_SERVER_PB__RECEIVE_FILE_REQUEST__DATA_INFO)
         return rpc_fail(c, DFS_EPROTO, "unknown message type");
     if (q->info->is_ec_volume)
-        return rpc_fail(c, DFS_EUNSUPPORTED, "dfs takes no shards of erasure-coded volumes");
+        return rpc_fail(c, DFS_EUNSUPPORTED, "dfs does not accept shards of erasure-coded volumes");
     r->announced_bytes = q->info->file_size;
     int rc = raw_store_beside(deps_of(c)->store, q->info->volume_id, q->info->ext, next_piece, r);
     if (rc == DFS_EINVAL)
         return rpc_fail(c, rc, "invalid file extension");
     if (rc == DFS_EDENIED)
-        return rpc_fail(c, rc, "the %s of a volume that is served is not overwritten: use VolumeCopy", q->info->ext);
+        return rpc_fail(c, rc, "cannot overwrite the %s file of a mounted volume: use VolumeCopy", q->info->ext);
     return access_failed(c, q->info->volume_id, rc);
 }
 

@@ -26,7 +26,7 @@ static void take(struct volume_node *node, bool on, uint32_t version)
 {
     atomic_store(&node->state_version, version);
     if (atomic_exchange(&node->maintenance, on) != on)
-        log_info("maintenance is %s", on ? "on: no new data is taken" : "off");
+        log_info("maintenance mode is %s", on ? "on: new data is rejected" : "off");
 }
 
 void maintenance_load(struct volume_node *node, struct store *store)
@@ -38,7 +38,7 @@ void maintenance_load(struct volume_node *node, struct store *store)
     if (m != NULL)
         take(node, m->maintenance != 0, m->version);
     else if (rc != DFS_ENOTFOUND)
-        log_warning("cannot read '%s', so maintenance is off: %s", path, dfs_err_text(rc != 0 ? rc : DFS_ECORRUPT));
+        log_warning("cannot read '%s', so maintenance mode is off: %s", path, dfs_err_text(rc != 0 ? rc : DFS_ECORRUPT));
     volume_server_pb__volume_server_state__free_unpacked(m, NULL);
     free(packed);
 }
@@ -59,7 +59,7 @@ static void save(struct volume_node *node, struct store *store)
     char path[PATH_MAX];
     int rc = disk_replace_file(file_path(node, store, path), packed, protobuf_c_message_pack(&m.base, packed));
     if (rc != 0)
-        log_warning("cannot write '%s', so a restart forgets the change: %s", path, dfs_err_text(rc));
+        log_warning("cannot write '%s', so the change will not survive a restart: %s", path, dfs_err_text(rc));
 }
 
 int maintenance_set(struct volume_node *node, struct store *store, const VolumeServerPb__VolumeServerState *wanted)

@@ -69,7 +69,8 @@ static int send_blob(struct rpc *c, struct raw_volume *r, void *arg)
     if (rc != 0)
         return rc;
     if (!is_intact(r->info.version, record, (uint32_t)q->size, &n, &data))
-        return rpc_fail(c, DFS_ECORRUPT, "cannot read needle blob: no sound record of size %d is at %" PRId64, q->size, q->offset);
+        return rpc_fail(c, DFS_ECORRUPT, "cannot read needle blob: there is no intact record of size %d at offset %" PRId64,
+                        q->size, q->offset);
     m.needle_blob = binary_of(record);
     return rpc_send(c, &m.base);
 }
@@ -159,7 +160,7 @@ static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
     struct needle n;
     if (v.key == 0 || !is_intact(r->info.version, v.record, size, &n, &data) ||
         v.record.n != needle_record_bytes(r->info.version, size))
-        return rpc_fail(c, DFS_EINVAL, "the blob for needle %" PRIu64 " is no sound record of size %d", v.key, q->size);
+        return rpc_fail(c, DFS_EINVAL, "the blob for needle %" PRIu64 " is not an intact record of size %d", v.key, q->size);
     needle_header_encode(&(struct needle_header){n.cookie, v.key, size}, q->needle_blob.data);
     if ((r->info.no_write & VOLUME_READS_ONLY) == 0 && is_here(r, v.key, v.record, size))
         return 0;
@@ -192,7 +193,7 @@ static int fetch_and_write(struct rpc *c)
     struct volume_info info;
     if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return access_failed(c, q->volume_id, DFS_ENOVOLUME);
-    return rpc_fail(c, DFS_EUNSUPPORTED, "cannot get remote client: dfs connects to no address that a request names");
+    return rpc_fail(c, DFS_EUNSUPPORTED, "cannot get remote client: dfs does not connect to addresses given in a request");
 }
 
 /* ---- all of a volume ---- */

@@ -113,7 +113,7 @@ static int ping(struct rpc *c)
 static int leave(struct rpc *c)
 {
     VolumeServerPb__VolumeServerLeaveResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_LEAVE_RESPONSE__INIT;
-    log_info("told to leave the cluster");
+    log_info("leaving the cluster on request");
     heartbeat_stop(deps_of(c)->heartbeat);
     return rpc_send(c, &m.base);
 }

@@ -246,7 +246,7 @@ static int follow(struct rpc *c, const struct addr *source, uint8_t version)
     if (rc == 0 && t.record != NULL)
         rc = rpc_fail(c, DFS_EPROTO, "the tail of volume %u ends inside a record", q->volume_id);
     else if (rc != 0 && c->error[0] == '\0')
-        rpc_fail(c, rc, "cannot follow volume %u on %.100s: %s", q->volume_id, q->source_volume_server, ask.why);
+        rpc_fail(c, rc, "cannot tail volume %u on %.100s: %s", q->volume_id, q->source_volume_server, ask.why);
     free(t.record);
     return rc;
 }

@@ -29,7 +29,7 @@ static int allocate(struct rpc *c)
     if (rc == DFS_ENOSPC && q->disk_type[0] == '\0') /* masters of earlier releases add up the slots of all types */
         rc = store_allocate(deps_of(c)->store, q->volume_id, bytes_str(q->collection), rp, ttl, version, preallocate, c->error);
     if (rc != 0)
-        log_warning("cannot make volume %u: %s", q->volume_id, c->error[0] != '\0' ? c->error : dfs_err_text(rc));
+        log_warning("cannot create volume %u: %s", q->volume_id, c->error[0] != '\0' ? c->error : dfs_err_text(rc));
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
 
@@ -38,7 +38,7 @@ static int delete_collection(struct rpc *c)
     const VolumeServerPb__DeleteCollectionRequest *q = c->request;
     uint32_t n = 0;
     if (q->collection[0] == '\0')
-        return rpc_fail(c, DFS_EINVAL, "the default collection is not deleted as a whole");
+        return rpc_fail(c, DFS_EINVAL, "the default collection cannot be deleted");
     int rc = store_delete_collection(deps_of(c)->store, bytes_str(q->collection), &n);
     if (rc == DFS_ENOTFOUND)
         rc = 0; /* nothing of it here */
@@ -77,7 +77,8 @@ static int delete_volume(struct rpc *c)
     struct set_view set;
     sets_view(deps_of(c)->sets, q->volume_id, &set);
     if (set.role == SET_FULL && set.full == 0 && set.count > 0 && !only_empty)
-        return rpc_fail(c, DFS_EBUSY, "this is the only whole copy of volume %u: another is being filled from it", q->volume_id);
+        return rpc_fail(c, DFS_EBUSY, "this is the only complete replica of volume %u: another is being backfilled from it",
+                        q->volume_id);
     int rc = store_delete_volume(deps_of(c)->store, q->volume_id, only_empty);
     if (rc == DFS_EBUSY && only_empty)
         return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);

@@ -443,8 +443,8 @@ static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatRespons
                 dir = loc.dir;
         }
         if (log_every(&h->uuid_gate, 10000, &more))
-            log_error("the master knows another live server with the folder '%s' (vol_dir.uuid %s): one folder, one server", dir,
-                      m->duplicated_uuids[i]);
+            log_error("another running server has registered directory '%s' (vol_dir.uuid %s): servers cannot share a directory",
+                      dir, m->duplicated_uuids[i]);
     }
 }
 

@@ -85,12 +85,12 @@ static void why_not(const struct location_info *loc, char *out, size_t cap)
     if (loc->disk.state != DISK_HEALTHY)
         (void)snprintf(out, cap, "the disk of '%.100s' has %s", loc->dir_as_given, disk_state_name(loc->disk.state));
     else if (loc->offline)
-        (void)snprintf(out, cap, "data folder '%.100s' is gone", loc->dir_as_given);
+        (void)snprintf(out, cap, "data directory '%.100s' is missing", loc->dir_as_given);
     else if (loc->low_space)
-        (void)snprintf(out, cap, "data folder '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,
+        (void)snprintf(out, cap, "data directory '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,
                        loc->free_bytes >> 20);
     else if (loc->free_slots == 0 && loc->volumes < loc->max_volumes)
-        (void)snprintf(out, cap, "data folder '%.100s' can only be read", loc->dir_as_given);
+        (void)snprintf(out, cap, "data directory '%.100s' is read-only", loc->dir_as_given);
 }
 
 void heartbeat_no_room(struct store *s, char out[HEARTBEAT_NO_ROOM_MAX])

@@ -52,7 +52,7 @@ static void logged_rejection(struct master_link *l, struct bytes why)
         return;
     memcpy(l->rejection, why.p, n);
     l->rejection[n] = '\0';
-    log_error("master %s:%u does not take this server: %s", l->addr.host, l->addr.port, l->rejection);
+    log_error("master %s:%u rejects this server: %s", l->addr.host, l->addr.port, l->rejection);
 }
 
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -67,8 +67,8 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     if (rejected)
         logged_rejection(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
-        log_warning("no stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status), (int)message.n,
-                    message.p);
+        log_warning("no heartbeat stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status),
+                    (int)message.n, message.p);
     go_down(l, rejected);
 }
 

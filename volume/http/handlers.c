@@ -230,7 +230,7 @@ void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char 
         snprintf(out, cap, "volume %u has a newer version of this file", volume_id);
         return;
     case DFS_EVERSION:
-        snprintf(out, cap, "volume %u is in a replica set of which the sender does not know", volume_id);
+        snprintf(out, cap, "volume %u is in a replica set that the sender does not know", volume_id);
         return;
     default:
         snprintf(out, cap, "failed to write to local disk: %s", dfs_err_text(rc));

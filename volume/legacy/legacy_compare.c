@@ -119,16 +119,16 @@ static bool remembers_deletes_since(const struct member *m, uint64_t time_ns)
 static const char *objection(const struct member *latest, const struct member *m)
 {
     if (m->row != NULL && latest->meta.time_ns == m->meta.time_ns)
-        return "nothing tells which version is the later one";
+        return "the versions have the same timestamp, so the later one is unknown";
     if (!is_live(latest))
-        return latest->row->size == 0 ? "another copy has an empty file in its place" : NULL;
+        return latest->row->size == 0 ? "another replica has an empty file under this key" : NULL;
     if (m->row == NULL) /* the time in the file's own metadata is the one that no mend has changed */
         return remembers_deletes_since(m, min_u64(latest->meta.time_ns, latest->meta.modified_s * 1000000000))
                    ? NULL : "it is missing, and may have been deleted before a vacuum";
     if (!is_live(m))
-        return "it is deleted, and another copy has a later version";
+        return "it is deleted, and another replica has a later version";
     if (m->meta.cookie != latest->meta.cookie || m->meta.modified_s > latest->meta.modified_s)
-        return "another copy has a version that was stored later, but does not follow this one";
+        return "another replica stored its version later, but with a different cookie or an earlier modification time";
     return NULL;
 }
 
@@ -313,7 +313,7 @@ static int load(struct comparison *k, struct member *m)
     uint64_t asked_ns = clock_wall_ns(), now_ns = 0;
     int rc = legacy_replica_clock(&m->replica, &now_ns);
     if (rc == 0 && (now_ns + CLOCKS_APART_NS_MAX < asked_ns || now_ns > clock_wall_ns() + CLOCKS_APART_NS_MAX)) {
-        snprintf(m->replica.why, sizeof m->replica.why, "its clock is more than a second off ours");
+        snprintf(m->replica.why, sizeof m->replica.why, "its clock differs from this server's by more than a second");
         return DFS_ESTALE;
     }
     if (rc == 0)

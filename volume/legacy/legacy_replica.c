@@ -119,7 +119,7 @@ static int take_index(struct legacy_replica *f, struct bytes idx)
     if (width != 4 && width != 5)
         width = idx.n == 0 ? 4 : idx_guess_width(idx, (uint8_t)f->status.version, f->status.dat_bytes);
     if (width == 0 || idx.n != f->status.idx_bytes || idx.n % idx_row_bytes(width) != 0)
-        return failed(f, DFS_ECORRUPT, "its index is cut short, or is none");
+        return failed(f, DFS_ECORRUPT, "its index is truncated or invalid");
     size_t n = idx.n / idx_row_bytes(width);
     f->rows = calloc(n + 1, sizeof *f->rows);
     if (f->rows == NULL)
@@ -141,9 +141,9 @@ int legacy_replica_load(struct legacy_replica *f)
     if (rc != 0)
         return rc;
     if (f->status.version < NEEDLE_V1 || f->status.version > NEEDLE_V3)
-        return failed(f, DFS_EUNSUPPORTED, "it tells no version that is known");
+        return failed(f, DFS_EUNSUPPORTED, "it reports an unknown volume version");
     if (f->status.idx_bytes / IDX_ROW_BYTES_4 > LEGACY_ROWS_MAX)
-        return failed(f, DFS_ETOOBIG, "its index is too long");
+        return failed(f, DFS_ETOOBIG, "its index is too large");
     struct download d = {.p = malloc(f->status.idx_bytes + 1), .cap = f->status.idx_bytes};
     rc = d.p != NULL ? fetch_index(f, &d) : DFS_ENOMEM;
     if (rc == 0)

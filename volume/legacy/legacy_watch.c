@@ -91,9 +91,9 @@ static void refresh(struct legacy_watch *w)
 static void report(struct legacy_watch *w, struct watched *v, const struct legacy_outcome *o)
 {
     if (o->repaired > 0)
-        log_info("volume %u: %u needles are mended in a set with SeaweedFS", v->id, o->repaired);
+        log_info("volume %u: repaired %u records in a set with legacy replicas", v->id, o->repaired);
     if (o->left > 0 && o->left != v->left)
-        log_warning("volume %u: %u needles differ between its copies, and are left so; %s", v->id, o->left, o->why);
+        log_warning("volume %u: %u records differ between its replicas and were not repaired; %s", v->id, o->left, o->why);
     if (o->left > 0)
         sets_report(w->deps.sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_DIFFERS, o->why);
     else if (v->left > 0)
@@ -115,7 +115,7 @@ static uint64_t compare(struct legacy_watch *w, struct watched *v, const struct 
     int rc = legacy_compare(&w->deps, v->id, set, &v->memory, &o);
     uint64_t took_ms = clock_mono_ms() - began_ms;
     if (rc != 0 && rc != DFS_EUNSUPPORTED && rc != DFS_ECANCELLED && log_every(&w->failures, LOG_EVERY_MS, &unsaid))
-        log_info("volume %u is not compared with its other copies: %s", v->id, o.why[0] != '\0' ? o.why : dfs_err_text(rc));
+        log_info("volume %u cannot be compared with its peer replicas: %s", v->id, o.why[0] != '\0' ? o.why : dfs_err_text(rc));
     if (rc != 0) {
         hurry(v);
         return rc == DFS_EUNAVAILABLE ? ASK_AGAIN_MS : ASK_EVERY_MS + took_ms;
@@ -162,7 +162,7 @@ static bool wait_for_tick(struct legacy_watch *w)
 static void *watch_main(void *arg)
 {
     struct legacy_watch *w = arg;
-    pthread_setname_np(pthread_self(), "dfs-foreign");
+    pthread_setname_np(pthread_self(), "dfs-legacy");
     while (wait_for_tick(w)) {
         refresh(w);
         for (uint32_t i = 0; i < w->count && !atomic_load(&w->deps.node->stopping); i++)

@@ -97,8 +97,9 @@ static int recompute_sum(struct visit *v)
     }
     rc = store_replica_compute_digest(j->deps->store, j->volume.id, pace, v, &differed);
     if (rc == 0 && differed)
-        log_error("scrub of volume %" PRIu32 ": its digest was not that of its files, and is computed anew.  The cookie or "
-                  "time of a record had changed, and no other copy has it otherwise", j->volume.id);
+        log_error("scrub of volume %" PRIu32 ": the digest did not match the files and was recomputed; the cookie or "
+                  "timestamp of a record had changed, and no peer replica has a different value",
+                  j->volume.id);
     return rc;
 }
 
@@ -123,13 +124,14 @@ int scrub_volume(struct scrub_job *j)
     if (rc == 0 && pass->needs_sum)
         rc = recompute_sum(&v);
     if (pass->meta_changed)
-        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed.  It may be a dead one; no other "
-                    "copy tells which, so it stays", j->volume.id);
+        log_warning("scrub of volume %" PRIu32 ": the name, type or date of a record has changed; the record may be "
+                    "garbage, and no peer replica identifies it, so it was not repaired",
+                    j->volume.id);
     if (j->order->repaired > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
-        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " faults mended, %" PRIu32 " left", j->volume.id, j->order->repaired,
-                    j->order->corrupt);
+        log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " errors repaired, %" PRIu32 " remaining", j->volume.id,
+                    j->order->repaired, j->order->corrupt);
     if (pass->irreparable && v.set.role == SET_FULL && v.set.full > 0)
         sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
-                    "scrub found damage that cannot be mended in its place");
+                    "scrub found damage that cannot be repaired in place");
     return rc;
 }

@@ -81,5 +81,5 @@ void answer_share_give(struct answer_share *s)
 void answer_share_reply_full(struct http_req *r)
 {
     server_metrics_event(&vs_of(r)->metrics, EVENT_ANSWER_LIMIT);
-    vs_reply_refused(r, 503, "answers", "the memory for answers is taken by clients that read slowly; ask again");
+    vs_reply_refused(r, 503, "answers", "slow clients are using all the memory for responses; try again");
 }

@@ -172,12 +172,13 @@ static void fail(struct read_op *op, int rc)
     end_count(op->gz, 0, rc);
     read_op_release(op);
     if (rc == DFS_ETOOBIG)
-        vs_reply_refused(r, 413, "inflated", "the inflated content is over the limit of %" PRIu64
-                         " bytes; ask with Accept-Encoding: gzip", limit);
+        vs_reply_refused(r, 413, "inflated",
+                         "the decompressed content is over the limit of %" PRIu64 " bytes; request it with Accept-Encoding: gzip",
+                         limit);
     else if (rc == DFS_ENOMEM)
         vs_reply_error(r, 503, "out of memory");
     else
-        vs_reply_refused(r, 500, "gzip", "cannot inflate this file: %s", dfs_err_text(rc));
+        vs_reply_refused(r, 500, "gzip", "cannot decompress this file: %s", dfs_err_text(rc));
 }
 
 static int fetch_text(struct read_op *op, uint64_t off, uint64_t want, struct http_piece *out);

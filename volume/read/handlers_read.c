@@ -137,8 +137,10 @@ static void reply_in_doubt(struct read_op *op)
     struct http_req *r = op->r;
     uint32_t volume_id = op->nr.fid.volume_id;
     read_op_release(op);
-    vs_reply_refused(r, 503, "behind", "this copy of volume %" PRIu32 " may have missed writes, and no other one answers for it: "
-                     "try again", volume_id);
+    vs_reply_refused(r, 503, "behind",
+                     "this replica of volume %" PRIu32 " may have missed writes, and no peer replica can serve the read: "
+                     "try again",
+                     volume_id);
 }
 
 static void go_by_verdict(struct read_op *op, int verdict)
@@ -177,7 +179,7 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
     struct fid_path fp;
     if (fid_parse_path(path, &fp) != 0) {
         vs_reply_error(r, 400, "not a file id: '%.*s'%s", BYTES_SHOWN(path, 200),
-                       path.n <= 1 ? "; the page for people is /ui/index.html" : "");
+                       path.n <= 1 ? "; the status page is at /ui/index.html" : "");
         return NULL;
     }
     needle_prefetch(vs_of(r)->store, &fp.fid);
@@ -289,7 +291,7 @@ static void broken(struct read_op *op, int rc)
     read_op_release(op);
     /* A volume that is just being closed, or whose file is away: that passes, as it does for a write. */
     if (rc == DFS_EUNAVAILABLE || rc == DFS_ECANCELLED || rc == DFS_EAGAIN)
-        vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " cannot be read now: it is closing, or its file is away",
+        vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " cannot be read now: it is closing, or its file is unavailable",
                          volume_id);
     else
         vs_reply_refused(r, 500, rc == DFS_ECORRUPT ? "corrupt" : "io", "cannot read this file: %s", dfs_err_text(rc));

@@ -122,9 +122,9 @@ static void refuse(struct read_op *op, int status, const char *reason, const cha
 static void reject_unread(struct read_op *op, int rc)
 {
     if (rc == DFS_EBUSY)
-        refuse(op, 503, "memory", "no memory for this picture now");
+        refuse(op, 503, "memory", "not enough memory to scale this image now");
     else
-        refuse(op, 503, "unavailable", "this picture cannot be read now");
+        refuse(op, 503, "unavailable", "this image cannot be read now");
 }
 
 /* A picture that cannot be scaled, now or at all, is answered as it is stored, as SeaweedFS does: a page can show that, too. */
@@ -145,7 +145,7 @@ static void tell_of_library(void)
 {
     static atomic_bool told;
     if (!atomic_exchange(&told, true))
-        log_warning("pictures are answered in the size that they have: libgd.so.3, which would scale them, is not installed");
+        log_warning("images are served unscaled because libgd.so.3 is not installed");
 }
 
 static void respond_scaled(struct read_op *op)
@@ -399,7 +399,7 @@ static void begin(struct read_op *op, int rc)
         rc = DFS_ECANCELLED;
     g->busy = false;
     if (rc == DFS_ETIMEOUT) {
-        refuse(op, 503, "unavailable", "too many pictures are asked for in another size; ask again");
+        refuse(op, 503, "unavailable", "too many images are waiting to be scaled; try again");
         return;
     }
     if (rc != 0) {

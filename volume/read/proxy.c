@@ -71,7 +71,7 @@ static void reply_nowhere(struct proxy *p)
     }
     if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->data->store, p->fid.volume_id))) {
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " is not here, and %s: try again", p->fid.volume_id,
-                         p->unknown ? "no master says where it is" : "no server that has it answers");
+                         p->unknown ? "the lookup on the masters failed" : "no server that has it responds");
         return;
     }
     server_metrics_event(&p->l->data->metrics, EVENT_GET_NOT_FOUND);
@@ -87,7 +87,7 @@ static void reply_for(struct proxy *p)
         reply_nowhere(p);
         return;
     case PROXY_BROKEN:
-        vs_reply_refused(p->r, 500, "corrupt", "this file is damaged here and no other replica answered");
+        vs_reply_refused(p->r, 500, "corrupt", "this file is corrupt here and no peer replica responded");
         return;
     case PROXY_LOADING:
         vs_reply_refused(p->r, 503, "loading", "the volume is still loading");

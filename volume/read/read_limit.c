@@ -32,8 +32,9 @@ static struct read_waiter *waiter_of(struct http_req *r)
 static void refuse(struct http_req *r)
 {
     const struct in_flight *f = &vs_of(r)->downloads;
-    vs_reply_error(r, 429, "too many requests: downloads of %" PRIu64 " bytes are under way, %" PRIu64
-                   " are let out together; try again", atomic_load(&f->bytes), f->limit_bytes);
+    vs_reply_error(r, 429,
+                   "too many requests: downloads of %" PRIu64 " bytes are in flight, the limit is %" PRIu64 " bytes; try again",
+                   atomic_load(&f->bytes), f->limit_bytes);
 }
 
 static void read_again(struct http_req *r)

@@ -14,11 +14,11 @@
 static int not_done(struct pair *p, const char *who, const DfsPb__CopyStanding *s)
 {
     static const char *const because[] = {
-        [OUTCOME(NO_MEMBER)] = "has another set",
+        [OUTCOME(NO_MEMBER)] = "has a different replica set",
         [OUTCOME(NOT_OPEN)] = "has not opened the volume",
         [OUTCOME(NOT_SUMMED)] = "is computing its digest",
-        [OUTCOME(WRITING)] = "has a write that does not end",
-        [OUTCOME(OTHER_CUT)] = "has times that do not fit the clock",
+        [OUTCOME(WRITING)] = "has a write that has not finished",
+        [OUTCOME(OTHER_CUT)] = "has timestamps that do not match the clock",
     };
 
     if (s->outcome == OUTCOME(DONE))
@@ -51,9 +51,11 @@ static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
     if (p->theirs.generation != p->view.generation)
         return pair_garbage(p);
     if (p->view.role == SET_BACKFILLING && !(p->theirs.leased && p->theirs.checked))
-        return pair_fail(p, DFS_EAGAIN, "%s %s", pair_url(p), p->theirs.leased ? "is not checked yet" : "does not hear the leader");
+        return pair_fail(p, DFS_EAGAIN, "%s %s", pair_url(p),
+                         p->theirs.leased ? "is not verified yet" : "has no lease from the leader");
     if (p->theirs.version != p->version)
-        return pair_fail(p, DFS_EVERSION, "the copy on %s has version %u, this one %u", pair_url(p), p->theirs.version, p->version);
+        return pair_fail(p, DFS_EVERSION, "the replica on %s has volume version %u, this one has %u", pair_url(p),
+                         p->theirs.version, p->version);
     return 0;
 }
 
@@ -84,7 +86,7 @@ static int close_both(struct pair *p, uint64_t watermark_ns)
         clock_sleep_ms(WRITING_PAUSE_MS);
         rc = pair_holds(p);
     }
-    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "a write does not end");
+    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "a write has not finished");
 }
 
 /* A volume under writes knows its digest only as of whole steps. */
@@ -107,7 +109,7 @@ int digest_compare_at_watermark(struct pair *p, bool *equal)
     if (rc != 0 || *equal)
         return rc;
     if (!stamp_is_credible(watermark_ns))
-        return pair_fail(p, DFS_ECORRUPT, "this copy has a time that is more than a year ahead of the clock");
+        return pair_fail(p, DFS_ECORRUPT, "this replica has a timestamp more than a year ahead of the clock");
     stamps_seen(stamps, watermark_ns);
     for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_CUT))) && i < OTHER_WATERMARK_TRIES; i++) {
         uint64_t now_ns = max_u64(stamps_next(stamps), watermark_ns);

@@ -40,7 +40,7 @@ static int ask_next(struct fetch *f, struct pair_call *call)
 static int add_piece(struct fetch *f, struct bytes piece)
 {
     if (f->large_bytes > 0 && (f->rows[0].hash != f->large_row.hash || f->rows[0].size != f->large_row.size))
-        return pair_fail(f->pair, DFS_EAGAIN, "a file was written again while it was fetched");
+        return pair_fail(f->pair, DFS_EAGAIN, "a file was overwritten while it was being fetched");
 
     char *grown = realloc(f->large, f->large_bytes + piece.n);
     if (grown == NULL)

@@ -32,7 +32,7 @@ struct merge_walk {
 static int after_reading(struct pair *p, struct entry_page *page, int rc)
 {
     if (rc != 0)
-        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this copy: %s", dfs_err_text(rc));
+        return pair_fail(p, dfs_err_retryable(rc) ? DFS_EAGAIN : DFS_EIO, "cannot read this replica: %s", dfs_err_text(rc));
     return pair_pace(p, repair_count_read(p->repairer, page));
 }
 
@@ -87,10 +87,10 @@ static int count_twins(struct merge_walk *s)
         }
     if (p->variants < TWINS_MAX && p->variant_bytes < VARIANT_BYTES_MAX)
         return 0;
-    log_info("volume %u: %s has the same files with other append times, as SeaweedFS leaves them; they stay so", p->id,
+    log_info("volume %u: %s has the same files with different append times, which is normal for SeaweedFS; they are kept", p->id,
              pair_url(p));
     int rc = store_replica_inherit(p->store, p->id, s->rules->watermark_ns + 1);
-    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are computed anew");
+    return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are being recomputed");
 }
 
 /* A tombstone is yielded to at once: a look-up by key would not show it, and the record here would pass for a lost one. */
@@ -115,8 +115,10 @@ static int pull_winners(struct merge_walk *s, enum merge_side side)
             yielded_key = s->mine[i].key;
     }
     if (rc == 0 && yielded > 0)
-        log_warning("volume %u gives up %u versions that %s has not, the first of key %" PRIx64 ": they count as deleted or never "
-                    "acknowledged, and stay in the .dat until its next vacuum", p->id, yielded, pair_url(p), yielded_key);
+        log_warning("volume %u discards %u versions that %s does not have, starting with key %" PRIx64
+                    ": they count as deleted or never "
+                    "acknowledged, and stay in the .dat until its next vacuum",
+                    p->id, yielded, pair_url(p), yielded_key);
     return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
 }
 
@@ -226,10 +228,11 @@ static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAn
         unagreed += s->chosen[i].time_ns > s->rules->mine.agreed_ns;
     s->rules->source_lost = p->repair_volume->notes.source_lost = response->taken > response->expired + unagreed;
     if (s->rules->source_lost)
-        log_warning("volume %u: %s has lost versions that all copies once had, as a restored backup would; they go back to it",
-                    p->id, pair_url(p));
+        log_warning(
+            "volume %u: %s has lost versions that all replicas once had, possibly in a restore from backup; copying them back",
+            p->id, pair_url(p));
     else
-        log_info("volume %u: %s gets %u versions from before its start, which it may have lost", p->id, pair_url(p),
+        log_info("volume %u: %s receives %u versions that predate its start and that it may have lost", p->id, pair_url(p),
                  response->taken);
 }
 

@@ -60,7 +60,7 @@ int pair_fail(struct pair *p, int rc, const char *fmt, ...)
 
 int pair_garbage(struct pair *p)
 {
-    return pair_fail(p, DFS_EPROTO, "the answer of %s makes no sense", pair_url(p));
+    return pair_fail(p, DFS_EPROTO, "the response from %s is invalid", pair_url(p));
 }
 
 int pair_holds(struct pair *p)
@@ -69,10 +69,10 @@ int pair_holds(struct pair *p)
     struct replica_facts facts;
 
     if (atomic_load(&p->repairer->stopping))
-        return pair_fail(p, DFS_EAGAIN, "the server stops");
+        return pair_fail(p, DFS_EAGAIN, "the server is stopping");
     sets_view(p->repairer->deps.sets, p->id, &now);
     if (now.generation != p->view.generation || now.role != p->view.role)
-        return pair_fail(p, DFS_EAGAIN, "the set has changed");
+        return pair_fail(p, DFS_EAGAIN, "the replica set has changed");
     if (store_replica_facts(p->store, p->id, &facts) != 0 || facts.opening != p->opening)
         return pair_fail(p, DFS_EAGAIN, "the volume was closed");
     return 0;
@@ -87,7 +87,7 @@ int pair_pace(struct pair *p, uint64_t bytes)
     }
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->work_queue != p->long_queue &&
         !repair_change_queue(p->repairer, p->repair_volume, p->long_queue))
-        return pair_fail(p, DFS_EAGAIN, "other volumes come first");
+        return pair_fail(p, DFS_EAGAIN, "other volumes have priority");
     return repair_pace(p->repairer, p->dir_index, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
 }
 
@@ -246,7 +246,7 @@ int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t cou
     if (p->responded)
         return compare_within(p, questions, count, COMPARE_MS, out);
     if (!may_call(p->repairer, peer, &probe))
-        return pair_fail(p, DFS_EAGAIN, "%s does not answer", pair_url(p));
+        return pair_fail(p, DFS_EAGAIN, "%s does not respond", pair_url(p));
     int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_RESPONSE_MS, out);
     note_speed(p->repairer, peer, probe, clock_mono_ms() - began_ms >= FIRST_RESPONSE_MS - GLANCE_MS);
     p->responded = rc == 0;

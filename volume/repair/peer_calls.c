@@ -103,7 +103,7 @@ static int take_versions(struct visit *v)
     p->watermark_ns = v->request->cut_ns;
     if (p->view.role != SET_FULL || store_replica_facts(p->store, p->id, &facts) != 0 || p->watermark_ns == 0 ||
         p->watermark_ns > facts.closed_ns)
-        return pair_fail(p, DFS_ESTALE, "this copy was not compared at that cut");
+        return pair_fail(p, DFS_ESTALE, "this replica was not compared at that watermark");
     if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < count; i++)
@@ -126,9 +126,9 @@ static int admit(struct repairer *m, struct visit *v)
         return rc;
     uint32_t caller = compare_peer_index(&p->view, r->member);
     if (p->view.generation != r->generation)
-        return pair_fail(p, DFS_ESTALE, "the set has generation %u here, not %u", p->view.generation, r->generation);
+        return pair_fail(p, DFS_ESTALE, "the replica set has generation %u here, not %u", p->view.generation, r->generation);
     if (p->view.role == SET_UNKNOWN || p->view.role == SET_OUTSIDE || caller == p->view.count)
-        return pair_fail(p, DFS_ESTALE, "the caller and this server are not both in the set");
+        return pair_fail(p, DFS_ESTALE, "the caller and this server are not both in the replica set");
     if (r->n_keys > WIRE_ROWS_MAX)
         return pair_fail(p, DFS_EINVAL, "more than %u keys in one call", WIRE_ROWS_MAX);
     pair_with(p, caller);

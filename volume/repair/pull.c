@@ -27,9 +27,10 @@ static int merge(struct pull *u, struct replica_version *versions, uint32_t coun
         return 0;
     int rc = store_replica_merge(p->store, p->id, &u->terms, versions, count);
     if (rc == DFS_ESTALE)
-        return pair_fail(p, DFS_EAGAIN, "the set or its agreed cut has changed");
+        return pair_fail(p, DFS_EAGAIN, "the replica set or its agreed watermark has changed");
     if (rc != 0)
-        return pair_fail(p, rc == DFS_ECORRUPT ? DFS_EIO : rc, "cannot store what %s has: %s", pair_url(p), dfs_err_text(rc));
+        return pair_fail(p, rc == DFS_ECORRUPT ? DFS_EIO : rc, "cannot store the records from %s: %s", pair_url(p),
+                         dfs_err_text(rc));
     for (uint32_t i = 0; i < count; i++) {
         if (versions[i].rc == 0) {
             p->stored++;
@@ -110,7 +111,7 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
 
     if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
         return rc; /* the one here may be the last sound one */
-    log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no sister has it sound; it is copied as it is", p->id,
+    log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no peer has it intact; it is copied unchanged", p->id,
               mine.key, pair_url(p));
     rc = merge_as_it_is(r->pull, r->row, record);
     (void)scrub_soon(p->repairer->deps.scrub, p->id); /* so that the status names it, also when the source has gone */
@@ -213,7 +214,7 @@ int pull_versions(struct pair *p, struct replica_entry *rows, uint32_t count)
 
 int pull_over_torn(struct pair *p, struct replica_entry row)
 {
-    log_warning("volume %u: key %" PRIx64 " has another cookie than on %s, as a power cut may leave it; that one is taken", p->id,
+    log_warning("volume %u: key %" PRIx64 " has a different cookie on %s, possibly after a power cut; using the peer's", p->id,
                 row.key, pair_url(p));
     return pull(p, &row, 1, row.time_ns);
 }

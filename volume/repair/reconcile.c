@@ -41,7 +41,7 @@ static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_si
         if (rc != 0)
             return rc;
         if (compare_misses_tombstones(&p->mine, &p->theirs))
-            return pair_fail(p, DFS_EAGAIN, "%s has vacuumed its copy meanwhile", pair_url(p));
+            return pair_fail(p, DFS_EAGAIN, "%s has vacuumed its replica in the meantime", pair_url(p));
     }
     return merge_walk(p, rules, side, *walk);
 }
@@ -117,17 +117,19 @@ static int mark_digests_unverified(struct pair *p)
     struct repair_notes *notes = &p->repair_volume->notes;
 
     if (p->unfit_key != 0 && (notes->scrubbed || p->view.role != SET_BACKFILLING))
-        return pair_fail(p, DFS_ECORRUPT, "the record of key %" PRIx64 " cannot be read on %s, and no sister has it", p->unfit_key,
-                         pair_url(p));
+        return pair_fail(p, DFS_ECORRUPT, "the record of key %" PRIx64 " cannot be read on %s, and no other peer has it",
+                         p->unfit_key, pair_url(p));
     if (notes->scrubbed)
-        return pair_fail(p, DFS_ECORRUPT, "it differs from the copy on %s in records of which nobody can tell the sound one",
+        return pair_fail(p, DFS_ECORRUPT,
+                         "it differs from the replica on %s, and it is unknown which of the two has the intact records",
                          pair_url(p));
     int rc = digest_compare_step(p, STEP(SUM), 0);
     if (rc != 0)
         return rc;
     notes->scrubbed = true;
-    log_warning("volume %u: its digest differs from that on %s and its rows do not; both are scrubbed", p->id, pair_url(p));
-    return pair_fail(p, DFS_ECORRUPT, "the digests are computed anew");
+    log_warning("volume %u: its digest differs from that on %s although the index entries match; scrubbing both replicas", p->id,
+                pair_url(p));
+    return pair_fail(p, DFS_ECORRUPT, "the digests are being recomputed");
 }
 
 int reconcile_replicas(struct pair *p, bool equal)
@@ -164,10 +166,12 @@ int reconcile_replicas(struct pair *p, bool equal)
         if (idle > 0 && p->rejected)
             return DFS_EDENIED;
         if (idle > 0 && p->undecided_key != 0)
-            return pair_fail(p, DFS_ECORRUPT, "either this copy or that on %s lacks key %" PRIx64 ", and may have deleted it "
-                             "before a vacuum: write that file again, or delete it", pair_url(p), p->undecided_key);
+            return pair_fail(p, DFS_ECORRUPT,
+                             "either this replica or the one on %s lacks key %" PRIx64 ", and may have deleted it "
+                             "before a vacuum: write that file again, or delete it",
+                             pair_url(p), p->undecided_key);
         if (idle == IDLE_PASSES)
             return mark_digests_unverified(p);
     }
-    return pair_fail(p, DFS_EAGAIN, "new differences from the copy on %s keep coming", pair_url(p));
+    return pair_fail(p, DFS_EAGAIN, "new differences from the replica on %s keep appearing", pair_url(p));
 }

@@ -107,7 +107,7 @@ static void *watcher_main(void *arg)
     struct repairer *m = arg;
     uint64_t round_ms = 0;
 
-    pthread_setname_np(pthread_self(), "vs-mend-watch");
+    pthread_setname_np(pthread_self(), "vs-repair-watch");
     while (!atomic_load(&m->stopping)) {
         struct survey s = {.now_ms = clock_mono_ms()};
 
@@ -139,7 +139,7 @@ static void start_threads(struct loop_msg *msg)
     }
     pthread_mutex_unlock(&m->lock);
     if (rc != 0)
-        log_error("cannot start the threads that compare copies: %s", dfs_err_text(rc));
+        log_error("cannot start the threads that compare replicas: %s", dfs_err_text(rc));
 }
 
 static void on_change(void *arg)

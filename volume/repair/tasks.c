@@ -37,7 +37,7 @@ static int leave_as_broken(struct pair *p, const char *why)
 {
     int rc = pair_fail(p, DFS_EAGAIN, "%s on %s", why, pair_url(p));
 
-    log_warning("volume %u leaves its set to be set aside: %s", p->id, p->why);
+    log_warning("volume %u leaves its replica set to be quarantined: %s", p->id, p->why);
     report(p, COPY_STATE(BROKEN), p->why);
     return rc;
 }
@@ -51,9 +51,11 @@ static int reject_another_volume(struct pair *p)
     if (rc != 0 || !unrelated)
         return rc;
     if (!p->theirs.checked)
-        return pair_fail(p, DFS_ECORRUPT, "%s has another volume of this number: stop the server with the wrong one, and move its "
-                         "files away", pair_url(p));
-    return leave_as_broken(p, "it is another volume than the one of this number");
+        return pair_fail(p, DFS_ECORRUPT,
+                         "%s has a different volume with this id: stop the server with the wrong one, and move its "
+                         "files away",
+                         pair_url(p));
+    return leave_as_broken(p, "it is not the same volume as the one with this id");
 }
 
 /* After a look.  A clock that was wrong has left a time here that no write passes, and that no sister has taken. */
@@ -61,7 +63,7 @@ static int reject_wrong_times(struct pair *p)
 {
     if (stamp_is_credible(compare_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
         return 0;
-    return leave_as_broken(p, "it has a time over a year ahead of the clock, unlike the copy");
+    return leave_as_broken(p, "it has a timestamp over a year ahead of the clock, unlike the replica");
 }
 
 /* ---- the digest ---- */
@@ -74,7 +76,7 @@ static int pace_sum(void *arg, uint64_t bytes)
     metric_add(&p->repairer->read_bytes, bytes);
     sets_view(p->repairer->deps.sets, p->id, &p->view);
     if (p->view.role == SET_FULL && !p->view.checked && !p->repair_volume->notes.check_needs_sum)
-        return pair_fail(p, DFS_EAGAIN, "readers wait for its check");
+        return pair_fail(p, DFS_EAGAIN, "reads are waiting for its verification");
     return pair_pace(p, bytes);
 }
 
@@ -101,7 +103,7 @@ int task_sum(struct pair *p)
     if (unverified && !dfs_err_retryable(rc))
         atomic_store(&p->repair_volume->sum_unverified, false);
     if (differed)
-        log_warning("volume %u: its files have another digest than the one that was kept", p->id);
+        log_warning("volume %u: the stored digest did not match the files", p->id);
     return rc;
 }
 
@@ -117,8 +119,8 @@ static int reconcile_full(struct pair *p)
     p->long_queue = QUEUE_CATCH_UP;
     int rc = reconcile_replicas(p, false);
     if (p->stored != stored || p->given != given)
-        log_info("volume %u differed from the copy on %s: %" PRIu64 " versions taken, %" PRIu64 " given, in %" PRIu64 " ms", p->id,
-                 pair_url(p), p->stored - stored, p->given - given, clock_mono_ms() - began_ms);
+        log_info("volume %u differed from the replica on %s: %" PRIu64 " versions received, %" PRIu64 " sent, in %" PRIu64 " ms",
+                 p->id, pair_url(p), p->stored - stored, p->given - given, clock_mono_ms() - began_ms);
     return rc;
 }
 
@@ -131,14 +133,14 @@ static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__Copy
 
 static int await_check(struct pair *p)
 {
-    return pair_fail(p, DFS_EAGAIN, "%s is not checked yet", pair_url(p));
+    return pair_fail(p, DFS_EAGAIN, "%s is not verified yet", pair_url(p));
 }
 
 static int step_down(struct pair *p)
 {
-    int rc = pair_fail(p, DFS_EAGAIN, "it is older than the copy on %s, as a restored backup would be", pair_url(p));
+    int rc = pair_fail(p, DFS_EAGAIN, "it is older than the replica on %s, possibly after a restore from backup", pair_url(p));
 
-    log_warning("volume %u leaves its set to be filled: %s", p->id, p->why);
+    log_warning("volume %u leaves its replica set to be backfilled: %s", p->id, p->why);
     report(p, COPY_STATE(RESIGNED), p->why);
     return rc;
 }
@@ -291,7 +293,7 @@ int task_backfill(struct pair *p)
         rc = take_over_mark(p);
     if (rc != 0)
         return rc;
-    log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u is filled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
+    log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u was backfilled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
            pair_url(p), p->stored, clock_mono_ms() - began_ms);
     p->repair_volume->notes.backfilled = true;
     metric_add(&p->repairer->backfills, 1);

@@ -124,7 +124,7 @@ int trash_backfill(struct pair *p, bool *fetched)
         return DFS_EAGAIN;
     if (rc == 0 || rc == DFS_EUNSUPPORTED)
         return 0;
-    log_warning("volume %u: what %s keeps for undo is not copied here: %s", p->id, pair_url(p), dfs_err_text(rc));
+    log_warning("volume %u: cannot copy the trash from %s: %s", p->id, pair_url(p), dfs_err_text(rc));
     trash_count_loss(p->store, p->id);
     return 0;
 }

@@ -56,10 +56,10 @@ static bool pick_locked(struct repairer *m, struct job *job)
 
 static void tell_trouble(struct pair *p, enum task task, bool stuck)
 {
-    static const char *const doing[] = {[TASK_SUM] = "summed",
-                                        [TASK_CHECK] = "checked",
-                                        [TASK_BACKFILL] = "filled",
-                                        [TASK_RECONCILE] = "mended",
+    static const char *const doing[] = {[TASK_SUM] = "checksummed",
+                                        [TASK_CHECK] = "verified",
+                                        [TASK_BACKFILL] = "backfilled",
+                                        [TASK_RECONCILE] = "repaired",
                                         [TASK_ROUND] = "compared"};
     static struct log_gate gate;
     struct sets *sets = p->repairer->deps.sets;
@@ -146,7 +146,7 @@ void *repair_worker_main(void *arg)
     struct repairer *m = arg;
     struct job job = {.repairer = m};
 
-    pthread_setname_np(pthread_self(), "vs-mend");
+    pthread_setname_np(pthread_self(), "vs-repair");
     pthread_mutex_lock(&m->lock);
     while (!atomic_load(&m->stopping)) {
         if (!pick_locked(m, &job)) {

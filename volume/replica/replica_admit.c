@@ -42,7 +42,7 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
 static void reject(struct http_req *r, uint32_t volume_id, int rc)
 {
     if (rc == DFS_EAGAIN)
-        vs_reply_refused(r, 503, "member", "this server has not heard of the change in the replica set of volume %u", volume_id);
+        vs_reply_refused(r, 503, "member", "this server has not received the new replica set of volume %u yet", volume_id);
     else
         vs_reply_write_failed(r, volume_id, rc, 0);
 }
@@ -73,7 +73,7 @@ static bool is_full_member(struct http_req *r, uint32_t volume_id)
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
     if (!stamp_is_credible(t->stamp_ns)) {
-        vs_reply_refused(r, 400, "clock", "the time of this write is over a year ahead of the clock of %s",
+        vs_reply_refused(r, 400, "clock", "the timestamp of this write is over a year ahead of the clock of %s",
                          vs_of(r)->node->self_url);
         return DFS_EINVAL;
     }

@@ -88,13 +88,13 @@ static void end_rejected(struct replica_call *s, int status)
 {
     if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no further round would pass that */
         s->rc = DFS_EIO;
-        s->error_len = (size_t)snprintf(s->error, sizeof s->error, "its time is over a year ahead of the clock here");
+        s->error_len = (size_t)snprintf(s->error, sizeof s->error, "its timestamp is over a year ahead of this server's clock");
     }
     if (s->rc != DFS_ESTALE && s->rc != DFS_EVERSION) {
         s->rc = DFS_EIO;
         s->rejected = true;
         if (s->error_len == 0)
-            snprintf(s->error, sizeof s->error, "answered %d", status);
+            snprintf(s->error, sizeof s->error, "responded with status %d", status);
     }
     s->done(s);
 }
@@ -426,7 +426,7 @@ static void rollback_again(struct undo *u)
     }
     if (u->tries >= ROLLBACK_TRIES_MAX || atomic_load(&s->node->stopping)) {
         server_metrics_event(&s->metrics, EVENT_UNDO_LOST);
-        log_error("replica at %s did not take back '%.*s': replicas differ until repaired", u->call.addr.host,
+        log_error("replica at %s did not roll back '%.*s': replicas differ until repaired", u->call.addr.host,
                   before_cookie(bytes_of(u->call.target, u->call.target_len)), u->call.target);
         rollback_remove(u);
         return;
@@ -488,5 +488,5 @@ void rollback_queue_add(struct rollback_queue *q, const struct replica_call *of,
     return;
 lost:
     server_metrics_event(&q->l->data->metrics, EVENT_UNDO_LOST);
-    log_error("no room to remember the undo of '%.*s'", before_cookie(target), target.p);
+    log_error("no room to queue the rollback of '%.*s'", before_cookie(target), target.p);
 }

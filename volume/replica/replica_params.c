@@ -87,7 +87,7 @@ const char *replica_params_parse(const struct http_params *p, bool replicate, st
     if (!replicate)
         return NULL;
     if (http_params_u64(p, "ts_ns", 0, &out->stamp_ns) != 0 || out->stamp_ns > STAMP_MAX_NS)
-        return "ts_ns is not a time";
+        return "ts_ns is not a timestamp";
     if (http_params_u64(p, "gen", 0, &generation) != 0 || generation > UINT32_MAX)
         return "gen is not the generation of a replica set";
     if (http_params_u64(p, "to", 0, &recipient) != 0 || recipient > UINT32_MAX)
@@ -98,7 +98,7 @@ const char *replica_params_parse(const struct http_params *p, bool replicate, st
     out->relayed = http_params_bool(p, "relayed", false);
     out->with_chunks = out->relayed && http_params_bool(p, "chunks", false);
     out->any_cookie = http_params_bool(p, "any_cookie", false);
-    return parse_rollback(p, &out->undo) ? NULL : "undo_ns is no list of times";
+    return parse_rollback(p, &out->undo) ? NULL : "undo_ns is not a list of timestamps";
 }
 
 void replica_params_apply(const struct replica_params *t, struct needle_write *w)

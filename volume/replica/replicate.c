@@ -86,7 +86,7 @@ static void on_set(struct set_wait *wait, int rc)
     else if (w->error[0] != '\0')
         fail(w, DFS_EUNAVAILABLE);
     else
-        fail_because(w, "its replica set is changing, and no master has told how");
+        fail_because(w, "its replica set is changing, and no master has sent the new one yet");
 }
 
 /* A new volume is assigned before it has a set, which takes a flush of the masters' log and several here. */
@@ -376,8 +376,8 @@ static bool replica_is_silent(struct replicated_write *w)
 
         if (!replica_suspects_hold(&w->l->suspects, url, clock_mono_ms(), &silent_ms))
             continue;
-        snprintf(w->error, sizeof w->error, "the replica of volume %u at %s has not answered for %" PRIu64 " ms",
-                 w->fid.volume_id, url, silent_ms);
+        snprintf(w->error, sizeof w->error, "the replica of volume %u at %s has not responded for %" PRIu64 " ms", w->fid.volume_id,
+                 url, silent_ms);
         return true;
     }
     return false;
@@ -531,7 +531,7 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
     w->relaying = true;
     w->generation = 0;
     if (to == NULL || w->asked.relayed) {
-        fail_because(w, "the copy on this server is not up to date");
+        fail_because(w, "the replica on this server is not up to date");
     } else if (new_replicas(w, 1)) {
         add_replica(w, &to->at, to);
         replicas_chosen(w);
@@ -543,7 +543,7 @@ static void choose(struct replicated_write *w)
     struct set_view set;
     /* A process that stood still must not give a new time to a write whose client has long gone on. */
     if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
-        fail_because(w, "its copies did not take the same version in time");
+        fail_because(w, "its replicas did not accept the same version in time");
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);

@@ -117,7 +117,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
             continue;
         if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
             server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
-            log_error("%s keeps the new version of %u,%" PRIx64 ": it had one before, this server had none", t->url,
+            log_error("%s keeps the new version of %u,%" PRIx64 ": it had a previous version, which this server lacks", t->url,
                       w->fid.volume_id, w->fid.key);
             continue;
         }
@@ -133,7 +133,7 @@ static void on_local_rolled_back(struct late_write *late, int rc)
     /* After another version or another generation it is not due. */
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE && rc != DFS_EVERSION) {
         server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
-        log_error("cannot take back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
+        log_error("cannot roll back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
     }
     w->step_done(w, w->rc);
 }
@@ -240,8 +240,8 @@ static void on_read_back(struct needle_read *r, int rc)
 static void give_up_before(struct replicated_write *w, const char *why)
 {
     server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
-    log_warning("the version before of %u,%" PRIx64 " cannot be put back (%s): %s", w->fid.volume_id, w->fid.key, why,
-                w->generation != 0 ? "the copies will agree on the latest" : "replicas differ until repaired");
+    log_warning("the previous version of %u,%" PRIx64 " cannot be restored (%s): %s", w->fid.volume_id, w->fid.key, why,
+                w->generation != 0 ? "the replicas will converge on the latest version" : "replicas differ until repaired");
     w->step_done(w, w->rc);
 }
 
@@ -293,11 +293,11 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
     /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
-        give_up_before(w, "on SeaweedFS that could remove another write");
+        give_up_before(w, "on SeaweedFS a rollback could remove another write");
         return;
     }
     if (w->unchecked) { /* it may come from a backup, and would be put back with a new time */
-        give_up_before(w, "this copy has not been compared yet");
+        give_up_before(w, "this replica has not been compared yet");
         return;
     }
     if (w->before_unread) { /* taking the new one away would leave nothing where the old one was whole */
@@ -305,7 +305,7 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
         return;
     }
     if (w->local_was_done && w->replaced_ns != w->tried.before_ns) {
-        give_up_before(w, "another server's write came between");
+        give_up_before(w, "another server's write came in between");
         return;
     }
     if (!w->had_before || w->before.in_memory) {
@@ -313,7 +313,7 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
         return;
     }
     if (!spill_take(n)) {
-        give_up_before(w, "too many at a time");
+        give_up_before(w, "too many rollbacks are in progress");
         return;
     }
     w->before_bytes = n;

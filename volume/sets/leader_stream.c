@@ -198,7 +198,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__CopyOrder *order)
     else if (order->generation < local_replica_generation(c))
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_RESIGN)
-        local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_RESIGNED, "the leader has asked for it");
+        local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_RESIGNED, "the leader requested it");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_SET_ASIDE && members_ours(c->set) == NOT_OURS)
         c->set_task = SET_TASK_QUARANTINE;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
@@ -222,7 +222,7 @@ static bool passes_fence(struct leader_stream *a)
 {
     if (a->has_fencing_token && fence_hear(a->deps.fence, &a->fencing_token))
         return true;
-    give_up(a, "its mandate does not hold");
+    give_up(a, "its fencing token is not valid");
     return false;
 }
 
@@ -255,7 +255,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         return;
     DfsPb__SetNews *m = (DfsPb__SetNews *)grpc_unpack(&dfs_pb__set_news__descriptor, message);
     if (m == NULL) {
-        give_up(a, "a message cannot be read");
+        give_up(a, "a message cannot be decoded");
         return;
     }
     if (m->mandate[0] != '\0')
@@ -268,7 +268,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
         a->updates_pending++;
     } else {
-        give_up(a, "the disks do not keep up");
+        give_up(a, "the disks cannot keep up");
     }
 }
 

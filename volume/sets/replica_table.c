@@ -19,7 +19,7 @@
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
 #define STATE(name) DFS_PB__COPY_STATE__COPY_##name
 
-_Static_assert(STORE_LOCATIONS_MAX <= 64, "a bit for each folder");
+_Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
 /* ---- what follows from an entry ---- */
 static bool is_full(const struct members *m)
@@ -163,7 +163,7 @@ static void settle(struct replica_table *t, struct local_replica *c, bool again)
     if (set_guard(t, c, role) != 0)
         role = SET_UNKNOWN; /* until the next survey */
     if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason it passes for unmounted, and is waited for */
-        snprintf(c->why, sizeof c->why, "its files %s", c->present ? "lie in another folder" : "were not there at the start");
+        snprintf(c->why, sizeof c->why, "its files %s", c->present ? "are in a different directory" : "were missing at startup");
     bool changed = show(t, c, role, again) || state != c->state;
     c->unreported |= again || state != c->state;
     c->state = state;
@@ -256,7 +256,8 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
     c->unreported = true;
     snprintf(c->why, sizeof c->why, "%s", why);
     if (c->stepped_down)
-        log_info("volume %" PRIu32 " resigns from generation %" PRIu32 " of its set: %s", c->id, local_replica_generation(c), why);
+        log_info("volume %" PRIu32 " steps down from generation %" PRIu32 " of its replica set: %s", c->id,
+                 local_replica_generation(c), why);
     local_replica_refresh(t, c);
 }
 

@@ -108,7 +108,7 @@ static void run_task(struct work *w)
     if (why[0] == '\0')
         snprintf(why, sizeof why, "%s", dfs_err_text(rc));
     if (rc != 0 && rc != DFS_ENOVOLUME)
-        log_warning("cannot %s copy of volume %" PRIu32 ": %s", h->set_task == SET_TASK_CREATE ? "begin a" : "give up the",
+        log_warning("cannot %s replica of volume %" PRIu32 ": %s", h->set_task == SET_TASK_CREATE ? "create a" : "retire the",
                     h->volume_id, why);
     finish(h, rc, why);
 }
@@ -196,7 +196,7 @@ int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop
     h->work = (struct work){.loop = control, .run = run_task, .done = done_task};
     loop_timer_init(&h->timer, control, on_purge, h);
     loop_timer_init(&h->again, control, on_again, h);
-    return work_pool_new("vs-chores", 1, &h->pool);
+    return work_pool_new("vs-set-tasks", 1, &h->pool);
 }
 
 void set_tasks_start(struct set_tasks *h)

@@ -183,8 +183,8 @@ static void save(struct set_updates *in, uint64_t dirs)
             continue;
         int rc = save_dir(in, i);
         if (rc != 0 && (in->failed & bit) == 0)
-            log_error("cannot write '%s/" SET_FILE_NAME "': %s; volumes there whose set changes take no writes", in->files[i].dir,
-                      dfs_err_text(rc));
+            log_error("cannot write '%s/" SET_FILE_NAME "': %s; volumes there reject writes if their replica set changes",
+                      in->files[i].dir, dfs_err_text(rc));
         in->failed = rc != 0 ? in->failed | bit : in->failed & ~bit;
     }
 }
@@ -332,8 +332,8 @@ static void load_dir(struct set_updates *in, uint32_t dir_index)
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return;
     in->table->incomplete |= 1ull << dir_index;
-    log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to tell their sets",
-                in->files[dir_index].dir, rc == DFS_ESTALE ? "it is another folder's" : dfs_err_text(rc));
+    log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to send their replica sets",
+                in->files[dir_index].dir, rc == DFS_ESTALE ? "it belongs to another directory" : dfs_err_text(rc));
 }
 
 static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Place self)

@@ -58,12 +58,12 @@ int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n
     char *record;
 
     if (q->rows.len != VERSION_ENTRY_BYTES || file_version_decode(q->rows.data, &p) != 0 || p.key == 0)
-        return rpc_fail(c, DFS_EINVAL, "the request names no version");
+        return rpc_fail(c, DFS_EINVAL, "the request does not specify a version");
     int rc = load_record(deps_of(c)->store, q->volume_id, &p, &record);
     if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
         rc = use(c, &n, data);
     else if (rc == 0)
-        rc = rpc_fail(c, DFS_ECORRUPT, "the version that was kept is damaged or gone");
+        rc = rpc_fail(c, DFS_ECORRUPT, "the retained version is corrupt or missing");
     free(record);
     return access_failed(c, q->volume_id, rc);
 }
@@ -169,7 +169,7 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
     struct revival r = {.msg.run = begin, .unstaged = data, .replaces_ns = q->time_ns};
 
     if (needle_expired(NEEDLE_V3, n, clock_wall_s()))
-        return rpc_fail(c, DFS_ENOTFOUND, "its ttl is over");
+        return rpc_fail(c, DFS_ENOTFOUND, "its TTL has expired");
     r.write = (struct replicated_write){
         .l = &deps_of(c)->data->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
     r.write.text_bytes = text_bytes(n, data);
@@ -183,5 +183,5 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
     sem_destroy(&r.ended);
     if (r.rc == 0)
         return rpc_send(c, NULL);
-    return rpc_fail(c, r.rc, "%s", r.changed ? "it has just been written again" : r.write.error);
+    return rpc_fail(c, r.rc, "%s", r.changed ? "it has just been overwritten" : r.write.error);
 }

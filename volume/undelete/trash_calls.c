@@ -125,7 +125,7 @@ static int run_return(struct rpc *c)
         rc = store_mount(deps_of(c)->store, q->volume_id);
     if (rc != 0)
         return access_failed(c, q->volume_id, rc);
-    log_info("volume %u, which was dropped, is brought back", q->volume_id);
+    log_info("restored the deleted volume %u", q->volume_id);
     return rpc_send(c, NULL);
 }
 
@@ -273,11 +273,11 @@ static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct version_lis
     if (rc == 0)
         rc = trash_purge(deps_of(c)->store, q->volume_id, named(rows));
     if (rc == DFS_EEXIST)
-        return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status names under TakenIds",
+        return rpc_fail(c, rc, "volume %u has files that are not in use: remove those that /status lists under TakenIds",
                         q->volume_id);
     if (rc != 0)
         return rc;
-    log_info("volume %u: the dead versions of %s files are purged", q->volume_id, q->rows.len > 0 ? "some" : "all");
+    log_info("volume %u: purged the old versions of %s files", q->volume_id, q->rows.len > 0 ? "some" : "all");
     return rpc_send(c, NULL);
 }
 

@@ -36,7 +36,7 @@ struct batch_delete {
     struct batch_slot slot[BATCH_DELETE_PARALLEL];
 };
 
-static const char replica_away[] = "a replica of the volume is away: try again";
+static const char replica_away[] = "a replica of the volume is offline: try again";
 
 static void batch_more(struct batch_delete *b);
 
@@ -60,7 +60,7 @@ static const char *failed_text(int rc)
         return "the volume is still loading: try again";
     case DFS_EFULL:
     case DFS_ENOSPC:
-        return "no space left to note the deletion: try again later";
+        return "no space left to record the deletion: try again later";
     case DFS_EVERSION:
     case DFS_EBUSY:
     case DFS_EAGAIN:

@@ -215,7 +215,7 @@ static void parsed(struct delete_op *op, int rc)
     struct http_req *r = op->r;
     struct manifest *m = &op->load.m;
     if (rc != 0) {
-        vs_reply_refused(r, 500, "manifest", "bad chunk manifest (%s); cm=false removes it alone", dfs_err_text(rc));
+        vs_reply_refused(r, 500, "manifest", "bad chunk manifest (%s); cm=false deletes only the manifest", dfs_err_text(rc));
         return;
     }
     op->was_manifest = true;
@@ -266,7 +266,7 @@ static void on_full_look(struct delete_op *op, int rc)
         if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE)
             reply(op, rc, 0, NULL, 0);
         else /* its chunks cannot be known: it can still be removed by itself, when asked so */
-            vs_reply_refused(op->r, 500, "manifest", "cannot read the chunk manifest (%s); cm=false removes it alone",
+            vs_reply_refused(op->r, 500, "manifest", "cannot read the chunk manifest (%s); cm=false deletes only the manifest",
                              rc != 0 ? dfs_err_text(rc) : "too large");
         return;
     }
@@ -371,7 +371,7 @@ static const char *parse_query(struct delete_op *op, const struct http_params *p
     op->replicate = bytes_eq(http_params_get(p, "type"), BYTES_LIT("replicate"));
     const char *wrong = replica_params_parse(p, op->replicate, &op->terms);
     op->terms.with_chunks |= !op->replicate && http_params_bool(p, "cm", true);
-    return http_params_u64(p, "ts", 0, &ts_s) != 0 ? "ts is not a time" : wrong;
+    return http_params_u64(p, "ts", 0, &ts_s) != 0 ? "ts is not a timestamp" : wrong;
 }
 
 void vs_delete_request(struct http_req *r, struct bytes path)
@@ -465,7 +465,7 @@ static int batch_body(struct http_req *r, struct bytes in, size_t *taken)
         return 0;
     if (in.n > HTTP_FORM_BYTES_MAX - b->form_bytes) {
         http_req_close_after(r);
-        vs_reply_error(r, 413, "a form of more than %u bytes", HTTP_FORM_BYTES_MAX);
+        vs_reply_error(r, 413, "the form is larger than %u bytes", HTTP_FORM_BYTES_MAX);
         return DFS_ETOOBIG;
     }
     memcpy(b->form + b->form_bytes, in.p, in.n);

@@ -198,10 +198,10 @@ static void check_told(struct write_op *op, int rc)
         reply_md5_wrong(op);
         return;
     case DFS_ECORRUPT:
-        vs_reply_error(u->r, 400, "Content-Encoding says gzip, the body does not inflate: it is cut short or damaged");
+        vs_reply_error(u->r, 400, "Content-Encoding is gzip, but the body is truncated or corrupt");
         return;
     case DFS_ETOOBIG:
-        vs_reply_error(u->r, 413, "inflated file over the limit of %" PRIu64 " bytes", upload_limit_bytes(u));
+        vs_reply_error(u->r, 413, "decompressed file over the limit of %" PRIu64 " bytes", upload_limit_bytes(u));
         return;
     default:
         reply_failed(op, rc);
@@ -356,8 +356,8 @@ static void manifest_told(struct write_op *op, int rc)
     if (rc == 0)
         choose_compression(op);
     else if (rc == DFS_EINVAL || rc == DFS_ETOOBIG)
-        vs_reply_error(op->u.r, rc == DFS_EINVAL ? 400 : 413,
-                       "cm=true says that this is a chunk list, and it is no valid one: %s", op->why);
+        vs_reply_error(op->u.r, rc == DFS_EINVAL ? 400 : 413, "cm=true was given, but the body is not a valid chunk manifest: %s",
+                       op->why);
     else
         reply_failed(op, rc);
 }

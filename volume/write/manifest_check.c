@@ -52,7 +52,7 @@ static int check_chunk(const json_t *chunk, size_t listed, struct place *out, ch
     struct fid fid;
     const char *text = json_string_value(json_object_get(chunk, "fid"));
     if (!json_is_object(chunk))
-        return wrong(why, "chunk %zu is no object", listed);
+        return wrong(why, "chunk %zu is not an object", listed);
     if (text == NULL || fid_parse(bytes_str(text), &fid) != 0)
         return wrong(why, "chunk %zu: its fid is %s", listed, text == NULL ? "missing" : "not a file id");
     out->listed = listed;
@@ -70,7 +70,7 @@ static int check_locations(struct place *p, size_t n, uint64_t *end, char why[MA
             return wrong(why, "chunk %zu begins at %" PRIu64 ", where the chunks before it end at %" PRIu64 ": %s", p[i].listed,
                          p[i].offset, *end, p[i].offset > *end ? "bytes are missing" : "they overlap");
         if (p[i].bytes > INT64_MAX - *end)
-            return wrong(why, "chunk %zu: its end is no place in a file", p[i].listed);
+            return wrong(why, "chunk %zu: its end exceeds the maximum file size", p[i].listed);
         *end += p[i].bytes;
     }
     return 0;
@@ -83,7 +83,7 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
     uint64_t end;
     int rc = 0;
     if (n > MANIFEST_CHUNKS_MAX) {
-        wrong(why, "it has %zu chunks, %u are the most", n, MANIFEST_CHUNKS_MAX);
+        wrong(why, "it has %zu chunks, the limit is %u", n, MANIFEST_CHUNKS_MAX);
         return DFS_ETOOBIG;
     }
     struct place *p = calloc(n + 1, sizeof *p);
@@ -97,7 +97,7 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
         rc = wrong(why, "its size is not a whole number");
     /* 0 is how many writers say that they do not know. */
     if (rc == 0 && json_integer_value(size) != 0 && json_integer_value(size) != (json_int_t)end)
-        rc = wrong(why, "it says %" JSON_INTEGER_FORMAT " bytes, its chunks have %" PRIu64, json_integer_value(size), end);
+        rc = wrong(why, "its size is %" JSON_INTEGER_FORMAT " bytes, but its chunks have %" PRIu64, json_integer_value(size), end);
     free(p);
     return rc;
 }
@@ -108,7 +108,7 @@ static int check_texts(const json_t *doc, char why[MANIFEST_WHY_MAX])
     for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
         const json_t *v = json_object_get(doc, keys[i]);
         if (v != NULL && !json_is_string(v))
-            return wrong(why, "its %s is no text", keys[i]);
+            return wrong(why, "its %s is not a string", keys[i]);
     }
     return 0;
 }
@@ -124,7 +124,7 @@ static int check_json(struct bytes json, char why[MANIFEST_WHY_MAX])
     if (doc == NULL)
         rc = wrong(why, "line %d, column %d: %s", at.line, at.column, at.text);
     else if (!json_is_array(list))
-        rc = wrong(why, "it has no list 'chunks'");
+        rc = wrong(why, "it has no 'chunks' array");
     else
         rc = check_texts(doc, why);
     if (rc == 0)

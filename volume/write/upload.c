@@ -162,12 +162,13 @@ static int collect_pairs(struct upload *u)
 static void refuse_pairs(struct upload *u, int rc)
 {
     if (rc != DFS_ETOOBIG)
-        vs_reply_error(u->r, 503, "cannot keep the Seaweed-* headers: %s", dfs_err_text(rc));
+        vs_reply_error(u->r, 503, "cannot store the Seaweed-* headers: %s", dfs_err_text(rc));
     else if (u->has_replicas)
-        vs_reply_error(u->r, 431, "cannot keep the Seaweed-* headers: a replicated volume takes at most %u, with %u bytes in all",
+        vs_reply_error(u->r, 431,
+                       "cannot store the Seaweed-* headers: a replicated volume accepts at most %u, with %u bytes in total",
                        HTTP_FORWARDED_HEADERS_MAX, HTTP_FORWARDED_BYTES_MAX);
     else
-        vs_reply_error(u->r, 431, "cannot keep the Seaweed-* headers: as JSON they have more than %u bytes", NEEDLE_PAIRS_MAX);
+        vs_reply_error(u->r, 431, "cannot store the Seaweed-* headers: as JSON they have more than %u bytes", NEEDLE_PAIRS_MAX);
 }
 
 /* ---- encodings ---- */
@@ -209,7 +210,7 @@ static const char *unclear(const struct http_params *p, const char *name, bool i
         return "neither true nor false";
     for (uint32_t i = 0; i < p->count; i++)
         if (bytes_eq(p->v[i].name, bytes_str(name)) && !bytes_eq(p->v[i].value, first))
-            return "said twice, with two values";
+            return "given twice with different values";
     return NULL;
 }
 
@@ -250,7 +251,7 @@ static int parse_query(struct upload *u)
         rc = DFS_EINVAL;
     } else if (ttl_parse(http_params_get(p, "ttl"), &u->ttl) != 0) {
         struct bytes t = http_params_get(p, "ttl");
-        vs_reply_error(r, 400, "ttl '%.*s' cannot be kept: 1 to 255 with a unit m, h, d, w, M or y can", BYTES_SHOWN(t, 64));
+        vs_reply_error(r, 400, "ttl '%.*s' is not valid: use 1 to 255 with the unit m, h, d, w, M or y", BYTES_SHOWN(t, 64));
         rc = DFS_EINVAL;
     } else if (wrong != NULL) {
         vs_reply_error(r, 400, "%s", wrong);
@@ -286,7 +287,7 @@ static int check_ttl(struct upload *u, struct ttl most)
         return 0;
     ttl_format(u->ttl, asked);
     ttl_format(most, given);
-    vs_reply_error(u->r, 400, "volume %u goes after %s: a file that is to live %s needs an id assigned with ttl=%s",
+    vs_reply_error(u->r, 400, "volume %u expires after %s: a file with a TTL of %s needs an id assigned with ttl=%s",
                    u->path.fid.volume_id, given, asked, asked);
     return DFS_EINVAL;
 }
@@ -308,7 +309,7 @@ static int check_volume(struct upload *u)
         return rc;
     }
     if (!u->replicate && atomic_load(&s->node->maintenance)) {
-        vs_reply_refused(u->r, 503, "maintenance", "this server takes no new data: it is in maintenance");
+        vs_reply_refused(u->r, 503, "maintenance", "this server accepts no new data: it is in maintenance mode");
         return DFS_EUNAVAILABLE;
     }
     if (!u->replicate && atomic_load(&s->node->stopping)) {
@@ -362,7 +363,7 @@ static int refuse_turn(struct upload *u, int rc)
     if (rc == DFS_ECANCELLED)
         vs_reply_refused(u->r, 503, "stopping", "this server is stopping");
     else
-        vs_reply_error(u->r, 429, "too many requests: uploads of %" PRIu64 " bytes are under way, %" PRIu64 " are let in together",
+        vs_reply_error(u->r, 429, "too many requests: uploads of %" PRIu64 " bytes are in flight, the limit is %" PRIu64 " bytes",
                        atomic_load(&f->bytes), f->limit_bytes);
     return DFS_EBUSY;
 }
@@ -454,14 +455,14 @@ static void reply_body_failed(struct upload *u, int rc)
         vs_reply_error(r, 413, "file over the limit of %" PRIu64 " bytes", upload_limit_bytes(u));
         return;
     case DFS_EEXIST:
-        vs_reply_error(r, 400, "more than one file in a form: an id is one file, so send each with an id of its own");
+        vs_reply_error(r, 400, "more than one file in a form: send each file with its own file id");
         return;
     case DFS_EPROTO:
     case DFS_EINVAL:
         if (u->stray != NULL)
-            vs_reply_error(r, 400, "a field '%s' of the form would be lost: say it in the address (?%s=)", u->stray, u->stray);
+            vs_reply_error(r, 400, "the form field '%s' would be ignored: pass it in the URL (?%s=)", u->stray, u->stray);
         else
-            vs_reply_error(r, 400, "broken multipart/form-data body");
+            vs_reply_error(r, 400, "malformed multipart/form-data body");
         return;
     default:
         vs_reply_write_failed(r, u->path.fid.volume_id, rc, 0);
@@ -567,7 +568,7 @@ static int begin_bare(struct upload *u)
     struct bytes name, type;
     int rc = replica_body_texts(&u->r->head, name_text, &name, type_text, &type);
     if (rc != 0) {
-        vs_reply_error(u->r, 400, "the texts around this replica cannot be read");
+        vs_reply_error(u->r, 400, "cannot decode the file name or media type of this replicated write");
         return rc;
     }
     u->name = keep_name(u->r, name);
@@ -584,7 +585,7 @@ int upload_parse(struct upload *u, struct http_req *r, struct bytes path)
         return DFS_EINVAL;
     }
     if (fid_is_filler(&u->path.fid)) {
-        vs_reply_error(r, 400, "id 0 with cookie 0 marks dead bytes in a volume and can be no file's");
+        vs_reply_error(r, 400, "id 0 with cookie 0 is reserved for filler records");
         return DFS_EINVAL;
     }
     needle_prefetch(u->l->data->store, &u->path.fid);
@@ -680,7 +681,7 @@ int upload_end(struct upload *u)
         multipart_free(u->form);
         u->form = NULL;
         if (cut) { /* an older first server has one boundary for all */
-            vs_reply_refused(u->r, 400, "cut", "the content of this replica holds the boundary of the form around it");
+            vs_reply_refused(u->r, 400, "cut", "the content of this replicated write contains its multipart boundary");
             return DFS_EPROTO;
         }
     }
@@ -698,13 +699,13 @@ int upload_end(struct upload *u)
     if (u->replicate)
         return 0;
     if (u->manifest && u->encoded) {
-        vs_reply_error(u->r, 415, "a chunk manifest is read here: it is sent as it is, or as gzip");
+        vs_reply_error(u->r, 415, "a chunk manifest must be sent uncompressed or as gzip");
         return DFS_EINVAL;
     }
     if (!u->gzip)
         return 0;
     if (stage_bytes(u->stage) > 0 && !gzip_looks_like(stage_piece(u->stage, 0))) {
-        vs_reply_error(u->r, 400, "Content-Encoding says gzip, the body is not");
+        vs_reply_error(u->r, 400, "Content-Encoding is gzip, but the body is not");
         return DFS_EINVAL;
     }
     return 0;
