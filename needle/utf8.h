@@ -1,4 +1,4 @@
-/* Validates UTF-8. Pure; any thread. */
+/* Decides which byte sequences are valid UTF-8. Pure; any thread. */
 #ifndef DFS_NEEDLE_UTF8_H
 #define DFS_NEEDLE_UTF8_H
 

@@ -36,7 +36,7 @@ bool replica_entry_has_cookie(const struct replica_entry *row, uint32_t cookie, 
 struct entry_page {
     uint32_t volume_id;
     uint32_t count;
-    struct replica_entry *rows;
+    struct replica_entry *entries;
     uint64_t dat_bytes, idx_bytes; /* each call adds the bytes that it read */
 };
 

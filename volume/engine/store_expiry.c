@@ -15,7 +15,7 @@
 #define MINUTE_S 60u
 #define NS_PER_S 1000000000u
 /* Index entries to read between two checks of the clock. */
-#define LOOK_ROWS 64u
+#define SCAN_ENTRIES      64u
 
 /* ---- has the volume expired? ---- */
 
@@ -80,12 +80,13 @@ struct look {
     uint8_t trail[NEEDLE_TRAILER_MAX];
 };
 
-/* Reads up to LOOK_ROWS entries that end at *left. A corrupt record is ignored, because no GET can read it. An I/O error stops
+/* Reads up to SCAN_ENTRIES entries that end at *left. A corrupt record is ignored, because no GET can read it. An I/O error stops
  * the scan, so the volume is kept. */
-static int look_at_rows(struct look *l, uint64_t *left)
+static int scan_entries(struct look *l, uint64_t *left)
 {
-    uint8_t raw[LOOK_ROWS * IDX_ROW_BYTES_MAX];
-    size_t width = idx_row_bytes(l->width), n = *left < LOOK_ROWS * width ? (size_t)(*left - *left % width) : LOOK_ROWS * width;
+    uint8_t raw[SCAN_ENTRIES * IDX_ROW_BYTES_MAX];
+    size_t width = idx_row_bytes(l->width),
+           n = *left < SCAN_ENTRIES * width ? (size_t)(*left - *left % width) : SCAN_ENTRIES * width;
     int rc = n == 0 ? 0 : disk_read(l->idx_fd, raw, n, *left - *left % width - n, NULL);
 
     for (size_t at = 0; at < n && rc == 0; at += width) {
@@ -116,7 +117,7 @@ static void look_on(struct look *l, uint64_t now_s, uint64_t until_ms)
 {
     uint64_t left = atomic_load(&l->v->ages_unknown), before = left;
 
-    while (left != 0 && atomic_load(&l->v->alive_until_s) <= now_s && clock_mono_ms() < until_ms && look_at_rows(l, &left) == 0)
+    while (left != 0 && atomic_load(&l->v->alive_until_s) <= now_s && clock_mono_ms() < until_ms && scan_entries(l, &left) == 0)
         ;
     if (belong_together(l))
         (void)atomic_compare_exchange_strong(&l->v->ages_unknown, &before, left);

@@ -79,7 +79,7 @@ struct scrub_pass {
     void *arg;
 
     /* out */
-    uint64_t rows;
+    uint64_t entry_count;
     struct scrub_part left; /* buckets with unrepaired faults */
     bool needs_all;         /* the remaining faults need a pass over the whole volume */
     bool needs_sum;         /* the digest is unknown or the files override it: call store_replica_compute_digest() */

@@ -14,7 +14,7 @@ struct store;
 struct raw_volume {
     struct volume_info info;
     unsigned offset_width;
-    uint64_t rows, idx_bytes;
+    uint64_t entry_count, idx_bytes;
 };
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out);
 void raw_close(struct raw_volume *r); /* NULL is allowed */
@@ -27,7 +27,7 @@ int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
-/* Returns the first entry that a reader may lack if its last record has the time since_ns; r->rows if it lacks none. */
+/* Returns the first entry that a reader may lack if its last record has the time since_ns; r->entry_count if it lacks none. */
 int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 
 #define RAW_PIECE_BYTES (1u << 20)

@@ -137,15 +137,15 @@ static int send_round(struct rpc *c, struct raw_volume *r, void *arg)
 {
     struct sender *s = arg;
     s->volume = r;
-    if (s->begun && (s->revision != r->info.compact_revision || s->row > r->rows)) /* deletes may have gone unseen */
+    if (s->begun && (s->revision != r->info.compact_revision || s->row > r->entry_count)) /* deletes may have gone unseen */
         return rpc_fail(c, DFS_ESTALE, "volume %u is compacted", r->info.id);
     int rc = s->begun ? 0 : raw_entry_since(r, s->since_ns, &s->row);
     if (rc == 0)
-        rc = s->row < r->rows ? raw_each_entry(r, s->row, send_record, s) : send_chunk(s, BYTES_NONE, BYTES_NONE, true);
-    s->idle_rounds = s->row < r->rows ? 0 : s->idle_rounds + 1;
+        rc = s->row < r->entry_count ? raw_each_entry(r, s->row, send_record, s) : send_chunk(s, BYTES_NONE, BYTES_NONE, true);
+    s->idle_rounds = s->row < r->entry_count ? 0 : s->idle_rounds + 1;
     s->begun = true;
     s->revision = r->info.compact_revision;
-    s->row = r->rows;
+    s->row = r->entry_count;
     return rc;
 }
 

@@ -120,7 +120,7 @@ int scrub_volume(struct scrub_job *j)
     pass->arg = NULL;
     for (uint32_t i = 0; i < v.set.full; i++)
         legacy_replica_release(&v.legacy[i].replica);
-    j->order->rows = pass->rows;
+    j->order->rows = pass->entry_count;
     if (rc == 0 && pass->needs_sum)
         rc = recompute_sum(&v);
     if (pass->meta_changed)

@@ -181,7 +181,7 @@ static int their_page(struct merge_walk *s)
 
     if (rc != 0)
         return rc;
-    struct entry_page page = {.volume_id = p->id, .count = s->count, .rows = s->mine};
+    struct entry_page page = {.volume_id = p->id, .count = s->count, .entries = s->mine};
     for (uint32_t i = 0; i < s->count; i++)
         s->mine[i] = (struct replica_entry){.key = s->theirs[i].key};
     bool needs_times = may_have_outdated_deletes(s);
@@ -292,7 +292,7 @@ static int give(struct merge_walk *s)
 static int list_mine(struct merge_walk *s, uint32_t most)
 {
     struct pair *p = s->pair;
-    struct entry_page page = {.volume_id = p->id, .count = most, .rows = s->mine};
+    struct entry_page page = {.volume_id = p->id, .count = most, .entries = s->mine};
     int rc = after_reading(p, &page, store_entries_list(p->store, &s->walk, &page));
 
     s->count = page.count;

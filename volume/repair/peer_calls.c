@@ -96,7 +96,7 @@ static int read_records(struct visit *v)
 static int take_versions(struct visit *v)
 {
     struct pair *p = &v->pair;
-    struct replica_entry *rows = v->page.rows;
+    struct replica_entry *rows = v->page.entries;
     struct replica_facts facts;
     uint32_t count;
 
@@ -132,11 +132,11 @@ static int admit(struct repairer *m, struct visit *v)
     if (r->n_keys > WIRE_ROWS_MAX)
         return pair_fail(p, DFS_EINVAL, "more than %u keys in one call", WIRE_ROWS_MAX);
     pair_with(p, caller);
-    v->page = (struct entry_page){.volume_id = p->id, .rows = malloc(WIRE_ROWS_MAX * sizeof *v->page.rows)};
-    if (v->page.rows == NULL)
+    v->page = (struct entry_page){.volume_id = p->id, .entries = malloc(WIRE_ROWS_MAX * sizeof *v->page.entries)};
+    if (v->page.entries == NULL)
         return DFS_ENOMEM;
     for (; v->page.count < r->n_keys; v->page.count++)
-        v->page.rows[v->page.count] = (struct replica_entry){.key = r->keys[v->page.count]};
+        v->page.entries[v->page.count] = (struct replica_entry){.key = r->keys[v->page.count]};
     return 0;
 }
 
@@ -150,12 +150,12 @@ static int serve(struct rpc *c, int (*work)(struct visit *v))
     if (rc == 0)
         rc = pair_pace(&v.pair, repair_count_read(repairer_of(c), &v.page));
     if (rc == 0)
-        rc = wire_rows_pack(v.page.rows, v.page.count, &v.response.rows);
+        rc = wire_rows_pack(v.page.entries, v.page.count, &v.response.rows);
     if (rc == 0) {
         v.response.crc = wire_response_crc(&v.response);
         rc = send_counted(c, &v.response.base);
     }
-    free(v.page.rows);
+    free(v.page.entries);
     free(v.response.rows.data);
     free(v.response.records.data);
     return rc == 0 ? 0 : rpc_fail(c, rc, "%s", v.pair.why);

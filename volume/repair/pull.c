@@ -106,7 +106,7 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
 {
     struct pair *p = r->pull->pair;
     struct replica_entry mine = {.key = r->row->key};
-    struct entry_page page = {.volume_id = p->id, .count = 1, .rows = &mine};
+    struct entry_page page = {.volume_id = p->id, .count = 1, .entries = &mine};
     int rc = store_entries_find(p->store, false, &page);
 
     if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))

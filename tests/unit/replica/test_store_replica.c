@@ -168,7 +168,7 @@ static uint64_t rows_after(uint64_t second)
     uint64_t rows;
 
     assert_int_equal(replica_view_open(c.e.store, VOLUME, &view), 0);
-    rows = view.rows - replica_view_entry_after(&view, T(second));
+    rows = view.entry_count - replica_view_entry_after(&view, T(second));
     replica_view_close(&view);
     return rows;
 }

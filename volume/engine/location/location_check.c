@@ -90,7 +90,7 @@ static void free_idle_room(struct disk_location *loc)
     store_volumes_free(list, count);
 }
 
-static bool judge_space(struct disk_location *loc)
+static bool check_space(struct disk_location *loc)
 {
     struct disk_space space;
     bool was = atomic_load(&loc->low_space), low;
@@ -126,7 +126,7 @@ static void set_low_bit(struct disk_location *loc, struct volume *v, bool low)
 void disk_location_check(struct disk_location *loc)
 {
     bool offline = disk_location_verify(loc) != 0;
-    bool low = offline ? atomic_load(&loc->low_space) : judge_space(loc);
+    bool low = offline ? atomic_load(&loc->low_space) : check_space(loc);
     struct volume **list;
     uint32_t count, at = 0;
 

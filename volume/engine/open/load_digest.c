@@ -20,7 +20,7 @@ static uint64_t plausible(uint64_t time_ns, uint64_t now_ns)
     return append_time_is_plausible(time_ns, now_ns) ? time_ns : now_ns;
 }
 
-static uint64_t rows_of(const struct load *l, uint64_t idx_bytes)
+static uint64_t entry_count_of(const struct load *l, uint64_t idx_bytes)
 {
     return idx_bytes / idx_row_bytes(l->width_out);
 }
@@ -80,8 +80,8 @@ static int replay(struct load *l, const struct volume_gen *g, uint64_t live_coun
     if (r.digest_state == NULL)
         return DFS_ENOMEM;
     r.now_ns = max_u64(clock_wall_ns(), f->kept.newest_ns);
-    digest_state_begin(r.digest_state, &f->kept, rows_of(l, from));
-    if (f->kept.summed && live_count != f->live_count + rows_of(l, l->idx_bytes - from))
+    digest_state_begin(r.digest_state, &f->kept, entry_count_of(l, from));
+    if (f->kept.summed && live_count != f->live_count + entry_count_of(l, l->idx_bytes - from))
         rc = needle_map_memory_new(NULL, l->width_out, 0, &r.before);
     if (rc == 0)
         rc = load_each_row(l, from, l->idx_bytes, add_new, &r);
@@ -159,7 +159,7 @@ void load_digest_state(struct load *l, const struct volume_gen *g)
         memset(f.kept.buckets, 0, sizeof f.kept.buckets);
         f.kept.summed = true;
     }
-    digest_state_begin(l->v->digest_state, &f.kept, rows_of(l, l->idx_bytes));
+    digest_state_begin(l->v->digest_state, &f.kept, entry_count_of(l, l->idx_bytes));
     now_ns = max_u64(clock_wall_ns(), max_u64(f.kept.newest_ns, f.kept.agreed_ns));
     digest_state_close(l->v->digest_state,
                        max_u64(now_ns, plausible(f.closed_ns, now_ns))); /* a wrong clock must not block writes for years */

@@ -5,7 +5,7 @@
 #include "net/sys/disk.h"
 #include "volume/engine/open/dat_scan.h"
 
-#define ROWS_AT_ONCE 512u
+#define ENTRIES_AT_ONCE 512u
 
 struct pass {
     struct index_check *check;
@@ -14,12 +14,12 @@ struct pass {
 
 int idx_file_each(int fd, unsigned width, uint64_t from, uint64_t to, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
-    uint8_t raw[ROWS_AT_ONCE * IDX_ROW_BYTES_MAX];
+    uint8_t raw[ENTRIES_AT_ONCE * IDX_ROW_BYTES_MAX];
     size_t step = idx_row_bytes(width);
     int rc = 0;
 
-    for (; from < to && rc == 0; from += ROWS_AT_ONCE * step) {
-        size_t n = (size_t)min_u64(to - from, ROWS_AT_ONCE * step);
+    for (; from < to && rc == 0; from += ENTRIES_AT_ONCE * step) {
+        size_t n = (size_t)min_u64(to - from, ENTRIES_AT_ONCE * step);
 
         rc = disk_read(fd, raw, n, from, NULL);
         for (size_t at = 0; at + step <= n && rc == 0; at += step) {
@@ -32,7 +32,7 @@ int idx_file_each(int fd, unsigned width, uint64_t from, uint64_t to, int (*fn)(
     return rc;
 }
 
-static int check_row(void *arg, const struct idx_row *row)
+static int check_entry(void *arg, const struct idx_row *row)
 {
     struct pass *p = arg;
     struct index_check *k = p->check;
@@ -57,14 +57,14 @@ static int check_row(void *arg, const struct idx_row *row)
     return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
 }
 
-static int check_rows(struct pass *p, unsigned width)
+static int check_entries(struct pass *p, unsigned width)
 {
     struct index_check *k = p->check;
 
     if (k->idx_bytes % idx_row_bytes(width) != 0)
         return DFS_ECORRUPT;
     k->last_pos = k->last_ns = k->bad_count = 0;
-    int rc = idx_file_each(k->idx_fd, width, k->idx_from, k->idx_bytes, check_row, p);
+    int rc = idx_file_each(k->idx_fd, width, k->idx_from, k->idx_bytes, check_entry, p);
     return rc == 0 && k->bad_count > 0 && !(k->lenient && k->last_pos > 0) ? DFS_ECORRUPT : rc;
 }
 
@@ -74,9 +74,9 @@ int index_check_run(struct index_check *k)
     int rc = dat_scan_init(&p.scan, k->dat_fd, k->version, k->dat_bytes);
 
     if (rc == 0)
-        rc = check_rows(&p, k->width != 0 ? k->width : 4);
+        rc = check_entries(&p, k->width != 0 ? k->width : 4);
     if (rc == DFS_ECORRUPT && k->width == 0)
-        rc = check_rows(&p, 5);
+        rc = check_entries(&p, 5);
     dat_scan_release(&p.scan);
     return rc;
 }

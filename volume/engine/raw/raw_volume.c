@@ -34,8 +34,8 @@ static int measure(struct volume *v, void *arg)
 
     volume_info_get(v, &d->shown.info);
     d->shown.offset_width = v->offset_width;
-    d->shown.rows = d->view.rows;
-    d->shown.idx_bytes = d->view.rows * idx_row_bytes(v->offset_width);
+    d->shown.entry_count = d->view.entry_count;
+    d->shown.idx_bytes = d->view.entry_count * idx_row_bytes(v->offset_width);
     return rc;
 }
 
@@ -119,7 +119,7 @@ int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
 
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
-    return replica_view_each_entry(&reader_of(r)->view, from, r->rows, fn, arg);
+    return replica_view_each_entry(&reader_of(r)->view, from, r->entry_count, fn, arg);
 }
 
 struct search {
@@ -129,7 +129,7 @@ struct search {
     uint64_t first; /* first entry that is later than since_ns or follows the reader's last record */
 };
 
-static int search_row(void *arg, const struct idx_row *row)
+static int search_entry(void *arg, const struct idx_row *row)
 {
     struct search *s = arg;
     struct version_id id;
@@ -149,11 +149,11 @@ int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
     struct replica_view *view = &reader_of(r)->view;
 
     if (since_ns == 0 || r->info.version != NEEDLE_V3) {
-        *row = since_ns == 0 ? 0 : r->rows;
+        *row = since_ns == 0 ? 0 : r->entry_count;
         return 0;
     }
-    struct search s = {&view->reader, since_ns, replica_view_entry_after(view, since_ns - 1), r->rows};
-    int rc = raw_each_entry(r, s.row, search_row, &s);
+    struct search s = {&view->reader, since_ns, replica_view_entry_after(view, since_ns - 1), r->entry_count};
+    int rc = raw_each_entry(r, s.row, search_entry, &s);
     *row = rc != FOUND && r->info.compact_revision != 0 && since_ns <= r->info.last_append_ns ? 0 : s.first;
     return rc == FOUND ? 0 : rc;
 }
@@ -202,7 +202,7 @@ void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES])
 struct fingerprints {
     struct raw_volume *volume;
     size_t count;
-    uint8_t of_row[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
+    uint8_t of_entry[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
 static int add_fingerprint(void *arg, const struct idx_row *row)
@@ -212,7 +212,7 @@ static int add_fingerprint(void *arg, const struct idx_row *row)
 
     if (idx_row_deletes(row) || raw_read_meta(m->volume, needle_offset_bytes(row->offset), &n) != 0)
         n = (struct needle){0};
-    raw_fingerprint(&n, m->of_row[m->count++]);
+    raw_fingerprint(&n, m->of_entry[m->count++]);
     return 0;
 }
 
@@ -225,7 +225,7 @@ static int each_fingerprint(struct raw_volume *r, uint64_t row, uint64_t end, ra
 
         rc = replica_view_each_entry(&reader_of(r)->view, row, min_u64(end, row + FINGERPRINTS_AT_ONCE), add_fingerprint, &m);
         if (rc == 0)
-            rc = fn(arg, bytes_of(m.of_row, m.count * RAW_FINGERPRINT_BYTES), 0);
+            rc = fn(arg, bytes_of(m.of_entry, m.count * RAW_FINGERPRINT_BYTES), 0);
         row += FINGERPRINTS_AT_ONCE;
     } while (rc == 0 && row < end);
     return rc;
@@ -238,7 +238,7 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
     int fd = -1;
 
     if (strcmp(suffix, RAW_FINGERPRINTS_SUFFIX) == 0)
-        return each_fingerprint(r, from / RAW_FINGERPRINT_BYTES, min_u64(r->rows, to / RAW_FINGERPRINT_BYTES), fn, arg);
+        return each_fingerprint(r, from / RAW_FINGERPRINT_BYTES, min_u64(r->entry_count, to / RAW_FINGERPRINT_BYTES), fn, arg);
     if (strcmp(suffix, ".dat") == 0)
         return each_piece(d, d->view.gen->fd, from, to, fn, arg);
     if (strcmp(suffix, ".idx") == 0)

@@ -29,7 +29,7 @@ static void count_error(struct volume *v, int err, bool cached)
 }
 
 /* Counts read errors of the disk (DFS_EIO) alone: a fault of the file itself, such as a short one, is reported elsewhere. */
-static int judged(const struct volume_gen *g, int rc, bool cached)
+static int count_result(const struct volume_gen *g, int rc, bool cached)
 {
     int err = errno;
 
@@ -98,7 +98,7 @@ void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
     doubt_absent(g, pos, n, NULL);
-    return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
+    return count_result(g, disk_read(g->fd, buf, n, pos, NULL), false);
 }
 
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
@@ -122,7 +122,7 @@ int volume_gen_read_through(const struct volume_gen *g, const struct known_check
     if (!begins)
         volume_gen_part_of_page(g, pos);
     doubt_absent(g, pos, n, check);
-    return judged(g, disk_read(g->fd, buf, n, pos, NULL), false);
+    return count_result(g, disk_read(g->fd, buf, n, pos, NULL), false);
 }
 
 /* The kernel does not wait, but it starts reading absent pages, and a fast disk may finish before the kernel checks again. Bytes
@@ -134,7 +134,7 @@ int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint
 
     if (pos < end && known_records_any(&g->known, pos, end - pos) && !disk_said_resident(g->residency, pos, n))
         doubt_absent(g, pos, n, NULL);
-    return judged(g, disk_read_cached(g->fd, buf, n, pos), true);
+    return count_result(g, disk_read_cached(g->fd, buf, n, pos), true);
 }
 
 int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],

@@ -143,7 +143,7 @@ int store_replica_compute_digest(struct store *s, uint32_t volume_id, int (*pace
     if (rc == 0)
         rc = volume_try_on_writer(v, begin_on_writer, &sum);
     if (rc == 0) {
-        sum.rc = replica_view_each_entry(&sum.view, 0, sum.view.rows, add_entry, &sum);
+        sum.rc = replica_view_each_entry(&sum.view, 0, sum.view.entry_count, add_entry, &sum);
         if (sum.rc == 0)
             sum.rc = report_progress(&sum);
         rc = volume_on_writer(v, end_on_writer, &sum);

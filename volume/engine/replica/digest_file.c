@@ -75,7 +75,7 @@ static int decode_marks(const char *p, struct time_mark end, struct time_marks *
     return 0;
 }
 
-int digest_file_decode(struct bytes in, uint64_t rows, struct digest_file *out)
+int digest_file_decode(struct bytes in, uint64_t entry_count, struct digest_file *out)
 {
     uint32_t flags;
 
@@ -91,7 +91,9 @@ int digest_file_decode(struct bytes in, uint64_t rows, struct digest_file *out)
         .kept.summed = (flags & FLAG_SUMMED) != 0,
         .kept.awaiting = (flags & FLAG_AWAITING) != 0,
         .kept.marks.count = be32_get(in.p + 76),
-        .kept.meta_sums = {.rows = rows, .gap_from = be64_get(in.p + META_SUMS_AT), .gap_to = be64_get(in.p + META_SUMS_AT + 8)},
+        .kept.meta_sums = {.entry_count = entry_count,
+                           .gap_from = be64_get(in.p + META_SUMS_AT),
+                           .gap_to = be64_get(in.p + META_SUMS_AT + 8)},
         .closed_ns = be64_get(in.p + 16),
         .live_count = be64_get(in.p + 48),
         .successor = {.named = (flags & FLAG_SUCCESSOR) != 0, .idx_bytes = be64_get(in.p + 56), .idx_crc = be32_get(in.p + 64)},
@@ -101,5 +103,5 @@ int digest_file_decode(struct bytes in, uint64_t rows, struct digest_file *out)
         out->kept.buckets[i] = be64_get(in.p + BUCKETS_AT + 8 * i);
     for (size_t i = 0; i < DIGEST_BUCKETS; i++)
         out->kept.meta_sums.sums[i] = be16_get(in.p + META_SUMS_AT + 16 + 2 * i);
-    return decode_marks(in.p + MARKS_AT, (struct time_mark){out->kept.newest_ns, rows}, &out->kept.marks);
+    return decode_marks(in.p + MARKS_AT, (struct time_mark){out->kept.newest_ns, entry_count}, &out->kept.marks);
 }

@@ -38,7 +38,7 @@ struct digest_file {
 
 /* The encoding has its own CRC, so the checkpoint before it is valid without it. */
 void digest_file_encode(const struct digest_file *f, uint8_t out[DIGEST_FILE_BYTES]);
-/* rows: the number of index entries that the checkpoint covers. After DFS_ECORRUPT, *out must not be used. */
-int digest_file_decode(struct bytes in, uint64_t rows, struct digest_file *out);
+/* The checkpoint covers entry_count index entries. After DFS_ECORRUPT, *out must not be used. */
+int digest_file_decode(struct bytes in, uint64_t entry_count, struct digest_file *out);
 
 #endif

@@ -58,11 +58,11 @@ void digest_state_check(const struct digest_state *l)
     CHECK(l->kept.agreed_ns <= atomic_load(&l->closed_ns));
 }
 
-void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t rows)
+void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t entry_count)
 {
     l->kept = *kept;
-    l->rows = rows;
-    meta_sums_skip_to(&l->kept.meta_sums, rows);
+    l->entry_count = entry_count;
+    meta_sums_skip_to(&l->kept.meta_sums, entry_count);
     l->digest = sum_of_buckets(kept);
     memset(l->steps, 0, sizeof l->steps);
     key_table_clear(&l->recent);
@@ -177,7 +177,8 @@ static void mark_end(const struct digest_state *l, struct time_marks *marks)
 {
     const uint64_t pinned_ns[] = {l->kept.agreed_ns, l->kept.awaited_ns, with_margin(l->kept.awaited_ns)};
 
-    time_marks_add(marks, (struct time_mark){l->kept.newest_ns, l->rows}, pinned_ns, l->kept.awaiting ? ARRAY_LEN(pinned_ns) : 1);
+    time_marks_add(marks, (struct time_mark){l->kept.newest_ns, l->entry_count}, pinned_ns,
+                   l->kept.awaiting ? ARRAY_LEN(pinned_ns) : 1);
 }
 
 void digest_state_marks(const struct digest_state *l, struct time_marks *out)
@@ -206,7 +207,7 @@ void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, ui
         l->steps[step % DIGEST_STEPS] += delta;
     l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     digest_state_adjust(l, digest_bucket_of(key), delta);
-    l->rows++;
+    l->entry_count++;
     l->changes++;
 }
 

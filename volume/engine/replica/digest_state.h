@@ -37,7 +37,7 @@ struct digest_state {
     uint64_t digest, opening, opened_ns, changes;
     uint64_t guessed_ns;          /* the forgot_ns that opening derived from the mtime of the .dat, or 0 */
     uint64_t last_record_ns;      /* time of the last record in that .dat */
-    uint64_t rows;                /* entries of the .idx, including unwritten ones */
+    uint64_t entry_count;         /* entries of the .idx, including unwritten ones */
     uint64_t steps[DIGEST_STEPS]; /* ring buffer: the change of the digest in each WATERMARK_STEP_NS */
     uint64_t steps_from_ns;       /* the ring does not cover watermarks before this */
     struct key_table recent;
@@ -65,8 +65,8 @@ static inline bool append_time_is_plausible(uint64_t time_ns, uint64_t now_ns)
 /* Returns NULL if out of memory. */
 struct digest_state *digest_state_new(void);
 void digest_state_free(struct digest_state *l);
-/* Initializes the state from `kept`, which covers `rows` index entries, when the volume is opened. */
-void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t rows);
+/* Initializes the state from `kept`, which covers entry_count index entries, when the volume is opened. */
+void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t entry_count);
 /* CHECKs invariants 1 and 2 as far as is possible without I/O, so that an inconsistent state never reaches the disk. */
 void digest_state_check(const struct digest_state *l);
 /* Makes changes visible to digest_state_facts(). */

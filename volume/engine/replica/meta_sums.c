@@ -31,16 +31,16 @@ uint16_t meta_hash(uint8_t version, const struct needle *n)
 void meta_sums_add(struct meta_sums *l, uint8_t version, const struct needle *n)
 {
     l->sums[digest_bucket_of(n->key)] += meta_hash(version, n);
-    l->rows++;
+    l->entry_count++;
 }
 
-void meta_sums_skip_to(struct meta_sums *l, uint64_t rows)
+void meta_sums_skip_to(struct meta_sums *l, uint64_t entry_count)
 {
-    if (rows == l->rows)
+    if (entry_count == l->entry_count)
         return;
-    if (rows < l->rows || (l->gap_from < l->gap_to && l->gap_to != l->rows))
+    if (entry_count < l->entry_count || (l->gap_from < l->gap_to && l->gap_to != l->entry_count))
         *l = (struct meta_sums){0}; /* only one gap can be represented */
     if (l->gap_from >= l->gap_to)
-        l->gap_from = l->rows;
-    l->gap_to = l->rows = rows;
+        l->gap_from = l->entry_count;
+    l->gap_to = l->entry_count = entry_count;
 }

@@ -12,7 +12,7 @@
 
 /* A zeroed struct describes an empty volume. */
 struct meta_sums {
-    uint64_t rows;             /* entries of the .idx */
+    uint64_t entry_count;      /* entries of the .idx */
     uint64_t gap_from, gap_to; /* entries that the writer has not seen; excluded until scrub has read them */
     uint16_t sums[DIGEST_BUCKETS];
 };
@@ -21,8 +21,8 @@ struct meta_sums {
 uint16_t meta_hash(uint8_t version, const struct needle *n);
 /* Adds the record of the next index entry. */
 void meta_sums_add(struct meta_sums *l, uint8_t version, const struct needle *n);
-/* Advances to an .idx of `rows` entries, where the metadata of the new ones is unknown. */
-void meta_sums_skip_to(struct meta_sums *l, uint64_t rows);
+/* Advances to an .idx of entry_count entries, where the metadata of the new ones is unknown. */
+void meta_sums_skip_to(struct meta_sums *l, uint64_t entry_count);
 
 static inline bool meta_sums_cover(const struct meta_sums *l, uint64_t row)
 {

@@ -9,7 +9,7 @@
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/replica/digest_state.h"
 
-#define PIECE_ROWS 4096u
+#define ENTRIES_PER_READ 4096u
 
 int replica_access_error(struct volume *v)
 {
@@ -32,7 +32,7 @@ int replica_view_advance(struct replica_view *view)
     if (view->gen != volume_gen_peek(v) || v->idx_fd < 0)
         return DFS_EUNAVAILABLE;
     volume_index_flush(v);
-    view->rows = v->digest_state->rows;
+    view->entry_count = v->digest_state->entry_count;
     view->inherited_ns = v->digest_state->kept.inherited_ns;
     digest_state_marks(v->digest_state, &view->marks);
     return v->idx_behind ? DFS_EBUSY : 0;
@@ -89,19 +89,19 @@ int replica_view_each_entry(struct replica_view *view, uint64_t from, uint64_t t
                             void *arg)
 {
     unsigned width = view->volume->offset_width;
-    size_t row_bytes = idx_row_bytes(width);
-    uint8_t *piece = malloc(PIECE_ROWS * row_bytes);
+    size_t entry_bytes = idx_row_bytes(width);
+    uint8_t *piece = malloc(ENTRIES_PER_READ * entry_bytes);
     int rc = piece == NULL ? DFS_ENOMEM : 0;
 
-    for (; from < to && rc == 0; from += PIECE_ROWS) {
-        size_t count = to - from < PIECE_ROWS ? (size_t)(to - from) : PIECE_ROWS;
+    for (; from < to && rc == 0; from += ENTRIES_PER_READ) {
+        size_t count = to - from < ENTRIES_PER_READ ? (size_t)(to - from) : ENTRIES_PER_READ;
         struct idx_row row;
 
         rc = replica_access_error(view->volume); /* closing the volume waits for its readers */
-        if (rc == 0 && disk_read(view->idx_fd, piece, count * row_bytes, from * row_bytes, NULL) != 0)
+        if (rc == 0 && disk_read(view->idx_fd, piece, count * entry_bytes, from * entry_bytes, NULL) != 0)
             rc = DFS_EIO;
         for (size_t i = 0; i < count && rc == 0; i++) {
-            idx_row_decode(width, piece + i * row_bytes, &row);
+            idx_row_decode(width, piece + i * entry_bytes, &row);
             rc = fn(arg, &row);
         }
     }
@@ -151,7 +151,7 @@ int replica_view_tombstones(struct replica_view *view, uint64_t after_ns, struct
 
     for (uint32_t i = 0; i < count; i++)
         keys[i].time_ns = 0;
-    return count == 0
-               ? 0
-               : replica_view_each_entry(view, replica_view_entry_after(view, after_ns), view->rows, note_tombstone, &search);
+    return count == 0 ? 0
+                      : replica_view_each_entry(view, replica_view_entry_after(view, after_ns), view->entry_count, note_tombstone,
+                                                &search);
 }

@@ -14,7 +14,7 @@ struct replica_view {
     struct volume *volume;
     struct volume_gen *gen;
     int idx_fd;
-    uint64_t rows;           /* entries of the .idx: all that the writer had accepted when the view was opened */
+    uint64_t entry_count;    /* entries of the .idx: all that the writer had accepted when the view was opened */
     struct time_marks marks; /* for those entries */
     uint64_t inherited_ns;
     struct version_reader reader;

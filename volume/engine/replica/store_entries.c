@@ -10,7 +10,7 @@
 #include "volume/engine/volume_vif.h"
 
 /* Limits on the work for one page of a walk. */
-#define PAGE_INDEX_ROWS (4u << 20)
+#define PAGE_INDEX_ENTRIES (4u << 20)
 #define PAGE_READ_BYTES (4u << 20)
 /* Longer than the pause between two requests of one peer. */
 #define HOLD_MS 10000u
@@ -75,7 +75,7 @@ static int list_entry(void *arg, const struct idx_row *row)
     if (!stands)
         return 0;
 
-    struct replica_entry *out = &l->page->rows[l->page->count];
+    struct replica_entry *out = &l->page->entries[l->page->count];
     rc = describe(&l->view, row, l->walk->keys_only, out);
     if (rc != 0)
         return rc;
@@ -92,13 +92,13 @@ static int list_page(struct listing *l, uint64_t opening)
     if (w->files == 0) {
         w->files = files;
         w->next = w->since_ns != 0 ? replica_view_entry_after(&l->view, w->since_ns) : 0;
-        w->end = l->view.rows;
+        w->end = l->view.entry_count;
     }
-    if (w->files != files || w->end > l->view.rows || w->next > w->end)
+    if (w->files != files || w->end > l->view.entry_count || w->next > w->end)
         return DFS_ESTALE;
 
     uint64_t from = w->next;
-    int rc = replica_view_each_entry(&l->view, from, min_u64(w->end, from + PAGE_INDEX_ROWS), list_entry, l);
+    int rc = replica_view_each_entry(&l->view, from, min_u64(w->end, from + PAGE_INDEX_ENTRIES), list_entry, l);
     l->page->idx_bytes += (w->next - from) * idx_row_bytes(l->view.volume->offset_width);
     if (w->next < w->end)
         replica_view_hold(&l->view, HOLD_MS);
@@ -142,7 +142,7 @@ int store_entries_find(struct store *s, bool keys_only, struct entry_page *page)
     if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < page->count && rc == 0; i++)
-        rc = find_entry(&view, keys_only, &page->rows[i], &place);
+        rc = find_entry(&view, keys_only, &page->entries[i], &place);
     close_view(&view, page);
     return rc;
 }
@@ -161,7 +161,7 @@ static int locate(struct replica_view *view, const struct record_read *read, str
     uint32_t count = read->offset != 0 && page->count > 1 ? 1 : page->count, i;
 
     for (i = 0; i < count && left > 0; i++) {
-        struct replica_entry *row = &page->rows[i];
+        struct replica_entry *row = &page->entries[i];
         struct idx_row place;
         int rc = find_entry(view, true, row, &place);
 
@@ -238,12 +238,12 @@ static void read_extents(const struct volume_gen *g, struct record_read *read, s
         page->dat_bytes += bytes;
         if (bytes != 0 && volume_gen_read(g, to, bytes, at[i].pos) == 0) {
             for (; i < end; to += at[i++].bytes)
-                keep_record(g->version, read, bytes_of(to, at[i].bytes), &page->rows[i]);
+                keep_record(g->version, read, bytes_of(to, at[i].bytes), &page->entries[i]);
         } else if (end - i > 1) {
             singly = true;
         } else {
             if (bytes != 0 && read->salvages && volume_gen_salvage(g, to, bytes, at[i].pos) == 0)
-                keep_record(g->version, read, bytes_of(to, bytes), &page->rows[i]);
+                keep_record(g->version, read, bytes_of(to, bytes), &page->entries[i]);
             i++;
         }
     }
@@ -258,7 +258,7 @@ int store_entries_read(struct store *s, struct record_read *read, struct entry_p
     read->used = 0;
     if (rc == 0) {
         rc = locate(&view, read, page, at);
-        if (rc == 0 && !long_one_is_over(view.gen, read, page->rows, at[0]))
+        if (rc == 0 && !long_one_is_over(view.gen, read, page->entries, at[0]))
             read_extents(view.gen, read, page, at);
         if (read->more)
             replica_view_hold(&view, HOLD_MS);

@@ -14,14 +14,14 @@ static bool is_pinned(const struct time_mark *mark, const uint64_t *pinned_ns, s
 }
 
 /* Drops the mark that leaves the smallest gap, relative to the number of entries after the gap. The last mark is kept. */
-static void thin_out(struct time_marks *m, uint64_t rows, const uint64_t *pinned_ns, size_t pinned_count)
+static void thin_out(struct time_marks *m, uint64_t entry_count, const uint64_t *pinned_ns, size_t pinned_count)
 {
     double least = DBL_MAX;
     uint32_t goes = 0;
 
     for (uint32_t i = 0; i + 1 < m->count; i++) {
         uint64_t from = i > 0 ? m->at[i - 1].row : 0, to = m->at[i + 1].row;
-        double cost = (double)(to - from) / (double)(rows - to + 1);
+        double cost = (double)(to - from) / (double)(entry_count - to + 1);
 
         if (cost < least && !is_pinned(&m->at[i], pinned_ns, pinned_count)) {
             least = cost;

@@ -281,7 +281,7 @@ static bool choose_by_sums(struct scrub_run *r)
 }
 
 /* In a bucket that does not add up, a record that verifies becomes suspect if another source has a different one. */
-static int compare_row(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
+static int compare_entry(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
 {
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
     int rc;
@@ -309,7 +309,7 @@ int scrub_choose(struct scrub_run *r)
         if (r->suspects[i].live)
             rc = gather_candidates(r, &r->suspects[i]);
     if (rc == 0 && choose_by_sums(r)) {
-        rc = scrub_each_entry(r, compare_row);
+        rc = scrub_each_entry(r, compare_entry);
         (void)choose_by_sums(r);
     }
     r->failed_fetches = 0;

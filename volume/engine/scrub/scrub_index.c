@@ -37,7 +37,7 @@ static int see_volume(struct volume *v, void *arg)
         return rc;
     m->crc_bytes = min_u64(v->idx_crc_bytes, v->idx_bytes);
     m->crc = v->idx_crc;
-    r->rows = v->idx_bytes / idx_row_bytes(v->offset_width);
+    r->entry_count = v->idx_bytes / idx_row_bytes(v->offset_width);
     r->dat.end = atomic_load(&r->gen->end);
     r->sb = v->sb;
     r->newest_ns = v->last_append_ns;
@@ -51,7 +51,7 @@ static int see_volume(struct volume *v, void *arg)
 
 /* ---- entries ---- */
 
-static int row_at(struct scrub_run *r, uint64_t number, struct idx_row *row)
+static int entry_at(struct scrub_run *r, uint64_t number, struct idx_row *row)
 {
     size_t width = idx_row_bytes(r->volume->offset_width);
     const uint8_t *raw;
@@ -75,8 +75,8 @@ int scrub_each_entry(struct scrub_run *r, scrub_entry_fn *fn)
     struct idx_row row;
     int rc = 0;
 
-    for (uint64_t i = 0; rc == 0 && i < r->rows; i++) {
-        rc = row_at(r, i, &row);
+    for (uint64_t i = 0; rc == 0 && i < r->entry_count; i++) {
+        rc = entry_at(r, i, &row);
         if (rc == 0 && row.offset.units8 != 0 && (part == NULL || scrub_part_has(part, digest_bucket_of(row.key))))
             rc = fn(
                 r, &row,
@@ -127,8 +127,8 @@ static int ask_map(struct scrub_run *r)
         return rc;
     epoch_offline(epoch);
     r->contiguous = true;
-    for (uint64_t i = 0; rc == 0 && i < r->rows; i++) {
-        rc = row_at(r, i, &row);
+    for (uint64_t i = 0; rc == 0 && i < r->entry_count; i++) {
+        rc = entry_at(r, i, &row);
         if (rc != 0 || row.offset.units8 == 0)
             continue;
         r->contiguous &= needle_offset_bytes(row.offset) == end;
@@ -145,21 +145,21 @@ static int ask_map(struct scrub_run *r)
 
 struct late_key {
     uint64_t key;      /* first, for order_by_u64() */
-    uint64_t live_row; /* entry number, counted from 1; 0 = it was not live */
+    uint64_t live_entry; /* entry number, counted from 1; 0 = it was not live */
 };
 
-static int find_last_rows(struct scrub_run *r, struct late_key *keys, size_t count)
+static int find_last_entries(struct scrub_run *r, struct late_key *keys, size_t count)
 {
-    for (uint64_t i = 0; i < r->rows; i++) {
+    for (uint64_t i = 0; i < r->entry_count; i++) {
         struct late_key *k;
         struct idx_row row;
-        int rc = row_at(r, i, &row);
+        int rc = entry_at(r, i, &row);
 
         if (rc != 0)
             return rc;
         k = bsearch(&(struct late_key){.key = row.key}, keys, count, sizeof *keys, order_by_u64);
         if (k != NULL)
-            k->live_row = idx_row_deletes(&row) ? 0 : i + 1;
+            k->live_entry = idx_row_deletes(&row) ? 0 : i + 1;
     }
     return 0;
 }
@@ -167,21 +167,21 @@ static int find_last_rows(struct scrub_run *r, struct late_key *keys, size_t cou
 /* For these keys the map was newer than the pass's snapshot, so their last entry in the snapshot decides. */
 static int mark_live_overtaken(struct scrub_run *r)
 {
-    size_t count = (size_t)(r->idx.end / idx_row_bytes(r->volume->offset_width) - r->rows);
+    size_t count = (size_t)(r->idx.end / idx_row_bytes(r->volume->offset_width) - r->entry_count);
     struct late_key *keys = calloc(count + 1, sizeof *keys);
     struct idx_row row;
     int rc = keys == NULL ? DFS_ENOMEM : 0;
 
     for (size_t i = 0; rc == 0 && i < count; i++)
-        if ((rc = row_at(r, r->rows + i, &row)) == 0)
+        if ((rc = entry_at(r, r->entry_count + i, &row)) == 0)
             keys[i].key = row.key;
     if (rc == 0 && count > 0) {
         qsort(keys, count, sizeof *keys, order_by_u64);
-        rc = find_last_rows(r, keys, count);
+        rc = find_last_entries(r, keys, count);
     }
     for (size_t i = 0; rc == 0 && i < count; i++)
-        if (keys[i].live_row != 0)
-            set_live(r, keys[i].live_row - 1);
+        if (keys[i].live_entry != 0)
+            set_live(r, keys[i].live_entry - 1);
     free(keys);
     return rc;
 }
@@ -226,7 +226,7 @@ int scrub_index_open(struct scrub_run *r)
         rc = volume_try_on_writer(r->volume, see_volume, &m);
     if (rc != 0)
         return rc;
-    r->live = calloc((size_t)(r->rows / 8 + 1), 1);
+    r->live = calloc((size_t)(r->entry_count / 8 + 1), 1);
     rc = r->live == NULL ? DFS_ENOMEM : check_crc(r, &m);
     if (rc == 0)
         rc = ask_map(r);

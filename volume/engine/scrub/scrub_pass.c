@@ -40,7 +40,7 @@ static bool dead_needs_repair(const struct scrub_run *r, const struct inspection
     return r->contiguous && (seen->state > RECORD_BAD_DATA || bad_time);
 }
 
-static int read_row(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
+static int read_entry(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
 {
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
     int rc = scrub_inspect(r, row, &d->seen);
@@ -267,13 +267,13 @@ static int run(struct scrub_run *r)
     }
     if (rc != 0)
         return rc;
-    r->pass->rows = r->rows;
+    r->pass->entry_count = r->entry_count;
     r->index_intact &= !changes.idx_replaced;
     if (r->index_intact)
         remove_appended(r, &changes);
     else
         report_index_changed(r);
-    rc = scrub_each_entry(r, read_row);
+    rc = scrub_each_entry(r, read_entry);
     if (rc == 0)
         rc = scrub_choose(r);
     if (rc == 0)

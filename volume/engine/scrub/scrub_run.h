@@ -74,7 +74,7 @@ struct scrub_run {
     struct volume_gen *gen;
     struct direct_reader dat, idx;
     struct superblock sb;
-    uint64_t rows, newest_ns, inherited_ns;
+    uint64_t entry_count, newest_ns, inherited_ns;
     uint8_t *live; /* one bit per index entry */
     bool index_intact;
     bool contiguous; /* each record begins where the previous one ends, so no two overlap */

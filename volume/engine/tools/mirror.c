@@ -183,14 +183,14 @@ static int append(struct update *u)
 
 struct build {
     struct update *update;
-    struct needle_map *old_rows; /* the last record of each key */
+    struct needle_map *old_entries; /* the last record of each key */
     struct dat_scan old;
     uint64_t row;  /* current entry of the new index */
     uint64_t done; /* bytes of the new .dat written so far */
     uint8_t fingerprints[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
-static int note_old_row(void *arg, const struct idx_row *row)
+static int note_old_entry(void *arg, const struct idx_row *row)
 {
     struct build *b = arg;
     struct needle_value before;
@@ -198,7 +198,7 @@ static int note_old_row(void *arg, const struct idx_row *row)
 
     if (idx_row_deletes(row) || needle_offset_bytes(row->offset) >= b->old.file_bytes)
         return 0;
-    return needle_map_put(b->old_rows, row->key, row->offset, row->size, &before, &had);
+    return needle_map_put(b->old_entries, row->key, row->offset, row->size, &before, &had);
 }
 
 static int load_old(struct build *b, uint8_t version)
@@ -210,18 +210,18 @@ static int load_old(struct build *b, uint8_t version)
     if (rc == 0)
         rc = dat_scan_init(&b->old, b->old.fd, version, m->volume.bytes[ARRIVAL_DAT]);
     if (rc == 0)
-        rc = needle_map_memory_new(NULL, width, 0, &b->old_rows);
+        rc = needle_map_memory_new(NULL, width, 0, &b->old_entries);
     if (rc == 0)
         rc = backup_dir_read_file(m->backup_dir, &m->volume, ARRIVAL_IDX, &idx_fd);
     if (rc == 0)
-        rc = idx_file_each(idx_fd, width, 0, m->volume.bytes[ARRIVAL_IDX], note_old_row, b);
+        rc = idx_file_each(idx_fd, width, 0, m->volume.bytes[ARRIVAL_IDX], note_old_entry, b);
     disk_close(&idx_fd);
     return rc;
 }
 
 static void release_old(struct build *b)
 {
-    needle_map_free(b->old_rows);
+    needle_map_free(b->old_entries);
     dat_scan_release(&b->old);
     disk_close(&b->old.fd);
 }
@@ -257,7 +257,7 @@ static uint64_t find_old(struct build *b, const struct idx_row *row, const uint8
     struct needle_value value;
     uint8_t ours[RAW_FINGERPRINT_BYTES];
 
-    if (idx_row_deletes(row) || needle_map_get(b->old_rows, row->key, &value) != 0 || value.size != row->size)
+    if (idx_row_deletes(row) || needle_map_get(b->old_entries, row->key, &value) != 0 || value.size != row->size)
         return 0;
     uint64_t pos = needle_offset_bytes(value.offset);
     if (dat_scan_time(&b->old, pos, row->size) != be64_get(fingerprint)) /* cheaper than moving the scan window there */
@@ -296,7 +296,7 @@ static int fetch_fingerprints(struct build *b)
 }
 
 /* Consecutive missing records form one range, which is fetched before the next record that the backup already has. */
-static int build_row(void *arg, const struct idx_row *row)
+static int build_entry(void *arg, const struct idx_row *row)
 {
     struct build *b = arg;
     int rc = b->row % FINGERPRINTS_AT_ONCE == 0 ? fetch_fingerprints(b) : 0;
@@ -324,14 +324,14 @@ static int rebuild(struct update *u)
     if (rc == 0)
         rc = fetch_to_file(u, ARRIVAL_IDX, 0, u->next.bytes[ARRIVAL_IDX]);
     if (rc == 0 && has_fingerprints && load_old(&b, NEEDLE_V3) == 0 && trusts_old(&b))
-        rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_row, &b);
+        rc = idx_file_each(u->fd[ARRIVAL_IDX], (unsigned)u->next.offset_width, 0, u->next.bytes[ARRIVAL_IDX], build_entry, &b);
     release_old(&b);
     return rc != 0 ? rc : fetch_to_file(u, ARRIVAL_DAT, b.done, u->next.bytes[ARRIVAL_DAT]);
 }
 
 /* ---- verifying and committing ---- */
 
-static bool on_row_checked(void *arg)
+static bool on_entry_checked(void *arg)
 {
     const struct update *u = arg;
 
@@ -344,7 +344,7 @@ static bool holds_intact(struct build *b, uint64_t key)
     struct needle_scan_item item;
     struct needle_value value;
 
-    return needle_map_get(b->old_rows, key, &value) == 0 &&
+    return needle_map_get(b->old_entries, key, &value) == 0 &&
            dat_scan_step(&b->old, needle_offset_bytes(value.offset), b->old.file_bytes, &item) == 0 &&
            item.kind == NEEDLE_SCAN_RECORD && item.header.key == key && item.header.size == value.size;
 }
@@ -377,7 +377,7 @@ static int verify(struct update *u)
         .dat_bytes = u->next.bytes[ARRIVAL_DAT],
         .idx_from = u->appends ? u->mirror->volume.bytes[ARRIVAL_IDX] : 0,
         .idx_bytes = u->next.bytes[ARRIVAL_IDX],
-        .cancelled = on_row_checked,
+        .cancelled = on_entry_checked,
         .arg = u,
     };
     int rc = index_check_run(&u->check);

@@ -17,7 +17,7 @@ struct showing {
     struct visit visit;
     bool rows;
     struct fid fid; /* volume 0 = no file was requested */
-    uint64_t row_number;
+    uint64_t entry_number;
 };
 
 static void show_text(const char *label, struct bytes text)
@@ -112,34 +112,34 @@ static const char *fate_of(const struct visit *v, const struct idx_row *row)
     return now.offset.units8 != row->offset.units8 ? "overwritten" : now.deleted ? "deleted" : "live";
 }
 
-static int show_row(void *arg, const struct idx_row *row)
+static int show_entry(void *arg, const struct idx_row *row)
 {
     struct showing *s = arg;
     char fid[FID_TEXT_MAX];
 
-    s->row_number++;
+    s->entry_number++;
     if (s->fid.volume_id != 0 && row->key != s->fid.key)
         return 0;
     visit_fid_of(&s->visit, row, fid);
     if (idx_row_deletes(row))
-        printf("  entry %" PRIu64 ": deletes %s\n", s->row_number, fid);
+        printf("  entry %" PRIu64 ": deletes %s\n", s->entry_number, fid);
     else
-        printf("  entry %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->row_number, fid, row->size,
+        printf("  entry %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->entry_number, fid, row->size,
                needle_offset_bytes(row->offset), fate_of(&s->visit, row));
     return 0;
 }
 
-static int show_rows(struct showing *s)
+static int show_entries(struct showing *s)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     uint64_t bytes;
     int fd = -1, rc = disk_open(volume_path(s->visit.volume, ".idx", path), O_RDONLY, &fd);
 
-    s->row_number = 0;
+    s->entry_number = 0;
     if (rc == 0)
         rc = disk_size(fd, &bytes);
     if (rc == 0)
-        rc = idx_file_each(fd, s->visit.volume->offset_width, 0, bytes, show_row, s);
+        rc = idx_file_each(fd, s->visit.volume->offset_width, 0, bytes, show_entry, s);
     disk_close(&fd);
     return rc;
 }
@@ -152,7 +152,7 @@ static int show_volume(struct visit *v)
         show_record(v, &s->fid);
     else
         show_superblock(v);
-    return s->rows ? show_rows(s) : 0;
+    return s->rows ? show_entries(s) : 0;
 }
 
 int show_main(const struct file_tool_options *o, int argc, char **argv)

@@ -181,7 +181,7 @@ struct rows {
     size_t count, cap;
 };
 
-static int add_row(uint64_t key, const struct needle_value *value, void *arg)
+static int add_entry(uint64_t key, const struct needle_value *value, void *arg)
 {
     struct rows *r = arg;
 
@@ -201,7 +201,7 @@ static int by_offset(const void *a, const void *b)
 int visit_each_file(struct visit *v, int (*fn)(struct visit *v, const struct idx_row *row))
 {
     struct rows r = {.row = calloc(v->info.live_count + 1, sizeof *r.row), .cap = v->info.live_count};
-    int rc = r.row != NULL ? needle_map_each(v->gen->map, false, add_row, &r) : DFS_ENOMEM;
+    int rc = r.row != NULL ? needle_map_each(v->gen->map, false, add_entry, &r) : DFS_ENOMEM;
 
     if (rc == 0)
         qsort(r.row, r.count, sizeof *r.row, by_offset);

@@ -15,13 +15,13 @@ struct scan {
     const struct version_list *keys;
     uint64_t since_ns, partition, partitions;
     uint64_t recent_pos; /* all records before this offset are older than since_ns */
-    uint64_t row, recent_row;
+    uint64_t row, recent_entry;
     struct version_reader successors; /* a second reader, because successors are elsewhere in the file */
     struct version_list list;
 };
 
 /* Until the records are read, their offsets serve as their times. */
-static int add_row(struct scan *s, const struct idx_row *row)
+static int add_entry(struct scan *s, const struct idx_row *row)
 {
     uint64_t pos = needle_offset_bytes(row->offset);
 
@@ -34,7 +34,7 @@ static int collect(void *arg, const struct idx_row *row)
     struct scan *s = arg;
     struct idx_row live;
 
-    if (s->row++ >= s->recent_row)
+    if (s->row++ >= s->recent_entry)
         s->recent_pos = min_u64(s->recent_pos, needle_offset_bytes(row->offset));
     if (row->key == 0 || row->offset.units8 == 0 || rand_mix64(row->key >> NEIGHBOUR_BITS) % s->partitions != s->partition ||
         (s->keys != NULL && version_list_of_key(s->keys, row->key).count == 0))
@@ -43,11 +43,11 @@ static int collect(void *arg, const struct idx_row *row)
     if (rc == 0 && live.offset.units8 == row->offset.units8)
         return 0;
     if (rc == 0)
-        rc = add_row(s, &live);
-    return rc == 0 || rc == DFS_ENOTFOUND ? add_row(s, row) : rc;
+        rc = add_entry(s, &live);
+    return rc == 0 || rc == DFS_ENOTFOUND ? add_entry(s, row) : rc;
 }
 
-static struct idx_row row_of(const struct file_version *p)
+static struct idx_row entry_of(const struct file_version *p)
 {
     return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
 }
@@ -55,12 +55,12 @@ static struct idx_row row_of(const struct file_version *p)
 /* Skips a version that was replaced by an older one (it was never acknowledged) or by one with the same time (it was damaged). */
 static bool read_dead_version(struct scan *s, struct file_version *p, const struct file_version *next)
 {
-    struct idx_row row = row_of(p), next_row = row_of(next);
+    struct idx_row row = entry_of(p), next_entry = entry_of(next);
     struct version_id id, successor;
 
     if (p->key != next->key || p->pos == next->pos || next->pos < s->recent_pos || idx_row_deletes(&row))
         return false;
-    if (version_read(&s->successors, &next_row, &successor) != 0 || successor.time_ns < s->since_ns ||
+    if (version_read(&s->successors, &next_entry, &successor) != 0 || successor.time_ns < s->since_ns ||
         version_read(&s->view->reader, &row, &id) != 0)
         return false;
     *p = (struct file_version){p->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, p->pos, id.cookie,
@@ -73,7 +73,7 @@ static int scan_partition(struct scan *s, int (*fn)(void *arg, struct version_li
     struct version_list *l = &s->list;
 
     s->row = l->count = 0;
-    int rc = replica_view_each_entry(s->view, 0, s->view->rows, collect, s);
+    int rc = replica_view_each_entry(s->view, 0, s->view->entry_count, collect, s);
     version_list_sort(l);
     for (size_t i = 0; i < l->count && rc == 0; i++) {
         if (i + 1 == l->count || !read_dead_version(s, &l->v[i], &l->v[i + 1]))
@@ -91,11 +91,11 @@ int dead_versions_each(struct replica_view *view, uint64_t since_ns, const struc
     struct needle_map_stats stats;
     int rc = 0;
 
-    s.recent_row = since_ns == 0 ? 0 : replica_view_entry_after(view, since_ns - 1);
-    if (view->gen->version != NEEDLE_V3 || s.recent_row >= view->rows)
+    s.recent_entry = since_ns == 0 ? 0 : replica_view_entry_after(view, since_ns - 1);
+    if (view->gen->version != NEEDLE_V3 || s.recent_entry >= view->entry_count)
         return 0;
     needle_map_stats(view->gen->map, &stats);
-    s.partitions = keys != NULL ? 1 : 1 + (view->rows - min_u64(view->rows, stats.live_count)) / PARTITION_ENTRIES;
+    s.partitions = keys != NULL ? 1 : 1 + (view->entry_count - min_u64(view->entry_count, stats.live_count)) / PARTITION_ENTRIES;
     for (; s.partition < s.partitions && rc == 0; s.partition++)
         rc = scan_partition(&s, fn, arg);
     version_reader_release(&s.successors);

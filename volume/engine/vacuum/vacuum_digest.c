@@ -48,7 +48,7 @@ void vacuum_digest_publish(const struct vacuum *r)
     }
     digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that cannot be sent to a peer must not win over its record */
     l->kept.marks = r->marks;
-    l->rows = vacuum_copy_rows(r);
-    l->kept.meta_sums = (struct meta_sums){.rows = l->rows, .gap_to = l->rows};
+    l->entry_count = vacuum_copy_rows(r);
+    l->kept.meta_sums = (struct meta_sums){.entry_count = l->entry_count, .gap_to = l->entry_count};
     digest_state_publish(l);
 }
