@@ -13,8 +13,8 @@ import report
 from report import Row
 from servers import ROOT, Running
 from kit.benchmark import Benchmark
+from kit.checker import WRITTEN
 from kit.cluster import Cluster
-from kit.id_checker import WRITTEN
 from kit.observer import Observer
 from kit.wait import PATIENCE_S
 from scale import measure as fleet

@@ -6,7 +6,7 @@ import re
 import time
 
 from kit import checker, dat
-from kit.checker import DONE, GONE, Copy, Volume
+from kit.checker import DONE, GONE, Replica, Volume
 from kit.wait import PATIENCE_S
 from kit.workload import version_in
 
@@ -38,7 +38,7 @@ def look_at_disks(s, h):
         holders, copies = [v for v in dats if volume_id in dats[v]], []
         for v in holders:
             digest = said[v].get(volume_id, {}).get('Digest')
-            copies.append(Copy(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
+            copies.append(Replica(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
         replication = dat.replication(dats[holders[0]][volume_id]) if holders else sets[volume_id]['Replication']
         h.volumes.append(Volume(volume_id, replication, copies, any(v.dfs != s.dfs for v in holders)))
         if set(listed := s.listed(volume_id)) != set(holders):
@@ -71,7 +71,7 @@ def audit(caller, seconds=checker.SETTLE_S):
                 break
         time.sleep(1)
     read_everything(caller)
-    return checker.violations(h)
+    return checker.violations(h, checker.REPLICA_RULES)
 
 
 def explain(s, h, finding):
@@ -92,7 +92,7 @@ def explain(s, h, finding):
 
 def judge(c, caller, found):
     """A check for each rule."""
-    for rule in checker.RULES:
+    for rule in checker.REPLICA_RULES:
         findings = found.get(rule, [])
         told = [explain(caller.s, caller.history, x) for x in findings[:1]] + [x.text for x in findings[1:][-FINDINGS_TOLD:]]
         c.ok(rule.__doc__, not findings, '\n    '.join([f'({len(findings)} times)', *told]))

@@ -1,5 +1,9 @@
-"""Judges what clients were told and what the disks hold at the end."""
+"""The history of a run, and the rules that must hold for it whatever faults happened.  Nothing here talks to a server.
+
+A rule is a function that returns its violations.  Its docstring is the name of its check."""
+import bisect
 import collections
+import itertools
 import math
 import time
 
@@ -13,8 +17,16 @@ GONE, GARBAGE = 'nothing', 'garbage'  # in place of the number of a version
 DONE, STALE, DECLINED, FAILED, UNANSWERED = 'done', 'marked stale', 'declined', 'failed', 'unanswered'
 WALL_CLOCK = time.time() - time.monotonic()
 
-Copy = collections.namedtuple('Copy', 'server center rack content digest')  # the digest as the server tells it, or None
-Volume = collections.namedtuple('Volume', 'id replication copies foreign')
+# Times are time.monotonic(): `asked` before the request, `answered` after its answer, `started` before the process began.
+Grant = collections.namedtuple('Grant', 'answered node key count volume collection')
+Status = collections.namedtuple('Status', 'asked started node leads term last applied digest ceiling max_volume plans')
+Holding = collections.namedtuple('Holding', 'server volume collection copies')
+Write = collections.namedtuple('Write', 'fid statuses')
+Call = collections.namedtuple('Call', 'server term known_term carried_out')
+WRITTEN = (200, 201, 204)
+
+Replica = collections.namedtuple('Replica', 'server center rack content digest')  # the digest as the server tells it, or None
+Volume = collections.namedtuple('Volume', 'id replication copies legacy')
 # A run of `dfs status` that exited 0, and the requests made right after it: `ended` is the end of the last, `failure` one that failed or None,
 # and `stretch` the factor of the time limits at that moment.
 Green = collections.namedtuple('Green', 'began ended failure stretch', defaults=(1,))
@@ -35,7 +47,15 @@ class Request(collections.namedtuple('Request', 'kind fid server began ended out
 
 
 class History:
+    """Any thread may add to it."""
+
     def __init__(self):
+        # For MASTER_RULES.
+        self.grants, self.statuses, self.writes, self.calls = [], [], [], []
+        self.copies = set()  # every Holding that was seen
+        self.logged_leaders = []  # (term, node), including leaders whose term was too short for a status request
+        self.last = []  # the Status of each master at the end
+        # For REPLICA_RULES.
         self.requests = []
         self.faults = []  # (began, ended)
         self.onsets = []  # when each fault began; one that strikes several times has several
@@ -46,6 +66,76 @@ class History:
         # The end.  `last_reads` has every file from every member, once as it is served and once as it lies on the disk.
         self.last_reads, self.volumes, self.leftovers, self.unrest = [], [], [], ''
 
+
+# ---- the masters ----
+
+def several(pairs):
+    """{key: its values} of the keys that have more than one."""
+    values = collections.defaultdict(set)
+    for key, value in pairs:
+        values[key].add(value)
+    return {key: sorted(v) for key, v in values.items() if len(v) > 1}
+
+
+def keys_twice(h):
+    """no key twice"""
+    grants = sorted(h.grants, key=lambda g: g.key)
+    return [(a, b) for a, b in zip(grants, grants[1:]) if a.key + a.count > b.key]
+
+
+def volumes_twice(h):
+    """no volume id twice"""
+    servers = collections.Counter(c.volume for c in h.copies)
+    return [*several((x.volume, x.collection) for x in [*h.grants, *h.copies]).items(),
+            *(c for c in h.copies if servers[c.volume] > c.copies)]
+
+
+def above_ceiling(h):
+    """all that was handed out is below the ceiling of every later leader"""
+    grants = sorted(h.grants)
+    times = [g.answered for g in grants]
+    key_ends = [0, *itertools.accumulate((g.key + g.count for g in grants), max)]
+    volumes = [0, *itertools.accumulate((g.volume for g in grants), max)]
+    out, before, not_yet_elected = [], {}, collections.defaultdict(float)
+    for s in sorted(h.statuses + h.last):
+        if s.node in before and before[s.node].term < s.term:
+            not_yet_elected[s.node] = before[s.node].asked
+        before[s.node] = s
+        # A leader may have been deposed without knowing it: it answers only for what came before its election.
+        n = bisect.bisect(times, s.asked if s in h.last else max(s.started, not_yet_elected[s.node]))
+        if s.leads and (key_ends[n] > s.ceiling or volumes[n] > s.max_volume):
+            out.append(f'keys below {key_ends[n]} and volume {volumes[n]} before {s}')
+    return out
+
+
+def two_leaders(h):
+    """one serving leader in a term"""
+    return list(several(h.logged_leaders + [(s.term, s.node) for s in h.statuses + h.last if s.leads]).items())
+
+
+def states_differ(h):
+    """one state at each index"""
+    return list(several((s.applied, s.digest) for s in h.statuses + h.last if s.applied).items())
+
+
+def not_written(h):
+    """every fid is written within one retry"""
+    return [w for w in h.writes if not any(status in WRITTEN for status in w.statuses[:2])]
+
+
+def stale_calls(h):
+    """no call of an older term is carried out"""
+    return [c for c in h.calls if c.carried_out and c.term < c.known_term]
+
+
+def unequal_end(h):
+    """at the end one leader, equal logs, equal state, no growth left open"""
+    good = (sum(s.leads for s in h.last) == 1 and len({(s.term, s.last, s.digest) for s in h.last}) == 1 and
+            all(s.applied == s.last and s.plans == 0 for s in h.last))
+    return [] if good else [h.last]
+
+
+# ---- the replicas ----
 
 def may_be_read(writes, read):
     """The versions that no acknowledged write had replaced when the read began.  A write without an answer may still be under way.
@@ -113,7 +203,7 @@ def unequal_records(h):
     """the records of all copies are equal byte for byte"""
     fids = {dat.key_of(r.fid): r.fid for r in h.last_reads}
     for v in h.volumes:
-        if v.foreign:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each copy is only read
+        if v.legacy:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each copy is only read
             continue
         for key in set().union(*(c.content for c in v.copies)):
             found = {c.server: c.content.get(key) for c in v.copies}
@@ -125,7 +215,7 @@ def wrong_digests(h):
     """each stored digest equals the one computed from the files"""
     for v in h.volumes:
         for c in v.copies:
-            if c.digest != dat.digest(c.content) and not (c.digest is None and (v.foreign or len(v.copies) == 1)):
+            if c.digest != dat.digest(c.content) and not (c.digest is None and (v.legacy or len(v.copies) == 1)):
                 yield Finding(f'volume {v.id} at {c.server}: {c.digest}, computed {dat.digest(c.content)}', volume=v.id)
 
 
@@ -153,10 +243,11 @@ def unrest(h):
     return [Finding(h.unrest)] if h.unrest else []
 
 
+MASTER_RULES = (keys_twice, volumes_twice, above_ceiling, two_leaders, states_differ, not_written, stale_calls, unequal_end)
 END_RULES = (wrong_at_the_end, unequal_records, wrong_digests, misplaced, leftovers, unrest)
-RULES = (ids_twice, wrong_reads, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
+REPLICA_RULES = (ids_twice, wrong_reads, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
 
 
-def violations(h, rules=RULES):
-    """{rule: its findings} of those that are broken."""
+def violations(h, rules):
+    """{rule: its violations} for each rule that is broken."""
     return {rule: found for rule in rules if (found := list(rule(h)))}

@@ -1,505 +1,95 @@
-"""Three masters and five volume servers under load meet faults, one or two at a time; then the checker reads all answers and all disks.
-A seed fixes the faults and their lengths, not the timing."""
+"""The nemesis injects faults into a cluster under load, in rounds of one or two.  master_faults.py and replica_faults.py hold its faults
+and the clusters that they run against.  A seed fixes the order and the length of the faults, but not their timing."""
 import collections
 import contextlib
-import functools
-import pathlib
+import inspect
 import random
-import re
-import shutil
-import subprocess
 import time
 
-from kit import checker, dat
-from kit.audit import audit, judge
-from kit.client import ask
-from kit.cluster import ReplicaCluster
-from kit.machines import Machines
-from kit.network import sh
-from kit.system import run
-from kit.wait import PATIENCE_S
-from kit.workload import Caller, Mix, StatusCheck, Workers, version_in, watch_machine
+from kit.checker import clock
 
-REPAIR_DELAY_S = 4
-MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', f'-repairDelay={REPAIR_DELAY_S}s']
-SERVER_OPTIONS = ['-max=100', '-scrubDays=0.0001', '-asideHours=0.001']
-NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache')  # the release does not know them
-PLACEMENTS = ('000', '001', '010', '002')
-# Five servers cannot leave room to move every placement: each layout does for some.
-LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1', 'r1', 'r2'), PLACEMENTS),
-           (('r1', 'r1', 'r1', 'r2', 'r2'), PLACEMENTS), (('r1', 'r1', 'r1', 'r2', 'dc2/r1'), (*PLACEMENTS, '100')))
-CLIENTS, PAUSE_S, TIMEOUT_S = 24, 0.4, 3
-RUSH_S, REST_S = 0.15, checker.GRACE_S + 2
-STATUS_PAUSE_S = 0.7
-OBSERVED_S = 4  # a long fault lasts so much longer than `dfs status` may take to notice it
-FAULTS = []
+PAIRED = 0.7  # the share of rounds with two faults, once every fault has been injected
 
 
 def fault(*claims, harms=True):
-    """A fault lasts while it stands at its `yield`.  Two that claim the same do not meet; 'all' meets no other.  Who destroys or moves a
-    copy claims 'copies', and begins in a calm store: so no more is destroyed than a placement can bear.  What does no harm is no excuse for
-    a request that fails."""
-    def register(function):
-        FAULTS.append(contextlib.contextmanager(function))
-        FAULTS[-1].claims, FAULTS[-1].harms = set(claims), harms
-        return FAULTS[-1]
-    return register
+    """Enters a method in the table of faults.  The fault of a generator lasts while it is suspended at its `yield`.  Two faults with a
+    common claim never share a round, and a fault that claims 'all' runs alone.  A fault with harms=False excuses no failed request."""
+    def mark(function):
+        function.claims, function.harms = set(claims), harms
+        return function
+    return mark
 
 
-def may_meet(a, b):
+def may_overlap(a, b):
     return not a.claims & b.claims and 'all' not in a.claims | b.claims
 
 
 def say(text):
-    print(f'# {checker.clock(time.monotonic())} {text}', flush=True)
-
-
-def stop(node):
-    if (status := node.end()) != 0:
-        raise RuntimeError(f'{node} ended with {status}: {node.log_text()[-6000:]}')
-
-
-def bearable_losses(node):
-    """All of its files but those of volumes with one copy."""
-    single = {path.stem for path in node.made_dats().values() if dat.replication(path) == '000'}
-    return [path for path in pathlib.Path(node.data).rglob('*') if path.is_file() and path.stem not in single]
-
-
-def replace_files(node, files):
-    for path in bearable_losses(node):
-        path.unlink()
-    for path, data in files.items():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(data)
-    sh('sync', '--file-system', node.data)
-
-
-def is_rotten(volume_id, record):
-    fid = record.data.split(b' ')[0].decode(errors='replace')
-    return not fid.startswith(f'{volume_id},') or version_in(fid, record.data) == checker.GARBAGE
+    print(f'# {clock(time.monotonic())} {text}', flush=True)
 
 
 class Nemesis:
-    def __init__(self, machines, caller, workers, monitor, seed):
-        self.workers, self.monitor, self.backups = workers, monitor, {}
-        self.m, self.network, self.caller, self.s = machines, machines.network, caller, caller.s
-        self.plan, self.rng = random.Random(seed), None  # each round has dice of its own, as what it finds depends on the timing
-        self.counts, self.struck, self.afterwards, self.leader = collections.Counter(), [], [], None
+    """The driver.  A subclass defines faults, and may override prepare(), round(), inject() and hold()."""
+
+    def __init__(self, cluster, network, seed):
+        self.cluster, self.network = cluster, network
+        self.plan = random.Random(seed)
+        self.rng = None  # each round has its own generator, because how often a fault draws from it depends on timing
+        self.counts, self.struck, self.leader = collections.Counter(), [], None
+        self.repeating = False  # whether every fault has been injected once
+
+    @classmethod
+    def faults(cls):
+        return [f for f in vars(cls).values() if hasattr(f, 'claims')]
 
     def pick(self, nodes):
-        """One that the other fault has not taken."""
+        """A node that the other fault of this round has not taken."""
         self.struck.append(self.rng.choice([n for n in nodes if n not in self.struck]))
         return self.struck[-1]
 
-    def any_server(self):
-        return self.pick(self.s.volume_nodes)
-
-    def ours(self):
-        """SeaweedFS does not flush, and takes no preloaded library."""
-        return [v for v in self.s.volume_nodes if v.dfs == self.s.dfs]
-
-    def any_master(self):
-        return self.pick(self.s.nodes + [self.leader] * 3)
-
-    def command(self, words, *more):
-        status, text = run([self.s.dfs, *words.split(), '-master=' + self.s.masters, *more])
-        say(f"dfs {words} {' '.join(more)}: {status} {text.strip()[-200:]!r}")
-        return status == 0
-
-    def outlast_detection(self):
-        """Waits until `dfs status` has been observed for a while without a recent fault as its excuse."""
-        began = time.monotonic()
-        while (left := began + checker.DETECTION_S * self.caller.history.stretch + OBSERVED_S - time.monotonic()) > 0:
-            time.sleep(left)
-
-    # ---- processes ----
-
-    @fault()
-    def kill_server(self):
-        node = self.any_server().kill()
-        yield
-        node.start()
-
-    @fault()
-    def kill_server_for_long(self):
-        """Its copies are made elsewhere."""
-        node, back = self.any_server().kill(), time.monotonic() + REPAIR_DELAY_S + self.rng.uniform(3, 5)
-        yield
-        time.sleep(max(0, back - time.monotonic()))
-        node.start()
-
-    @fault()
-    def kill_server_as_it_catches_up(self):
-        node = self.any_server().kill()
-        yield
-        for _ in range(3):
-            self.caller.onset()
-            node.restart()
-            time.sleep(self.rng.uniform(0, 0.6))
-
-    @fault()
-    def kill_master(self):
-        node = self.any_master().kill()
-        yield
-        node.start()
-
-    @fault()
-    def freeze_server(self):
-        node = self.any_server().freeze()
-        yield
-        node.thaw()
-
-    @fault()
-    def freeze_master(self):
-        node = self.any_master().freeze()
-        yield
-        node.thaw()
-
-    @fault()
-    def stop_and_start(self):
-        """As for an upgrade."""
-        nodes = self.pick(self.ours()), self.any_master()
-        for node in nodes:
-            stop(node)
-        yield
-        for node in nodes:
-            node.start()
-
-    @fault('copies', 'all')
-    def stop_all_and_one_stays_away(self):
-        """The clients pause, and all processes are stopped cleanly, one after the other.  The last volume server and one master stay
-        away.  No replica has missed a write, so every volume that has several must be readable without them."""
-        order = self.rng.sample(self.s.everybody(), len(self.s.everybody()))
-        self.struck += [[n for n in order if n in self.s.volume_nodes][-1], self.rng.choice(self.s.nodes)]
-        with self.workers.suspended(), self.monitor.suspended():
-            replicated = {x['Id'] for x in self.s.converge().sets().values() if x['Replication'] != '000'}
-            written = {dat.volume_of(r.fid): r.fid for r in self.caller.history.requests if r.kind == 'write' and r.outcome == checker.DONE}
-            for node in order:
-                self.caller.onset()
-                stop(node)
-                time.sleep(self.rng.uniform(0, 1.5))
-            for node in order:
-                if node not in self.struck:
-                    node.start()
-            for fid in (written[volume_id] for volume_id in replicated & set(written)):
-                self.s.wait(f'a current read of {fid} without {self.struck}', functools.partial(self.is_readable, fid))
-        yield
-        self.s.start()
-
-    def is_readable(self, fid):
-        servers = self.caller.lookup(self.rng.choice(self.s.awake()), fid)
-        return any(self.caller.read(server, fid).outcome == checker.DONE for server in servers)
-
-    def without_power(self, nodes):
-        self.counts['(disks that lost unflushed bytes)'] += self.m.cut_power(nodes)
-        yield
-        for node in self.rng.sample(nodes, len(nodes)):
-            node.start()
-            time.sleep(self.rng.uniform(0, 0.3))
-
-    @fault()
-    def cut_power(self):
-        yield from self.without_power([self.pick(self.ours())])
-
-    @fault('all')
-    def cut_all_power(self):
-        yield from self.without_power(self.s.nodes + self.ours())
-
-    @fault()
-    def move_clock(self):
-        nodes = self.pick(self.ours()), self.any_master()
-        for node in nodes:
-            self.m.set_clock(node, ahead_s := self.rng.choice([-3600, -20, 20, 3600]))
-            say(f'the clock of {node} is {ahead_s} s ahead')
-        yield
-        self.caller.onset()
-        for node in nodes:
-            self.m.set_clock(node, 0)
-
-    # ---- links; all are healed when both faults are over ----
-
-    def part(self, node, others, ways):
+    def partition(self, node, others, ways=2, raft_only=False):
+        """Drops the traffic between a node and the others, in both directions or in a random one, until the round ends."""
         for way in self.rng.sample([1, -1], ways):
             for other in others:
                 if other is not node:
-                    self.network.cut(*(node, other)[::way])
+                    self.network.cut(*(node, other)[::way], (node.raft, other.raft) if raft_only else ())
+
+    def prepare(self, faults):
+        """Runs before a round."""
+
+    @contextlib.contextmanager
+    def round(self, faults):
+        """Encloses a round.  After the `yield` its faults are over and the network is healed."""
         yield
 
-    @fault()
-    def cut_off_server(self):
-        yield from self.part(self.any_server(), self.s.everybody(), 2)
+    def inject(self, f, lasting, *targets):
+        """Begins a fault.  Closing the ExitStack `lasting` ends it."""
+        self.counts[f.__name__] += 1
+        if inspect.isgeneratorfunction(f):
+            lasting.enter_context(contextlib.contextmanager(f)(self, *targets))
+        else:
+            f(self, *targets)
 
-    @fault()
-    def cut_off_master(self):
-        yield from self.part(self.any_master(), self.rng.choice([self.s.nodes, self.s.volume_nodes, self.s.everybody()]), 2)
+    def hold(self):
+        """Runs while all faults of a round are in effect."""
 
-    @fault()
-    def cut_from_masters(self):
-        yield from self.part(self.any_server(), self.s.nodes, 2)
-
-    @fault()
-    def cut_from_masters_one_way(self):
-        yield from self.part(self.any_server(), self.s.nodes, 1)
-
-    @fault()
-    def cut_between_servers(self):
-        yield from self.part(self.any_server(), self.rng.sample(self.s.volume_nodes, 3), 2)
-
-    @fault()
-    def cut_between_servers_one_way(self):
-        yield from self.part(self.any_server(), self.rng.sample(self.s.volume_nodes, 3), 1)
-
-    # ---- disks ----
-
-    @fault()
-    def fill_disk(self):
-        node = self.pick(self.ours())
-        self.network.fill(node)
-        yield
-
-    @fault()
-    def slow_disk(self):
-        with self.m.flushes(self.pick(self.ours()), 'slow'):
-            yield
-
-    @fault('copies')
-    def fail_flushes(self):
-        """A volume whose flush has failed takes writes again after a restart."""
-        node = self.pick(self.ours())
-        with self.m.flushes(node, 'failing'):
-            yield
-        self.caller.onset()
-        node.restart()
-
-    def with_failed_disk(self):
-        """The fault lasts long enough for the status to be judged, and for the replicas to be rebuilt elsewhere."""
-        began = time.monotonic()
-        self.outlast_detection()
-        yield
-        self.caller.history.failed_disks.append((began, time.monotonic()))
-
-    @fault('copies')
-    def hang_disk(self):
-        """The disk recovers, and its server is not restarted."""
-        with self.m.flushes(self.pick(self.ours()), 'hanging'):
-            yield from self.with_failed_disk()
-
-    @fault('copies')
-    def kill_disk(self):
-        node = self.pick(self.ours())
-        with self.m.dead_disk(node):
-            yield from self.with_failed_disk()
-            self.caller.onset()
-        node.start()
-
-    @fault('copies')
-    def empty_disk(self):
-        node = self.pick(self.ours()).kill()
-        replace_files(node, {})
-        self.backups[node] = {}
-        yield
-        node.start()
-
-    def back_up(self):
-        for node in self.ours():
-            self.backups[node] = {path: path.read_bytes() for path in bearable_losses(node.freeze()) if path.name != 'dfs.ballast'}
-            node.thaw()
-
-    @fault('copies', 'all')
-    def restore_backup(self):
-        """Half of the time it is back before its OUT."""
-        node = self.pick(self.ours()).kill()
-        replace_files(node, self.backups[node])
-        if self.rng.random() < 0.5:
-            node.start()
-        yield
-        self.s.start()
-        self.afterwards += [self.back_up, self.s.converge]
-
-    @fault('copies')
-    def flip_bits(self):
-        def replicated(node):
-            return {volume_id: path for volume_id, path in node.made_dats().items() if dat.replication(path) != '000'}
-
-        def mended():
-            time.sleep(0.5)
-            with contextlib.suppress(FileNotFoundError):
-                return not any(is_rotten(volume_id, r) for volume_id, path in replicated(node).items() for r in dat.content(path).values())
-
-        def has_any(node):
-            with contextlib.suppress(FileNotFoundError):
-                return replicated(node)
-        node = self.pick(filter(has_any, self.ours())).freeze()  # so that no vacuum moves the records
-        acknowledged = {r.version for r in self.caller.history.requests[:] if r.kind == 'write' and r.outcome == checker.DONE}
-        live = [(path, r) for path in replicated(node).values() for r in dat.last_records(path).values()
-                if not r.deletes and int(r.data.split(b' ')[1]) in acknowledged]
-        for path, record in self.rng.sample(live, min(5, len(live))):
-            dat.flip_bit(path, record)
-            self.counts['(bits flipped)'] += 1
-        node.thaw()
-        yield
-        self.afterwards.append(lambda: self.s.wait(f'the mending of the records of {node}', mended))
-
-    # ---- an operator's work ----
-
-    @fault(harms=False)
-    def vacuum(self):
-        with Workers(lambda rng: ask(rng.choice(self.s.nodes).master, '/vol/vacuum?garbageThreshold=0', timeout=1), 1, 0.3, 0):
-            yield
-
-    @fault('copies', harms=False)
-    def balance(self):
-        self.command('balance', '-apply')
-        yield
-
-    @fault('copies', harms=False)
-    def drain(self):
-        """The first server whose copies have another place.  The other fault may strike it, too."""
-        for v in self.s.volume_nodes:
-            if not v.dats():
-                ask(self.leader.master, f'/vol/grow?count=1&replication=000&dataNode={v.volume}')
-        servers = self.rng.sample(self.s.volume_nodes, len(self.s.volume_nodes))
-        node = next((v for v in servers if self.command('volume drain', '-wait=false', v.volume)), None)
-        yield
-        if node:
-            self.afterwards.append(lambda: self.end_drain(node))
-
-    def end_drain(self, node):
-        self.s.wait(f'the end of the drain of {node}', lambda: not any(node.volume in x['Full'] for x in self.s.sets().values()))
-        self.s.wait('leave to use it again', lambda: self.command('volume drain', '-cancel', node.volume))
-        self.counts['(servers drained)'] += 1
-
-    def upgrade(self):
-        """From the release, one process after the other, in any order.  No member is replaced meanwhile: the release knows no leases."""
-        for node in self.plan.sample(self.s.everybody(), len(self.s.everybody())):
-            time.sleep(self.plan.uniform(1, 3))
-            say(f'upgrade {node}')
-            with self.caller.fault():
-                stop(node)
-                node.dfs, node.options = self.s.dfs, self.s.options if node in self.s.nodes else self.s.server_options
-                node.start(*['-repairDelay=5m'] * (node in self.s.nodes))
-                self.s.settled()
-        self.s.up().converge()
-        with self.caller.fault():
-            for node in self.s.nodes:
-                node.restart()
-            self.s.settled()
-        self.counts['upgrade'] += 1
-
-    # ---- rounds ----
-
-    def strike(self, faults, long=False):
-        if any('copies' in f.claims for f in faults):
-            self.s.converge()
-        self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.s.leader()
-        with self.caller.fault() if any(f.harms for f in faults) else contextlib.nullcontext():
+    def strike(self, faults):
+        self.prepare(faults)
+        self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.cluster.leader()
+        with self.round(faults):
             with contextlib.ExitStack() as lasting:
                 for f in sorted(faults, key=lambda f: not f.claims):
-                    taken = len(self.struck)
-                    self.workers.rush(2 * RUSH_S)  # so that it meets requests half done
-                    time.sleep(RUSH_S)
-                    if f.harms:
-                        self.caller.onset()
-                    lasting.enter_context(f(self))
-                    say(f'{f.__name__} {self.struck[taken:]}; {self.leader} led')
-                    self.counts[f.__name__] += 1
-                    time.sleep(self.plan.uniform(0, 0.5))
-                time.sleep(self.plan.choice([0.5, 2.5, 4, 4.5]))  # before, about and after an OUT
-                if long:
-                    self.outlast_detection()
+                    self.inject(f, lasting)
+                self.hold()
             self.network.heal()
-            self.workers.rush(RUSH_S)
-            say('over')
-            if len(self.ours()) < len(self.s.volume_nodes):
-                self.s.settled()  # SeaweedFS takes its time to start, and to find a new leader
-                self.command('cluster repair', '-now')  # else a copy too many stays for minutes
-        self.s.settled()
-        while self.afterwards:
-            self.afterwards.pop()()
-        time.sleep(self.plan.uniform(0, 1.5))
-
-    def rest(self):
-        """So long that requests must succeed again."""
-        time.sleep(REST_S)
 
     def run(self, faults, seconds):
-        """Each of the faults once, in pairs, however long that takes.  Then more until the time is over: also alone, with rests, and
-        some for so long that the status must notice them, unless SeaweedFS takes part."""
-        end, deck, first_deck = time.monotonic() + seconds, self.plan.sample(faults, len(faults)), True
-        while first_deck or time.monotonic() < end:
-            one = deck.pop()
-            other = [f for f in deck if may_meet(one, f)][:first_deck or self.plan.random() < 0.7]
-            self.strike([one, *other], not first_deck and self.plan.random() < 0.25 and self.ours() == self.s.volume_nodes)
-            if not first_deck and self.plan.random() < 0.2:
-                self.rest()
-            deck = [f for f in deck if f not in other]
-            if not deck:
-                deck, first_deck = self.plan.sample(faults, len(faults)), False
-        self.outlast_detection()
-
-
-def settled_beside_seaweedfs(s, weed, copies):
-    """With SeaweedFS in a set, a difference stays where nothing tells which version is right.  So does a replaced copy with files that
-    may have been deleted since, until somebody does what the status says."""
-    for volume_id, url in re.findall(r'Volume (\d+) keeps its replica on (\S+): it has more files', ' '.join(copies.get('Story', []))):
-        say(f'the copy of volume {volume_id} on {s.at(url)} is removed by hand')
-        subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].folder, timeout=PATIENCE_S,
-                       input=f'lock\nvolume.delete -volumeId {volume_id} -node {s.at(url).full}\nunlock\n', check=False)
-    return copies.get('Settled') or (copies.get('Differing') and not any(
-        copies[x] for x in ('Lacking', 'Unavailable', 'Filling', 'Surplus', 'Misplaced', 'Unchecked', 'Moving', 'CorruptRecords')))
-
-
-def keep_evidence(s, history, folder):
-    """The logs, the disks and all requests."""
-    for node in s.everybody():
-        with contextlib.suppress(shutil.Error):  # files come and go
-            shutil.copytree(node.data, folder / node.name, ignore=shutil.ignore_patterns('filler', '*ballast'), dirs_exist_ok=True)
-        (folder / f'{node}.log').write_text(node.log_text())
-    (folder / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
-
-
-def run_nemesis(c, dfs, network, seed, seconds=0, faults=FAULTS, layout=0, stretches=True, weed=None, release=None, evidence=None):
-    """weed: that program is one of the servers.  release: all begin as that one.  Returns how often what has happened."""
-    places, placements = LAYOUTS[layout]
-    with Machines(network) as machines, ReplicaCluster(dfs, 0, 0, MASTER_OPTIONS, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
-        machines.populate(s, 3, places)
-        say(', '.join(f'{n} is {n.host}' for n in s.everybody()))
-        if len(machines.images) < len(s.everybody()):
-            say('without root and loop devices a power cut is only a kill')
-        for node in s.volume_nodes[::2]:
-            node.options = [*node.options, '-writeCache=off']
-        if weed:
-            s.volume_nodes[2].become_weed(weed).env = None
-            s.is_settled = functools.partial(settled_beside_seaweedfs, s, weed)
-            for node in s.nodes:
-                node.options += ['-pulseSeconds=5', '-repairDelay=70s']  # as it beats; a copy of its that was replaced needs an operator
-        for node in s.everybody() if release else ():
-            node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
-        caller = Caller(s, TIMEOUT_S)
-        workers = Workers(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
-        monitor = Workers(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
-        nemesis, h = Nemesis(machines, caller, workers, monitor, seed), caller.history
-        if evidence:
-            at_the_end.callback(keep_evidence, s, h, evidence)
-        with caller.fault():  # a start is the end of one
-            s.up(0 if release else 2)
-        with watch_machine(h, stretches):
-            try:
-                with workers, monitor:
-                    s.wait('the first files', lambda: len(mix.changed) > 40)
-                    if release:
-                        nemesis.upgrade()
-                    nemesis.back_up()
-                    nemesis.run(faults, seconds)
-            except RuntimeError as e:  # what the checker says may tell why
-                c.ok('the store comes through every fault', False, e)
-            judge(c, caller, audit(caller, checker.SETTLE_S - checker.DETECTION_S - OBSERVED_S))
-        outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
-        c.equal('every placement had files', {v.replication for v in h.volumes if v.copies and v.copies[0].content}, set(placements))
-        c.ok('dfs status exited 0 at times', h.greens)
-        c.equal('all end well', s.end(), {})
-        counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
-                              '(green statuses)': len(h.greens),
-                              '(green statuses without a recent fault)': len(checker.greens_after_detection(h))}.items()))
-        say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')
-        return counts
+        """Injects each fault once, in pairs where possible, however long that takes.  Then repeats them until `seconds` have passed."""
+        end, queue = time.monotonic() + seconds, self.plan.sample(faults, len(faults))
+        while not self.repeating or time.monotonic() < end:
+            one = queue.pop()
+            other = [f for f in queue if may_overlap(one, f)][:not self.repeating or self.plan.random() < PAIRED]
+            self.strike([one, *other])
+            queue = [f for f in queue if f not in other]
+            if not queue:
+                queue, self.repeating = self.plan.sample(faults, len(faults)), True

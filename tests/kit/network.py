@@ -126,7 +126,7 @@ class Preload(Network):
 
 
 def make_network():
-    """Before any thread is started.  WORLD=preload in the environment has root do without namespaces, too."""
-    kind = Namespaces if os.environ.get('WORLD') != 'preload' and Namespaces.possible() else Preload
+    """Call it before any thread is started.  With NETWORK=preload in the environment even root uses no namespaces."""
+    kind = Namespaces if os.environ.get('NETWORK') != 'preload' and Namespaces.possible() else Preload
     print(f'# faults by {kind.__name__.lower()}', flush=True)
     return kind()

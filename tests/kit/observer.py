@@ -6,9 +6,9 @@ import threading
 import time
 import traceback
 
-from kit import id_checker as checker
+from kit import checker
+from kit.checker import WRITTEN, Call, Grant, History, Holding, Status, Write
 from kit.client import ask, json_of, split_fid, volumes_of
-from kit.id_checker import WRITTEN, Call, Copy, Grant, History, Status, Write
 from kit.ledger import Ledger
 from kit.wait import PATIENCE_S, eventually
 
@@ -102,7 +102,7 @@ class Observer:
 
     def copies(self):
         """What the volume servers hold now."""
-        found = {Copy(n.volume, number, v['Collection'], 1 + sum(v['ReplicaPlacement'].values()))
+        found = {Holding(n.volume, number, v['Collection'], 1 + sum(v['ReplicaPlacement'].values()))
                  for n in self.g.servers() for number, v in volumes_of(n.volume).items()}
         self.history.copies |= found
         return found
@@ -152,7 +152,7 @@ class Observer:
         self.read_calls()
         self.read_leaders()
         h = self.history
-        found = checker.violations(h)
+        found = {rule.__doc__: x[:3] for rule, x in checker.violations(h, checker.MASTER_RULES).items()}
         c.ok(f'the checker finds nothing in {len(h.grants)} assigns, {len(h.writes)} writes and {len(h.statuses)} statuses',
              h.grants and h.writes and not found and not self.errors, f'{found} {self.errors}')
         c.equal('every file is read back', self.unreadable(), [])

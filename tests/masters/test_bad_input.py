@@ -18,9 +18,9 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric, raw
 from kit.cluster import Cluster
+from kit.master_faults import fill_until_felt
 from kit.network import make_network
 from kit.observer import KEY_BLOCK, Observer
-from kit.raft_nemesis import fill_until_felt
 from kit.system import run
 from kit.wait import PATIENCE_S
 

@@ -12,23 +12,23 @@ from kit.benchmark import Benchmark, complete_and_failed
 from kit.checks import Checks, seed_of
 from kit.cluster import Cluster
 from kit.files import sha256_of
+from kit.master_faults import MasterNemesis, run_master_nemesis
 from kit.network import make_network
 from kit.node import VolumeServer
 from kit.observer import Observer
-from kit.raft_nemesis import Nemesis, run_nemesis
 from kit.release import released_program
 from kit.system import ROOT, run, temp_folder
 
 
 def nemesis(c):
     with make_network() as network:
-        run_nemesis(c, o.dfs, network, SEED, o.seconds, [f for f in Nemesis.FAULTS if o.faults in f.__name__])
+        run_master_nemesis(c, o.dfs, network, SEED, o.seconds, [f for f in MasterNemesis.faults() if o.faults in f.__name__])
 
 
 def kills(c):
-    kinds = itertools.cycle([Nemesis.kill_and_start, Nemesis.kill_all, Nemesis.kill_and_start, Nemesis.kill_leader])
+    kinds = itertools.cycle([MasterNemesis.kill_and_start, MasterNemesis.kill_all, MasterNemesis.kill_and_start, MasterNemesis.kill_leader])
     with make_network() as network:
-        run_nemesis(c, o.dfs, network, SEED, faults=list(itertools.islice(kinds, o.rounds)))
+        run_master_nemesis(c, o.dfs, network, SEED, faults=list(itertools.islice(kinds, o.rounds)))
 
 
 def read_back(c, benchmark):

@@ -14,9 +14,9 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, seed_of
-from kit.nemesis import FAULTS, LAYOUTS, Nemesis, run_nemesis
 from kit.network import make_network
 from kit.release import BEFORE_SETS, released_program
+from kit.replica_faults import LAYOUTS, ReplicaNemesis, run_replica_nemesis
 from kit.system import ROOT, temp_folder, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
@@ -25,12 +25,12 @@ def one_round(folder):
     """Two in three begin with an upgrade."""
     weed = weed_binary() if o.weed else None
     release = released_program((BEFORE_SETS, '184e384')[SEED % 3]) if SEED % 3 < 2 and not weed else None
-    faults = [f for f in FAULTS if any(word in f.__name__ for word in o.faults.split(','))]
+    faults = [f for f in ReplicaNemesis.faults() if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a copy in a set with SeaweedFS answers before it is compared, and SeaweedFS is not kept away for long
-        faults = [f for f in faults if f not in (Nemesis.restore_backup, Nemesis.stop_all_and_one_stays_away)]
+        faults = [f for f in faults if f not in (ReplicaNemesis.restore_backup, ReplicaNemesis.stop_all_and_one_stays_away)]
     with make_network() as network:
-        counts = run_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, weed, release,
-                             folder)
+        counts = run_replica_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch,
+                                     weed, release, folder)
     (folder / 'counts').write_text(json.dumps(counts))
 
 

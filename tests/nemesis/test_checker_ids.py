@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""The checker of the cluster tests passes a good history, and finds each kind of violation that is put into it.
+"""The checker's rules for masters pass a good history, and find each kind of violation that is put into it.
 scale: full
 tier: quick"""
 import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import id_checker as checker
+from kit import checker
+from kit.checker import Call, Grant, History, Holding, Status, Write
 from kit.checks import Checks, arguments
-from kit.id_checker import Call, Copy, Grant, History, Status, Write
 
 arguments(__doc__)
 c = Checks()
@@ -23,7 +23,7 @@ def good():
     h = History()
     h.grants = [Grant(1, 'a', 1, 10, 1, 'p'), Grant(5, 'b', 100, 100, 2, 'q'), Grant(6, 'a', 11, 1, 1, 'p')]
     h.statuses = [OLD, OLD._replace(node='b', leads=False), NEW, OLD._replace(asked=7)]
-    h.copies = {Copy('s', 1, 'p', 1), Copy('s', 2, 'q', 2), Copy('t', 2, 'q', 2)}
+    h.copies = {Holding('s', 1, 'p', 1), Holding('s', 2, 'q', 2), Holding('t', 2, 'q', 2)}
     h.writes = [Write('1,01', [201]), Write('2,64', [503, 201])]
     h.calls = [Call('s', 1, 2, False), Call('s', 2, 2, True)]
     h.last = [NEW._replace(asked=9), FOLLOWER._replace(node='a')]
@@ -34,14 +34,14 @@ def finds(what, rule, change):
     h = good()
     change(h)
     tried.add(rule)
-    c.ok(what, rule.__doc__ in checker.violations(h), checker.violations(h))
+    c.ok(what, rule in checker.violations(h, checker.MASTER_RULES), checker.violations(h, checker.MASTER_RULES))
 
 
-c.equal('a good history', checker.violations(good()), {})
+c.equal('a good history', checker.violations(good(), checker.MASTER_RULES), {})
 finds('the same key', checker.keys_twice, lambda h: h.grants.append(Grant(8, 'b', 11, 1, 1, 'p')))
 finds('the last key of a range', checker.keys_twice, lambda h: h.grants.append(Grant(8, 'b', 199, 1, 1, 'p')))
 finds('a volume id in two collections', checker.volumes_twice, lambda h: h.grants.append(Grant(8, 'b', 50, 1, 1, 'q')))
-finds('a volume id on one server too many', checker.volumes_twice, lambda h: h.copies.add(Copy('t', 1, 'p', 1)))
+finds('a volume id on one server too many', checker.volumes_twice, lambda h: h.copies.add(Holding('t', 1, 'p', 1)))
 finds('a key at the last ceiling', checker.above_ceiling, lambda h: h.grants.append(Grant(8, 'b', 200, 1, 1, 'p')))
 finds('a volume id beyond the greatest', checker.above_ceiling, lambda h: h.grants.append(Grant(8, 'b', 50, 1, 3, 'r')))
 finds('a low ceiling after an election', checker.above_ceiling, lambda h: h.statuses.append(NEW._replace(asked=3, ceiling=10)))
@@ -56,5 +56,5 @@ finds('no leader at the end', checker.unequal_end, lambda h: h.last.pop(0))
 finds('nobody at the end', checker.unequal_end, lambda h: h.last.clear())
 for field, value in {'leads': True, 'term': 3, 'last': 8, 'applied': 6, 'digest': 'z', 'plans': 1}.items():
     finds(f'at the end one has {field} = {value}', checker.unequal_end, lambda h: h.last.append(FOLLOWER._replace(**{field: value})))
-c.equal('every rule was tried', tried, set(checker.RULES))
+c.equal('every rule was tried', tried, set(checker.MASTER_RULES))
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The checker of copies passes a good history, and finds each kind of violation that is put into it.
+"""The checker's rules for replicas pass a good history, and find each kind of violation that is put into it.
 scale: full
 tier: quick"""
 import os
@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import checker, dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Copy, Green, History, Request, Volume
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Replica, Request, Volume
 from kit.checks import Checks, arguments
 from kit.workload import bytes_of, version_in
 
@@ -28,11 +28,11 @@ def read(at, version, outcome=DONE, fid=KEPT):
 
 def copy(server, place='d/r', record=RECORD):
     content = {1: record} if record else {}
-    return Copy(server, *place.split('/'), content, dat.digest(content))
+    return Replica(server, *place.split('/'), content, dat.digest(content))
 
 
-def volume(*others, replication='001', foreign=False):
-    return [Volume(2, replication, [copy('a'), *others], foreign)]
+def volume(*others, replication='001', legacy=False):
+    return [Volume(2, replication, [copy('a'), *others], legacy)]
 
 
 def judged(what, rule, **more):
@@ -44,7 +44,7 @@ def judged(what, rule, **more):
     for name, value in more.items():
         setattr(h, name, getattr(h, name) + value)
     tried.add(rule)
-    c.equal(what + (' is found' if rule else ' passes'), list(checker.violations(h)), [rule] if rule else [])
+    c.equal(what + (' is found' if rule else ' passes'), list(checker.violations(h, checker.REPLICA_RULES)), [rule] if rule else [])
 
 
 judged('a good history', None)
@@ -88,7 +88,7 @@ judged('a volume that is gone', checker.wrong_at_the_end, requests=[write(1, 6, 
 judged('a missing record', checker.unequal_records, volumes=volume(copy('b', record=None)))
 for field, value in {'cookie': 1, 'body': b'\0\0\0\1x\1', 'checksum': 8, 'time_ns': 1001}.items():
     judged(f'another {field}', checker.unequal_records, volumes=volume(copy('b', record=RECORD._replace(**{field: value}))))
-judged('another time at SeaweedFS', None, volumes=volume(copy('b', record=RECORD._replace(time_ns=1))._replace(digest=None), foreign=True))
+judged('another time at SeaweedFS', None, volumes=volume(copy('b', record=RECORD._replace(time_ns=1))._replace(digest=None), legacy=True))
 for digest in (1, None):
     judged(f'the digest {digest}', checker.wrong_digests, volumes=volume(copy('b')._replace(digest=digest)))
 for rule, cases in {None: ['000', '010 d/s', '100 e/r', '011 d/s d/s', '111 d/r d/s e/r'],
@@ -97,7 +97,7 @@ for rule, cases in {None: ['000', '010 d/s', '100 e/r', '011 d/s d/s', '111 d/r 
         judged(f'{replication} in d/r and {places}', rule, volumes=volume(*map(copy, 'bcd', places), replication=replication))
 judged('a leftover', checker.leftovers, leftovers=['a: 1.cpd'])
 judged('a status that is not green', checker.unrest, unrest='a copy fills')
-c.equal('every rule was tried', tried, {None, *checker.RULES})
+c.equal('every rule was tried', tried, {None, *checker.REPLICA_RULES})
 data = bytes_of(KEPT, 7)
 c.equal('bytes tell their version', [version_in(KEPT, x) for x in (data, data[:-1], bytes_of(DELETED, 7), b'')], [7, *[GARBAGE] * 3])
 c.done()

@@ -144,7 +144,7 @@ def mistake(c, name):
     rule = CAUGHT_BY[name]
 
     def caught(caller):
-        findings = (audit(caller, MEND_S) if rule in checker.END_RULES else checker.violations(caller.history)).get(rule)
+        findings = (audit(caller, MEND_S) if rule in checker.END_RULES else checker.violations(caller.history, [rule])).get(rule)
         print(f'# {name}: {findings[0].text if findings else "did not show"}', flush=True)
         return findings
     c.ok(f'breaks "{rule.__doc__}"', any(play(MISTAKEN, name, caught) for _ in range(TRIES)))

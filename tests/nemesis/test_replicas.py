@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every kind of fault once against three masters and five volume servers under load (copies/nemesis.py).
+"""Every kind of fault once against three masters and five volume servers under load (kit/replica_faults.py).
 scale: full
 it waits"""
 import os
@@ -7,15 +7,15 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.nemesis import run_nemesis
 from kit.network import make_network
+from kit.replica_faults import run_replica_nemesis
 
 o = arguments(__doc__)
 checks = Checks()
 
 
 def nemesis(c):
-    run_nemesis(c, o.dfs, network, seed_of('nemesis'))
+    run_replica_nemesis(c, o.dfs, network, seed_of('nemesis'))
 
 
 with make_network() as network:

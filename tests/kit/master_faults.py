@@ -1,11 +1,11 @@
-"""Three `dfs server` under load meet one fault after the other.  While a majority lives it must hand out ids; after each fault the group
-must become whole by itself; at the end the checker reads all answers.  A seed fixes the faults and their lengths, not the timing."""
-import collections
-import random
+"""The faults for the Raft cluster: three `dfs server` nodes under load meet them one at a time.  While a majority lives it must assign
+ids, and after each fault the cluster must recover by itself.  Afterwards the checker reads every response."""
+import contextlib
 import time
 
 from kit.cluster import Cluster
-from kit.load import Load
+from kit.master_load import Load
+from kit.nemesis import Nemesis, fault, say
 from kit.observer import KEY_BLOCK, Observer
 from kit.system import run
 
@@ -13,12 +13,12 @@ OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
 SNAPSHOT_GAP = 1600  # more entries than a master keeps
 
 
-class Nemesis:
-    """A fault is given the leader and the two followers, and may leave nodes dead, frozen, cut off or full."""
+class MasterNemesis(Nemesis):
+    """A fault receives the leader and the two followers.  It may leave nodes dead, frozen, partitioned or with a full disk."""
 
-    def __init__(self, network, observer, seed):
-        self.network, self.w, self.g, self.rng = network, observer, observer.g, random.Random(seed)
-        self.spares = []
+    def __init__(self, network, observer, load, seed):
+        super().__init__(observer.g, network, seed)
+        self.w, self.g, self.load, self.spares = observer, observer.g, load, []
 
     def pause(self, most_s=1.0):
         time.sleep(self.rng.uniform(0, most_s))
@@ -29,49 +29,51 @@ class Nemesis:
             self.g.wait(f'an id from {n}', lambda: 'fid' in self.w.assign(n, 2 * KEY_BLOCK, timeout=5))
         self.pause()
 
-    def part(self, node, others, raft_only=False):
-        for n in others:
-            ports = (node.raft, n.raft) if raft_only else ()
-            self.network.cut(node, n, ports)
-            self.network.cut(n, node, ports)
-
     def steps_down(self, node):
         self.g.wait(f'{node} to lead no more', lambda: node.group().get('Role') == 'follower')
 
+    @fault('all')
     def kill_leader(self, leader, a, b):
         leader.kill()
         self.go_on(a, b)
 
+    @fault('all')
     def kill_follower(self, leader, a, b):
         a.kill()
         self.go_on(leader, b)
 
+    @fault('all')
     def kill_all(self, *nodes):
         for n in nodes:
             n.freeze()
         for n in nodes:
             n.kill()
 
+    @fault('all')
     def kill_and_start(self, *nodes):
         """Any of them, at any moment of the election or the start that the one before has caused."""
         for n in self.rng.choices(nodes, k=self.rng.randint(1, 3)):
             self.pause(0.7)
             n.restart()
 
+    @fault('all')
     def stop_leader(self, leader, a, b):
         assert leader.end() == 0, leader.log_text()[-3000:]
         self.go_on(a, b)
 
+    @fault('all')
     def freeze_leader(self, leader, a, b):
         leader.freeze()
         self.g.leader()
         self.go_on(a, b)
 
+    @fault('all')
     def freeze_follower(self, leader, a, b):
         a.freeze()
         self.go_on(leader, b)
         self.pause()
 
+    @fault('all')
     def freeze_all(self, *nodes):
         for n in nodes:
             n.freeze()
@@ -80,22 +82,26 @@ class Nemesis:
             self.pause(0.5)
             n.thaw()
 
+    @fault('all')
     def wipe_follower(self, leader, a, b):
         a.wipe().start()
         self.go_on(leader, b)
 
+    @fault('all')
     def cut_off_leader(self, leader, a, b, raft_only=False):
-        self.part(leader, (a, b), raft_only)
+        self.partition(leader, (a, b), raft_only=raft_only)
         self.g.leader([a, b])
         self.steps_down(leader)
         self.go_on(a, b)
 
+    @fault('all')
     def cut_leader_from_masters(self, *nodes):
         """It still reaches every volume server."""
         self.cut_off_leader(*nodes, raft_only=True)
 
+    @fault('all')
     def cut_one_link(self, leader, a, b):
-        self.part(leader, [a])
+        self.partition(leader, [a])
         time.sleep(1)
         self.go_on(b)
 
@@ -106,37 +112,44 @@ class Nemesis:
         self.steps_down(leader)
         self.go_on(a, b)
 
+    @fault('all')
     def deafen_leader(self, leader, a, b):
         self.cut_one_way([(a, leader), (b, leader)], leader, a, b)
 
+    @fault('all')
     def mute_leader(self, leader, a, b):
         self.cut_one_way([(leader, a), (leader, b)], leader, a, b)
 
+    @fault('all')
     def fill_disk_of_leader(self, full, a, b):
         fill_until_felt(self.network, self.w, [full])
         self.go_on(a, b)
 
+    @fault('all')
     def fill_disk_of_follower(self, leader, a, b):
         self.fill_disk_of_leader(a, leader, b)
 
+    @fault('all')
     def leave_follower_behind(self, leader, a, b):
         """So far that it needs a snapshot."""
         last = self.g.wait('a status', leader.group)['LastIndex']
-        self.part(a, (leader, b), raft_only=True)
+        self.partition(a, (leader, b), raft_only=True)
         for index in range(last, last + SNAPSHOT_GAP + 1, 100):  # in steps, so that a slow machine only takes longer
             self.g.wait('a longer log', lambda: move_log(self.w, leader, 50) and leader.group().get('LastIndex', 0) > index)
 
+    @fault('all')
     def several_at_once(self, *nodes):
         """Nothing is waited for, and there may be no majority."""
         def start(n, _):
             return n.thaw() if n.running else n.start()
-        blows = [self.network.cut, lambda n, other: self.part(n, [other], raft_only=True), lambda *_: self.network.heal(), start, start,
+        actions = [self.network.cut, lambda n, other: self.partition(n, [other], raft_only=True), lambda *_: self.network.heal(), start, start,
                  lambda n, _: n.kill(), lambda n, _: n.restart(), lambda n, _: n.running and n.freeze(), lambda n, _: self.network.fill(n),
                  lambda n, other: run([n.dfs, 'cluster', 'transfer', '-master=' + n.full, other.master], timeout=0.3)]
-        for blow in self.rng.choices(blows, k=12):
-            blow(*self.rng.sample(nodes, 2))
+        for action in self.rng.choices(actions, k=12):
+            action(*self.rng.sample(nodes, 2))
             self.pause(0.6)
 
+    @fault('all')
     def five_and_back(self, leader, a, b):
         """Five bear the loss of two."""
         g = self.g
@@ -157,18 +170,18 @@ class Nemesis:
             g.settled()
             n.restart()
 
-    FAULTS = (kill_leader, kill_follower, kill_all, kill_and_start, stop_leader, freeze_leader, freeze_follower, freeze_all, wipe_follower,
-              cut_off_leader, cut_leader_from_masters, cut_one_link, deafen_leader, mute_leader, fill_disk_of_leader,
-              fill_disk_of_follower, leave_follower_behind, several_at_once, five_and_back)
+    def inject(self, f, lasting):
+        followers = self.rng.sample(self.g.others(self.leader), 2)
+        say(f'{f.__name__}: the leader is {self.leader}, the followers are {followers}')
+        super().inject(f, lasting, self.leader, *followers)
 
-    def strike(self, fault):
-        leader = self.g.leader()
-        followers = self.rng.sample(self.g.others(leader), 2)
-        print(f"# {time.strftime('%H:%M:%S')} {fault.__name__}: {leader} leads {followers}", flush=True)
-        fault(self, leader, *followers)
-        self.network.heal()
+    @contextlib.contextmanager
+    def round(self, faults):
+        yield
         for n in self.g.start().nodes:
             n.thaw()
+        self.load.tidy()
+        self.w.call_as_deposed(self.rng.choice(self.g.nodes))
 
 
 def move_log(observer, node, assigns):
@@ -186,27 +199,23 @@ def fill_until_felt(network, observer, nodes):
     observer.g.wait('word of the full disk', felt)
 
 
-def run_nemesis(c, dfs, network, seed, seconds=0, faults=Nemesis.FAULTS):
+def run_master_nemesis(c, dfs, network, seed, seconds=0, faults=None):
     """Each of the faults once, however long that takes, and more of them until the time is over."""
     with Cluster(dfs, 0, 'server', OPTIONS) as g, Observer(g).watch() as w:
         for _ in range(3):
             network.add(g)
         g.start().settled()
         w.use()
-        nemesis, load, began = Nemesis(network, w, seed), Load(w, seed), time.monotonic()
-        done, deck = [], []
-        while len(done) < len(faults) or time.monotonic() < began + seconds:
-            deck = deck or nemesis.rng.sample(faults, len(faults))
-            done.append(deck[-1].__name__)
-            nemesis.strike(deck.pop())
-            load.tidy()
-            w.call_as_deposed(nemesis.rng.choice(g.nodes))
+        load, began = Load(w, seed), time.monotonic()
+        nemesis = MasterNemesis(network, w, load, seed)
+        nemesis.run(nemesis.faults() if faults is None else faults, seconds)
         w.stop()
         load.tidy()
         w.judge(c)
         h = w.history
         c.ok('the logs tell of the leaders', h.logged_leaders)
         c.ok('volumes were made, and calls of old terms refused', {x.carried_out for x in h.calls} == {True, False})
-        print(f'# seed {seed}, {time.monotonic() - began:.0f} s, {len(done)} faults, term {max(s.term for s in h.statuses)}, '
-              f'{max(s.last for s in h.statuses)} entries, {len({x.volume for x in h.copies})} volumes, '
-              f'{sum(len(x.statuses) > 1 for x in h.writes)} writes retried: {dict(collections.Counter(done))}', flush=True)
+        print(f'# seed {seed}, {time.monotonic() - began:.0f} s, {sum(nemesis.counts.values())} faults, '
+              f'term {max(s.term for s in h.statuses)}, {max(s.last for s in h.statuses)} entries, '
+              f'{len({x.volume for x in h.copies})} volumes, '
+              f'{sum(len(x.statuses) > 1 for x in h.writes)} writes retried: {dict(nemesis.counts)}', flush=True)

@@ -5,8 +5,8 @@ import random
 import threading
 import time
 
+from kit.checker import WRITTEN, Write
 from kit.client import ask
-from kit.id_checker import WRITTEN, Write
 from kit.observer import KEY_BLOCK, RETRY_AFTER_S
 
 ASK_S = 5  # a master that is frozen or cut off holds a client up no longer
