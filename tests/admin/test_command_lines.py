@@ -18,7 +18,7 @@ from kit.client import get, get_json, nodes_of
 from kit.node import Server
 from kit.process import Process
 from kit.system import free_port, run, temp_folder
-from kit.wait import wait_for
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -65,7 +65,7 @@ def ends(name, status, words, says=None, folder=None, env=None):
 def runs(name, words, folder=None):
     """The daemon starts with that, and ends as it should when told to."""
     d = Daemon(words, re.sub(r'\W+', '-', name), folder)
-    started = d.says(': master at ' if words[0] == 'master' else ': volume server at ')
+    started = eventually(d.listens) and d.says(': master at ' if words[0] == 'master' else ': volume server at ')
     status = d.end()
     c.ok(name, started and status == 0, f'exit {status}: {d.log_text()[-400:]}')
 

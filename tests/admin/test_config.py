@@ -18,7 +18,7 @@ from kit.client import get, get_json
 from kit.node import Server
 from kit.strace import thread_names
 from kit.system import ROOT, free_port, run, temp_folder
-from kit.wait import PATIENCE_S, wait_for
+from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -128,7 +128,7 @@ def reloading(c):
         c.ok(f'{wrong!r} changes nothing', 'not reloaded' in s.reload(wrong) and s.scrub_days() == 2)
     c.ok('the log has the line', s.says('dfs.ini:2: unknown option'))
     s.reload(f'slowMs = 1\naccessLog = {folder}/access')
-    wait_for('a slow request in the log', lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1])
+    c.ok('a slow request is logged', eventually(lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1]))
     wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(folder, 'access').read_text())
     c.equal('a line that is gone is the default again', (s.reload('logLevel = error'), s.scrub_days()), ('STATUS=options reloaded', 14))
     s.reload('logLevel = error')  # the one before has ended
@@ -149,7 +149,7 @@ def one_loop_stands_still(c):
         os.waitpid(thread, ANY_THREAD)
         for _ in range(2):  # the first round takes the signs from before
             count = s.log_text().count(f"'{name}' is not responding")
-            wait_for('the log', lambda name=name, count=count: s.log_text().count(f"'{name}' is not responding") > count + 1)
+            c.ok(f'the log names {name}', eventually(lambda: s.log_text().count(f"'{name}' is not responding") > count + 1))
             signs = []
             while select.select([s.socket], [], [], 0)[0]:
                 signs.append(s.hear())

@@ -18,7 +18,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import BINARY, Client, ask, metric, nodes_of, vacuum
+from kit.client import BINARY, Client, ask, metric, nodes_of, vacuum, volumes_of
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.network import preloaded
@@ -184,7 +184,7 @@ def a_vacuum_comes_in_between(c):
         with subprocess.Popen([o.dfs, 'undo', '-master=' + s.masters, '-since=1h'], stdout=into) as tool, open(out, 'rb') as said:
             os.close(into)
             s.wait('its start', lambda: v.read(fids[0]) != 404)
-            s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.log_text())
+            s.wait('the vacuum', lambda: [vacuum(s[0].master)] and any(x['CompactRevision'] for x in volumes_of(v.volume).values()))
             left, before = [fid for fid in fids[:150] if v.read(fid) == 404], bytes_read()
             c.ok('the rest comes back', left and b'150 single files came' in said.read() and tool.wait() == 0)
         c.ok('at little cost', bytes_read() - before < len(left) * 17 * len(fids), bytes_read() - before)
@@ -215,7 +215,7 @@ def a_sister_is_away_for_a_moment(c):
         b.end()
         s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master) and a.read(fid) == b'second')
         tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
-        s.wait('a refusal', lambda: tool.log_text() or tool.p.poll() is not None)
+        s.wait('a refusal', lambda: tool.output() or tool.p.poll() is not None)
         b.start()
         expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is back')
         c.equal('on both', everywhere(s, fid), [b'first'] * 2)
@@ -382,7 +382,8 @@ def a_snapshot_holds_the_room(c):
         v.freeze()  # while the free space changes it cannot tell what a removal has freed
         pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
         v.thaw()
-        s.wait('a look at the space', lambda: 'is low on space' in v.log_text() and 'frees no space' in v.log_text())
+        s.wait('the removal of two trash segments', lambda: len(os.listdir(attic)) <= 2)
+        c.ok('the log says why no more are removed', v.says('is low on space') and v.says('frees no space'))
         c.equal('two have gone', len(os.listdir(attic)), 2)
         shutil.rmtree(snapshot)
         s.wait('that the rest makes room', lambda: not os.listdir(attic))
@@ -400,7 +401,8 @@ def the_clock_jumps_a_month(c):
             f.write(struct.pack('q', 30 * 86400))
         vacuum_away(s, noise(101))
         for what in 'both are kept', 'also by a start':
-            s.wait('the line', lambda: 'clock has jumped' in v.last_log_text() and v.read(fids[0]) == 404)
+            s.wait('the volume', lambda: v.read(fids[0]) == 404)
+            c.ok('the jump of the clock is logged', v.says('clock has jumped'))
             c.equal(what, [v.read(fid + '?readDeleted=true') for fid in fids], [noise(100), noise(101)])
             v.restart()
 

@@ -12,7 +12,7 @@ import time
 import report
 from servers import ROOT
 
-from kit.client import vacuum
+from kit.client import vacuum, volumes_of
 from kit.cluster import ReplicaCluster
 from kit.system import temp_folder
 
@@ -59,8 +59,9 @@ def measure(s, saved, days):
     os.sync()
     v.start(f'-undoDays={days}')
     s.wait('the volume', lambda: v.read('1,7fffffff00000001') == 404 and s.listed(1))
+    revision = volumes_of(v.volume)[1]['CompactRevision']
     before = cpu_ms(v)
-    s.wait('the vacuum', lambda: [vacuum(s[0].master)] and 'committed' in v.last_log_text())
+    s.wait('the vacuum', lambda: [vacuum(s[0].master)] and volumes_of(v.volume)[1]['CompactRevision'] > revision)
     used_ms, peak = cpu_ms(v) - before, memory(v, 'VmHWM')
     v.end()
     v.start(f'-undoDays={days}')

@@ -13,7 +13,7 @@ from kit.client import get, vacuum
 from kit.ledger import Ledger, Storm
 from kit.node import Server
 from kit.system import FIXTURES
-from kit.wait import eventually, wait_for
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -43,7 +43,7 @@ c.ok('it says that it stopped cleanly', 'stopped cleanly' in s.log_text(), s.log
 
 s2 = Server(o.dfs, folder=s.folder, ports=s.ports, name='again',
             options=['-volume.fileSizeLimitMB=8', '-volume.max=100', '-master.volumeSizeLimitMB=64'])
-wait_for('all volumes', lambda: 'index rows applied' in s2.log_text())
+s2.wait_loaded()
 c.equal('after the restart all reads back', ledger.wrong(s2.volume)[:3], [])
 c.equal('nothing to repair after a clean stop', s2.warnings(), [])
 c.ok('no bytes were cut', not [f for f in os.listdir(s.data) if '.cut-' in f], os.listdir(s.data))

@@ -1,4 +1,4 @@
-"""The end of a run: collects what every server has for the checker, and tells of violations so that their cause can be found."""
+"""The end of a run: collects each server's replicas for the checker, and reports violations with the evidence for their cause."""
 import collections
 import contextlib
 import os
@@ -22,7 +22,7 @@ def leftovers(server):
 
 
 def copies_of(s, server):
-    """A copy is a .dat, whatever the masters say.  SeaweedFS sets none aside: a replaced one is unmounted, and its files stay."""
+    """A replica is a .dat, whatever the masters say.  SeaweedFS has no quarantine: a replaced replica is unmounted, and its files stay."""
     if server.dfs == s.dfs:
         return server.made_dats()
     mounted = {x['Id'] for x in server.status(PATIENCE_S)['Volumes'] or []}
@@ -30,7 +30,7 @@ def copies_of(s, server):
 
 
 def look_at_disks(s, h):
-    """The masters must name the servers that have copies."""
+    """Reads every replica into the history.  A lookup must name exactly the servers that hold one."""
     h.unrest, h.volumes = s.not_converged(), []
     h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
     dats, said, sets = {v: copies_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
@@ -60,7 +60,7 @@ def read_everything(caller):
 
 
 def audit(caller, seconds=checker.SETTLE_S):
-    """With the clients at rest: gives the store so long to put all in order, then reads every file; the violations."""
+    """Call it with the clients stopped.  Gives the cluster that long to converge, then reads every file.  Returns the violations."""
     h, began = caller.history, time.monotonic()
     rules = [rule for rule in checker.END_RULES if rule is not checker.wrong_at_the_end]
     while True:

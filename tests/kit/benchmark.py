@@ -1,4 +1,4 @@
-"""`dfs benchmark` against a group, for as long as something is done to it."""
+"""`dfs benchmark`, run once or as the load on a cluster while a test changes that cluster."""
 import re
 import signal
 

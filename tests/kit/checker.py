@@ -138,8 +138,8 @@ def unequal_end(h):
 # ---- the replicas ----
 
 def may_be_read(writes, read):
-    """The versions that no acknowledged write had replaced when the read began.  A write without an answer may still be under way.
-    A read that is marked stale may show any version, but never say that there is none."""
+    """The versions that no acknowledged write had replaced when the read began.  A write without a response may still be in flight.  A read
+    that is marked stale may return any version, but never 404."""
     begun = [w for w in writes if w.began < read.ended and w.outcome != DECLINED]
     if read.outcome == STALE:
         return {w.version for w in begun} - {GONE}
@@ -192,7 +192,7 @@ def unnoticed_disks(h):
 
 
 def wrong_at_the_end(h):
-    """at the end every file is right on every member, and no delete is back"""
+    """at the end every file is correct on every replica, and no deleted file is back"""
     yield from misreads(h, h.last_reads)
     yield from (Finding(str(r), r.fid) for r in h.last_reads if r.outcome != DONE)
     acknowledged = {r.fid for r in h.requests if r.kind == 'write' and r.outcome == DONE}
@@ -200,7 +200,7 @@ def wrong_at_the_end(h):
 
 
 def unequal_records(h):
-    """the records of all copies are equal byte for byte"""
+    """the records of all replicas are equal byte for byte"""
     fids = {dat.key_of(r.fid): r.fid for r in h.last_reads}
     for v in h.volumes:
         if v.legacy:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each copy is only read
@@ -220,7 +220,7 @@ def wrong_digests(h):
 
 
 def is_placed(replication, copies):
-    """xyz: z + 1 copies in one rack, y in other racks of its data center, x in other data centers; each of these in one of its own."""
+    """xyz: z + 1 replicas in one rack, y in other racks of its data center, and x in other data centers, one in each."""
     x, y, z = map(int, replication)
     return len(copies) == x + y + z + 1 and any(
         len({c.server for c in copies if (c.center, c.rack) == (main.center, main.rack)}) == z + 1 and
@@ -228,7 +228,7 @@ def is_placed(replication, copies):
 
 
 def misplaced(h):
-    """no volume lacks a copy, has one too many or in the wrong place"""
+    """no volume is under-replicated, over-replicated or misplaced"""
     return [Finding(f'volume {v.id}, {v.replication}: {[c[:3] for c in v.copies]}', volume=v.id)
             for v in h.volumes if not is_placed(v.replication, v.copies)]
 
@@ -239,7 +239,7 @@ def leftovers(h):
 
 
 def unrest(h):
-    """masters and members say that all is in order"""
+    """masters and volume servers report that the cluster has converged"""
     return [Finding(h.unrest)] if h.unrest else []
 
 

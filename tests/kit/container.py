@@ -32,7 +32,7 @@ def remove_cgroup(top):
 
 
 class Container(contextlib.ExitStack):
-    """A host of `world`, the Namespaces of cluster/world.py, which ends it."""
+    """A host in `network`, which is a Namespaces object and stops the container when it closes."""
 
     def __init__(self, network):
         super().__init__()

@@ -16,7 +16,7 @@ class Record(collections.namedtuple('Record', 'offset key cookie body checksum t
 
     @property
     def version(self):
-        """What must be equal on all copies."""
+        """The fields that must be equal on all replicas."""
         return self._replace(offset=0)
 
     def __repr__(self):
@@ -54,7 +54,7 @@ def last_records(path):
 
 
 def content(path):
-    """{key: version} of the live needles: equal for copies that agree."""
+    """{key: version} of the live needles.  It is equal for consistent replicas."""
     return {key: r.version for key, r in last_records(path).items() if not r.deletes}
 
 

@@ -1,4 +1,4 @@
-"""What `dfs status`, /cluster/health or /health, the page, the metrics and /readyz say, held against one another."""
+"""Checks that `dfs status`, /cluster/health or /health, the web UI, the metrics and /readyz agree with one another."""
 import html
 import os
 import re
@@ -17,7 +17,7 @@ def plain(text):
 
 
 class HealthCheck:
-    """Of a Cluster.  site: a tls_kit.Site, where it has TLS.  `seconds` has how long each state took to be told by all."""
+    """Checks one Cluster.  `site` is its tls.Site if it has TLS.  `seconds` lists how long each state took to show everywhere."""
     seconds = []  # noqa: RUF012
 
     def __init__(self, c, cluster, site=None):
@@ -66,7 +66,7 @@ class HealthCheck:
             status, said = self.status()
             return status == verdict and all(w in said for w in words)
         try:
-            self.cluster.wait('the story', agreed)
+            self.cluster.wait('all reports to agree', agreed)
         except RuntimeError as e:
             raise RuntimeError(f'wanted {VERDICTS[verdict]}, {kinds}, {words}; but {said}') from e
         self.seconds.append(took := time.monotonic() - began)

@@ -1,5 +1,5 @@
-"""A volume server behind a door that looks at its requests and may change them, or its answers: how the others see a server that
-stores something else than it was sent, or that is of another make."""
+"""An HTTP proxy in front of a volume server that records requests and may change them or their responses.  It simulates a server that stores
+other bytes than it was sent, or another implementation."""
 import http.client
 import http.server
 import threading

@@ -39,7 +39,7 @@ def legacy_proof(key, method, target):
 
 
 class Keys:
-    """A folder in which `dfs key new` has run; `env` lets tokens outlast a slow machine."""
+    """A directory in which `dfs key new` has run.  `env` makes tokens outlast a slow machine."""
 
     def __init__(self, dfs):
         self.dfs, self.folder = dfs, temp_folder()

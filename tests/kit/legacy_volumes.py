@@ -1,4 +1,4 @@
-"""Volumes as an older program would have left them: without a set, a checkpoint or a digest."""
+"""Volumes as an older release would have left them: without a replica set, a checkpoint or a digest."""
 import json
 import pathlib
 import shutil

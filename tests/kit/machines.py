@@ -1,4 +1,4 @@
-"""Gives each node of a Store a machine of its own in a world (cluster/world.py): an address, a disk and a clock that can fail."""
+"""Gives each node of a Cluster a machine of its own in a Network: an address, a disk and a clock that can fail."""
 import contextlib
 import fcntl
 import os
@@ -14,7 +14,7 @@ EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
 
 
 class Machines(contextlib.ExitStack):
-    """Loop devices are mounted in the world's own namespace, and the kernel detaches each with its mount, however the test ends."""
+    """Loop devices are mounted in the network's private namespace, so the kernel detaches them however the test ends."""
 
     def __init__(self, network):
         super().__init__()

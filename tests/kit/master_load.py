@@ -1,4 +1,4 @@
-"""A light, steady load on a group, which goes on whatever happens to the nodes: files, ranges of keys that move the log, growths."""
+"""A light, steady load on the masters that continues through faults: files, key ranges that advance the Raft log, and volume growth."""
 import collections
 import itertools
 import random
@@ -15,7 +15,7 @@ COLLECTIONS_MAX = 20  # between two calls of tidy()
 
 
 class Load:
-    """It ends with its witness."""
+    """Its threads stop with its observer."""
 
     def __init__(self, observer, seed):
         self.w, self.g, self.rng = observer, observer.g, random.Random(seed)
@@ -27,7 +27,7 @@ class Load:
         observer.every(GROW_EVERY_S, self.grow)
 
     def any_node(self):
-        """Frozen ones too: what waits in their sockets is what they answer first."""
+        """Frozen nodes are included, because they serve the requests queued in their sockets first when they resume."""
         return self.rng.choice(self.g.nodes[:])
 
     def write(self, collection=''):

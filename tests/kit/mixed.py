@@ -1,7 +1,6 @@
-"""Stores of dfs and the real weed in any mix, and calls of SeaweedFS's VolumeServer service.
-
-weed fetches no volume from a loopback address.  So a script that imports this moves into a network of its own, where the volume servers
-have another.  Where it may not, WEED_FETCHES is false."""
+"""Clusters of dfs and SeaweedFS in any mix, and calls of SeaweedFS's VolumeServer service.  SeaweedFS fetches no volume from a loopback
+address, so importing this module moves the script into a network namespace where the volume servers have another address.  If that is not
+permitted, WEED_FETCHES is false."""
 import atexit
 import subprocess
 
@@ -28,7 +27,7 @@ class RpcError(Exception):
 
 
 def call(server, method, *requests):
-    """The fields of each answer."""
+    """The fields of each response."""
     options = [('grpc.max_receive_message_length', 64 << 20), ('grpc.use_local_subchannel_pool', 1)]
     with grpc.insecure_channel(f'{server.host}:{server.grpc}', options) as channel:
         try:

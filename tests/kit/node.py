@@ -9,7 +9,7 @@ from kit import dat
 from kit.client import BINARY, ask, get, json_of, nodes_of
 from kit.process import Process
 from kit.system import free_port, temp_folder
-from kit.wait import PATIENCE_S, wait_for
+from kit.wait import PATIENCE_S
 
 STATUS_TIMEOUT_S = 3
 
@@ -89,10 +89,6 @@ class Node(Process):
 
     def status(self, timeout=STATUS_TIMEOUT_S):
         return self.get('/status' if self.kind == 'volume' else '/cluster/status', timeout)
-
-    def wait(self, what, test, seconds=PATIENCE_S):
-        """wait_for() that fails at once if the daemon exits."""
-        return wait_for(what, lambda: self.must_live() or test(), seconds)
 
     # ---- masters ----
 

@@ -1,4 +1,4 @@
-"""A client of a group that notes every answer for the checker."""
+"""A client of the masters that records every response for the checker."""
 import json
 import re
 import subprocess
@@ -62,7 +62,7 @@ class Observer:
         return self
 
     def assign(self, node, count=1, collection='', timeout=PATIENCE_S):
-        """One try; the answer, which has 'fid' or perhaps 'error'."""
+        """Makes one attempt.  Returns the response, which has 'fid' or perhaps 'error'."""
         a = node.assign(f'count={count}&collection={collection}&dataSize=1', timeout)
         if 'fid' in a:
             volume, key, _ = split_fid(a['fid'])

@@ -1,11 +1,16 @@
 """The class that starts, signals and stops every long-running program of a test."""
+import contextlib
+import glob
 import os
+import pathlib
 import re
 import signal
 import subprocess
 
 from kit.system import kill_at_exit
 from kit.wait import PATIENCE_S, eventually, wait_for
+
+TCP_LISTEN = '0A'  # the state in /proc/net/tcp
 
 
 def daemon_environment(extra=None):
@@ -84,7 +89,7 @@ class Process:
         SIGPIPE.  So the reload has ended when a SIGPIPE that was sent after it is no longer pending."""
         self.p.send_signal(signal.SIGHUP)
         self.p.send_signal(signal.SIGPIPE)
-        wait_for('the reload', lambda: self.must_live() or not int(self.proc_status('ShdPnd'), 16) & 1 << signal.SIGPIPE - 1)
+        self.wait('the reload', lambda: not int(self.proc_status('ShdPnd'), 16) & 1 << signal.SIGPIPE - 1)
 
     # ---- state ----
 
@@ -97,6 +102,18 @@ class Process:
     def proc_status(self, field):
         with open(f'/proc/{self.pid}/status') as f:
             return re.search(field + r':\s+(\w+)', f.read())[1]
+
+    def listens(self, port=None):
+        """Whether the program has a listening TCP socket, on that port if one is given.  No connection is made."""
+        with contextlib.suppress(OSError):  # the program may close a descriptor, or exit
+            own = {os.readlink(path) for path in glob.glob(f'/proc/{self.pid}/fd/*')}
+            rows = [x.split() for path in glob.glob(f'/proc/{self.pid}/net/tcp*') for x in pathlib.Path(path).read_text().splitlines()[1:]]
+            return any(x[3] == TCP_LISTEN and f'socket:[{x[9]}]' in own and port in (None, int(x[1][-4:], 16)) for x in rows)
+        return False
+
+    def wait(self, what, test, seconds=PATIENCE_S):
+        """wait_for() that fails at once if the program exits."""
+        return wait_for(what, lambda: self.must_live() or test(), seconds)
 
     def rss_mb(self, what='VmHWM'):
         return int(self.proc_status(what)) / 1024
@@ -115,6 +132,10 @@ class Process:
     def last_log_text(self):
         """The output of the latest start."""
         return self.log_from(self.log_start)
+
+    def output(self):
+        """What a tool has printed so far.  Unlike a daemon's log this is its result, so a test may wait for it."""
+        return self.log_text()
 
     def warnings(self):
         """The warnings and errors of the latest start.  Reports of slow flushes are left out, because they depend on the machine."""

@@ -40,7 +40,7 @@ def stop(node):
 
 
 def bearable_losses(node):
-    """All of its files but those of volumes with one copy."""
+    """All files of the node except those of unreplicated volumes."""
     single = {path.stem for path in node.made_dats().values() if dat.replication(path) == '000'}
     return [path for path in pathlib.Path(node.data).rglob('*') if path.is_file() and path.stem not in single]
 
@@ -99,7 +99,7 @@ class ReplicaNemesis(Nemesis):
 
     @fault()
     def kill_server_for_long(self):
-        """Its copies are made elsewhere."""
+        """The server stays offline until its replicas are rebuilt elsewhere."""
         node, back = self.any_server().kill(), time.monotonic() + REPAIR_DELAY_S + self.rng.uniform(3, 5)
         yield
         time.sleep(max(0, back - time.monotonic()))
@@ -324,7 +324,7 @@ class ReplicaNemesis(Nemesis):
 
     @fault('replicas', harms=False)
     def drain(self):
-        """The first server whose copies have another place.  The other fault may strike it, too."""
+        """Drains the first server whose replicas fit elsewhere.  The other fault may hit that server too."""
         for v in self.s.volume_nodes:
             if not v.dats():
                 ask(self.leader.master, f'/vol/grow?count=1&replication=000&dataNode={v.volume}')
@@ -340,7 +340,7 @@ class ReplicaNemesis(Nemesis):
         self.counts['(servers drained)'] += 1
 
     def upgrade(self):
-        """From the release, one process after the other, in any order.  No member is replaced meanwhile: the release knows no leases."""
+        """Upgrades one process at a time, in random order.  No replica is replaced meanwhile, because the release has no leases."""
         for node in self.plan.sample(self.s.everybody(), len(self.s.everybody())):
             time.sleep(self.plan.uniform(1, 3))
             say(f'upgrade {node}')
@@ -396,8 +396,8 @@ class ReplicaNemesis(Nemesis):
 
 
 def settled_beside_seaweedfs(s, weed, copies):
-    """With SeaweedFS in a set, a difference stays where nothing tells which version is right.  So does a replaced copy with files that
-    may have been deleted since, until somebody does what the status says."""
+    """With SeaweedFS in a replica set, an inconsistency stays when nothing shows which version is correct.  A replaced replica with files
+    that may have been deleted since stays too, until an operator follows the advice of the status."""
     for volume_id, url in re.findall(r'Volume (\d+) keeps its replica on (\S+): it has more files', ' '.join(copies.get('Story', []))):
         say(f'the copy of volume {volume_id} on {s.at(url)} is removed by hand')
         subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].folder, timeout=PATIENCE_S,

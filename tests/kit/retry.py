@@ -1,5 +1,5 @@
-"""For checks of who may do what, at volumes with two copies.  While a sister stands still for a second, as on a busy machine, a server
-refuses a request and says to try again."""
+"""For access-control checks on replicated volumes.  While a peer stalls for a second, as on a busy machine, a server rejects a request and
+tells the client to try again."""
 import time
 
 from kit.wait import PATIENCE_S

@@ -1,4 +1,4 @@
-"""A network between two programs that a test can break: a relay of bytes that cuts, or loses, what comes after so many."""
+"""A TCP proxy between two programs that can break the connection, or drop its bytes, after a given number of bytes."""
 import socket
 import struct
 import threading

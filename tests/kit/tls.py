@@ -22,7 +22,7 @@ def dial(addr, source=None):
 
 
 class Site:
-    """A folder with security.toml: what is started in it has TLS, with the certificate of the first node."""
+    """A directory with a security.toml.  Programs started in it use TLS, with the certificate of the first node."""
 
     def __init__(self, dfs, *nodes):
         self.dfs, self.folder = dfs, temp_folder()
@@ -81,9 +81,9 @@ class Site:
 
     def server(self, *options, env=None):
         s = Server(self.dfs, self.folder, options, env, wait=False)
-        wait_for('the server', lambda: s.p.poll() is not None or 'connected to master' in s.log_text())
-        if s.p.poll() is not None:
-            raise RuntimeError(s.log_text())
+        probe = self.context('tls')  # the port may demand a client certificate, and the server's may be for another name
+        probe.check_hostname = False
+        s.wait('the server', lambda: self.ask(s.volume, '/readyz', context=probe)[0] == 200)
         return s
 
 

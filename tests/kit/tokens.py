@@ -1,4 +1,4 @@
-"""For stores with keys: tokens and certificates that dfs has not made, and a security.toml for dfs and SeaweedFS alike."""
+"""For clusters with keys: tokens and certificates that dfs did not create, and a security.toml for both dfs and SeaweedFS."""
 import base64
 import hmac
 import json

@@ -1,4 +1,4 @@
-"""Clients that note every request for the checker.  A file names its fid and version, and the rest of its bytes follow from these."""
+"""Clients that record every request for the checker.  A file begins with its fid and version, which determine the rest of its bytes."""
 import contextlib
 import itertools
 import os
@@ -164,7 +164,7 @@ class Workers:
 
 
 def watch_machine(history, stretches):
-    """A Crowd that notes standstills as faults, and may stretch the time limits by the load of a processor."""
+    """Workers that record stalls of the test machine as faults, and may stretch the time limits by the load per processor."""
     last = time.monotonic()
 
     def look(_):
@@ -180,7 +180,7 @@ def watch_machine(history, stretches):
 
 
 class StatusCheck:
-    """A step for a Crowd: runs `dfs status`.  When that exits 0, it writes a new file with each placement and reads it back."""
+    """A step for Workers: runs `dfs status`.  If that exits with 0, writes a new file with each placement and reads it back."""
 
     def __init__(self, caller, placements):
         self.caller, self.s, self.placements = caller, caller.s, placements
@@ -205,7 +205,7 @@ class StatusCheck:
 
 
 class Mix:
-    """A step for a Crowd: a new file, an overwrite, a delete or a read.  All share the files, and like those that changed lately."""
+    """A step for Workers: a new file, an overwrite, a delete or a read.  All workers share the files and prefer recently changed ones."""
 
     def __init__(self, caller, placements):
         self.caller, self.s, self.placements, self.changed = caller, caller.s, placements, []
@@ -228,7 +228,7 @@ class Mix:
             self.changed.append(fid)
 
     def ours(self):
-        """Other programs answer 404 when they cannot tell."""
+        """The dfs servers.  Other programs respond with 404 when they cannot tell."""
         return [v for v in self.s.volume_nodes if v.dfs == self.s.dfs]
 
     def change(self, rng, fid, how):

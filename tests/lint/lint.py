@@ -23,6 +23,7 @@ import tempfile
 import csource
 import links
 import options
+import script_rules
 
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
@@ -451,6 +452,16 @@ def check_python(t):
                        check=False)
     if p.returncode != 0:
         yield from (p.stdout + p.stderr).splitlines()
+
+
+def check_scripts(t):
+    """test scripts wait for a state and not for a log, and run every case that they define"""
+    for path in glob.glob('tests/*/test_*.py', root_dir=ROOT) + glob.glob('tests/kit/*.py', root_dir=ROOT):
+        with open(os.path.join(ROOT, path)) as f:
+            text = f.read()
+        yield from (f'{path}:{line}: waits for a log: wait for a state, then check the message' for line in script_rules.log_waits(text))
+        if not path.startswith('tests/kit/'):
+            yield from (f'{path}:{f.lineno}: {f.name}() is never run' for f in script_rules.unused_functions(text))
 
 
 def check_shell(t):

@@ -21,7 +21,7 @@ from kit.network import Namespaces, sh
 from kit.process import Process
 from kit.release import released_program
 from kit.system import free_port, preload, run, temp_folder
-from kit.wait import wait_for
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 checks = Checks()
@@ -177,7 +177,7 @@ def masters_find_themselves_in_the_peer_list(c):
     peers = ','.join(f'{name}:9333' for name in machines)
     with contextlib.ExitStack() as stack:
         for p in [stack.enter_context(daemon(m, 'server', '-ip.bind=0.0.0.0', f'-master.peers={peers}')) for m in machines.values()]:
-            wait_for('the wait', lambda p=p: 'waiting up to' in p.log_text())
+            c.ok('it logs that it waits for its name', p.says('waiting up to'))
         dns({name: m.host for name, m in machines.items()})
         for name in machines:
             upload(f'{name}:9333', 'replication=002')
@@ -189,7 +189,7 @@ def its_own_name_comes_late(c, kind, before):
     if before == 'stale':
         dns({name: new_host()})
     with daemon(m, kind, f'-ip={name}') as p, daemon(m, kind, '-ip=never') as never:
-        wait_for('the wait', lambda: all('waiting up to' in x.log_text() for x in (p, never)))
+        c.ok('they log that they wait for their names', all(x.says('waiting up to') for x in (p, never)))
         c.equal('SIGTERM ends the wait', never.end(), 0)
         dns({name: m.host})
         c.ok('it starts', wait_for('its port', lambda: accepts(m.host, 8080 if kind == 'volume' else 9333)))
@@ -222,8 +222,8 @@ def two_nodes_exchange_addresses(c, when):
             dns({a.host: exchanged[a.host]})
         g.start()
         if when != 'early':
-            g.wait('the mix-up', lambda: 'by another name' in a.log_text() and
-                   len(nodes_of(exchanged[a.host] + ':9333', '?local=true')) == 3)
+            g.wait('the mix-up', lambda: len(nodes_of(exchanged[a.host] + ':9333', '?local=true')) == 3)
+            c.ok('the mix-up is logged', eventually(lambda: 'by another name' in a.log_text()))
             dns(exchanged)
         g.settled()
         for n in g.nodes:
@@ -306,7 +306,8 @@ def the_raft_port_is_closed(c, when):
         g.start()
         for n in g.nodes:
             for words in (f'Raft port {x.raft}' for x in g.others(n)):
-                g.wait(words, lambda n=n, words=words: words in n.told() and words in n.log_text())
+                g.wait(words, lambda: words in n.told())
+                c.ok(f'{n} logs {words}', eventually(lambda: words in n.log_text()))
         for tool in (['cluster', 'status'], ['status']):
             c.ok(f'dfs {" ".join(tool)} names one',
                  g.wait('its advice', lambda tool=tool: 'Raft port' in (text := run([o.dfs, *tool, f'-master={g.masters}'])[1]) and

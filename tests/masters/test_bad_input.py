@@ -22,7 +22,7 @@ from kit.master_faults import fill_until_felt
 from kit.network import make_network
 from kit.observer import KEY_BLOCK, Observer
 from kit.system import run
-from kit.wait import PATIENCE_S
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -38,7 +38,7 @@ def refused(c, what, node, status, words, *options):
 
 def tells(c, g, node, what, words):
     g.wait(f'word of {what}', lambda: re.search(words, node.told()))
-    c.ok(f'{node} tells of {what}, in its log too', g.wait('the line', lambda: re.search(words, node.last_log_text())))
+    c.ok(f'{node} tells of {what}, in its log too', eventually(lambda: re.search(words, node.last_log_text())))
 
 
 def bad_lists(c, kind):
@@ -177,7 +177,7 @@ def refuses_ids(c, w, when):
 
 
 def full_disks(c):
-    """One case, for the world heals as a whole."""
+    """This is one case, because heal() repairs the whole network."""
     for count in (1, 3):
         with Cluster(o.dfs, 0, 'server') as g, Observer(g).watch() as w:
             for _ in range(count):

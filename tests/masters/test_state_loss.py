@@ -237,7 +237,7 @@ def the_recovered_one_is_lost_too(c):
             os.unlink(obstacle)
         os.mkdir(obstacle)
         g[0].start('-recover')
-        g.wait('the try', lambda: 'recovered:' in g[0].log_text())
+        c.ok('the attempt is logged', g[0].says('recovered:'))
         g[1].start()
         c.ok('nobody gives up a log for one that is on no disk', g.holds(lambda: 'aside' not in g[1].log_text(), 2))
         g[1].kill()

@@ -121,7 +121,7 @@ def a_server_of_another_cluster_is_refused(a):
     theirs = mark(b.v[0])
     v = VolumeServer(o.dfs, a.m.full, folder=b.v[0].folder, ports=b.v[0].ports, options=VOLUMES, name='b0', wait=False)
     wait_for('the refusal', lambda: refused(a.m))
-    wait_for('more tries', lambda: v.log_text().count('rejects this server') >= 1)
+    c.ok('the server logs the rejection', v.says('rejects this server'))
     time.sleep(3)  # as many as there may be
     r = refused(a.m)
     c.ok('the status names it', len(r) == 1 and r[0]['Url'] == v.volume and theirs[0] in r[0]['Reason'], r)

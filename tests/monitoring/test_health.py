@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Things go wrong and are mended: `dfs status`, the pages, the metrics and /readyz tell the same story, and end it.  The times of disks
+"""Faults come and go: `dfs status`, the web UI, the metrics and /readyz all report each one, and its end.  The times of disks
 and of slow requests; the access log; the dashboard and the alert rules in Prometheus.  SHOW=1 prints what `dfs status` says.
 scale: full
 it waits
@@ -27,6 +27,7 @@ from kit.health import AT_RISK, UNREADABLE, HealthCheck
 from kit.process import Process
 from kit.system import ROOT, free_port, preload, run, small_disk, temp_folder
 from kit.tls import Site
+from kit.wait import eventually
 
 o = arguments(__doc__)
 CONF = pathlib.Path(__file__).resolve().parents[2] / 'conf' / 'package'
@@ -56,7 +57,7 @@ def fill_two_of_three(s):
 
 @contextlib.contextmanager
 def lone(c, *options, data=None, env=None):
-    """(story, node, a file) of one `dfs server`."""
+    """(HealthCheck, node, a file) of one `dfs server`."""
     with Cluster(o.dfs, 1, 'server', ['-volume.minFreeSpace=4MiB', '-volume.zeroAheadMB=0', '-master.growth.copy1=1', *options], env) as g:
         node = g[0]
         node.data = data or node.data
@@ -245,10 +246,10 @@ def a_volume_is_read_only(c):
         watch = Process([o.dfs, 'status', f'-master={node.master}', '-watch', '-json'], node.folder, 'watch')
         dat_of(node, fid).chmod(0o444)
         health.expect(AT_RISK, 'read_only', 'no write permission', server=(node.volume, AT_RISK, 'read_only', 200))
-        health.cluster.wait('-watch', lambda: 'read_only' in watch.log_text())
+        health.cluster.wait('-watch', lambda: 'read_only' in watch.output())
         dat_of(node, fid).chmod(0o644)
         health.fine(server=node.volume)
-        health.cluster.wait('-watch', lambda: json_of(watch.log_text().splitlines()[-1]).get('Verdict') == 'fine')
+        health.cluster.wait('-watch', lambda: json_of(watch.output().splitlines()[-1]).get('Verdict') == 'fine')
         watch.kill()
 
 
@@ -288,9 +289,9 @@ def a_disk_is_slow(c, mode):
         health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. The mean flush latency", server=(slow.volume, AT_RISK, 'slow', 200),
                      meanwhile=lambda: s.put(b'x'))
         c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
-        s.wait('a slow read', lambda: slow.read(fid) and waited(slow, 'GET', 'read'))
-        s.wait('a slow write', lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas'))
-        s.wait('its cause', lambda: write(slow, s.assign()[0] + '?fsync=true') and waited(slow, 'PUT', 'flush'))
+        c.ok('a slow read is reported', eventually(lambda: slow.read(fid) and waited(slow, 'GET', 'read')))
+        c.ok('a slow write is reported', eventually(lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas')))
+        c.ok('its cause is reported', eventually(lambda: write(slow, s.assign()[0] + '?fsync=true') and waited(slow, 'PUT', 'flush')))
         s.wait('the times of the folder', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
                min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250)
         switch.unlink()
@@ -402,10 +403,10 @@ def prometheus_answers(c):
         for query in queries:  # with `bool` a comparison has an answer while all is well, unless a name or a label is wrong
             asked = re.sub(' ([<>]) ', r' \1 bool ', query).replace('$job', 'dfs').replace('$__rate_interval', '1m')
             s.wait(asked, lambda asked=asked: api('query?query=' + urllib.parse.quote(asked)).get('result'))
-        calm = {'DfsCertificateExpires', 'DfsAtRisk'}
-        s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == calm)
+        baseline = {'DfsCertificateExpires', 'DfsAtRisk'}
+        s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == baseline)
         victim.kill()
-        s.wait('the alerts', lambda: alerts() >= calm | {'DfsUnreadable', 'DfsServerDown', 'DfsTooFewCopies', 'DfsNotScraped'})
+        s.wait('the alerts', lambda: alerts() >= baseline | {'DfsUnreadable', 'DfsServerDown', 'DfsTooFewCopies', 'DfsNotScraped'})
         c.ok(f'{len(queries)} queries are answered, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Six known mistakes (volume/engine/injected_bugs.h).  Each has a small story that dfs comes through, and in which the checker catches a
-program with that mistake.
+"""Six known bugs (volume/engine/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker catches a
+program with that bug.
 scale: full
 it waits"""
 import os
@@ -11,6 +11,7 @@ from kit import checker, dat
 from kit.audit import audit, judge
 from kit.checker import DONE
 from kit.checks import Checks, arguments, run_cases
+from kit.client import metric
 from kit.cluster import ReplicaCluster
 from kit.grpc_client import VOLUME, Peer, message
 from kit.machines import Machines
@@ -74,7 +75,7 @@ class Scenario:
         self.miss_a_delete()
         with self.m.flushes(self.master, 'slow'):
             self.b.start()
-            self.s.wait('the last comparison', lambda: f'volume {self.volume} was backfilled' in self.b.last_log_text())
+            self.s.wait('the last comparison', lambda: metric(self.b.volume, 'dfs_volume_mend_fills_total'))
             self.master.freeze()
         self.caller.put(self.a, self.fids[0])
         self.part(self.a, self.b)  # so that nothing is mended before the read
@@ -90,7 +91,7 @@ class Scenario:
         """A server that has missed a delete is asked before it has heard the master."""
         self.miss_a_delete()
         self.part(self.b, self.master)
-        self.b.start().says('index rows applied')
+        self.b.start().wait_loaded()
         self.caller.read(self.b, self.fids[0])
 
     def vacuum_drops_tombstones(self):
@@ -114,7 +115,7 @@ class Scenario:
             self.s.wait('half a write', lambda: size().st_size > before)
             self.a.kill()
         self.network.heal()
-        self.a.start().says('index rows applied')
+        self.a.start().wait_loaded()
         self.master.start()
 
     def digest_blind(self):

@@ -85,7 +85,7 @@ c.ok('it is written down', eventually(lambda: all(
     '"readOnly": true' in open(os.path.join(a.data, f'{v}.vif')).read() for v in marked)), marked)
 c.equal('a ends', a.end(), 0)
 a = VolumeServer(o.dfs, m.full, folder=folder, name='a', ports=a.ports, options=options)
-c.ok('its volumes are opened', a.says('index rows applied'))  # until then none takes writes
+c.ok('its volumes are opened', eventually(a.is_loaded))  # until then none takes writes
 c.equal('and outlives a restart', [v for v, x in volumes_of(a.volume).items() if x['ReadOnly']], marked)
 
 # ---- bits that turn ----

@@ -23,6 +23,7 @@ from kit.grpc_client import VOLUME, Code, Peer, fields_of, message
 from kit.legacy_volumes import COOKIE, plant
 from kit.network import preloaded
 from kit.system import preload, small_disk, temp_folder
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -265,7 +266,7 @@ def a_backup_is_believed(c, how):
                    lambda: [vacuum(s[0].master)] and all(r.deletes for r in dat.records(b.dats()[s.id]) if r.key == key_of(deleted)))
             s[0].restart()
         a.start()
-        s.wait('its return', lambda: 'was backfilled from' in a.last_log_text() or s.id not in a.dats())
+        s.wait('its return', lambda: metric(a.volume, 'dfs_volume_mend_fills_total') or s.id not in a.dats())
         s.wait('two copies', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
         s.members = s.converge().full(s.id)
         s.verify('nothing is lost, nothing is back')
@@ -312,7 +313,9 @@ def what_a_vacuum_may_have_dropped(c):
         a, b = s.volume_nodes
         plant([a], 1, 10, 3)
         plant([b], 1, 9, 3, vacuums=1)
-        s.up().wait('that it is said', lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1)
+        s.up()
+        c.ok('the difference is logged, or a replica is replaced',
+             eventually(lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1))
         c.ok('it is neither back nor dropped', (len(a.content(1)), len(b.content(1))) == (10, 9) or s.sets()[1]['Generation'] > 1)
         s.wait('a delete', lambda: a.delete(f'1,0a{COOKIE:08x}') in (202, 404))
         s.converge()

@@ -21,6 +21,7 @@ from kit.dat import records, volume_of
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
 from kit.network import preloaded
 from kit.system import preload
+from kit.wait import eventually
 
 o = arguments(__doc__)
 NEVER = ['-repairDelay=1h']
@@ -141,7 +142,9 @@ def another_volume_is_put_in_its_place(c):
         swap()
         wrong.start()
         right.start()
-        s.wait('the line', lambda: any('has a different volume with this id' in v.last_log_text() for v in s.servers()))
+        wrong.wait_loaded()
+        right.wait_loaded()
+        c.ok('the conflict is logged', eventually(lambda: any('has a different volume with this id' in v.last_log_text() for v in s.servers())))
         c.equal('nobody can tell, so nothing is changed', right.content(volume_of(fid)), ours)
         c.ok('and the file is not denied', wrong.read(fid) in (b'ours', 503), wrong.read(fid))
 

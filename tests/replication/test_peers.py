@@ -128,7 +128,7 @@ def without_master(c):
     st = {ask(a.volume, p, 'PUT', b'1')[0] for p in files}
     c.ok('a replica is away: refused', all(x >= 500 for x in st), st)
     b = again(b, m, wait=False)
-    wait_for('it to be back', lambda: 'index rows applied' in b.log_text() and ask(b.volume, files[0])[0] == 200)
+    wait_for('it to be back', lambda: b.is_loaded() and ask(b.volume, files[0])[0] == 200)
     st = [ask(a.volume, p, 'PUT', b'2')[::2] for p in files]
     c.ok('without a master, overwrites go on', all(x[0] in (201, 204) for x in st), st)
     c.equal('on both', {ask(x.volume, p)[2] for x in (a, b) for p in files}, {b'2'})

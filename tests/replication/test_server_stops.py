@@ -180,7 +180,7 @@ def nodes_stop_in_turn(c, replication, away):
             locations = s.awake()[0].get(f'/dir/lookup?volumeId={volume_of(fid)}').get('locations') or []
             return any(current(x['url'], fid) == b'x' for x in locations)
         fids = [s.wait('a write', lambda i=i: put(f'c{i}')) for i in range(3)]
-        s.wait('calm', lambda: s.leader().get('/cluster/status').get('Copies', {}).get('Settled'))
+        s.wait('convergence', lambda: s.leader().get('/cluster/status').get('Copies', {}).get('Settled'))
         s[0].end()
         s.wait('that it is awaited', lambda: all(s[0].volume not in x['Full'] for x in s.leader().get('/vol/sets')['Sets']))
         c.equal('the others stop', [s[1].end(), s[2].end()], [0, 0])

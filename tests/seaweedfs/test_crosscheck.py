@@ -100,7 +100,7 @@ put_many(s, ledger, 50, SEED)
 s.end()
 paths = sorted(set(records_of(s.data)) - set(ledger.live()))
 s2 = Server(o.dfs, folder=s.folder, ports=s.ports, options=OPTIONS, name='again')
-c.ok('after the API cases: all volumes are opened', s2.says('index rows applied'))
+c.ok('after the API cases: all volumes are opened', eventually(s2.is_loaded))
 c.equal('after the API cases: dfs reads', ledger.wrong(s2.volume), [])
 entries = as_dfs_answers(s2, paths)
 found = collections.Counter(e['status'] for e in entries)
@@ -157,7 +157,7 @@ for i, (who, make) in enumerate(rounds):
         s = make(f'{who}{i}')
     else:
         s = Server(o.dfs, folder=folder, options=[*OPTIONS, '-master.dir', os.path.join(folder, 'm')], name=f'{who}{i}')
-        c.ok(f'turn {i}: all volumes are opened', s.says('index rows applied'))
+        c.ok(f'turn {i}: all volumes are opened', eventually(s.is_loaded))
     c.equal(f'turn {i}: {who} reads everything so far', ledger.wrong(s.volume)[:3], [])
     change(s, SEED + i)
     if i in (1, 3):

@@ -8,7 +8,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, seed_of
-from kit.client import ask
+from kit.client import ask, metric
 from kit.cluster import SERVER_OPTIONS
 from kit.dat import key_of, volume_of
 from kit.mixed import MixedCluster
@@ -52,7 +52,8 @@ with MixedCluster(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=
     files |= {deleted: 404, rewritten: b'new'}
     agreed(both)
     a.wipe().start()
-    s.wait('a new copy', lambda: 'was backfilled from' in a.last_log_text())
+    s.wait('a new replica', lambda: metric(a.volume, 'dfs_volume_mend_fills_total'))
+    c.ok('the log names its source', a.says('was backfilled from'))
     s.converge()
     c.equal('a new copy has the records of its source', s.differences(volume_id), {})
     c.equal('every file is right on both', [(v.name, fid) for v in both for fid, data in files.items() if v.read(fid) != data], [])

@@ -171,7 +171,7 @@ def disable_http(c):
     ours = Master(o.dfs, options=['-disableHttp', f'-port.admin={admin}'])
     theirs = Master(WEED, options=['-disableHttp', '-peers=none', '-telemetry=false'])
     VolumeServer(o.dfs, ours.full, wait=False)
-    routes = re.findall(r'^    \{"(/[^"]*)", NEED', pathlib.Path(__file__).parents[2].joinpath('master/api/master_http.c').read_text(), re.M)
+    routes = re.findall(r'^    \{"(/[^"]*)", PERM_', pathlib.Path(__file__).parents[2].joinpath('master/api/master_http.c').read_text(), re.M)
     paths = [*routes, '/1,01637037d6']
     ours_open, theirs_open = ({p for p in paths if ask(m.master, p)[0] != 404} for m in (ours, theirs))
     c.ok('the routes were found', '/dir/assign' in routes and '/cluster/status' in theirs_open, (routes, theirs_open))

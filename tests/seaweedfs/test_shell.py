@@ -18,13 +18,14 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checker import DONE, GONE, Request, wrong_reads
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, form
+from kit.client import ask, form, metric
 from kit.dat import key_of, volume_of
 from kit.grpc_client import VOLUME, grpc, message, raw
 from kit.mixed import WEED, WEED_FETCHES, MixedCluster, call, content_of, file_of, refusal
 from kit.process import Process
 from kit.system import free_port, temp_folder
 from kit.tokens import certificates, cluster_key, write_toml
+from kit.wait import eventually
 from kit.workload import Caller, bytes_of
 
 o = arguments(__doc__)
@@ -438,7 +439,7 @@ def mends_undo_no_write(c, mix):
                 return True
             fid, v = fids.pop(rng.randrange(len(fids))), rng.choice([a, b])
             files[fid] = write(s, v, fid, b'\0' + rng.randbytes(9)) if rng.random() < 0.5 else delete(s, v, fid)
-            return 'records in a set with legacy replicas' in a.log_text() + b.log_text()
+            return any(metric(x.volume, 'dfs_volume_mend_versions_total') for x in (a, b))
         write_all()
         fall_behind(s, b, write_all)
         s.wait('mends among the writes', one_more)
@@ -455,7 +456,7 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
             delete(s, a, fid)
             s.wait('a vacuum', lambda: not (refusal(a, 'VacuumVolumeCompact', {1: 1}) or refusal(a, 'VacuumVolumeCommit', {1: 1})))
         fall_behind(s, b, change)
-        s.wait('the verdict', lambda: 'deleted before a vacuum' in a.log_text() + b.log_text())
+        c.ok('the decision is logged', eventually(lambda: 'deleted before a vacuum' in a.log_text() + b.log_text()))
         c.equal('it stays deleted', a.read(fid), 404)
 
 

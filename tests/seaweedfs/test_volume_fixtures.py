@@ -15,7 +15,6 @@ from kit.client import ask
 from kit.files import folder_digest
 from kit.node import Server
 from kit.system import FIXTURES, temp_folder
-from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -49,12 +48,12 @@ for index in ('memory', 'leveldb'):
     for title, some in families.items():
         folder = copy_of(some)
         s = Server(o.dfs, folder=folder, options=['-volume.max=100', f'-volume.index={index}'])
-        wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+        s.wait_loaded()
         check(f'{title}, {index}', s, some)
         c.equal(f'{title}, {index}: SIGTERM', s.end(), 0)
         first = {f: d for f, d in folder_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
         s = Server(o.dfs, folder=folder, options=['-volume.max=100', f'-volume.index={index}'], name='again')
-        wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+        s.wait_loaded()
         check(f'{title}, {index}, opened again', s, some)
         c.equal(f'{title}, {index}: SIGTERM again', s.end(), 0)
         again = {f: d for f, d in folder_digest(s.data).items() if f.endswith(('.dat', '.idx'))}

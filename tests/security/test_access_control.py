@@ -9,7 +9,6 @@ import json
 import os
 import pathlib
 import re
-import signal
 import socket
 import sys
 
@@ -159,7 +158,7 @@ def dumped_memory(pid):
 
 
 def leaks(c):
-    s.p.send_signal(signal.SIGHUP)
+    s.hang_up()
     c.ok('the keys are read anew', s.says('security settings reloaded'))
     keys = [k.key, *keys_in(k.toml)]
     with open(f'/proc/{s.pid}/cmdline') as f:
@@ -180,7 +179,7 @@ def other_keys_in_core_dumps(c):
     text = run(['openssl', 'pkey', '-text', '-in', site.path('tls/node.key')])[1]
     number = bytes.fromhex(re.search('priv:(.*)pub:', text, re.S)[1].replace(':', ''))
     one = site.server()
-    one.p.send_signal(signal.SIGHUP)
+    one.hang_up()
     c.ok('certificates are read anew, and used', one.says('security settings reloaded') and site.put(one.master, b'x'))
     sought = {'folder': site.folder.encode(), 'key': number, 'as a number': number[::-1], 'as PEM': text.splitlines()[1].encode()}
     c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
@@ -215,6 +214,7 @@ def warnings(c):
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
                           (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):
         one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_folder(), 'one')
+        one.wait('its ports', lambda: one.listens(9333) and ('-volume=false' in options or one.listens(8080)))
         assert one.says('master at'), one.log_text()
         places = ['9333/cluster/status', *([] if '-volume=false' in options else ['8080/status'])]
         pages = (run(['nsenter', '-n', '-t', str(one.pid), 'curl', '-s', '127.0.0.1:' + p])[1] for p in places)

@@ -4,7 +4,6 @@ scale: every
 tier: quick"""
 import os
 import shutil
-import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -14,21 +13,22 @@ from kit.cluster import Cluster
 from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import VolumeServer
 from kit.system import free_port, run
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
 k = Keys(o.dfs)
 
 
-def signal_and_wait(node, words):
+def reload(node, words):
     before = node.log_text().count(words)
-    node.p.send_signal(signal.SIGHUP)
-    g.wait(words, lambda: node.log_text().count(words) > before)
+    node.hang_up()
+    assert eventually(lambda: node.log_text().count(words) > before), node.log_text()
 
 
 def hand_to(node):
     shutil.copy(k.file, node.folder)
-    signal_and_wait(node, 'security settings reloaded')
+    reload(node, 'security settings reloaded')
 
 
 def refusals():
@@ -71,7 +71,7 @@ with Cluster(o.dfs, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.m
             works(f'{verb} up to {n}')
 
     write_private(g[1].folder + '/cluster.key', 'half a k')
-    signal_and_wait(g[1], 'cluster.key:1: the key is too short')
+    reload(g[1], 'cluster.key:1: the key is too short')
     fid = works('a broken file at SIGHUP')
     for key, want in ((k.key, 401), (keys_in(k.file)[0], 200)):
         c.equal(f'the old key, then the new: {want}',

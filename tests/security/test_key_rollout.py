@@ -3,7 +3,6 @@
 scale: every
 tier: quick"""
 import os
-import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -38,7 +37,7 @@ def switch_on(c, restart, *options):
             c.equal(f'{n} ends', n.end(), 0)
             n.start()
         else:
-            n.p.send_signal(signal.SIGHUP)
+            n.hang_up()
         g.wait(f'the settings of {n}', lambda: security(n).get('WriteTokens') and is_optional(n) == optional)
         g.settled()
         load.goes_on()

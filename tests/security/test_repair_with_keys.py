@@ -24,7 +24,7 @@ c.equal('dfs key new', run([o.dfs, 'key', 'new'], cwd=site.folder)[0], 0)
 env = {f'WEED_HTTPS_{role}_CA': site.path('tls/ca.crt') for role in ('MASTER', 'VOLUME')}
 env |= {'WEED_CLUSTER_KEY_FILE': site.path('cluster.key'), 'WEED_JWT_SIGNING_KEY': 'a5' * 32, 'WEED_JWT_SIGNING_READ_KEY': '5a' * 32}
 m = Master(o.dfs, site.folder, ['-repairDelay=1s', '-growth=1'], env=env, wait=False)
-m.says('master at')
+m.wait('its ports', lambda: m.listens(m.port) and m.listens(m.grpc))
 servers = [VolumeServer(o.dfs, f'{m.master}.{m.grpc}', site.folder, env=env, name=f'v{i}', wait=False) for i in range(3)]
 fid = site.assign(m.master, 'replication=001')['fid']
 

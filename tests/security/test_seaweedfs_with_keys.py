@@ -5,7 +5,6 @@ it waits"""
 import http.client
 import os
 import re
-import signal
 import ssl
 import subprocess
 import sys
@@ -79,7 +78,7 @@ def benchmark(c, s):
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
     write_toml(s.folder, s.sections)
     for n in s.g.nodes:
-        n.p.send_signal(signal.SIGHUP)
+        n.hang_up()
     c.ok('the key for reads is added', all(n.says('security settings reloaded') for n in s.g.nodes))
 
 

@@ -5,7 +5,6 @@ tier: quick"""
 import base64
 import json
 import os
-import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -147,7 +146,7 @@ def reloads(c):
     def reload(text):
         before = s.log_text().count('security settings ')
         write_private(folder + '/security.toml', text, 0o644)
-        s.p.send_signal(signal.SIGHUP)
+        s.hang_up()
         assert eventually(lambda: s.log_text().count('security settings ') > before), s.log_text()
 
     for entries, want in (('127.0.0.2', [401, 401]), ('', [401, 401]), ('name,127.0.0.1', [200, 404])):
@@ -179,7 +178,7 @@ def notes_in_the_status(c):
     c.ok('dfs status shows them, and exits with 0', eventually(
         lambda: (r := run([o.dfs, 'status', '-master=' + m.master], cwd=folder))[0] == 0 and 'too short' in r[1]))
     os.chmod(folder + '/security.toml', 0o600)
-    m.p.send_signal(signal.SIGHUP)
+    m.hang_up()
     c.ok('a warning ends with its cause', eventually(lambda: words[0] not in notes(m.master, '/cluster/health')[m.master]['What']))
     c.equal('they end', [p.end() for p in (*volumes, m)], [0, 0, 0])
 

@@ -9,7 +9,6 @@ import os
 import random
 import re
 import shutil
-import signal
 import socket
 import ssl
 import struct
@@ -110,7 +109,7 @@ def strangers(c):
     for lost, words in ((r'allowed_.*', 'allowed names were removed'), (r'\nca = "tls/ca.crt"', 'disabling client certificates')):
         shutil.copy(site.path('security.toml'), site.path('whole'))
         edit(site, lost, '')
-        s.p.send_signal(signal.SIGHUP)
+        s.hang_up()
         c.ok(f'a file that has lost lines opens nothing: {words}', s.says(words))
         os.rename(site.path('whole'), site.path('security.toml'))
     for name, port in (('master', s.grpc), ('volume', s.vgrpc)):
@@ -135,7 +134,7 @@ def strangers(c):
 def host_names(c):
     site = Site(o.dfs)
     m = Master(o.dfs, site.folder, ['-ip.bind=127.0.0.2'], wait=False)
-    m.says('master at')
+    m.wait('its ports', lambda: m.listens(m.port) and m.listens(m.grpc))
     status = [o.dfs, 'cluster', 'status', f'-master=127.0.0.2:{m.port}', '-timeout=60s']
     c.ok('HTTP: a server under a name that is not its own', 'names another host' in run(status, cwd=site.folder)[1])
     text = run(status, cwd=site.folder, env={'WEED_HTTPS_CLIENT_INSECURE_SKIP_VERIFY': 'true'})[1]
@@ -143,7 +142,7 @@ def host_names(c):
     v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, wait=False)
     c.ok('gRPC: the same', v.says('names another host') and 'connected to master' not in v.log_text())
     site.cert('127.0.0.1,127.0.0.2')
-    m.p.send_signal(signal.SIGHUP)
+    m.hang_up()
     c.ok('it joins once the certificate has the name', v.says('connected to master'))
     ends_well(v, m)
 
@@ -193,7 +192,7 @@ def reload(c):
 
     def hang_up(text):
         before = s.log_text().count(text)
-        s.p.send_signal(signal.SIGHUP)
+        s.hang_up()
         c.ok(f'SIGHUP: {text}', eventually(lambda: s.log_text().count(text) > before), s.log_text())
 
     def read_on():

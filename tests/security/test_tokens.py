@@ -6,7 +6,6 @@ import concurrent.futures
 import json
 import os
 import re
-import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -20,7 +19,7 @@ from kit.node import Server
 from kit.retry import retrying
 from kit.system import free_port, run, temp_folder
 from kit.tokens import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, bearer, claims_of, cluster_key, token, token_in, write_private, write_toml
-from kit.wait import wait_for
+from kit.wait import eventually
 
 o = arguments(__doc__)
 ask, ask_signed = retrying(client.ask), retrying(tokens.ask_signed)
@@ -62,8 +61,8 @@ def sources_and_exchange(c):
 
     def taken_after_sighup():
         before = s.log_text().count('security settings ')
-        s.p.send_signal(signal.SIGHUP)
-        wait_for('the reload', lambda: s.log_text().count('security settings ') > before)
+        s.hang_up()
+        assert eventually(lambda: s.log_text().count('security settings ') > before), s.log_text()
         return [k for k in (old, new, STRANGE_KEY) if writes(token(k, fid))]
 
     def taken_with(**keys):

@@ -42,7 +42,7 @@ for title in ('after a clean stop', 'after kill -9'):
     s = Server(o.dfs, folder=s.folder, ports=s.ports, options=['-volume.max=50'], name='again' + title[-1], wait=False)
     wait_for('an answer', lambda: ask(s.volume, '/status')[0] == 200, 600)
     show(f'{title}: the port answers after {time.monotonic() - began:.2f} s')
-    wait_for('all volumes', lambda: 'index rows applied' in s.log_text(), 600)
+    s.wait_loaded(600)
     show(f'{title}: all volumes are served after {time.monotonic() - began:.2f} s')
     show(re.search(r'data directory .* index rows applied', s.log_text()).group(0))
     s.wait_ready()

@@ -41,7 +41,7 @@ class Lot:
 
     def again(self, name):
         s = self.start(name)
-        wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+        s.wait_loaded()
         return s
 
     def write_and_kill(self, i):

@@ -47,7 +47,7 @@ def start(options=(), folder=None, ports=None, name='server', wait=True, **more)
 
 
 def loaded(s):
-    wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+    s.wait_loaded()
     return s
 
 
@@ -673,6 +673,7 @@ def g46_leveldb_checkpoint(c):
     s, ledger, _ = filled(1500, ['-volume.index=leveldb', '-volume.durability=none'])
     s.end()
     s = again(s, ['-volume.index=leveldb'])
+    assert s.says('index rows applied')
     n = int(re.search(r'(\d+) index rows applied', s.log_text()).group(1))
     c.ok(f'G46 a clean start with leveldb applies few rows: {n}', n <= 16, s.log_text()[-400:])
     c.equal('G46 all is there', ledger.wrong(s.volume)[:2], [])

@@ -39,7 +39,7 @@ def start(options=(), folder=None, ports=None, name='server', **more):
 
 def loaded(s):
     """Once it has said what it found; the numbers of that line."""
-    wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+    assert s.wait_loaded().says('index rows applied')
     m = re.findall(r"(\d+) volumes? in (\d+) ms, (\d+) index rows? applied", s.log_text())
     return [tuple(map(int, x)) for x in m]
 
@@ -202,7 +202,7 @@ def g50_start_says_what_it_cost(c):
     s.end()
     want = sorted((len(glob.glob(d + '/*.dat')), sum(len(idx_rows(f)) for f in glob.glob(d + '/*.idx'))) for d in dirs)
     s = start(options, folder=folder, ports=s.ports, name='again')
-    wait_for('both folders', lambda: len(loaded(s)) == 2)
+    assert eventually(lambda: len(loaded(s)) == 2), s.log_text()
     got = loaded(s)
     c.equal('G50 the start line counts volumes and rows of each folder', sorted((x[0], x[2]) for x in got), want)
     c.equal('G50 all is served', ledger.wrong(s.volume)[:3], [])

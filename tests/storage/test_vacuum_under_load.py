@@ -50,7 +50,7 @@ for index in ('memory', 'leveldb'):
     c.equal(f'{index}: every file is right', ledger.wrong(s.volume)[:3], [])
     c.equal(f'{index}: SIGTERM', s.end(), 0)
     s = Server(o.dfs, folder=s.folder, ports=s.ports, options=[*OPTIONS, f'-volume.index={index}'], name='again')
-    wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+    s.wait_loaded()
     c.equal(f'{index}: and after a restart', ledger.wrong(s.volume)[:3], [])
     s.end()
 
@@ -65,7 +65,7 @@ if full:
     for i in range(10):
         slow = ['-volume.compactionMBps=4'] if i % 3 else []
         s = Server(o.dfs, folder=folder, ports=ports, options=[*OPTIONS, *slow], name=f'round{i}')
-        wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+        s.wait_loaded()
         ports = s.ports
         wrong = ledger.wrong(s.volume)
         c.equal(f'kill in a vacuum, round {i}: {len(ledger.may)} files', wrong[:3], [])
@@ -83,7 +83,7 @@ if full:
         storm.stop()
         interrupted += bool(copies())
     s = Server(o.dfs, folder=folder, ports=ports, options=OPTIONS, name='last')
-    wait_for('all volumes', lambda: 'index rows applied' in s.log_text())
+    s.wait_loaded()
     c.equal('kill in a vacuum: all of it at the end', ledger.wrong(s.volume)[:3], [])
     c.equal('no copies are left over', copies(), [])
     c.ok(f'{interrupted} of 10 kills fell into a copy', interrupted >= 2)

@@ -41,7 +41,7 @@ def different(servers, files):
 
 def ready(servers, wanted):
     for name, server in servers.items():
-        wait_for(f'{name} to have opened all', lambda: 'index rows applied' in server.log_text())  # noqa: B023
+        server.wait_loaded()
         wait_for(f'the volumes of {name}', lambda: set(volumes_of(server.volume)) >= wanted[name])  # noqa: B023
 
 
