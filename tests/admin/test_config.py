@@ -87,7 +87,8 @@ def as_people_save_it(c):
         c.ok('as the clean file', check(text) == clean, repr(text))
     for text, cause in ((CLEAN.encode('utf-16'), 'UTF-16'), (CLEAN.encode('utf-16-be'), 'UTF-16'), *((CLEAN.replace(a, b), x) for a, b, x in (
             ('\n', '\r', 'line endings'), ('0.5', '0,5', 'decimal point'), ('2.5', '2,5', 'decimal point'), ('1024', '1.024', 'separators'),
-            ('1024', '1 GB', 'unit'), ('disk', '\u201cdisk\u201d', 'typographic'), ('disk', '"disk", "disk2"', 'quote'), ('disk', '"disk', 'quote'),
+            ('1024', '1 GB', 'unit'), ('disk', '\u201cdisk\u201d', 'typographic'), ('disk', '"disk", "disk2"', 'quote'),
+            ('disk', '"disk', 'quote'),
             ('dirtyMB', 'DIRTY_MB', 'did you mean -dirtyMB'), ('disk', 'disk\u200b', 'invisible'), ('[volume]\n', '[volume] ', 'own line')))):
         said = check(text)[1]
         c.ok(cause, re.search(rf'dfs.ini:\d+: .*{cause}', said), said)

@@ -89,7 +89,7 @@ def a_server_is_down(c, which):
         first, second = s.converge().full(volume)
         s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
         health.fine(f'Of 7 files, 5 have 2 verified replicas. If {first.volume} fails now, 2 files have no replica left: '
-                   'they were written with replication 000.')
+                    'they were written with replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
         said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current replica of 2 files', 'dfs volume accept'),
                               (AT_RISK, 'server_down few_copies', '7 files have no replica left', 'starts in 5', 'dfs cluster repair -now'),
@@ -115,7 +115,7 @@ def a_copy_is_missing(c):
         health, _ = HealthCheck(c, s), fill(s)
         emptied = s.converge().servers()[0].wipe().start('-rack=r2')
         health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has restarted without',
-                     '1 volume with 5 files is under-replicated')
+                      '1 volume with 5 files is under-replicated')
         health.fine('All 5 files have 2 verified replicas.', server=emptied.restart().volume)
 
 
@@ -127,8 +127,9 @@ def an_old_copy_returns(c):
         s.wait('the delete', lambda: new.delete(fid) in (202, 404))
         new.kill()
         old.start()
-        health.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}', 'stale, and not in use',
-                     server=(old.volume, AT_RISK, 'behind', 200))
+        health.expect(UNREADABLE, 'server_down unreadable behind no_writes', f'dfs volume accept {volume} {old.volume}',
+                      'stale, and not in use',
+                      server=(old.volume, AT_RISK, 'behind', 200))
         new.start()
         health.fine('All 4 files have 2 verified replicas.', server=old.volume)
 
@@ -142,7 +143,7 @@ def the_last_copy_goes_under_its_server(c, kind):
         s.wait('the set', lambda: second.delete(fid) and s.full(volume) == [second])
         os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
         health.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current replica',
-                     server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
+                      server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
         c.ok('the part on copies does not deny it', 'No data is lost' not in health.get(s[0].master, '/')[1])
 
 
@@ -153,7 +154,7 @@ def masters_go(c):
         health.expect(AT_RISK, 'masters', f'The master {first.master} has been down', 'If one more master fails')
         s.leader().kill()
         health.expect(AT_RISK, 'no_leader', 'have had no leader', 'There is no quorum', '-recover', ready=503,
-                     server=(server, AT_RISK, 'no_leader', 200))
+                      server=(server, AT_RISK, 'no_leader', 200))
         s.wait('their rows', lambda: marked(s.awake()[0].master) == ['down'] * 2)
         s.awake()[0].kill()
         health.expect(UNREADABLE, 'no_master', 'No master responds', server=(server, AT_RISK, 'no_master', 503))
@@ -222,7 +223,7 @@ def a_disk_is_full(c):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
         health.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
-                     server=(node.volume, AT_RISK, 'disk_full', 200))
+                      server=(node.volume, AT_RISK, 'disk_full', 200))
         pathlib.Path(disk, 'other').unlink()
         health.fine(server=node.volume)
 
@@ -260,7 +261,7 @@ def an_empty_folder_is_read_only(c):
         os.chmod(server.data, 0o555)
         s.start()
         health.expect(AT_RISK, 'read_only no_writes', f"'{server.data}' of {server.volume} is not writable",
-                     server=(server.volume, AT_RISK, 'read_only', 200))
+                      server=(server.volume, AT_RISK, 'read_only', 200))
         os.chmod(server.data, 0o755)
         health.fine(server=server.restart().volume)
 
@@ -286,8 +287,8 @@ def a_disk_is_slow(c, mode):
         switch, health, (fid, _) = with_slow_disk(slow), HealthCheck(c, s), fill(s.up())
         s.converge()
         switch.touch()
-        health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. The mean flush latency", server=(slow.volume, AT_RISK, 'slow', 200),
-                     meanwhile=lambda: s.put(b'x'))
+        health.expect(AT_RISK, 'slow', f"'{slow.data}' on {slow.volume} is slow. The mean flush latency",
+                      server=(slow.volume, AT_RISK, 'slow', 200), meanwhile=lambda: s.put(b'x'))
         c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
         c.ok('a slow read is reported', eventually(lambda: slow.read(fid) and waited(slow, 'GET', 'read')))
         c.ok('a slow write is reported', eventually(lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas')))
@@ -307,7 +308,7 @@ def a_disk_hangs(c):
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
             client.request('PUT', '/' + fid, b'x')
             health.expect(AT_RISK, 'disk_failed no_writes', 'flushes are hanging',
-                         server=(server.volume, AT_RISK, 'disk_failed', 200))
+                          server=(server.volume, AT_RISK, 'disk_failed', 200))
         c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()
         health.fine(server=server.volume)
@@ -370,7 +371,7 @@ def a_certificate_ends(c):
         health = HealthCheck(c, s, site)
         site.assign(s[0].master)
         health.expect(AT_RISK, 'certificate', 'expires in 9 days', *(f'certificate of {n.master}' for n in s.everybody()),
-                     server=(server, AT_RISK, 'certificate', 200))
+                      server=(server, AT_RISK, 'certificate', 200))
         site.cert('127.0.0.1')
         for n in s.everybody():
             n.p.send_signal(signal.SIGHUP)

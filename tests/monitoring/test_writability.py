@@ -95,7 +95,7 @@ def the_only_http_port_is_closed(c):
     with ReplicaCluster(o.dfs, 1, 1, [], [f'-ip.bind={ELSEWHERE}', '-ip.bind.cluster=127.0.0.1']).start() as s:
         health, server, verdicts = HealthCheck(c, s), s.volume_nodes[0], set()
         health.expect(AT_RISK, 'unreachable', f'{server.volume} at its HTTP port',
-                     meanwhile=lambda: verdicts.add(s[0].get('/cluster/health').get('Verdict')))
+                      meanwhile=lambda: verdicts.add(s[0].get('/cluster/health').get('Verdict')))
         c.ok('it was never fine before', 'fine' not in verdicts)
         TcpProxy(('127.0.0.1', server.port), (ELSEWHERE, server.port))
         health.fine()

@@ -336,7 +336,7 @@ def a_mixed_set_is_mended_in_place(c):
             hit.kill()
             harm()
             hit.start()
-            s.wait('the new replica', lambda: hit.sets().get(volume, {}).get('Role') == 'full')
+            s.wait('the new replica', lambda: volume in hit.dats() and hit.dats()[volume].stat().st_size > 64)
             c.ok('the log names its source', hit.says(f'volume {volume} was copied from'))
             check_files(c, s, files, 3)
         s.wait('a write', lambda: stays.write(fid, b'looked up') in (201, 204))

@@ -232,7 +232,8 @@ def bad_input(c):
             (named, '# new\n' + good[2:], 0o600, 'k:2: the key is too short'),
             (named, f'\ufeff {OTHER_KEY}\t\r\nabc\r\n', 0o600, 'k:2: the key is too short'),
             (named, 'zz' + good[2:], 0o600, 'k:1: this is not a key'), (named, '00' + good, 0o600, 'k:1: this is not a key'),
-            (named, '', 0o600, 'contains no key'), (named, 3 * good, 0o600, 'k:3: too many keys'), (named, 100 * good, 0o600, 'is not a key file'),
+            (named, '', 0o600, 'contains no key'), (named, 3 * good, 0o600, 'k:3: too many keys'),
+            (named, 100 * good, 0o600, 'is not a key file'),
             (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is not a key file'),
             (f'[jwt.signing]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = '),
             (f'[jwt.signing.read]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = ')):

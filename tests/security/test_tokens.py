@@ -29,7 +29,8 @@ SMALL = ['-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.growth=1']
 def bad_settings(c):
     key = f'key = "{WRITE_KEY}"\n'
     for name, text, mode, said in (
-            ('security.toml', '[jwt.signing]\n' + key, 0o644, 'toml:2: all users have access to this file, which holds a signing key (mode 0644)'),
+            ('security.toml', '[jwt.signing]\n' + key, 0o644,
+             'toml:2: all users have access to this file, which holds a signing key (mode 0644)'),
             ('security.toml', '[jwt.signing]\nkey = "the key for"\n', 0o600, 'security.toml:2: jwt.signing.key is too short'),
             ('security.toml', '\n[jwt.singing]\n' + key, 0o600, 'security.toml:2: unknown section [jwt.singing]'),
             ('security.toml', '[jwt.signing]\nother_' + key, 0o600, 'security.toml:2: jwt.signing.other_key alone'),

@@ -76,7 +76,7 @@ def a_bad_disk_is_repaired_around(c, fault):
         s.wait('the new replica', lambda: set(s.full(volume)) == {good, s.volume_nodes[2]})
         kinds = 'disk_failed folder_gone' if fault == 'EIO all' else 'disk_failed'
         health.expect(AT_RISK, kinds, f"'{bad.data}' on {bad.volume} has failed", 'are hanging' if 'hang' in fault else 'fail with',
-                     server=(bad.volume, AT_RISK, kinds, 503 if 'gone' in kinds else 200))
+                      server=(bad.volume, AT_RISK, kinds, 503 if 'gone' in kinds else 200))
         c.equal('/status and the metric', (disk.health(), metric(bad.volume, 'dfs_volume_disk_health', {'name': bad.data})), ('failed', 2))
         c.ok('new files are accepted', all(first_try_succeeds(s) for _ in range(10)))
         c.ok('a new volume is created elsewhere', bad not in s.listed(volume_of(s.put(b'x', '001', 'collection=new'))))
