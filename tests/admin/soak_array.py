@@ -8,7 +8,8 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks
-from kit.container import commands_of, output
+from kit.container import output
+from kit.manual import commands
 from kit.system import run, temp_folder
 
 MODULES = 'virtio_pci virtio_scsi sd_mod 9pnet_virtio 9p overlay crc32c_generic raid10 xfs'
@@ -43,7 +44,9 @@ folder = pathlib.Path(temp_folder())
 kernel = re.search(r'Depends: (\S+)', output('apt-cache', 'depends', 'linux-image-amd64'))[1]
 output('apt-get', 'download', '-qq', kernel, 'busybox-static', 'kmod', 'mdadm', 'udev', cwd=folder)
 (folder / 'init').write_text(INIT)
-(folder / 'steps').write_text(''.join(list(commands_of('docs/deployment.md').values())[:3]))
+(folder / 'steps').write_text(commands('docs/deployment.md', '1. Create the RAID array') +
+                              commands('docs/deployment.md', '2. Set read-ahead and the I/O scheduler') +
+                              commands('docs/deployment.md', '3. Create the file system'))
 output('sh', '-ec', UNPACK, cwd=folder)
 disks = []
 for name in 'abcde':

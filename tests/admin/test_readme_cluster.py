@@ -4,7 +4,6 @@ scale: full
 tier: quick"""
 import contextlib
 import os
-import re
 import signal
 import socket
 import subprocess
@@ -12,13 +11,13 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
-from kit.system import ROOT, temp_folder
+from kit.manual import commands
+from kit.system import temp_folder
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()
-with open(os.path.join(ROOT, 'README.md')) as f:
-    COMMANDS = re.search(r'^## Three nodes.*?```\n(.*?)```', f.read(), re.S | re.M).group(1)
+COMMANDS = commands('README.md', 'Three nodes, and one of them dies')
 
 
 def follow_readme(victim, host):

@@ -1,4 +1,4 @@
-"""Containers with a systemd of their own, and the commands of a manual to type into them.  Needs root."""
+"""Containers with a systemd of their own, for the commands of the manual.  Needs root."""
 import contextlib
 import os
 import pathlib
@@ -13,12 +13,6 @@ from kit.wait import wait_for
 ENVIRONMENT = ['PATH=/usr/local/bin:/usr/sbin:/usr/bin', 'HOME=/srv', 'LANG=C.UTF-8', 'DEBIAN_FRONTEND=noninteractive',
                'AWS_EC2_METADATA_DISABLED=true']
 SCRIPT_S = 300
-
-
-def commands_of(page):
-    """{heading: the commands below it}."""
-    sections = pathlib.Path(ROOT, page).read_text().split('\n## ')
-    return {s.partition('\n')[0]: ''.join(found) for s in sections if (found := re.findall(r'^```sh\n(.*?)^```', s, re.M | re.S))}
 
 
 def output(*argv, **how):

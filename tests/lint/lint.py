@@ -27,6 +27,7 @@ import script_rules
 
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
+import examples  # noqa: E402
 from kit.system import ruff_binary  # noqa: E402
 
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'conf', 'cli')
@@ -443,6 +444,13 @@ def check_links(t):
     with tempfile.TemporaryDirectory() as top:
         subprocess.run(['make', '-s', 'install-docs', f'docdir={top}'], cwd=ROOT, env={**os.environ, 'MAKEFLAGS': ''}, check=True)
         yield from (f'installed {line}' for line in links.dead(top, glob.glob('**/*.md', root_dir=top, recursive=True)))
+
+
+def check_manual(t):
+    """each code block of the manual is run by the test that it names, or is marked as an example; its dfs commands and options exist"""
+    pages = ['README.md', *glob.glob('docs/*.md', root_dir=ROOT)]
+    yield from examples.wrong_captions(ROOT, pages)
+    yield from examples.unknown_words(ROOT, pages + options.pages(), t.dfs())
 
 
 def check_python(t):

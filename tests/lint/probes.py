@@ -97,6 +97,29 @@ def finds_dead_links(folder):
     return good
 
 
+def finds_wrong_captions(folder):
+    pathlib.Path(folder, 'tests').mkdir()
+    pathlib.Path(folder, 'tests', 't.py').write_text("commands('b.md', 'A')\n# commands('b.md', 'A', 1)\n")
+    captions = ['*Tested by `tests/t.py`.*', '*Tested by `tests/t.py`.*', '*Tested by `tests/missing.py`.*', '', '*Example.*']
+    pathlib.Path(folder, 'b.md').write_text('# A\n' + ''.join(f'```\n# code\n```\n{caption}\n' for caption in captions))
+    found = list(lint.examples.wrong_captions(folder, ['b.md']))
+    good = [line.split(':')[1] for line in found] == ['6', '10', '14']
+    print('ok   captions' if good else f'FAIL captions: {found}')
+    return good
+
+
+def finds_unknown_words(folder):
+    dfs = pathlib.Path(folder, 'dfs')
+    dfs.write_text('#!/bin/sh\nprintf "usage: dfs key [OPTION ...] new | add\\ncommands:\\n  key  text\\n\\n  -file file\\n"\n')
+    dfs.chmod(0o755)
+    pathlib.Path(folder, 'c.md').write_text('`dfs key add -file=k`, `dfs lock`\n```\ncd /; ./dfs key old\n```\n')
+    pathlib.Path(folder, 'c.1').write_text('.Bd -literal\ndfs key new \\e\n -path k\n.Ed\n')
+    found = [line.rpartition(': ')[2] for line in lint.examples.unknown_words(folder, ['c.md', 'c.1'], dfs)]
+    good = found == ['no such subcommand', 'no such command', 'no option -path']
+    print('ok   unknown words' if good else f'FAIL unknown words: {found}')
+    return good
+
+
 def main():
     results = []
     with tempfile.TemporaryDirectory() as tmp:
@@ -109,7 +132,7 @@ def main():
                                capture_output=True, text=True)
             results.append(p.returncode == (1 if files else 0) and message in p.stdout and not p.stderr)
             print(f'ok   {what}' if results[-1] else f'FAIL {what}: exit {p.returncode}, wanted {message!r}\n{p.stdout}{p.stderr}')
-        results.append(finds_dead_links(tmp))
+        results += [finds_dead_links(tmp), finds_wrong_captions(tmp), finds_unknown_words(tmp)]
         results += [make_judges_raft(tmp, version, version == '0.22.1') for version in ('0.15.0', '0.22.0', '0.22.1', '0.23.0')]
     print(f'{results.count(True)} passed, {results.count(False)} failed')
     return 0 if all(results) else 1

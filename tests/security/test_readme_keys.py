@@ -9,59 +9,46 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.keys import write_private
-from kit.system import ROOT, run, temp_folder
-from kit.wait import PATIENCE_S
+from kit.manual import commands, shell, wait_until_ready
+from kit.system import temp_folder
 
 o = arguments(__doc__)
 c = Checks()
 folder = temp_folder()
 os.symlink(o.dfs, folder + '/dfs')
 
-
-def blocks(heading, page='docs/getting-started.md'):
-    with open(os.path.join(ROOT, page)) as f:
-        return re.findall(r'```\n(.*?)```', re.search(rf'^## {heading}.*?^## ', f.read(), re.S | re.M)[0], re.S)
-
-
-def shell(script):
-    return run(['unshare', '--net', '--pid', '--kill-child', '--mount-proc', 'bash', '-c',
-                f'ip link set lo up\n{script}\nkill $(jobs -p); wait'], PATIENCE_S, folder)[1]
-
-
-def ready(scheme):
-    return f'until curl -ksf {scheme}://127.0.0.1:8080/readyz; do sleep 0.1; done\n'
-
-
-starting, first_file = blocks('Store and fetch a file')
-text = shell(starting + ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt')
+starting = commands('docs/getting-started.md', 'Store and fetch a file')
+first_file = commands('docs/getting-started.md', 'Store and fetch a file', 1)
+text = shell(starting + wait_until_ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt', folder)
 c.equal('the file is read before its delete and after its undelete', text.count('hello\n'), 2)
 old = re.findall(r'"fid": ?"(.*?)"', text)[-1]
 
-closing, using = blocks('Keys, tokens and TLS')
+closing = commands('docs/getting-started.md', 'Keys, tokens and TLS')
+using = commands('docs/getting-started.md', 'Keys, tokens and TLS', 1)
 c.equal('three commands', len(closing.splitlines()), 3)
-text = shell(closing + ready('https') + using + f'''mkdir kept; ./dfs download -dir kept {old}; cat kept/old.txt
+text = shell(closing + wait_until_ready('https') + using + f'''mkdir kept; ./dfs download -dir kept {old}; cat kept/old.txt
 curl -sf http://127.0.0.1:9333/healthz || echo only TLS
-curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''')
+curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''', folder)
 for what, words in (('a read without a token is refused', 'wrong jwt'), ('one with it is not', 'hello\n'),
                     ('old files stay', 'from the open store'), ('no plain HTTP', 'only TLS'),
                     ('all is on', '"ClusterKeys":1,"WriteTokens":true,"ReadTokens":true,"WhiteList":true,"Warnings":[]')):
     c.ok(what, words in text, text)
 
-text = shell(closing.splitlines()[-1] + '\n' + ready('https') + f'''cd kept
-../dfs upload old.txt; ../dfs download {old}; ../dfs cluster status''')
+text = shell(closing.splitlines()[-1] + '\n' + wait_until_ready('https') + f'''cd kept
+../dfs upload old.txt; ../dfs download {old}; ../dfs cluster status''', folder)
 for tool in ('upload', 'download', 'cluster'):
     c.ok(f'{tool} without the settings says what it lacks', re.search(f'dfs {tool}: .*TLS.*-security', text) is not None, text)
 
-text = shell('cp -rL tls kept; cd kept; ../dfs cert 127.0.0.1; echo status $?')
+text = shell('cp -rL tls kept; cd kept; ../dfs cert 127.0.0.1; echo status $?', folder)
 c.ok('another node makes no second authority', 'status 1' in text and not os.path.exists(folder + '/kept/certs'), text)
-text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*')
+text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*', folder)
 c.ok('renewed files keep their owner', text.count('owner 1:2') == 3, text)
 
-text = shell(blocks('Three nodes', 'README.md')[0] + 'cat h.txt')
+text = shell(commands('README.md', 'Three nodes, and one of them dies') + 'cat h.txt', folder)
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
 with open(folder + '/security.toml') as f:
     write_private(folder + '/security.toml', re.sub('key_file.*', '', f.read()))
-text = shell('./dfs master -strictSecurity -peers 127.0.0.1:9334,127.0.0.1:9335; echo status $?')
+text = shell('./dfs master -strictSecurity -peers 127.0.0.1:9334,127.0.0.1:9335; echo status $?', folder)
 c.ok('strictly, certificates are not enough for the Raft port', 'the Raft port' in text and 'status 2' in text, text)
 c.done()
