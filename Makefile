@@ -9,7 +9,7 @@ VARIANT ?=
 PKGS := libevent_core leveldb libsodium openssl libnghttp2 libprotobuf-c jansson zlib
 PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium openssl 2>/dev/null; \
 	pkg-config --cflags raft 2>/dev/null)
-# Static, so that the program runs where the system has the 0.15 of Debian 12, which loses committed entries.
+# C-Raft is linked statically, so that dfs never loads Debian 12's version 0.15, which loses committed entries.
 RAFT_LIBS ?= $(shell pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
 HAVE_RAFT := pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
 LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
@@ -22,7 +22,7 @@ HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
 CFLAGS_ALL := -std=gnu11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
-# The tests are five hundred programs, and gold links one in half the time.
+# The tests are hundreds of programs, and gold links them faster than the default linker.
 LDFLAGS_TEST := $(if $(shell command -v ld.gold),-fuse-ld=gold) $(LDFLAGS_ALL)
 
 MODULES := needle net volume master bench conf cli
@@ -47,7 +47,7 @@ C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c)
 
 ASAN_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DDFS_DEBUG
 TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
-# Sub-makes use every core unless the caller has said how many.
+# Sub-makes use every core unless the caller has set the number of jobs.
 JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),,-j$(shell nproc))
 SUBMAKE = $(MAKE) --no-print-directory $(JOBS)
 VARIANT_MAKE = $(SUBMAKE) OPT="-O1 -g" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
@@ -62,15 +62,15 @@ DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-v
 DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd qemu-system-x86
 DEPS_BENCH := wrk nginx-light strace fio
-# For the run on a RAID10, where the kernel has one or a module for it.
+# The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
 DEPS_CEPH := ceph-mon ceph-osd ceph-common
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 # Collects in $missing the packages of its argument that are not installed.
 FIND_MISSING = missing=""; for p in $(1); do \
 	dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'ok installed' || missing="$$missing $$p"; done
-# The last line of a recipe that has collected names in $missing.  Who may not install is told what to ask for.  sudo drops the
-# caller's environment, so the variable that keeps apt from asking questions is set behind it.
+# Installs the packages in $missing, or prints the command for root if the user may not.  sudo drops the caller's environment,
+# so DEBIAN_FRONTEND is set after it.
 INSTALL_MISSING = if [ -n "$$missing" ]; then \
 		ask="run this as root, then make again: apt-get install --no-install-recommends$$missing"; \
 		command -v apt-get >/dev/null || { echo "there is no apt-get here to install what is missing:$$missing" >&2; exit 1; }; \
@@ -80,7 +80,7 @@ INSTALL_MISSING = if [ -n "$$missing" ]; then \
 			apt-get install -y -qq --no-install-recommends $$missing >/dev/null; } || \
 			{ echo "could not install; $$ask" >&2; exit 1; }; fi
 
-all: dfs ## build the program; it is left at ./dfs
+all: dfs ## build ./dfs
 
 dfs: $(B)/dfs
 	$(Q)cp -f $< $@.tmp && mv -f $@.tmp $@
@@ -102,7 +102,7 @@ $(B)/%.o: %.c
 
 $(B)/net/page/frame.o: net/page/page.css net/page/page.js
 
-# Everything may include the generated message headers, so they come first.
+# Any file may include the generated protobuf headers, so they are built first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check
 
 raft-check:
@@ -115,7 +115,7 @@ $(B)/gen/%.pb-c.c: %.proto
 	$(Q)mkdir -p $(B)/gen
 	$(Q)protoc-c --c_out=$(B)/gen $<
 
-# protoc-c writes both; said so that what includes the header is rebuilt with it.
+# protoc-c writes the header with the source.  This rule makes the files that include the header rebuild too.
 $(PBC:.c=.h): %.h: %.c ;
 
 # One schema includes another's header.
@@ -125,7 +125,7 @@ $(B)/gen/%.o: $(B)/gen/%.c
 	@echo "  CC    $<"
 	$(Q)$(CC) -std=gnu11 -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
-# Compiled and linked apart: a change of the program links the tests again and compiles none.
+# Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(LIBSUPPORT) $(LIBDFS)
 	@echo "  TEST  $@"
 	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $^ -lcmocka $(LIBS)
@@ -159,38 +159,38 @@ deps-build: ## install what building and the demo need (Debian 12 or 13; root or
 	@$(call FIND_MISSING,$(DEPS_BUILD) python3); $(INSTALL_MISSING)
 	@$(HAVE_RAFT) || $(SUDO) sh conf/package/install-raft.sh
 
-deps: deps-build ## the same, and what the tests need
+deps: deps-build ## also install what the tests need
 	@$(call FIND_MISSING,$(DEPS_TEST)); \
 	command -v node >/dev/null && command -v npm >/dev/null || missing="$$missing nodejs npm"; \
 	$(INSTALL_MISSING)
 
-# Unpacked and not installed: the package would start a server on this machine.
+# Prometheus is only unpacked, because installing the package would start a server on this machine.
 build/prometheus/usr/bin/prometheus:
 	@mkdir -p build/prometheus && cd build/prometheus && \
 		{ apt-get -qq download prometheus || { $(SUDO) apt-get -qq update && apt-get -qq download prometheus; }; } && \
 		dpkg -x prometheus_*.deb . && rm prometheus_*.deb
 
-deps-bench: deps ## what the benchmarks need beside it: a load generator, nginx as a yardstick, fio
+deps-bench: deps ## also install what the benchmarks need: wrk, nginx and fio
 	@missing=""; for p in $(DEPS_BENCH) $(DEPS_MD); do command -v $${p%-light} >/dev/null || test -x /usr/sbin/$${p%-light} || \
 		missing="$$missing $$p"; done; \
 	$(INSTALL_MISSING)
 
-# For one workload only, and the run goes on without them: their cells then say that they are not there.
-deps-reference: deps-bench ## the same, and Ceph for its reference workload
+# Only one workload needs Ceph.  Without it the run continues, and the results say that Ceph is missing.
+deps-reference: deps-bench ## also install Ceph, for its reference workload
 	@missing=""; for p in $(DEPS_CEPH); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
-	( $(INSTALL_MISSING) ) || echo "going on without$$missing" >&2
+	( $(INSTALL_MISSING) ) || echo "continuing without$$missing" >&2
 
 demo: deps-build ## build, start a server, upload and download a file, and run a short benchmark
 	+@python3 tests/demo.py $(SUBMAKE) dfs
 
-unit: $(UNIT_BIN) ## the unit tests (a minute or two)
+unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 	@python3 tests/run.py --build $(B) --only unit/
 
 test: TIER = quick
-test: ## lint, the C tests and a script for each feature, in ten minutes; ends with `N passed, N failed, N skipped`
+test: ## run lint and the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## the rest: the other scripts, sanitizers, clang, SeaweedFS, upgrades and the nemeses
-test-full: ## both of these in one run
+test-slow: ## run the slow tests: sanitizers, clang, SeaweedFS, upgrades and fault injection
+test-full: ## run the quick and the slow tests
 test test-slow test-full: deps build/prometheus/usr/bin/prometheus
 	@$(MAKE) --no-print-directory test-here DEVELOPER=1 TIER=$(TIER)
 
@@ -212,8 +212,8 @@ tsan-programs:
 clang-check: ## compile everything with clang, warnings as errors
 	@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
 
-# Each C file by itself, and only again when it or what it includes has changed: its object tells.  The analyzer takes most of
-# the time, so it stops after a third of the steps that it would take of itself.
+# clang-tidy checks a C file again only when its object file was rebuilt.  The static analyzer takes most of the time, so it is
+# limited to a third of its default number of steps.
 TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN),$(CFLAGS_ALL)) -Xclang -analyzer-config -Xclang max-nodes=75000
 define TIDY
 	@echo "  TIDY  $<"
@@ -221,26 +221,26 @@ define TIDY
 	$(Q)out=$$(clang-tidy --quiet $(1) $< -- $(TIDY_FLAGS) 2>&1) || { echo "$$out"; exit 1; }
 	$(Q)touch $@
 endef
-# Two rules: make takes one with two patterns for a recipe that makes both files.
+# These are two rules, because make assumes that one rule with two patterns creates both files.
 $(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	$(call TIDY)
 $(B)/tidy-quick/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	$(call TIDY,--checks=-clang-analyzer-*)
 
-tidy: ## clang-tidy on what has changed
+tidy: ## run clang-tidy on the files that have changed
 	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy/%.ok)
 
-tidy-quick: ## the same without its analyzer, a tenth of the time
+tidy-quick: ## run clang-tidy without its static analyzer, which is much faster
 	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy-quick/%.ok)
 
-asan: asan-programs ## unit, fuzz and integration tests under AddressSanitizer and UBSan
+asan: asan-programs ## run the unit, fuzz and integration tests under AddressSanitizer and UBSan
 	@python3 tests/run.py --build build/asan --asan build/asan --only asan/
 
-tsan: tsan-programs ## the same under ThreadSanitizer
+tsan: tsan-programs ## run the tests under ThreadSanitizer
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
 SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
-soak-damage: ## every damaged volume under AddressSanitizer, where `make test-full` takes one in four
+soak-damage: ## test every damaged volume under AddressSanitizer; `make test-full` samples one in four
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
@@ -248,7 +248,7 @@ SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kil
 	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-deploy soak-array
 SOAK_SECONDS ?= 3600
-soak: deps ## the long runs, seven hours; tests/README.md names each, to be run alone
+soak: deps ## run all soak tests (seven hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
 deps-soak:
@@ -296,7 +296,7 @@ build/raft-assertions/libraft.a: | deps-soak
 	@tests/nemesis/raft_with_assertions.sh $(@D)
 
 FUZZ_SECONDS ?= 60
-fuzz: ## libFuzzer on each target for FUZZ_SECONDS
+fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 	@for t in $(FUZZ_SRC:tests/fuzz/fuzz_%.c=%); do echo "  $$t"; \
 		$(MAKE) --no-print-directory CC=clang B=build/fuzz OPT="-O1 -g" HARDEN=-fPIE \
 			SAN="-fsanitize=fuzzer-no-link,address,undefined" build/fuzz/libdfs.a && \
@@ -306,7 +306,7 @@ fuzz: ## libFuzzer on each target for FUZZ_SECONDS
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \
 			tests/fuzz/corpus/$$t || exit 1; done
 
-# Yardsticks of the benchmarks, not part of the program.
+# Baselines and tools for the benchmarks.  They are not part of dfs.
 BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume
 $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	@echo "  BENCH $<"
@@ -321,7 +321,7 @@ bench: deps-reference ## compare dfs with SeaweedFS and others, and write bench/
 	@for s in $(BENCH_SECTIONS); do python3 tests/bench/$$s.py --build $(B) --results build/bench/RESULTS.md || exit 1; done
 	@cp build/bench/RESULTS.md bench/ && { test ! -e build/bench/cliff.svg || mv build/bench/cliff.svg bench/; }
 
-bench-quick: deps-bench ## one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
+bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
 	@$(SUBMAKE) dfs $(BENCH_BIN)
 	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
 
@@ -335,10 +335,10 @@ bench-fleet:
 	@$(SUBMAKE) dfs $(FLEET)
 	@python3 tests/scale/measure.py --build $(B)
 
-lint: $(B)/dfs tidy ## clang-tidy, ruff, shellcheck; who may include what, headers alone, seams, options = man pages = -h
+lint: $(B)/dfs tidy ## run clang-tidy, ruff and shellcheck, and check the dependency rules and the manual
 	@python3 tests/lint/lint.py --build $(B)
 
-format: ## clang-format on every C file
+format: ## run clang-format on every C file
 	clang-format -i $(C_SRC) $(wildcard $(addsuffix *.h,$(sort $(dir $(C_SRC)))))
 
 # What is installed.
@@ -355,35 +355,35 @@ for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs
 mandir = $(DESTDIR)$(prefix)/share/man
 docdir = $(DESTDIR)$(prefix)/share/doc/dfs
 
-man: $(B)/dfs ## write the options' part of the man pages, and conf/dfs.ini, anew
+man: $(B)/dfs ## regenerate conf/dfs.ini and the option lists of the man pages
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
-screenshot: dfs ## take the README's picture of the status page again
+screenshot: dfs ## regenerate the README's screenshot of the status page
 	@python3 tests/monitoring/screenshot.py --dfs ./dfs
 
-deb: dfs ## a Debian package, left in build/
+deb: dfs ## build a Debian package in build/
 	@conf/package/build-deb.sh dfs build
 
 install-docs:
 	install -D -m 0644 -t $(docdir) $(EXAMPLES)
 	for d in $(DOCS); do install -D -m 0644 $$d $(docdir)/$$d || exit 1; done
 
-install: $(PROGRAM) install-docs ## program, manuals, completion, dfs.ini and systemd units, into $(DESTDIR)$(prefix)
+install: $(PROGRAM) install-docs ## install dfs, its manual, completion, dfs.ini and systemd units under $(DESTDIR)$(prefix)
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)$(prefix)/bin/dfs
 	for m in $(MAN); do install -D -m 0644 -t $(mandir)/man$${m##*.} $$m || exit 1; done
 	install -D -m 0644 conf/package/completion.bash $(for_bash)
 	install -D -m 0644 conf/package/completion.zsh $(for_zsh)
 	for u in $(UNITS); do sed 's#/usr/local/bin/dfs#$(prefix)/bin/dfs#' $$u >$(docdir)/$${u##*/} || exit 1; done
 
-uninstall: ## take out what install put there
+uninstall: ## remove what `make install` installed
 	rm -f $(DESTDIR)$(prefix)/bin/dfs $(for_bash) $(for_zsh) $(addprefix $(mandir)/man?/,$(notdir $(MAN)))
 	rm -rf $(docdir)
 
 clean: ## remove everything that was built
 	rm -rf build dfs
 
-help: ## this list
-	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: ## print this list
+	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
