@@ -66,7 +66,7 @@ static int check_options(struct bench *b)
     o->read = o->read && !o->write_only;
     if (o->timeout_ms == 0)
         o->timeout_ms = 60000;
-    return o->write || o->read ? 0 : mode_complain("", "nothing to do: neither to write nor to read was asked for");
+    return o->write || o->read ? 0 : mode_complain("", "nothing to do: both writing and reading are turned off");
 }
 
 static int init_mode(struct bench *b)
@@ -213,12 +213,12 @@ static bool print_phase(const struct bench *b, const struct bench_phase *phase)
     report_summary(stdout, &result, &p->latency, b->o.precise);
     fflush(stdout);
     if (phase->requests < b->source.total)
-        mode_complain("", "interrupted: %" PRIu64 " of %" PRIu64 " requests were not begun", b->source.total - phase->requests,
+        mode_complain("", "interrupted: %" PRIu64 " of %" PRIu64 " requests were not sent", b->source.total - phase->requests,
                       b->source.total);
     if (p->failed > 0 || b->source.list_rc != 0)
         mode_complain("", "%" PRIu64 " requests failed, the first: %s", p->failed, phase->load.first_error);
     if (p->corrupt > 0)
-        mode_complain("", "%" PRIu64 " objects were read back with other bytes than were written", p->corrupt);
+        mode_complain("", "%" PRIu64 " objects differed from what was written when they were read back", p->corrupt);
     return p->failed == 0 && b->source.list_rc == 0;
 }
 

@@ -84,13 +84,13 @@ int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes,
     }
     /* Locked before it is emptied: the loser of two runs must not destroy the winner's list. */
     if (flock(f->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        rc = fail(error, DFS_EBUSY, "another run is writing list '%s': name one of its own with -list", path);
+        rc = fail(error, DFS_EBUSY, "another run is writing list '%s'; choose another file with -list", path);
         goto close;
     }
     /* A pipe or a terminal is as good as a file, but cannot be emptied. */
     if (ftruncate(f->fd, 0) != 0 && errno != EINVAL) {
         saved = errno;
-        rc = fail(error, dfs_err_from_errno(saved), "cannot empty list '%s': %s", path, strerror(saved));
+        rc = fail(error, dfs_err_from_errno(saved), "cannot truncate list '%s': %s", path, strerror(saved));
         goto close;
     }
     if (fstat(f->fd, &st) == 0 && S_ISREG(st.st_mode))
@@ -245,7 +245,7 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
             whole_lines = l->count;
     }
     if (rc == DFS_EINVAL)
-        fail(error, rc, "line %" PRIu64 " of list '%s' is no file id: '%.*s'", number, path,
+        fail(error, rc, "line %" PRIu64 " of list '%s' is not a file id: '%.*s'", number, path,
              (int)strnlen(line, strcspn(line, "\r\n") < 60 ? strcspn(line, "\r\n") : 60), line);
     else if (rc != 0)
         fail(error, rc, "cannot read list '%s': %s", path, dfs_err_text(rc));
