@@ -213,4 +213,4 @@ class VolumeServer(Node):
 def was_silent(m):
     """Whether a server took so long to make a volume that the master had it made elsewhere: then there is one more, or not where it was
     to be."""
-    return 'has not answered for' in m.log_text()
+    return 'has not responded for' in m.log_text()
