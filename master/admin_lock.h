@@ -1,7 +1,7 @@
 /* Administrators' locks ("shell"), leased for ten seconds at a time.
  *
  * Taking and giving back go through the log, so the next leader knows who has a lock, and starts a fresh lease for it.  Renewals
- * do not, so a lock keeps its token.  A single master keeps its locks in memory alone.  Belongs to the master's loop. */
+ * do not, so a lock keeps its token.  A single master keeps its locks in memory alone.  Runs on the master's loop. */
 #ifndef DFS_MASTER_ADMIN_LOCK_H
 #define DFS_MASTER_ADMIN_LOCK_H
 

@@ -6,14 +6,14 @@
  *
  *   job_begin()   the job runs when this returns; kinds with start() wait in line instead, and start() is called at their turn
  *   job_wait()    somebody wants to be called when it ends
- *   job_take()    it is about to work on this volume; refused while another job has the volume
+ *   job_take()    it is about to work on this volume; rejected while another job has the volume
  *   job_leave()   it is done with the volume
  *   job_end()     calls those who wait, and lets the next in line begin
  *
  * A kind needs no code for volume servers that vanish: jobs_sweep() ends the calls to such a server, and the job goes on as after
  * any call that failed.
  *
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_JOB_H
 #define DFS_MASTER_JOB_H
 
@@ -27,8 +27,8 @@ struct job;
 struct topo_volume;
 struct topology;
 
-/* A server that is down is given up after so many pulses without a heartbeat.  Three take it down; the others are for one that
- * restarts, and for one whose heartbeats alone are lost, which still does what it was asked for. */
+/* A server that is down is given up after so many heartbeat intervals without a heartbeat.  Three take it down; the others are for
+ * one that restarts, and for one whose heartbeats alone are lost, which still does what it was asked for. */
 #define JOB_SERVER_GONE_PULSES 6u
 
 struct job_kind {
@@ -36,7 +36,8 @@ struct job_kind {
     void (*start)(struct job *j);   /* its turn has come; never called inside job_begin().  NULL: it does not wait in line */
     uint32_t at_once;               /* with start(): so many run at a time in the whole cluster */
     void (*release)(struct job *j); /* it has ended, its struct may be freed; may be NULL */
-    void (*give_up)(struct job *j); /* this master leads no more: it is to end soon, but not inside; NULL: it ends by itself */
+    void (*give_up)(
+        struct job *j); /* this master is no longer the leader: it is to end soon, but not inside; NULL: it ends by itself */
     const char *volume_is;          /* "being vacuumed": why a volume that it has taken gets no writes; NULL: it gets them */
     bool whole_collection;          /* meanwhile jobs of other kinds neither begin in its collection nor take a volume there */
 };
@@ -75,7 +76,8 @@ void jobs_init(struct jobs *js, struct loop *loop, struct topology *t);
 /* The master is stopping.  Jobs in line end with DFS_ECANCELLED.  Those that run go on as far as there is time; but kinds that wait
  * in line may take hours, so who waits for one of those is called with DFS_ECANCELLED. */
 void jobs_stop(struct jobs *js);
-/* This master leads no more.  Jobs in line end with DFS_ESTALE; who waits for one that has give_up() is called with that. */
+/* This master is no longer the leader.  Jobs in line end with DFS_ESTALE; who waits for one that has give_up() is called with that.
+ */
 void jobs_give_up(struct jobs *js);
 /* The loop has ended, and so have all calls to servers: ends every job with DFS_ECANCELLED.  Zeroed memory is allowed. */
 void jobs_release(struct jobs *js);

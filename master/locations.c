@@ -1,4 +1,4 @@
-/* An index of the agreed places that runs ahead of the log: see places.h. */
+/* An index of the agreed places that runs ahead of the log: see locations.h. */
 #include "master/locations.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
-/* The numbers of data folders in the masters' log (PLACE), by which plans and replica sets name them.
+/* The numbers of data directories in the Raft log (PLACE), by which plans and replica sets name them.
  *
- * The leader enters a folder when it first sees it, or sees it at another server.  A server that names no folders is one place,
- * known by its address.  Belongs to the master's loop; only for a master that leads. */
+ * The leader enters a directory when it first sees it, or sees it at another server.  A server that names no directories is one
+ * place, known by its address.  Runs on the master's loop; only for a master that leads. */
 #ifndef DFS_MASTER_LOCATIONS_H
 #define DFS_MASTER_LOCATIONS_H
 
@@ -25,16 +25,16 @@ struct locations {
 
 /* Frees its memory; the log is read again when it is next needed.  Call it when another master may have written there. */
 void locations_clear(struct locations *p);
-/* The number of the first folder of a server that is up.  What is new of its folders is proposed first, so an entry that is
+/* The number of the first directory of a server that is up.  What is new of its directories is proposed first, so an entry that is
  * proposed next may name it.  0: the log has no room for it, or there is no memory. */
 uint32_t locations_enter(struct locations *p, struct data_node *n);
-/* Enters a folder that only a replica set has told of, unless it has a number. */
+/* Enters a directory that only a replica set has told of, unless it has a number. */
 void locations_enter_absent(struct locations *p, const char *uuid, const char *server);
-/* The number of a folder (with uuid "": of the server), once it is agreed on; else 0. */
+/* The number of a directory (with uuid "": of the server), once it is agreed on; else 0. */
 uint32_t locations_find(struct locations *p, const char *uuid, const char *server);
-/* Enters the folders of servers that have come; call it each MASTER_SWEEP_MS or so. */
+/* Enters the directories of servers that have come; call it each MASTER_SWEEP_MS or so. */
 void locations_sweep(struct locations *p);
-/* The server that has the folder now, or else the one at its last address; NULL when neither is up. */
+/* The server that has the directory now, or else the one at its last address; NULL when neither is up. */
 struct data_node *locations_server(const struct locations *p, uint32_t number);
 
 /* While the log has no replica sets, these are all that it knows of a loss.  Lost: its server is up without it, and nobody has

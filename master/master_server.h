@@ -1,8 +1,8 @@
 /* The master daemon: lifecycle, options, routes.
  *
  * One loop thread owns the topology: no lock.  HTTP and gRPC are served on it; what must reach the disk goes through the
- * masters' log (group/group.h) and is posted back.  Between master and volume server everything is gRPC, also when both live in
- * one process.
+ * masters' log (raft/raft_cluster.h) and is posted back.  Between master and volume server everything is gRPC, also when both live
+ * in one process.
  *
  * Used by cli only. */
 #ifndef DFS_MASTER_MASTER_SERVER_H

@@ -1,4 +1,4 @@
-/* The three lists of errands, and the timer that moves errands between them. */
+/* The three lists of relay tasks, and the timer that moves relay tasks between them. */
 #include "master/relay.h"
 
 #include <stdio.h>
@@ -18,7 +18,7 @@
  * vacuum. */
 static const struct {
     uint32_t deadline_ms;
-    uint32_t former_ms; /* that a leader has to answer once it leads no more */
+    uint32_t former_ms; /* that a leader has to answer once it is no longer the leader */
 } patience[] = {
     [BY_LEADER_IF_ANY] = {500, 0},
     [BY_LEADER_FIRST] = {RELAY_WAIT_MS, 0},
@@ -27,7 +27,7 @@ static const struct {
     [BY_LEADER_ONCE] = {DAY_MS, RELAY_WAIT_MS},
 };
 
-/* ---- one errand ---- */
+/* ---- one relay task ---- */
 
 static void move(struct relay_task *e, struct relay_tasks *to)
 {
@@ -133,7 +133,7 @@ void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_
 
 /* ---- all of them ---- */
 
-/* step() takes the errand out of the list that it is given in.  An answer may begin and end other errands. */
+/* step() takes the relay task out of the list that it is given in.  An answer may begin and end other relay tasks. */
 static void each(struct relay_tasks *list, void (*step)(struct relay_task *e))
 {
     struct relay_tasks now = TAILQ_HEAD_INITIALIZER(now);

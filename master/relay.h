@@ -1,9 +1,9 @@
 /* Requests that a master passes on to the leader: waiting for one, and trying the next when it goes.
  *
- * Such a request is an errand.  This file decides when an errand is sent, sent again, or given up; api/relay_http.h and
- * api/relay_grpc.h carry it.  An errand makes one hop: a master that gets one and does not lead sends it back.
+ * Such a request is a relay task.  This file decides when a relay task is sent, sent again, or given up; api/relay_http.h and
+ * api/relay_grpc.h carry it.  A relay task makes one hop: a master that gets one and does not lead sends it back.
  *
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_RELAY_H
 #define DFS_MASTER_RELAY_H
 
@@ -14,10 +14,10 @@
 #include "master/raft/raft_cluster.h"
 #include "net/sys/loop.h"
 
-/* How long an errand looks for a leader, from its first setback on. */
+/* How long a relay task looks for a leader, from its first setback on. */
 #define RELAY_WAIT_MS 3000u
 #define RELAY_TASKS_MAX 16384u
-/* Of requests and answers that errands hold. */
+/* Of requests and answers that relay tasks hold. */
 #define RELAY_BYTES_MAX (256u << 20)
 #define RELAY_WHY_MAX   (RAFT_TEXT_MAX + 128u)
 
@@ -44,7 +44,7 @@ struct relay_task_ops {
     int (*send)(struct relay_task *e, uint32_t deadline_ms);
     /* Drops that call; nothing is heard of it any more. */
     void (*recall)(struct relay_task *e);
-    /* The errand has ended when one of these is called; they may free it.  BY_LEADER_IF_ANY and BY_LEADER_FIRST never fail. */
+    /* The relay task has ended when one of these is called; they may free it.  BY_LEADER_IF_ANY and BY_LEADER_FIRST never fail. */
     void (*handle_locally)(struct relay_task *e);
     void (*fail)(struct relay_task *e, enum relay_task_failure failure, const char *why);
 };
@@ -67,10 +67,10 @@ TAILQ_HEAD(relay_tasks, relay_task);
 struct relay {
     struct loop *loop;
     const struct raft_view *view;
-    char leader[ADDR_TEXT_MAX]; /* that errands are sent to; "" = none, or this master */
+    char leader[ADDR_TEXT_MAX]; /* that relay tasks are sent to; "" = none, or this master */
     struct addr leader_at;
     uint32_t changes;          /* of these two */
-    struct http_client *http;  /* made by the first errand that needs it */
+    struct http_client *http;  /* made by the first relay task that needs it */
     struct grpc_channel *grpc; /* the same, for each leader */
     struct relay_tasks waiting, sent, with_former;
     struct loop_timer timer;
@@ -82,18 +82,18 @@ struct relay {
 
 /* view is borrowed for the relay's life.  DFS_ENOMEM. */
 int relay_new(struct loop *loop, const struct raft_view *view, struct relay **out);
-/* The view names another leader, or none.  Errands move in the next step of the loop. */
+/* The view names another leader, or none.  Relay tasks move in the next step of the loop. */
 void relay_leader_changed(struct relay *r);
-/* The master is stopping: no errand waits for a leader any more, and those that are sent have RELAY_WAIT_MS left. */
+/* The master is stopping: no relay task waits for a leader any more, and those that are sent have RELAY_WAIT_MS left. */
 void relay_drain(struct relay *r);
-/* The loop has ended: fails all errands, also those that begin from now on. */
+/* The loop has ended: fails all relay tasks, also those that begin from now on. */
 void relay_stop(struct relay *r);
 /* After relay_stop().  NULL is allowed. */
 void relay_free(struct relay *r);
 
-/* by is not BY_ANY; bytes: what the errand holds of the request.  May call any of ops before it returns. */
+/* by is not BY_ANY; bytes: what the relay task holds of the request.  May call any of ops before it returns. */
 void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_task_ops *ops, enum handled_by by, size_t bytes);
-/* The errand now holds so many bytes.  False: RELAY_BYTES_MAX does not allow that. */
+/* The relay task now holds so many bytes.  False: RELAY_BYTES_MAX does not allow that. */
 bool relay_task_hold(struct relay_task *e, size_t bytes);
 /* Its call has ended without a leader's answer.  untouched: it is certain that nothing was done.  May call ops. */
 void relay_task_retry(struct relay_task *e, bool untouched);

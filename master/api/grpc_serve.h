@@ -1,5 +1,5 @@
 /* What the handlers of the gRPC service share: requests, methods of the leader, and calls that are answered later.
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_API_GRPC_SERVE_H
 #define DFS_MASTER_API_GRPC_SERVE_H
 
@@ -31,10 +31,10 @@ struct leader_method {
 /* The two steps of `front`. */
 void leader_method_message(struct grpc_call *call, struct bytes message);
 void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
-/* For a message that this master has taken and cannot answer, since it leads no more.  The call has no user. */
+/* For a message that this master has taken and cannot answer, since it is no longer the leader.  The call has no user. */
 void leader_method_forward(struct grpc_call *call, struct bytes message);
 
-/* ---- calls of such methods that wait for a job or for the group ---- */
+/* ---- calls of such methods that wait for a job or for the Raft cluster ---- */
 
 struct pending_call {
     struct grpc_call *call; /* NULL when the client went away: the work goes on */

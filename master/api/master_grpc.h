@@ -1,4 +1,4 @@
-/* The handlers that the table of gRPC methods names.  Belongs to the master's loop. */
+/* The handlers that the table of gRPC methods names.  Runs on the master's loop. */
 #ifndef DFS_MASTER_API_MASTER_GRPC_H
 #define DFS_MASTER_API_MASTER_GRPC_H
 

@@ -1,4 +1,5 @@
-/* The gRPC service: SeaweedFS's calls that list and change the group of masters.  A master's id in them is its "host:port". */
+/* The gRPC service: SeaweedFS's calls that list and change the Raft cluster of masters.  A master's id in them is its "host:port".
+ */
 #include <string.h>
 
 #include "master/api/master_grpc.h"
@@ -41,7 +42,7 @@ static void start_change(struct grpc_call *call, struct bytes message, raft_view
         pending_done(p, rc, dfs_err_text(rc));
 }
 
-/* `voter` is not looked at: the group decides who votes, so that their number is odd. */
+/* `voter` is not looked at: the Raft cluster decides who votes, so that their number is odd. */
 static void on_add(struct grpc_call *call, struct bytes message)
 {
     MasterPb__RaftAddServerRequest *req = grpc_request(call, &master_pb__raft_add_server_request__descriptor, message);

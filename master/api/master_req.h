@@ -1,4 +1,4 @@
-/* One HTTP request to the master, and the handlers that the table of routes names.  Belongs to the master's loop. */
+/* One HTTP request to the master, and the handlers that the table of routes names.  Runs on the master's loop. */
 #ifndef DFS_MASTER_API_MASTER_REQ_H
 #define DFS_MASTER_API_MASTER_REQ_H
 
@@ -57,7 +57,7 @@ struct bytes master_req_file(struct master_req *q);
 /* Answers such a path with where to ask. */
 void master_redirect(struct master_req *q);
 
-/* ---- copies_http.c ---- */
+/* ---- replicas_http.c ---- */
 /* /vol/repair, /vol/balance, /vol/drain and /vol/accept, on the leader. */
 void master_repair(struct master_req *q);
 void master_balance(struct master_req *q);

@@ -2,8 +2,8 @@
  *
  * The name comes from a request, so it only picks one of those that are connected to us; nobody is dialled for being named.  A
  * volume server is asked over the channel that we have.  A filer is asked at the address that its own connection comes from,
- * whatever host it calls itself.  A master is asked at the address that the group has agreed on.  Filers and SeaweedFS's volume
- * servers are connected to the leader alone, so a follower has the leader ask them. */
+ * whatever host it calls itself.  A master is asked at the address that the Raft cluster has agreed on.  Filers and SeaweedFS's
+ * volume servers are connected to the leader alone, so a follower has the leader ask them. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* A cheaper way to the leader for /dir/assign.
  *
- * Passed on by HTTP, an assign costs a follower two system calls more, which doubles its work.  So while several are under way
- * they go as gRPC calls, which share one connection and its system calls.  Only an id that comes at once counts: at any refusal
- * or delay the request is passed on by HTTP after all, so all other answers are still the leader's own. */
+ * Forwarded by HTTP, an assign costs a follower two system calls more, which doubles its work.  So while several are under way
+ * they go as gRPC calls, which share one connection and its system calls.  Only an id that comes at once counts: at any error
+ * or delay the request is forwarded by HTTP after all, so all other answers are still the leader's own. */
 #include "master/api/master_req.h"
 #include "master/api/relay_grpc.h"
 #include "master/api/relay_http.h"

@@ -17,7 +17,7 @@ struct grpc_task {
     struct relay_task relay_task;
     struct relay_message request;
     struct grpc_call *to_leader;
-    /* For an errand that may stay with a former leader, whose shared channel is closed. */
+    /* For a relay task that may stay with a former leader, whose shared channel is closed. */
     struct grpc_channel *own_channel;
     bool connected; /* that channel has been */
     char marked[];

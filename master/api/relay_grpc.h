@@ -1,5 +1,5 @@
-/* gRPC calls as errands (relay.h): each message goes to the leader in a call of its own, and answer and status come back as they
- * are.  Belongs to the master's loop. */
+/* gRPC calls as relay tasks (relay.h): each message goes to the leader in a call of its own, and answer and status come back as
+ * they are.  Runs on the master's loop. */
 #ifndef DFS_MASTER_API_RELAY_GRPC_H
 #define DFS_MASTER_API_RELAY_GRPC_H
 
@@ -18,14 +18,14 @@ struct relay_message {
 /* Sees to the answer, perhaps before it returns. */
 void relay_grpc(struct relay *r, const struct relay_message *m);
 
-/* ---- for errands of other kinds ---- */
+/* ---- for relay tasks of other kinds ---- */
 
-/* Field 1070 = true, in front of a request of any type: it was passed on. */
+/* Field 1070 = true, in front of a request of any type: it was forwarded. */
 #define RELAY_MARK "\xf0\x42\x01"
 #define RELAY_MARK_BYTES (sizeof RELAY_MARK - 1)
 
 struct relay_call {
-    struct grpc_channel *channel; /* NULL: the one to the leader that errands share */
+    struct grpc_channel *channel; /* NULL: the one to the leader that relay tasks share */
     const char *path;
     struct bytes marked; /* its only message; copied */
     uint32_t deadline_ms;

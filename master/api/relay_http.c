@@ -10,7 +10,7 @@
 #include "net/http/http_client.h"
 #include "net/text/ascii.h"
 
-/* Each errand that is sent has a connection to itself, and an assign may wait there for a growth. */
+/* Each relay task that is sent has a connection to itself, and an assign may wait there for a growth. */
 #define CONNECTIONS_MAX 1024u
 
 struct http_task {
@@ -175,7 +175,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     struct http_task *h = http_task_of(e);
     struct http_call_request call = {
         .addr = &e->relay->leader_at,
-        .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is passed on tells the others apart */
+        .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is forwarded tells the others apart */
         .body = h->request.body,
         .body_count = h->request.body_count,
         .body_is_form = h->request.body_is_form,

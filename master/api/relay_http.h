@@ -1,12 +1,12 @@
-/* HTTP requests as errands (relay.h): sent to the leader's HTTP port, and its answer given back as it came.
- * Belongs to the master's loop. */
+/* HTTP requests as relay tasks (relay.h): sent to the leader's HTTP port, and its answer given back as it came.
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_API_RELAY_HTTP_H
 #define DFS_MASTER_API_RELAY_HTTP_H
 
 #include "master/relay.h"
 #include "net/http/http_server.h"
 
-/* Marks a request that was passed on.  Its value is the address of the client, for the leader's white list. */
+/* Marks a request that was forwarded.  Its value is the address of the client, for the leader's allowlist. */
 #define RELAY_CLIENT_HEADER "X-Dfs-Passed-For"
 
 /* Pointers are borrowed until the request is answered. */

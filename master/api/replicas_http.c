@@ -1,4 +1,4 @@
-/* An operator's orders about copies.  Each is answered with {"Story": [sentences]}, and may be repeated. */
+/* An operator's orders about replicas.  Each is answered with {"Story": [sentences]}, and may be repeated. */
 #include "master/api/master_req.h"
 #include "master/health/replica_status.h"
 #include "master/repair/accept.h"

@@ -1,4 +1,4 @@
-/* From the code of a refused assign to what clients act upon. */
+/* From the code of a rejected assign to what clients act upon. */
 #include "master/assign/assign_error.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
-/* What a refused assign is to its client.
+/* What a rejected assign is to its client.
  *
  * Clients of SeaweedFS decide by the gRPC status and by words in the text whether to come again and whether to drop their
- * connection; ours by the HTTP status and X-Dfs-Reason.  Belongs to the master's loop. */
+ * connection; ours by the HTTP status and X-Dfs-Reason.  Runs on the master's loop. */
 #ifndef DFS_MASTER_ASSIGN_ASSIGN_ERROR_H
 #define DFS_MASTER_ASSIGN_ASSIGN_ERROR_H
 

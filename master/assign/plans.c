@@ -212,7 +212,7 @@ static void on_taken_back(void *arg, enum grpc_status status, struct bytes messa
         c->plan->doublings++;
 }
 
-/* Also where no copy is reported: the call fences off an AllocateVolume of an earlier term that is still on its way. */
+/* Also where no replica is reported: the call fences off an AllocateVolume of an earlier term that is still on its way. */
 static void take_back(struct plan *p, struct topo_volume *v)
 {
     bool all_gone = true;

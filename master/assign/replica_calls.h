@@ -1,4 +1,5 @@
-/* The calls that make a copy of a new volume, and take it back.  Errors and `done` as with data_node_call().  The master's loop. */
+/* The calls that make a replica of a new volume, and take it back.  Errors and `done` as with data_node_call().  The master's loop.
+ */
 #ifndef DFS_MASTER_ASSIGN_REPLICA_CALLS_H
 #define DFS_MASTER_ASSIGN_REPLICA_CALLS_H
 
@@ -13,7 +14,7 @@
 /* disk_type is not DISK_TYPE_ANY.  preallocate_bytes 0: as the server was told in response to its heartbeats. */
 int replica_call_allocate(struct data_node *n, struct loop *loop, uint32_t volume_id, const struct volume_layout *l,
                           uint8_t disk_type, uint64_t preallocate_bytes, grpc_unary_cb *done, void *arg);
-/* The server refuses when the copy holds a file. */
+/* The server rejects when the replica holds a file. */
 int replica_call_rollback(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg);
 /* The same whatever it holds. */
 int replica_call_delete(struct data_node *n, struct loop *loop, uint32_t volume_id, grpc_unary_cb *done, void *arg);

@@ -7,7 +7,7 @@
  *
  * A server that does not answer holds nobody up: after a moment the volume is made elsewhere, under another id.  What the silent
  * one makes of the first in the end is a volume like any other.
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_ASSIGN_VOLUME_GROWTH_H
 #define DFS_MASTER_ASSIGN_VOLUME_GROWTH_H
 
@@ -42,7 +42,7 @@ struct grower {
     struct sequencer *sequencer;
     struct plans plans;
     uint64_t preallocate_bytes; /* of new volumes; 0 = none */
-    uint32_t step;              /* -master.growth; 0 = by copies */
+    uint32_t step;              /* -master.growth; 0 = by replicas */
     uint32_t step_by_copies[4]; /* -master.growth.copyN; 0 = by demand */
     uint64_t created, failed;   /* counters */
 };
@@ -55,7 +55,7 @@ struct growth_request {
     uint64_t preallocate_bytes; /* 0 = the grower's */
 };
 
-/* Servers for one volume on disks of that type, or of any (DISK_TYPE_ANY); *count is the number of copies.  DFS_ENOSPC with a
+/* Servers for one volume on disks of that type, or of any (DISK_TYPE_ANY); *count is the number of replicas.  DFS_ENOSPC with a
  * reason when the placement cannot be met now. */
 int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                         struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap);
@@ -66,7 +66,7 @@ int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, ui
 /* Whether volume_growth_place() would succeed now. */
 bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f);
 
-/* The text of a refusal: how many servers could have such a volume, and why the others cannot. */
+/* The text of a error: how many servers could have such a volume, and why the others cannot. */
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                            char *reason, size_t cap);
 

@@ -48,7 +48,7 @@ static bool allowed(const struct placing *p, const struct data_node *n, struct r
 
 /* What speaks for a server; smaller is better, in this order. */
 struct merit {
-    bool host_taken;   /* by another copy */
+    bool host_taken;   /* by another replica */
     uint32_t load;     /* volumes of the same layout: they share the writes */
     double slots_used; /* of 1, once it has this one */
 };
@@ -70,7 +70,7 @@ static int compare(const struct merit *a, const struct merit *b)
     return (a->slots_used > b->slots_used) - (a->slots_used < b->slots_used);
 }
 
-/* The best server that may have the next copy; among equals a random one. */
+/* The best server that may have the next replica; among equals a random one. */
 static bool choose(struct placing *p, struct replica_placement rp)
 {
     struct data_node *pick = NULL;
@@ -120,7 +120,7 @@ static bool uses_all_hosts(const struct placing *p)
     return true;
 }
 
-/* From where the best main server stands, the other copies may have no place to go, or none on other hosts.  That is true of its
+/* From where the best main server stands, the other replicas may have no place to go, or none on other hosts.  That is true of its
  * whole rack then, and the best server of another rack is tried. */
 static bool choose_all(struct placing *p, struct replica_placement rp)
 {
@@ -164,7 +164,7 @@ static void count_location(struct location_count *c, const struct data_node *n, 
 
 /* ---- why there are none ---- */
 
-/* A refusal repeats the reasons of so many servers without room. */
+/* A error repeats the reasons of so many servers without room. */
 #define NO_ROOM_SHOWN 3u
 
 /* How many servers fell out for which reason, with an example where that says more. */

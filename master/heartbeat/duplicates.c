@@ -9,7 +9,7 @@
 #include "net/cluster/uuid.h"
 #include "net/grpc/pb_text.h"
 
-/* A refused server tries again within 2 s.  After this time it may be another process, with a newer clone. */
+/* A rejected server tries again within 2 s.  After this time it may be another process, with a newer clone. */
 #define CONTEST_MS 10000u
 
 /* What a newcomer has in common with a registered server. */

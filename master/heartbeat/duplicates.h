@@ -1,10 +1,10 @@
 /* Two volume servers that name the same data directory (by its uuid): one runs on a clone, or the disk is mounted twice.  Only one
  * of them is registered, and that is the one with the newer writes:
  *
- *   1. The newcomer is refused, and the registered server is asked for a full heartbeat.
+ *   1. The newcomer is rejected, and the registered server is asked for a full heartbeat.
  *   2. When that has come, both are known to run at the same time, so the directory has not merely moved.  At the newcomer's next
  *      attempt the newer write wins.  If those are equal, the one with more in its unreplicated volumes wins, then the address in
- *      the masters' log, then the registered server.
+ *      the Raft log, then the registered server.
  *   3. The leader tells the loser whom it has lost to.  The loser repeats that in its heartbeats until it is restarted, so no
  *      master takes it while the winner is away.
  *
@@ -20,7 +20,7 @@
 
 struct master_server;
 
-/* Judges the first heartbeat of a stream.  False: the server was refused, and the call is finished.  Else *loser is NULL, or the
+/* Judges the first heartbeat of a stream.  False: the server was rejected, and the call is finished.  Else *loser is NULL, or the
  * registered server whose place it takes: pass that to duplicates_reject_loser(), and take it down. */
 bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
                       struct data_node **loser);

@@ -1,5 +1,5 @@
 /* What a master tells volume servers on their heartbeat streams: limits and keys, who leads, who else is a master, and the leader's
- * mandate.  Belongs to the master's loop. */
+ * fencing token.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
 #define DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
 
@@ -11,7 +11,7 @@
 
 struct master_server;
 
-/* To a server that has a stream.  Once n->told_cluster is set, the leader adds what its folders are to keep (membership.h). */
+/* To a server that has a stream.  Once n->told_cluster is set, the leader adds what its directories are to keep (membership.h). */
 void heartbeat_response_send(struct master_server *m, struct data_node *n);
 /* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
 bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call);

@@ -63,7 +63,7 @@ static void compare_state(struct master_server *m, const struct node_claim *c)
         doubt_state(m, c->known_volume_id);
 }
 
-/* A folder of another cluster has other files under our ids. */
+/* A directory of another cluster has other files under our ids. */
 static bool accept_cluster(struct master_server *m, const struct node_claim *c, const char *id, char why[DATA_NODE_REJECTION_MAX])
 {
     const char *ours = sequencer_cluster_id(m->sequencer);
@@ -145,7 +145,7 @@ static void take_cluster_ids(struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     n->membership = hb->n_cluster_ids > 0 ? MEMBERSHIP_MEMBER : MEMBERSHIP_UNKNOWN;
     for (size_t i = 0; i < hb->n_cluster_ids; i++)
-        if (hb->cluster_ids[i][0] == '\0') /* another one than ours was refused at the first beat */
+        if (hb->cluster_ids[i][0] == '\0') /* another one than ours was rejected at the first heartbeat */
             n->membership = MEMBERSHIP_PENDING;
 }
 
@@ -247,8 +247,8 @@ static bool is_somebody_away(const struct master_server *m)
     return m->topology.nodes_away > 0 || lookup_starting(m) || (before != SEQUENCER_SERVERS_UNKNOWN && up < before);
 }
 
-/* Whether the volumes of folders that name no cluster are ours.  While servers are away that have other volumes of these numbers
- * nobody contradicts, and what was once taken in can never again be told from a copy. */
+/* Whether the volumes of directories that name no cluster are ours.  While servers are away that have other volumes of these
+ * numbers nobody contradicts, and what was once taken in can never again be told from a replica. */
 static bool may_join(const struct master_server *m, const struct data_node *n)
 {
     return n->membership == MEMBERSHIP_MEMBER || n->told_cluster || n->volume_count == 0 || !is_somebody_away(m);
@@ -264,7 +264,7 @@ void membership_announce(struct master_server *m, struct data_node *n)
     n->told_cluster = true;
     n->told_volume_id = known;
     heartbeat_response_send(m, n);
-    n->membership = MEMBERSHIP_MEMBER; /* from now on: its next full beat may take a while */
+    n->membership = MEMBERSHIP_MEMBER; /* from now on: its next full heartbeat may take a while */
 }
 
 void membership_announce_all(struct master_server *m)

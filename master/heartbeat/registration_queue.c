@@ -49,7 +49,7 @@ void registration_queue_release(struct registration_queue *r)
     loop_timer_release(&r->turn);
 }
 
-/* It need not repeat its list with each pulse while it waits. */
+/* It need not repeat its list with each heartbeat interval while it waits. */
 static void say_heard(struct grpc_call *call)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;

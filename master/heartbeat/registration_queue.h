@@ -3,7 +3,7 @@
  * When a master starts, all servers come at once.  Were each list read as it came, one step of the loop would take seconds; servers
  * would give up waiting for an answer and bring their lists again, for ever.  So long lists stand in line, their servers are told
  * at once that they were heard, and the line is worked off between other work.
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_REGISTRATION_QUEUE_H
 #define DFS_MASTER_HEARTBEAT_REGISTRATION_QUEUE_H
 

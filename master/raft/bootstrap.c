@@ -1,3 +1,4 @@
+/* Opens the Raft log at start, and decides whether to bootstrap, join, recover or leave a Raft cluster. */
 #include "master/raft/bootstrap.h"
 
 #include "master/raft/link.h"
@@ -8,9 +9,9 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-/* For a master that neither answers nor refuses at the start. */
+/* At start, how long to wait for a master that neither responds nor refuses the connection. */
 #define ASK_MS 1000u
-/* Who has no log yet looks around again when it finds no leader after so long. */
+/* A joining master without a log searches again if it finds no leader within this time. */
 #define JOIN_MS 3000u
 
 static uint64_t new_id(void)
@@ -26,8 +27,8 @@ static void begin_raftlog(struct node *n, uint64_t raft_cluster_id)
     n->raftlog.self = n->options.self;
 }
 
-/* A new group of one, with that state.  Its terms go on behind those of the log that this master had. */
-static void found(struct node *n, const struct fsm *state)
+/* Bootstraps a Raft cluster of one with that state.  Its terms continue above those of this master's previous log. */
+static void bootstrap_with(struct node *n, const struct fsm *state)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = n->raftlog.term + 1, .members_index = 1};
     struct codec bytes = {0};
@@ -50,9 +51,9 @@ static void apply_safety_margin(const struct node *n, struct fsm_ids *ids)
                 ids->key_high_water);
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
-/* A program without a log may have run here since this one did: `state` counts as much as the log. */
+/* A version without a Raft log may have run here in between, so the file `state` counts as much as the log. */
 static int import_state_file(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
     struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};
@@ -60,7 +61,7 @@ static int import_state_file(struct node *n, struct fsm *state, enum state_found
     struct codec bytes = {0};
     int rc;
 
-    if (in_file == STATE_IN_LOG) /* a crash came before the entry that was to raise the level */
+    if (in_file == STATE_IN_LOG) /* it crashed before the entry that was to raise the feature version */
         return 0;
     if (in_file != STATE_IDS)
         apply_safety_margin(n, &e.ids);
@@ -68,7 +69,7 @@ static int import_state_file(struct node *n, struct fsm *state, enum state_found
         e.ids = *ids;
     fsm_ids_merge(&state->ids, &e.ids);
     entry_encode(&e, &bytes);
-    raftlog_set_vote(j, j->term + 1, j->self_id); /* the only voter appends nothing in a term of before its start */
+    raftlog_set_vote(j, j->term + 1, j->self_id); /* an only voter never appends in a term from before its start */
     rc = bytes.rc;
     if (rc == 0)
         rc = raftlog_put(j, raftlog_last(j) + 1, &(struct raftlog_entry){j->term, RAFTLOG_COMMAND, codec_written(&bytes)});
@@ -103,7 +104,7 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
         rc = import_state_file(n, state, in_file, ids);
     j->recovered &= n->options.recover && !moved;
     if (rc == 0 && moved && !n->options.recover)
-        found(n, state);
+        bootstrap_with(n, state);
     else if (rc == 0)
         node_start_log(n);
     return rc;
@@ -137,7 +138,7 @@ int bootstrap_open(struct node *n)
     if (rc == 0 && node_has_log(n))
         rc = open_log(n, &state, in_file, &from_file.ids);
     else if (rc == 0 && in_file == STATE_IDS)
-        found(n, &from_file);
+        bootstrap_with(n, &from_file);
     fsm_release(&state);
     if (rc == 0 && n->options.recover && !node_has_log(n)) {
         log_error(
@@ -165,8 +166,8 @@ static void restart_empty(struct node *n, const struct peer *p, const char *why)
     node_set_phase(n, NODE_SEEKING);
 }
 
-/* Founds a group of one on all that this log has, committed or not, and beyond all that the others of its cluster have counted.
- * It says nothing of that before the disk has it: others give up their logs for it. */
+/* Bootstraps a cluster of one from this whole log, committed or not, with ids above all that the other members have reported.
+ * That is announced only once it is on disk, because others then abandon their logs. */
 static void bootstrap_again(struct node *n, bool recovered)
 {
     struct fsm state = {0};
@@ -190,7 +191,7 @@ static void bootstrap_again(struct node *n, bool recovered)
         log_warning("%s: this master is now the only member of cluster %s, and the others will join it.  %s" MARGIN_TEXT,
                     recovered ? "recovered" : "a standby has seen higher ids, so this directory is from a backup", ids->cluster_id,
                     recovered ? "Remove -recover; " : "From now on, ", ids->key_high_water);
-        found(n, &state);
+        bootstrap_with(n, &state);
         n->raftlog.recovered = recovered;
         n->unannounced = true;
     }
@@ -220,7 +221,7 @@ static void check_own_cluster(struct node *n, const struct peer_status *self, co
         n->removed = s->you_were_removed && !alone && consensus_leader(&n->consensus) != self->id;
 }
 
-/* Of two groups that both take themselves for the masters of one cluster, whether `a` is the one to go on. */
+/* Of two Raft clusters that both claim the same cluster id, whether `a` is the one that survives. */
 static bool outranks(const struct peer_status *a, const struct peer_status *b)
 {
     if (!a->votes || (!b->votes && !b->has_leader))
@@ -234,7 +235,7 @@ static bool outranks(const struct peer_status *a, const struct peer_status *b)
     return a->raft_cluster_id < b->raft_cluster_id;
 }
 
-/* A folder was copied or put back.  Both would hand out the same ids. */
+/* A directory was copied or restored, so both masters would assign the same ids. */
 static void meet_duplicate(struct node *n, const struct peer_status *self, const struct peer *p)
 {
     if (!outranks(&p->status, self))
@@ -316,7 +317,7 @@ static bool yields_recovery(const struct node *n)
 static const char *why_not_recover(const struct node *n)
 {
     const struct member_list *r = &n->consensus.member_list;
-    /* At another address its vote is nobody's. */
+    /* At another address its vote does not count. */
     uint32_t up = node_voters_up(n, r, false) - (has_moved(n) && member_list_votes(r, n->raftlog.self_id));
 
     if (n->raftlog.recovered)
@@ -375,8 +376,8 @@ const struct peer *bootstrap_choice(const struct node *n)
     return best;
 }
 
-/* Whether enough have answered, none has a group, all have our list, and ours is the lowest incarnation.  again: and all have said
- * so after our last question. */
+/* Whether enough peers have responded, none has a cluster, all have our peer list, and our incarnation is the lowest.  With
+ * `again`, all must have confirmed that after our last question. */
 static bool may_bootstrap(const struct node *n, bool again)
 {
     uint32_t answers = 1;
@@ -397,7 +398,7 @@ static bool may_bootstrap(const struct node *n, bool again)
     return answers >= (n->options.found != 0 ? n->options.found : n->list.count);
 }
 
-/* Second answers count only from the very processes that gave the first ones. */
+/* The second round of responses counts only if it comes from the same processes as the first. */
 static void renew_question(struct node *n)
 {
     uint64_t asked = 0;
@@ -419,7 +420,7 @@ static void bootstrap_cluster(struct node *n)
         apply_safety_margin(n, &state.ids);
     if (n->list.count > 1)
         log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
-    found(n, &state);
+    bootstrap_with(n, &state);
     node_set_phase(n, NODE_MEMBER);
 }
 
@@ -430,12 +431,12 @@ static void seek(struct node *n)
     if (p != NULL && p->status.leads && p->status.feature_version <= FEATURE_LATEST) {
         log_info("joining cluster %s, whose leader is master %s", p->status.cluster_id, p->name);
         begin_raftlog(n, p->status.raft_cluster_id);
-        n->raftlog.recovered = n->options.recover; /* an option that is left in place must not recover the new group again */
+        n->raftlog.recovered = n->options.recover; /* a leftover -recover must not recover the new cluster again */
         node_start_log(n);
         node_set_phase(n, NODE_MEMBER);
     }
     renew_question(n);
-    /* Who has left one group for another must not found a third because that one is out of sight for a moment. */
+    /* A master that left one cluster for another must not bootstrap a third just because that one is briefly unreachable. */
     if (n->phase == NODE_SEEKING && may_bootstrap(n, true) && (n->peers.listener == NULL || n->list.count > 1))
         bootstrap_cluster(n);
 }
@@ -462,7 +463,7 @@ static void keep_links(struct node *n)
 static bool has_asked_all(const struct node *n)
 {
     uint64_t waited_ms = loop_now_ms(n->loop) - n->phase_ms;
-    bool patient = n->options.recover || n->options.found != 0; /* these go on without the silent ones for good */
+    bool patient = n->options.recover || n->options.found != 0; /* these permanently exclude masters that do not respond */
     bool moved = n->options.recover && has_moved(n);            /* the others may be starting with -recover right now */
 
     PEERS_EACH(p, &n->peers) {

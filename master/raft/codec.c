@@ -1,3 +1,4 @@
+/* Encodes and decodes big-endian numbers, strings and byte ranges. */
 #include "master/raft/codec.h"
 
 #include <stdlib.h>

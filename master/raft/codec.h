@@ -1,9 +1,10 @@
-/* Fields to bytes and back, by one function for both ways, so that a writer and its reader cannot differ:
+/* Serialization with one function for both directions, so that a writer and its reader cannot differ:
  *
  *     static void code_plan(struct codec *c, struct plan *p) { codec_u32(c, &p->id); codec_text(c, p->name, sizeof p->name); }
  *
- * Numbers are big endian; a text has two bytes of length before it, other bytes four.  The first failure stays in `rc`, and all
- * that is read after it is zero or empty: callers look once, at the end.  Writing never changes a field.  Pure; any thread. */
+ * Numbers are big endian.  A string has a 2-byte length prefix, other bytes a 4-byte one.  The first failure stays in `rc`, and
+ * everything read after it is zero or empty, so callers check once, at the end.  Writing never changes a field.  Pure; any
+ * thread. */
 #ifndef DFS_MASTER_RAFT_CODEC_H
 #define DFS_MASTER_RAFT_CODEC_H
 
@@ -13,7 +14,7 @@
 
 #include "needle/bytes.h"
 
-/* Zeroed, it writes into memory of its own. */
+/* A zeroed codec is a writer with its own buffer. */
 struct codec {
     bool reads;
     struct bytes in; /* what is left to read */
@@ -26,7 +27,7 @@ struct codec {
 struct codec codec_reader(struct bytes in);
 /* Valid until more is written. */
 struct bytes codec_written(const struct codec *c);
-/* It is an empty writer again. */
+/* Resets it to an empty writer. */
 void codec_release(struct codec *c);
 
 /* One field each. */
@@ -35,15 +36,15 @@ void codec_u8(struct codec *c, uint8_t *v);
 void codec_u16(struct codec *c, uint16_t *v);
 void codec_u32(struct codec *c, uint32_t *v);
 void codec_u64(struct codec *c, uint64_t *v);
-/* The number of elements that follow; more than max, or than there are bytes left, is a failure. */
+/* The number of elements that follow.  A reader fails if it exceeds max or the number of bytes left. */
 void codec_count(struct codec *c, uint32_t *v, uint32_t max);
 /* A C string in a buffer of cap bytes. */
 void codec_text(struct codec *c, char *text, size_t cap);
-/* What is read points into the input. */
+/* When reading, *v points into the input. */
 void codec_bytes(struct codec *c, struct bytes *v);
-/* A reader fails unless this holds of what it has read. */
+/* Makes a reader fail unless the condition holds. */
 void codec_require(struct codec *c, bool holds);
-/* Writers only: bytes as they are, without a length. */
+/* Writers only: raw bytes without a length prefix. */
 void codec_append(struct codec *c, struct bytes v);
 
 #endif

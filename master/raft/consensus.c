@@ -1,4 +1,4 @@
-/* Where a comment says what the library does wrong, it speaks of 0.22.1.  tests/fault/test_consensus.c shows the cases. */
+/* Drives C-Raft's core.  Comments on library faults refer to 0.22.1; tests/fault/test_consensus.c shows the cases. */
 #include "master/raft/consensus.h"
 
 #include <inttypes.h>
@@ -31,9 +31,9 @@ static int from_library(int rv)
     return rv == 0 ? 0 : rv == RAFT_NOMEM ? DFS_ENOMEM : DFS_ECORRUPT;
 }
 
-/* ---- our forms as the library's ---- */
+/* ---- conversion to the library's types ---- */
 
-/* The library wants addresses that differ, and only hands them back: it gets the ids. */
+/* The library needs distinct addresses but only returns them to us, so it gets the ids. */
 static int to_configuration(const struct member_list *r, struct raft_configuration *out)
 {
     static const int roles[] = {[MEMBER_NEW] = RAFT_SPARE, [MEMBER_STANDBY] = RAFT_STANDBY, [MEMBER_VOTER] = RAFT_VOTER};
@@ -57,7 +57,7 @@ static int to_metadata(const struct snapshot *s, struct raft_snapshot_metadata *
     return to_configuration(&s->member_list, &out->configuration);
 }
 
-/* The library reads rosters only, but wants memory to free with every entry: out->batch. */
+/* The library only reads member lists, but expects memory to free with every entry: out->batch. */
 static int to_entry(const struct raftlog_entry *e, struct raft_entry *out)
 {
     struct raft_configuration configuration;
@@ -76,7 +76,7 @@ static int to_entry(const struct raftlog_entry *e, struct raft_entry *out)
 
 /* ---- sending ---- */
 
-/* Who joins has nothing on its disk before its first snapshot, and comes back under another id: it has promised nothing. */
+/* A joining master has nothing on disk before its first snapshot, and restarts under another id, so it has promised nothing. */
 static bool may_speak(const struct consensus *c)
 {
     return raftlog_promises_stored(c->raftlog) || raftlog_last(c->raftlog) == 0;
@@ -124,7 +124,7 @@ static void send_message(struct consensus *c, const struct raft_message *m)
         w.snapshot = c->raftlog->snapshot;
         w.snapshot.state = codec_written(&state);
     } else if (m->type == RAFT_REQUEST_VOTE_RESULT && m->request_vote_result.term < c->raftlog->term) {
-        /* The library refuses a pre-vote for its old term and keeps ours to itself.  If the candidate has the better log, neither
+        /* The library rejects a pre-vote with an old term without revealing ours.  If the candidate has the better log, neither
          * of us could ever be elected. */
         w.message.request_vote_result.term = c->raftlog->term;
     }
@@ -304,8 +304,8 @@ static void deliver(struct consensus *c, struct raft_message *m, const struct ra
     settle(c);
 }
 
-/* Whether a message of a leader goes to the library.  That would answer an old one with a field that it never set, and the sender,
- * if it leads again by then, would take it for the end of our log. */
+/* Whether a leader's message is passed to the library.  The library would respond to a stale leader with an uninitialized field,
+ * which the sender, if it is the leader again by then, would take for the end of our log. */
 static bool is_current(struct consensus *c, uint64_t from, uint64_t term)
 {
     struct raft_message answer = {.type = RAFT_APPEND_ENTRIES_RESULT, .server_id = from};
@@ -317,8 +317,8 @@ static bool is_current(struct consensus *c, uint64_t from, uint64_t term)
     return false;
 }
 
-/* A leader appends a roster only when the one before is committed.  The library has to hear of that first, or it would go back by
- * two rosters if this one is overwritten. */
+/* A leader appends a member list only when the previous one is committed.  The library must learn of that commit first, or it
+ * would roll back two member lists if this one is overwritten. */
 static void commit_previous_members(struct consensus *c, struct raft_message m)
 {
     if (c->members_index <= c->applied || c->members_index > m.append_entries.prev_log_index)
@@ -333,7 +333,7 @@ static bool has_entry(const struct raftlog *j, uint64_t index, uint64_t term)
     return index <= j->snapshot.index || (index <= raftlog_last(j) && raftlog_get(j, index)->term == term);
 }
 
-/* One entry a step: the library takes the first index of a message for that of a roster in it. */
+/* One entry per step: the library mistakes the first index of a message for the index of a member list in it. */
 static void receive_entries(struct consensus *c, struct raft_wire *w)
 {
     const struct raftlog *j = c->raftlog;
@@ -341,7 +341,7 @@ static void receive_entries(struct consensus *c, struct raft_wire *w)
     struct raft_append_entries *a = &m.append_entries;
     uint64_t before = a->prev_log_index, last = before + a->n_entries;
 
-    /* What the snapshot covers is committed, so it is the leader's, too; the library would refuse it as missing. */
+    /* What the snapshot covers is committed, so it is the leader's, too; the library would reject it as missing. */
     if (before < j->snapshot.index) {
         a->prev_log_index = j->snapshot.index;
         a->prev_log_term = j->snapshot.term;
@@ -377,8 +377,8 @@ static void receive_snapshot(struct consensus *c, struct raft_wire *w)
         deliver(c, &w->message, NULL, &w->snapshot);
 }
 
-/* Raft has a member vote whatever its own roster says: it may lack the very entry that made it a voter, and without its vote nobody
- * can send it that.  The library lets only voters vote, and those only when they have stood for election themselves. */
+/* In Raft a member votes whatever its own member list says: it may lack the entry that made it a voter, and without its vote no
+ * leader can send it that entry.  The library lets only voters vote, and only after they have stood for election themselves. */
 static void receive_vote_request(struct consensus *c, struct raft_message *m)
 {
     struct raft_configuration member_list = c->raft.configuration;
@@ -442,7 +442,7 @@ void consensus_set_time(struct consensus *c, uint64_t now_ms)
 
 void consensus_tick(struct consensus *c)
 {
-    if (c->rc != 0 || !may_speak(c)) /* nobody would hear of an election */
+    if (c->rc != 0 || !may_speak(c)) /* an election could send no messages */
         return;
     step(c, &(struct raft_event){.type = RAFT_TIMEOUT}, NULL, NULL);
     settle(c);
@@ -528,7 +528,7 @@ int consensus_transfer(struct consensus *c, uint64_t id)
     if (!consensus_serves(c))
         return DFS_ESTALE;
     CHECK(id != c->raftlog->self_id && member_list_votes(&c->member_list, id));
-    /* The library would tell it to stand too early, and only once. */
+    /* The library would send TimeoutNow too early, and only once. */
     if (consensus_matched(c, id) != raftlog_last(c->raftlog))
         return DFS_EBUSY;
     step(c, &(struct raft_event){.type = RAFT_TRANSFER, .transfer.server_id = id}, NULL, NULL);

@@ -1,3 +1,4 @@
+/* Encodes, decodes and applies Raft log entries, and builds snapshots of the state. */
 #include "master/raft/fsm.h"
 
 #include <stdlib.h>
@@ -99,7 +100,7 @@ static void code_body(struct codec *c, struct entry *e)
 
 void entry_encode(const struct entry *e, struct codec *out)
 {
-    struct entry replica = *e;
+    struct entry copy = *e;
     uint16_t op = (uint16_t)e->op, version = ENTRY_VERSION;
     uint32_t length = 0;
     size_t body_at;
@@ -108,7 +109,7 @@ void entry_encode(const struct entry *e, struct codec *out)
     codec_u16(out, &version);
     codec_u32(out, &length);
     body_at = out->n;
-    code_body(out, &replica);
+    code_body(out, &copy);
     if (out->rc == 0)
         be32_put(out->out + body_at - sizeof length, (uint32_t)(out->n - body_at));
 }
@@ -135,7 +136,7 @@ int entry_decode(struct bytes in, struct entry *out)
 
 /* ---- applying ---- */
 
-/* The array with room for one more element; NULL when there is no memory, and it is as it was. */
+/* Returns the array with room for one more element; NULL if out of memory, with the array unchanged. */
 static void *with_room(void *array, uint32_t count, uint32_t *cap, size_t element_bytes)
 {
     uint32_t more = count + count / 2 + 4;
@@ -176,7 +177,7 @@ static int put_location(struct fsm *a, const struct fsm_location *location)
     return 0;
 }
 
-/* Where the plan of that volume stands, or would. */
+/* The index at which that volume's plan is, or would be inserted. */
 static uint32_t plan_position(const struct fsm *a, uint32_t volume_id)
 {
     uint32_t low = 0, high = a->plan_count;
@@ -278,7 +279,7 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     switch (e->op) {
     case ENTRY_IMPORT:
     case ENTRY_KEYS:
-        /* Servers have told of volumes or terms that this log lacks: it is from a backup. */
+        /* Servers have reported volumes or terms that this log lacks, so it is from a backup. */
         if (e->ids.unconfirmed > a->ids.unconfirmed || e->ids.term_base > a->ids.term_base)
             fsm_sets_mark_unconfirmed(&a->sets);
         fsm_ids_merge(&a->ids, &e->ids);
@@ -311,7 +312,7 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     return 0;
 }
 
-/* ---- snapshots: the fewest entries that make the state, one behind the other ---- */
+/* ---- snapshots: the shortest sequence of entries that rebuilds the state ---- */
 
 static void encode_without_sets(const struct fsm *a, struct codec *out)
 {

@@ -1,3 +1,4 @@
+/* Stores the committed replica sets in a compact table, and applies changes to them. */
 #include "master/raft/fsm_sets.h"
 
 #include <sodium.h>

@@ -1,14 +1,14 @@
-/* The replica sets in the masters' log: for each volume a generation and its members.  Part of agreed.h, and as pure.
+/* The replica sets in the Raft log: for each volume a generation and its members.  Part of fsm.h; pure.
  *
- *   OFFSET  SIZE  A CHANGE (big endian); the body of a SETS entry is a row of them
- *   0       4     the generation that it replaces, 0 = no set; with another one in the log it changes nothing
+ *   OFFSET  SIZE  A CHANGE (big endian); the body of a SETS entry is a sequence of them
+ *   0       4     the generation that it replaces, 0 = no set; on a mismatch the change is ignored
  *   4       4     volume id
  *   8       4     generation, a greater one; 0 = the set is erased
  *   12      8     collection
  *   20      1     replication
  *   21      1     flags
  *   22      1     members
- *   23      4     each: role (2 bits), part (6), place (24) */
+ *   23      4     each: role (2 bits), part (6), location (24) */
 #ifndef DFS_MASTER_RAFT_FSM_SETS_H
 #define DFS_MASTER_RAFT_FSM_SETS_H
 
@@ -17,15 +17,15 @@
 
 #define FSM_MEMBERS_MAX           32u
 #define SET_CHANGE_BYTES(members) (23u + 4u * (members))
-/* Of the body of one entry. */
+/* The limit for the body of one entry. */
 #define SET_CHANGES_BYTES_MAX 8000u
-/* Of all sets in a snapshot, which is one frame between masters: four million volumes of two copies. */
+/* The limit for all sets in a snapshot, which is sent as one frame: four million volumes with two replicas. */
 #define FSM_SETS_BYTES_MAX        (128u << 20)
 
 enum replica_role {
     ROLE_FULL,
     ROLE_BACKFILLING,
-    ROLE_EXPECTED, /* it went OUT, and is filled when it comes back */
+    ROLE_EXPECTED, /* it went OUT of the set, and is backfilled when it returns */
     ROLE_OUTSIDE,  /* never in the log */
 };
 
@@ -36,11 +36,11 @@ struct set_member {
 };
 
 enum set_flag {
-    SET_IS_UNMANAGED = 1,   /* copies are only counted: there is one, or a member names no generations */
-    SET_IS_PUBLISHED = 2,   /* servers keep it */
-    SET_WAS_MANAGED = 4,    /* now or ever: a copy that is no member may have missed something */
-    SET_IS_UNCONFIRMED = 8, /* a log was lost: a member that has not reported yet may have a newer one */
-    SET_IS_DELETED = 16,    /* on purpose; the members are those that may still have files */
+    SET_IS_UNMANAGED = 1,   /* replicas are only counted: there is just one, or a member does not support generations */
+    SET_IS_PUBLISHED = 2,   /* the volume servers store it */
+    SET_WAS_MANAGED = 4,    /* now or earlier: a replica outside the set may have missed writes */
+    SET_IS_UNCONFIRMED = 8, /* a log was lost: a member that has not reported yet may have a newer set */
+    SET_IS_DELETED = 16,    /* deliberately; the members are those that may still have files */
     SET_IS_DROPPED = 32,    /* deleted with its collection */
     SET_EXPIRES = 64,       /* the volume has a ttl */
     SET_FLAGS = 127,
@@ -55,7 +55,7 @@ struct set_record {
     struct set_member members[FSM_MEMBERS_MAX];
 };
 
-/* before or after has generation 0 when there was or is no set.  It may read the state, but not change it. */
+/* `before` or `after` has generation 0 if there was or is no set.  The callback may read the state, but not change it. */
 typedef void set_watch_fn(void *arg, const struct set_record *before, const struct set_record *after);
 
 /* Zeroed, it is empty.  A set of up to three members takes 32 bytes. */
@@ -67,33 +67,34 @@ struct fsm_sets {
     void *watch_arg;
 };
 
-/* What stands for a collection's name (needle/collection.h) in the log: 64 bits of its BLAKE2b. */
+/* The log identifies a collection (needle/collection.h) by 64 bits of the BLAKE2b hash of its name. */
 uint64_t fsm_collection_hash(const char *name);
-/* How many copies that replication asks for. */
+/* How many replicas that replication asks for. */
 uint32_t fsm_replica_count(uint8_t replication);
-/* ROLE_OUTSIDE when the set does not name the place. */
+/* ROLE_OUTSIDE if the location is not a member. */
 enum replica_role set_record_role(const struct set_record *set, uint32_t location);
 /* How many members have that role. */
 uint32_t set_record_count(const struct set_record *set, enum replica_role role);
-/* Adds the place, changes its role, or with ROLE_OUTSIDE takes it out.  False: the set has no room. */
+/* Adds the location, changes its role, or with ROLE_OUTSIDE removes it.  Returns false if the set is full. */
 bool set_record_put(struct set_record *set, uint32_t location, enum replica_role role);
-/* Whether it keeps the rules: no place twice, a full member, none that fills in a loose set. */
+/* Checks the invariants: no location twice, at least one full member, and no backfilling member in an unmanaged set. */
 bool set_record_is_valid(const struct set_record *set);
 
-/* False: there is none, and *out is an empty set of generation 0. */
+/* Returns false if there is none; *out is then an empty set of generation 0. */
 bool fsm_sets_find(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out);
-/* The one with the least volume id above that; false: none. */
+/* The set with the next higher volume id; false if there is none. */
 bool fsm_sets_next(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out);
 /* Whether the state stays within FSM_SETS_BYTES_MAX with that change. */
 bool fsm_sets_have_room(const struct fsm_sets *s, const struct set_record *before, const struct set_record *after);
 
-/* One change.  A reader fails on a set that is not sound. */
+/* Encodes or decodes one change.  A reader fails on an invalid set. */
 void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set);
-/* One that names a place above location_count changes nothing.  DFS_ECORRUPT, DFS_ENOMEM: those before it are made. */
+/* Applies changes, ignoring any that names a location above location_count.  On DFS_ECORRUPT or DFS_ENOMEM the earlier ones
+ * stay. */
 int fsm_sets_change(struct fsm_sets *s, struct bytes changes, uint32_t location_count);
-/* Marks all sets of the collection as deleted and dropped.  Takes time by the number of all sets, as do the next two. */
+/* Marks all sets of the collection as deleted and dropped.  This and the next two are linear in the number of sets. */
 void fsm_sets_drop(struct fsm_sets *s, uint64_t collection);
-/* Marks all strict sets as unsure: the end of the log may have been lost. */
+/* Marks all managed sets as unconfirmed: the end of the log may have been lost. */
 void fsm_sets_mark_unconfirmed(struct fsm_sets *s);
 /* The id of one of its volumes that is not deleted, or 0. */
 uint32_t fsm_sets_in_collection(const struct fsm_sets *s, uint64_t collection);

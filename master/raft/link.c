@@ -1,3 +1,4 @@
+/* Buffers, timeouts and socket I/O of one connection between masters. */
 #include "master/raft/link.h"
 
 #include <errno.h>
@@ -33,7 +34,7 @@ static void on_timer(void *arg)
 {
     struct link *l = arg;
 
-    /* Bytes that wait show that this process stood still, not the other one. */
+    /* Unread bytes show that this process stalled, not the other one. */
     if (l->rc == 0 && l->seal.state == SEAL_RECEIVES && sock_unread(&l->sock) > 0)
         loop_timer_set(&l->timer, LINK_TIMEOUT_MS);
     else
@@ -122,7 +123,7 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
         loop_timer_set(&l->timer, LINK_TIMEOUT_MS);
     else if (l->seal.state == SEAL_SENDS)
         loop_timer_cancel(&l->timer);
-    flush(l); /* a refusal, too */
+    flush(l); /* also sends a rejection */
     if (rc != 0)
         end(l, rc);
 }

@@ -1,4 +1,4 @@
-/* One sealed connection to or from another master (seal.h), on the loop that made it. */
+/* One encrypted connection to or from another master (seal.h).  Runs on the loop that created it. */
 #ifndef DFS_MASTER_RAFT_LINK_H
 #define DFS_MASTER_RAFT_LINK_H
 
@@ -6,7 +6,7 @@
 
 #include "needle/bytes.h"
 
-/* For the handshake; for the next bytes of an accepted link; for the acknowledgement of those that a dialled one has sent. */
+/* Limits the handshake, the silence on an accepted link, and the wait for TCP acknowledgements on a dialled one. */
 #define LINK_TIMEOUT_MS 2000u
 /* Frames are dropped while more than this waits to be sent. */
 #define LINK_UNSENT_MAX (4u << 20)
@@ -14,12 +14,12 @@
 struct link;
 struct loop;
 
-/* Never called inside a call of this header, and never to free the link that they are called for. */
+/* Never called from inside a function of this header.  A callback must not free the link that it is called for. */
 struct link_ops {
     /* Accepted links.  The frame is borrowed for the call.  False ends the link with DFS_EPROTO. */
     bool (*on_frame)(void *arg, struct link *l, struct bytes frame);
-    /* The link is freed after this.  DFS_EUNAVAILABLE: nobody listens there; DFS_EDENIED: another key; DFS_EPROTO: no master;
-     * DFS_ETIMEOUT; DFS_ECLOSED; DFS_ENOMEM. */
+    /* The link is freed afterwards.  DFS_EUNAVAILABLE: connection refused; DFS_EDENIED: a different key; DFS_EPROTO: the other
+     * end is not a master; DFS_ETIMEOUT; DFS_ECLOSED; DFS_ENOMEM. */
     void (*on_ended)(void *arg, struct link *l, int rc);
 };
 

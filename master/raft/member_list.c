@@ -1,3 +1,4 @@
+/* Encodes, searches and edits the list of Raft members. */
 #include "master/raft/member_list.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Who is a member of the group: Raft's configuration, in a form that is safe to read from a disk or a socket.  Pure; any thread. */
+/* The members of the Raft cluster: Raft's configuration, in a form that is safe to read from disk or network.  Pure; any thread. */
 #ifndef DFS_MASTER_RAFT_MEMBER_LIST_H
 #define DFS_MASTER_RAFT_MEMBER_LIST_H
 
@@ -6,13 +6,13 @@
 #include "master/raft/raft_cluster.h"
 
 enum member_role {
-    MEMBER_NEW, /* gets no entries yet.  So a master that has a log and is no member was removed, and is not added again */
+    MEMBER_NEW, /* gets no entries yet, so a non-member that has a log must have been removed, and is not added again */
     MEMBER_STANDBY,
     MEMBER_VOTER,
 };
 
 struct member {
-    uint64_t id;  /* random, and new when its log is: it never votes in the name of one whose promises it has lost */
+    uint64_t id;  /* random, and new with each new log, so a master never votes as a member whose promises it has lost */
     uint8_t role; /* enum member_role */
     struct addr addr;
 };
@@ -22,12 +22,12 @@ struct member_list {
     uint32_t count;
 };
 
-/* A reader requires a voter, and ids that differ. */
+/* A reader requires at least one voter, and distinct ids. */
 void member_list_code(struct codec *c, struct member_list *r);
 /* DFS_ECORRUPT. */
 int member_list_decode(struct bytes in, struct member_list *out);
 
-/* NULL when there is none; of two at one address the older. */
+/* NULL if there is none.  Of two members at one address, the older is returned. */
 const struct member *member_list_find(const struct member_list *r, uint64_t id);
 const struct member *member_list_at(const struct member_list *r, const struct addr *addr);
 /* Who votes. */
@@ -35,11 +35,11 @@ uint32_t member_list_voters(const struct member_list *r);
 bool member_list_votes(const struct member_list *r, uint64_t id);
 bool member_list_votes_alone(const struct member_list *r, uint64_t id);
 
-/* In place of the member of that id, or as a further one, for which there must be room. */
+/* Replaces the member with that id, or adds one, for which there must be room. */
 void member_list_put(struct member_list *r, const struct member *m);
 void member_list_drop(struct member_list *r, uint64_t id);
 
-/* A master is known by its host, as it spells it, and its HTTP port. */
+/* A master is identified by its host, as it spells it, and its HTTP port. */
 bool master_addr_equal(const struct addr *a, const struct addr *b);
 /* "host:port.grpcPort" */
 void master_addr_format(const struct addr *a, char out[ADDR_TEXT_MAX]);

@@ -1,3 +1,4 @@
+/* The phases of this Raft member, its view of the peers, and the scheduling of its disk writes. */
 #include "master/raft/node.h"
 
 #include <stdarg.h>
@@ -100,8 +101,8 @@ uint32_t node_voters_up(const struct node *n, const struct member_list *r, bool 
     return up;
 }
 
-/* A time by our clock after which the voter was still in our term.  An older program does not say; while one is a member there are
- * no sets, and nothing rests on it. */
+/* A time by our clock at which the voter was still in our term.  An older version does not echo the clock, but while one is a
+ * member there are no replica sets, so nothing depends on it. */
 static uint64_t followed_ms(const struct node *n, const struct member *m)
 {
     const struct peer *p = node_peer(n, m);
@@ -249,7 +250,7 @@ void node_give_up_log(struct node *n)
 {
     n->next.quarantine |= node_has_log(n);
     node_end_log(n);
-    renew_state_file(n); /* or the next start would found a group on it */
+    renew_state_file(n); /* or the next start would bootstrap a cluster from it */
     n->applied(n, BYTES_NONE, true);
 }
 

@@ -1,3 +1,4 @@
+/* Parses -peers, and checks that the Raft options are consistent. */
 #include "master/raft/peer_list.h"
 
 #include <ctype.h>
@@ -10,7 +11,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 
-__attribute__((format(printf, 2, 3))) static int refuse(char why[RAFT_TEXT_MAX], const char *fmt, ...)
+__attribute__((format(printf, 2, 3))) static int reject(char why[RAFT_TEXT_MAX], const char *fmt, ...)
 {
     va_list args;
 
@@ -46,7 +47,7 @@ struct parse {
 static int add(struct parse *p, const struct addr *a)
 {
     if (p->list->count == RAFT_MASTERS_MAX)
-        return refuse(p->why, "-master.peers names more than %u masters: three are usual, and five tolerate the loss of two",
+        return reject(p->why, "-master.peers names more than %u masters: three are usual, and five tolerate the loss of two",
                       RAFT_MASTERS_MAX);
     p->list->all[p->list->count++] = *a;
     return 0;
@@ -60,7 +61,7 @@ static int add_entry(struct bytes entry, void *arg)
     if (bytes_eq(entry, BYTES_LIT("none")))
         return 0;
     if (addr_parse(entry, &a) != 0)
-        return refuse(p->why, "option -master.peers: '%.*s' is not a host:port; write 10.0.0.1:9333,10.0.0.2:9333,10.0.0.3:9333",
+        return reject(p->why, "option -master.peers: '%.*s' is not a host:port; write 10.0.0.1:9333,10.0.0.2:9333,10.0.0.3:9333",
                       BYTES_SHOWN(entry, 200));
     if (!peer_list_has(p->list, &a))
         return add(p, &a);
@@ -106,7 +107,7 @@ int peer_list_parse(const struct raft_options *o, struct peer_list *out, char wh
     if (rc != 0)
         return rc;
     if (p.twice.port != 0 && out->count > 1)
-        return refuse(why, "-master.peers names %s:%u twice: name each master once", p.twice.host, p.twice.port);
+        return reject(why, "-master.peers names %s:%u twice: name each master once", p.twice.host, p.twice.port);
     describe(out);
     return 0;
 }
@@ -142,8 +143,10 @@ static int check_names(const struct peer_list *l, char why[RAFT_TEXT_MAX])
             continue;
         for (uint32_t k = 0; k < i; k++)
             if (overlap(&found[i], &found[k]) && !(l->names_self && can_move(&l->all[i]) && can_move(&l->all[k])))
-                return refuse(why, "-master.peers and -ip name the same master twice, as %s:%u and as %s:%u: name each master "
-                                   "once, as its own -ip does", l->all[k].host, l->all[k].port, l->all[i].host, l->all[i].port);
+                return reject(why,
+                              "-master.peers and -ip name the same master twice, as %s:%u and as %s:%u: name each master "
+                              "once, as its own -ip does",
+                              l->all[k].host, l->all[k].port, l->all[i].host, l->all[i].port);
     }
     return 0;
 }
@@ -153,14 +156,14 @@ static int check_master(const struct raft_options *o, const struct addr *a, char
     struct addr_sockets sockets;
 
     if (addr_text_is_any(a->host))
-        return refuse(why, "-master.peers or -ip names %s, where no master can be reached: give the machine's address", a->host);
+        return reject(why, "-master.peers or -ip names %s, where no master can be reached: give the machine's address", a->host);
     if (peer_raft_port(o, a) == 0)
-        return refuse(why,
+        return reject(why,
                       "the port of master %s:%u is too high to derive its Raft port: set -master.raftPort, at the same offset from "
                       "the HTTP port on every master",
                       a->host, a->port);
     if (addr_text_is_loopback(o->self.host) && !addr_text_is_loopback(a->host) && addr_sockets(a, false, &sockets) == 0)
-        return refuse(why,
+        return reject(why,
                       "-ip is %s, which master %s:%u cannot reach: set -ip to the address that this machine has in -master.peers",
                       o->self.host, a->host, a->port);
     return 0;
@@ -174,12 +177,12 @@ int raft_options_check(const struct raft_options *o, char why[RAFT_TEXT_MAX])
     if (rc != 0)
         return rc;
     if (o->found > list.count)
-        return refuse(why, "-master.found is %u, but -master.peers names only %u: use at most %u", o->found, list.count,
+        return reject(why, "-master.found is %u, but -master.peers names only %u: use at most %u", o->found, list.count,
                       list.count);
     if (list.count == 1)
         return 0;
     if (o->raft_port != 0 && (o->raft_port == o->self.port || o->raft_port == o->self.grpc_port))
-        return refuse(why, "-master.raftPort is %u, where this master serves clients: give it a port of its own", o->raft_port);
+        return reject(why, "-master.raftPort is %u, where this master serves clients: give it a port of its own", o->raft_port);
     for (uint32_t i = 0; rc == 0 && i < list.count; i++)
         rc = check_master(o, &list.all[i], why);
     return rc != 0 ? rc : check_names(&list, why);

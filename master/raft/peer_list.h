@@ -1,4 +1,4 @@
-/* The masters that -peers names.  Any thread. */
+/* Parses the list of masters in -peers.  Any thread. */
 #ifndef DFS_MASTER_RAFT_PEER_LIST_H
 #define DFS_MASTER_RAFT_PEER_LIST_H
 
@@ -11,14 +11,14 @@ struct peer_list {
     uint32_t count;
     bool names_self; /* -peers has this master; else it was added */
     uint32_t digest; /* equal for lists that name the same masters */
-    char text[PEER_LIST_TEXT_MAX]; /* for people; may be cut */
+    char text[PEER_LIST_TEXT_MAX]; /* for messages; may be truncated */
 };
 
-/* DFS_EINVAL with a sentence. */
+/* DFS_EINVAL, with a message in `why`. */
 int peer_list_parse(const struct raft_options *o, struct peer_list *out, char why[RAFT_TEXT_MAX]);
 /* By master_addr_equal(). */
 bool peer_list_has(const struct peer_list *l, const struct addr *a);
-/* Where that master listens for the others; 0 when that leaves 16 bits. */
+/* That master's Raft port; 0 if it would not fit in 16 bits. */
 uint16_t peer_raft_port(const struct raft_options *o, const struct addr *a);
 
 #endif

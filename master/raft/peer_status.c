@@ -1,3 +1,4 @@
+/* The wire format of the status that masters exchange. */
 #include "master/raft/peer_status.h"
 
 #include "master/raft/member_list.h"
@@ -66,12 +67,12 @@ void peer_status_code(struct codec *c, struct peer_status *s)
 
 uint32_t peer_status_digest(const struct peer_status *s)
 {
-    struct peer_status replica = *s;
+    struct peer_status copy = *s;
     struct codec c = {0};
     uint32_t crc;
 
-    replica.progress = (struct peer_progress){0};
-    peer_status_code(&c, &replica);
+    copy.progress = (struct peer_progress){0};
+    peer_status_code(&c, &copy);
     crc = crc32c(0, c.out, c.n);
     codec_release(&c);
     return crc;

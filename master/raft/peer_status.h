@@ -1,5 +1,5 @@
-/* What every master tells every other one, five times a second and whenever it changes.  Founding, joining and the operator's view
- * all go by it.  A newer program may put more fields behind these.  Pure; any thread. */
+/* The status that every master sends to every other one, five times a second and whenever it changes.  Bootstrapping, joining
+ * and the operator's view are based on it.  A newer version may append fields.  Pure; any thread. */
 #ifndef DFS_MASTER_RAFT_PEER_STATUS_H
 #define DFS_MASTER_RAFT_PEER_STATUS_H
 
@@ -9,19 +9,19 @@ struct peer_status {
     /* The process. */
     struct addr from;
     uint64_t incarnation; /* random, new at each start */
-    uint32_t understood;  /* level */
+    uint32_t understood;  /* the highest feature version that it supports */
     uint32_t list_digest;
     char list_text[PEER_LIST_TEXT_MAX];
-    uint64_t question; /* rises when it is about to found a group */
+    uint64_t question; /* incremented when it is about to bootstrap; peers echo it */
     bool cannot_write, leaving, halted;
 
-    /* Its group; 0 = none. */
+    /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;
     uint64_t term;
     uint32_t voters, feature_version;
     bool votes, leads;
     uint64_t leads_since_s; /* wall clock */
-    bool served; /* the group has had a leader since this process began */
+    bool served;            /* the Raft cluster has had a leader since this process began */
     bool has_leader;
     struct addr leader; /* with has_leader */
     char cluster_id[UUID_BYTES + 1];
@@ -33,14 +33,14 @@ struct peer_status {
     bool lists_you;                                    /* a member has your address */
     bool you_were_removed;                             /* leader only */
 
-    /* These change too often to be news. */
+    /* These change often, so a change does not trigger a send. */
     struct peer_progress {
         uint64_t last_index; /* 0: it has no log yet */
         uint64_t key_high_water;
         uint32_t max_volume_id;
         uint64_t volumes;
-        uint64_t you_have; /* leader only: a log of your_id that is shorter has lost entries, and must begin anew */
-        /* From FEATURE_SETS on: the sender's clock, and the receiver's as your_incarnation last told it. */
+        uint64_t you_have; /* leader only: a shorter log of your_id has lost entries, and must start empty */
+        /* From FEATURE_SETS on: the sender's clock, and an echo of the last clock value received from your_incarnation. */
         uint64_t clock_ms, your_clock_ms;
     } progress;
 };

@@ -1,3 +1,4 @@
+/* Resolves and dials the other masters, accepts their connections, and dispatches their frames. */
 #include "master/raft/peers.h"
 
 #include <errno.h>
@@ -104,7 +105,7 @@ static void run_look_up(struct work *w)
         p->looked_up.host[0] = '\0';
 }
 
-/* While no name server answers, the addresses of before are tried. */
+/* While name resolution fails, the previous addresses are tried. */
 static void on_looked_up(struct work *w)
 {
     struct peer *p = CONTAINER_OF(w, struct peer, look_up);
@@ -240,7 +241,7 @@ static void note_misnamed(struct peers *ps, const struct peer_status *s)
         log_error("%s", ps->misnamed);
 }
 
-/* The peer whose link it is from now on; NULL: nobody's. */
+/* Attaches the link to the peer that the status names, and returns that peer; NULL if the link is rejected. */
 static struct peer *introduce(struct peers *ps, struct link *l, const struct peer_status *s)
 {
     uint64_t number = drop_unknown(ps, l);
@@ -251,7 +252,7 @@ static struct peer *introduce(struct peers *ps, struct link *l, const struct pee
         return NULL;
     }
     p = peers_want(ps, &s->from);
-    if (p == NULL || number < p->in_number) /* late words of a process that has ended */
+    if (p == NULL || number < p->in_number) /* a late connection from a process that has ended */
         return NULL;
     p->in_number = number;
     link_free(p->in);
@@ -286,7 +287,7 @@ static bool on_frame(void *arg, struct link *l, struct bytes frame)
     p->heard_s = clock_wall_s();
     if (type == FRAME_STATUS)
         p->status = status;
-    else if (type == FRAME_RAFT) /* others are a newer program's */
+    else if (type == FRAME_RAFT) /* other types come from a newer version */
         ps->on_message(ps->arg, p, to_id, in.in);
     return true;
 }

@@ -1,8 +1,7 @@
-/* The other masters that this one talks to: a link to each, one from each, and what each said last.
+/* The connections to the other masters: one link to each, one from each, and the last status of each.
  *
- * An address is dialled when the options or the log name it, or a master that has proved the key.  A frame is one byte of type
- * and a peer_status, or the receiver's id and a message of Raft; the first frame of a link is a status.  Belongs to the log's
- * loop. */
+ * An address is dialled when the options, the log or an authenticated master name it.  A frame is a type byte followed by a
+ * peer_status, or by the receiver's id and a Raft message.  The first frame of a link is a status.  Runs on the Raft thread. */
 #ifndef DFS_MASTER_RAFT_PEERS_H
 #define DFS_MASTER_RAFT_PEERS_H
 
@@ -12,7 +11,8 @@
 #include "net/sys/work.h"
 
 #define PEERS_MAX 32u
-/* Accepted connections that have not said who they are.  The oldest makes room, so a flood cannot keep a master out for long. */
+/* Accepted connections that have not identified themselves.  The oldest is dropped, so a flood cannot keep a master out for
+ * long. */
 #define PEERS_UNKNOWN_MAX 128u
 #define PEERS_STATUS_MS   200u
 
@@ -21,10 +21,10 @@ struct peer {
     char name[ADDR_TEXT_MAX]; /* "host:port" */
     struct addr numeric;      /* host "" until it was looked up */
     struct peer_status status;
-    uint64_t heard_ms, heard_s; /* the second by the wall clock; 0 = never */
-    uint64_t called_ms;         /* when its present link came */
+    uint64_t heard_ms, heard_s; /* heard_s is wall clock time; 0 = never */
+    uint64_t called_ms;         /* when its current link was accepted */
     int rc;                     /* how the last link to it ended (link.h), or DFS_ENOTFOUND for its name; 0 while one is ready */
-    bool tried;                 /* a dial has ended, or it was heard */
+    bool tried;                 /* a dial has ended, or it has connected */
     uint32_t noticed;           /* the owner's: what was last logged about it */
 
     struct peers *peers;
@@ -44,7 +44,7 @@ struct peers {
     TAILQ_HEAD(, peer) all;
     uint32_t count;
     uint64_t rejected;            /* connections that ended without a status */
-    char misnamed[RAFT_TEXT_MAX]; /* "", or that somebody has just called this master by another name */
+    char misnamed[RAFT_TEXT_MAX]; /* "", or a notice that a peer calls this master by another name */
 
     const struct raft_options *options;
     struct loop *loop;
@@ -59,7 +59,7 @@ struct peers {
 
 #define PEERS_EACH(p, peers) for (struct peer * (p) = TAILQ_FIRST(&(peers)->all); (p) != NULL; (p) = TAILQ_NEXT(p, entry))
 
-/* Knows nobody and has no port. */
+/* Starts with no peers and no port. */
 void peers_init(struct peers *ps, const struct raft_options *o, struct loop *loop,
                 void (*on_message)(void *arg, struct peer *from, uint64_t to_id, struct bytes message), void *arg);
 /* Binds the Raft port; logs why it cannot. */
@@ -71,18 +71,18 @@ void peers_release(struct peers *ps);
 struct peer *peers_want(struct peers *ps, const struct addr *addr);
 /* NULL when it is not known.  Peers are freed by peers_step() only. */
 struct peer *peers_find(const struct peers *ps, const struct addr *addr);
-/* Dials whom it is time for, and forgets whom nobody wants. */
+/* Dials the peers that are due, and frees those that are no longer wanted. */
 void peers_step(struct peers *ps);
 
-/* Whether its status is a present one. */
+/* Whether its status is recent. */
 bool peer_up(const struct peer *p);
-/* Whether its machine says that nothing listens at its port. */
+/* Whether its host refuses connections to its port. */
 bool peer_gone(const struct peer *p);
-/* Whether it hears us, as far as we can tell. */
+/* Whether our link to it is ready. */
 bool peer_reached(const struct peer *p);
-/* Sends the status if it is news, or due. */
+/* Sends the status if it has changed or is due. */
 void peer_send_status(struct peer *p, struct peer_status *s);
-/* May lose it. */
+/* May drop the message. */
 void peer_send(struct peer *p, uint64_t to_id, struct bytes message);
 
 #endif

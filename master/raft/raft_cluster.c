@@ -1,5 +1,5 @@
-/* The two threads of the group, and the mail between them.  The master's loop posts requests; the log's loop posts, in this order,
- * what it has applied, its view, and the requests that have ended. */
+/* Connects the master's loop and the Raft thread.  The master's loop posts requests.  The Raft thread posts, in this order, the
+ * entries that it has applied, its view, and the completed requests. */
 #include "master/raft/raft_cluster.h"
 
 #include <malloc.h>
@@ -22,7 +22,7 @@ struct request {
     uint64_t leader_epoch; /* in which it was made */
     union {
         struct entry entry;
-        struct reconfig order;
+        struct reconfig reconfig;
     };
     uint64_t index; /* of the entry */
     raft_done_fn *done;
@@ -32,7 +32,7 @@ struct request {
     STAILQ_ENTRY(request) next;
 };
 
-struct news {
+struct update {
     struct loop_msg msg;
     struct raft_cluster *raft;
     struct codec entries;
@@ -51,58 +51,58 @@ struct raft_cluster {
     struct fsm fsm;
     bool stopped;
 
-    /* Set by either, read by the log's loop at each step. */
+    /* Set by either, read by the Raft thread at each step. */
     atomic_bool leaving, out_of_memory, wants_sets;
     _Atomic uint64_t volumes;
     struct loop_msg nudge; /* posted once */
 
-    /* Set by the log's loop at each step, in this order. */
+    /* Set by the Raft thread at each step, in this order. */
     _Atomic uint64_t confirmed_leader_epoch, confirmed_ms;
 
-    /* The log's loop. */
+    /* The Raft thread. */
     struct loop *log_loop;
     struct loop_timer tick;
     struct node node;
     struct status_report status_report;
     struct codec entries; /* applied, and not yet posted */
-    bool from_scratch, has_news;
-    /* Counts the times that this master has begun and ceased to serve, so it is odd while it does.  A term would not do: a leader
-     * whose heir does not take over serves twice in one. */
+    bool from_scratch, has_update;
+    /* Incremented when this master starts or stops serving as the leader, so it is odd while it serves.  A term is not enough:
+     * after a failed leadership transfer, a leader serves twice in one term. */
     uint64_t leader_epoch;
-    uint64_t inherited; /* the last entry before that reign; after a hand-over that failed it may not be applied yet */
+    uint64_t inherited; /* the last entry before that epoch; after a failed transfer it may not be applied yet */
     STAILQ_HEAD(, request) incoming, proposed;
-    struct request *order;
+    struct request *reconfig;
 };
 
 /* ---- on the master's loop ---- */
 
-static void take_news(struct raft_cluster *g, struct news *news)
+static void take_update(struct raft_cluster *g, struct update *update)
 {
     struct fsm_sets watched = g->fsm.sets;
 
-    if (news->from_scratch)
+    if (update->from_scratch)
         fsm_release(&g->fsm);
-    if (news->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&news->entries)) != 0)
+    if (update->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&update->entries)) != 0)
         g->out_of_memory = true;
     raft_cluster_watch_sets(g, watched.watch, watched.watch_arg);
-    if (news->from_scratch && watched.watch != NULL)
+    if (update->from_scratch && watched.watch != NULL)
         watched.watch(watched.watch_arg, NULL, NULL);
-    g->view = news->view;
-    g->view_inherited = news->inherited;
+    g->view = update->view;
+    g->view_inherited = update->inherited;
     if (g->out_of_memory)
         g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
-    codec_release(&news->entries);
-    if (news->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
+    codec_release(&update->entries);
+    if (update->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
         malloc_trim(0);
-    free(news);
+    free(update);
 }
 
-static void on_news(struct loop_msg *msg)
+static void on_update(struct loop_msg *msg)
 {
-    struct news *news = CONTAINER_OF(msg, struct news, msg);
-    struct raft_cluster *g = news->raft;
+    struct update *update = CONTAINER_OF(msg, struct update, msg);
+    struct raft_cluster *g = update->raft;
 
-    take_news(g, news);
+    take_update(g, update);
     if (!g->stopped)
         g->on_change(g->arg);
 }
@@ -120,7 +120,7 @@ static void on_ended(struct loop_msg *msg)
     free(r);
 }
 
-/* ---- on the log's loop ---- */
+/* ---- on the Raft thread ---- */
 
 static void end(struct request *r, int rc)
 {
@@ -138,13 +138,13 @@ static void on_proposal(struct loop_msg *msg)
     STAILQ_INSERT_TAIL(&r->raft->incoming, r, next);
 }
 
-static void on_order(struct loop_msg *msg)
+static void on_reconfig(struct loop_msg *msg)
 {
     struct request *r = CONTAINER_OF(msg, struct request, msg);
 
     r->rc = DFS_EAGAIN;
-    if (r->raft->order == NULL) {
-        r->raft->order = r;
+    if (r->raft->reconfig == NULL) {
+        r->raft->reconfig = r;
         return;
     }
     snprintf(r->why, sizeof r->why, "another membership change is in progress: try again");
@@ -156,7 +156,7 @@ static void on_superseded(struct loop_msg *msg)
     struct request *r = CONTAINER_OF(msg, struct request, msg);
     struct node *n = &r->raft->node;
 
-    /* It may have found the new group by now. */
+    /* It may have found the new Raft cluster by now. */
     if (node_has_log(n) && strcmp(r->entry.ids.cluster_id, n->consensus.state.ids.cluster_id) == 0)
         node_halt(n, NODE_SUPERSEDED,
                   "a volume server belongs to a cluster that was recovered from this master's cluster: this master assigns no ids, "
@@ -173,11 +173,11 @@ static void on_applied(struct node *n, struct bytes entries, bool from_scratch)
         codec_release(&g->entries);
     codec_append(&g->entries, entries);
     g->from_scratch |= from_scratch;
-    g->has_news = true;
+    g->has_update = true;
 }
 
-/* Whether it serves as it did when the view was last made. */
-static bool leader_epochs(const struct raft_cluster *g)
+/* Whether it still serves in the same epoch as when the view was last built. */
+static bool still_serves(const struct raft_cluster *g)
 {
     return g->leader_epoch % 2 == 1 && node_leads(&g->node) && g->node.raftlog.term == g->status_report.view.term;
 }
@@ -185,7 +185,7 @@ static bool leader_epochs(const struct raft_cluster *g)
 static void propose_incoming(struct raft_cluster *g)
 {
     for (struct request *r = STAILQ_FIRST(&g->incoming); r != NULL; r = STAILQ_NEXT(r, next)) {
-        r->rc = r->leader_epoch == g->leader_epoch && leader_epochs(g) ? node_disk_trouble(&g->node, r->why) : DFS_ESTALE;
+        r->rc = r->leader_epoch == g->leader_epoch && still_serves(g) ? node_disk_trouble(&g->node, r->why) : DFS_ESTALE;
         if (r->rc == 0)
             r->rc = node_propose(&g->node, &r->entry);
         r->index = raftlog_last(&g->node.raftlog);
@@ -208,9 +208,9 @@ static void end_requests(struct raft_cluster *g)
         STAILQ_REMOVE_HEAD(&g->proposed, next);
         end(r, rc);
     }
-    if (g->order != NULL && g->order->rc != DFS_EAGAIN) {
-        end(g->order, g->order->rc);
-        g->order = NULL;
+    if (g->reconfig != NULL && g->reconfig->rc != DFS_EAGAIN) {
+        end(g->reconfig, g->reconfig->rc);
+        g->reconfig = NULL;
     }
 }
 
@@ -226,45 +226,45 @@ static void act(struct raft_cluster *g)
     consensus_set_time(&n->consensus, loop_now_ms(n->loop));
     bootstrap_step(n);
     propose_incoming(g);
-    if (g->order == NULL)
+    if (g->reconfig == NULL)
         reconfig_step(n);
-    else if (g->order->rc == DFS_EAGAIN)
-        g->order->rc = reconfig_execute(n, &g->order->order, g->order->why);
+    else if (g->reconfig->rc == DFS_EAGAIN)
+        g->reconfig->rc = reconfig_execute(n, &g->reconfig->reconfig, g->reconfig->why);
 }
 
-/* NULL when there is none, or no memory: it is made at a later step then. */
-static struct news *make_news(struct raft_cluster *g)
+/* NULL if nothing has changed, or if out of memory, in which case a later step tries again. */
+static struct update *make_update(struct raft_cluster *g)
 {
-    struct news *news;
+    struct update *update;
 
-    g->leader_epoch += g->leader_epoch % 2 == 1 && !leader_epochs(g);
+    g->leader_epoch += g->leader_epoch % 2 == 1 && !still_serves(g);
     if (g->leader_epoch % 2 == 0)
         g->inherited = raftlog_last(&g->node.raftlog);
     g->leader_epoch += g->leader_epoch % 2 == 0 && node_leads(&g->node);
-    g->has_news |= status_report_update_view(&g->node, &g->status_report);
-    news = g->has_news ? malloc(sizeof *news) : NULL;
-    if (news == NULL)
+    g->has_update |= status_report_update_view(&g->node, &g->status_report);
+    update = g->has_update ? malloc(sizeof *update) : NULL;
+    if (update == NULL)
         return NULL;
-    *news = (struct news){{.run = on_news}, g, g->entries, g->from_scratch, g->status_report.view, g->inherited};
-    news->view.leader_epoch = leader_epochs(g) ? g->leader_epoch : 0;
+    *update = (struct update){{.run = on_update}, g, g->entries, g->from_scratch, g->status_report.view, g->inherited};
+    update->view.leader_epoch = still_serves(g) ? g->leader_epoch : 0;
     g->entries = (struct codec){0};
-    g->from_scratch = g->has_news = false;
-    return news;
+    g->from_scratch = g->has_update = false;
+    return update;
 }
 
 static void after_step(void *arg)
 {
     struct raft_cluster *g = arg;
-    struct news *news;
+    struct update *update;
 
     act(g);
     node_step(&g->node);
-    news = make_news(g);
+    update = make_update(g);
     g->confirmed_leader_epoch = g->leader_epoch;
-    g->confirmed_ms = leader_epochs(g) ? node_confirmed_ms(&g->node) : 0;
-    if (news != NULL)
-        loop_post(g->loop, &news->msg);
-    if (!g->has_news)
+    g->confirmed_ms = still_serves(g) ? node_confirmed_ms(&g->node) : 0;
+    if (update != NULL)
+        loop_post(g->loop, &update->msg);
+    if (!g->has_update)
         end_requests(g);
     status_report_send(&g->node, &g->status_report);
 }
@@ -305,27 +305,27 @@ int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_don
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
-static int post_order(struct raft_cluster *g, enum reconfig_kind kind, const char *address, raft_done_fn *done, void *arg)
+static int post_reconfig(struct raft_cluster *g, enum reconfig_kind kind, const char *address, raft_done_fn *done, void *arg)
 {
-    struct request r = {.order = {.kind = kind}, .done = done, .arg = arg};
+    struct request r = {.reconfig = {.kind = kind}, .done = done, .arg = arg};
 
-    snprintf(r.order.address, sizeof r.order.address, "%s", address);
-    return post(g, r, on_order);
+    snprintf(r.reconfig.address, sizeof r.reconfig.address, "%s", address);
+    return post(g, r, on_reconfig);
 }
 
 int raft_cluster_transfer(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_order(g, RECONFIG_TRANSFER, address, done, arg);
+    return post_reconfig(g, RECONFIG_TRANSFER, address, done, arg);
 }
 
 int raft_cluster_remove(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_order(g, RECONFIG_REMOVE, address, done, arg);
+    return post_reconfig(g, RECONFIG_REMOVE, address, done, arg);
 }
 
 int raft_cluster_add(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_order(g, RECONFIG_ADD, address, done, arg);
+    return post_reconfig(g, RECONFIG_ADD, address, done, arg);
 }
 
 void raft_cluster_superseded(struct raft_cluster *g)
@@ -388,7 +388,7 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
                       struct raft_cluster **out)
 {
     struct raft_cluster *g = calloc(1, sizeof *g);
-    struct news *news = NULL;
+    struct update *update = NULL;
     int rc = g != NULL ? loop_new("dfs-m-raft", &g->log_loop) : DFS_ENOMEM;
 
     if (rc != 0) {
@@ -406,14 +406,14 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
     if (rc == 0) {
         if (g->node.peers.listener == NULL) /* nobody to ask: it leads before the first request comes */
             act(g);
-        news = make_news(g);
+        update = make_update(g);
     }
-    if (news == NULL) {
+    if (update == NULL) {
         raft_cluster_stop(g);
         raft_cluster_free(g);
         return rc != 0 ? rc : DFS_ENOMEM;
     }
-    take_news(g, news);
+    take_update(g, update);
     *out = g;
     return 0;
 }
@@ -438,8 +438,8 @@ void raft_cluster_stop(struct raft_cluster *g)
     node_release(&g->node);
     g->leader_epoch = UINT64_MAX;
     STAILQ_CONCAT(&g->proposed, &g->incoming);
-    if (g->order != NULL)
-        g->order->rc = DFS_ECANCELLED;
+    if (g->reconfig != NULL)
+        g->reconfig->rc = DFS_ECANCELLED;
     end_requests(g);
     loop_run_posted(g->loop);
 }

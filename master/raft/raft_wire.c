@@ -1,3 +1,4 @@
+/* Encodes and validates Raft messages. */
 #include "master/raft/raft_wire.h"
 
 /* The library looks at `pre_vote` only in messages of this version. */

@@ -1,5 +1,5 @@
-/* Raft's messages as bytes: one byte of type, the term, and the other fields of the library's struct (codec.h).  What the library
- * would only assert of a message is checked here.  Pure; any thread. */
+/* The wire format of Raft messages: a type byte, the term, and the other fields of the library's struct (codec.h).  Conditions
+ * that the library would only assert are validated here.  Pure; any thread. */
 #ifndef DFS_MASTER_RAFT_RAFT_WIRE_H
 #define DFS_MASTER_RAFT_RAFT_WIRE_H
 

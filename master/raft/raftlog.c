@@ -1,3 +1,4 @@
+/* The Raft log in memory, and the encoding and parsing of its file. */
 #include "master/raft/raftlog.h"
 
 #include <stdlib.h>
@@ -55,7 +56,7 @@ uint64_t raftlog_members(const struct raftlog *j, uint64_t index, struct member_
     return j->snapshot.members_index;
 }
 
-/* Those behind the snapshot. */
+/* Applies the entries after the snapshot. */
 static int apply_entries(const struct raftlog *j, uint64_t last, struct fsm *to)
 {
     int rc = 0;
@@ -87,7 +88,7 @@ void raftlog_set_vote(struct raftlog *j, uint64_t term, uint64_t vote)
     j->vote = vote;
 }
 
-static void cut_behind(struct raftlog *j, uint64_t index)
+static void truncate_after(struct raftlog *j, uint64_t index)
 {
     while (j->count > 0 && raftlog_last(j) > index)
         free_bytes(j->entries[--j->count].data);
@@ -97,7 +98,7 @@ static void cut_behind(struct raftlog *j, uint64_t index)
 
 int raftlog_put(struct raftlog *j, uint64_t index, const struct raftlog_entry *e)
 {
-    struct raftlog_entry replica = *e;
+    struct raftlog_entry copy = *e;
 
     if (index <= j->commit || index > raftlog_last(j) + 1 || e->term > j->term ||
         e->term < (index - 1 > j->before ? raftlog_get(j, index - 1)->term : j->snapshot.term))
@@ -111,10 +112,10 @@ int raftlog_put(struct raftlog *j, uint64_t index, const struct raftlog_entry *e
         j->entries = entries;
         j->cap = cap;
     }
-    if (copy_bytes(e->data, &replica.data) != 0)
+    if (copy_bytes(e->data, &copy.data) != 0)
         return DFS_ENOMEM;
-    cut_behind(j, index - 1);
-    j->entries[j->count++] = replica;
+    truncate_after(j, index - 1);
+    j->entries[j->count++] = copy;
     return 0;
 }
 
@@ -145,7 +146,7 @@ int raftlog_install(struct raftlog *j, const struct snapshot *s)
     j->snapshot = *s;
     j->snapshot.state = BYTES_NONE;
     j->whole = true;
-    cut_behind(j, 0);
+    truncate_after(j, 0);
     j->before = j->commit = s->index;
     j->promises++;
     return 0;
@@ -181,7 +182,7 @@ int raftlog_compact(struct raftlog *j, uint64_t index, uint32_t trailing)
 
 void raftlog_release(struct raftlog *j)
 {
-    cut_behind(j, 0);
+    truncate_after(j, 0);
     free(j->entries);
     leave_base(&j->base);
     memset(j, 0, sizeof *j);
@@ -221,7 +222,7 @@ static void code_owner(struct codec *c, struct raftlog *j)
     codec_require(c, j->raft_cluster_id != 0 && j->self_id != 0);
 }
 
-/* What stands before the entries of a write. */
+/* The header that precedes the entries of a write. */
 struct write_head {
     uint64_t term, vote, commit, first;
     uint32_t count;
@@ -288,24 +289,24 @@ static void write_beginning(struct raftlog *j, struct raftlog_write *w)
 
 void raftlog_take(struct raftlog *j, struct raftlog_write *out)
 {
-    uint64_t stale = j->whole ? j->snapshot.index : j->taken;
-    struct write_head h = {j->term, j->vote, j->commit, stale + 1, (uint32_t)(raftlog_last(j) - stale)};
+    uint64_t after = j->whole ? j->snapshot.index : j->taken;
+    struct write_head h = {j->term, j->vote, j->commit, after + 1, (uint32_t)(raftlog_last(j) - after)};
     size_t body_at;
 
-    CHECK(out->bytes.n == 0 && j->base != NULL && stale >= j->before);
+    CHECK(out->bytes.n == 0 && j->base != NULL && after >= j->before);
     if (j->whole)
         write_beginning(j, out);
     body_at = begin_record(&out->bytes);
     code_write_head(&out->bytes, &h);
     for (uint32_t i = 0; i < h.count; i++)
-        raftlog_entry_code(&out->bytes, &j->entries[stale - j->before + i]);
+        raftlog_entry_code(&out->bytes, &j->entries[after - j->before + i]);
     end_record(&out->bytes, body_at);
     j->whole = false;
     j->taken = raftlog_last(j);
     j->promises_taken = j->promises;
 }
 
-/* Counts *bytes and *crc on. */
+/* Adds to *bytes and *crc. */
 static int put_base(const struct raftlog_write *w, raftlog_piece_fn *put, void *arg, uint32_t *bytes, uint32_t *crc)
 {
     struct codec piece = {0};
@@ -358,7 +359,7 @@ void raftlog_written(struct raftlog *j, bool flushed)
 
 /* ---- reading ---- */
 
-/* False: no whole record stands at *at. */
+/* Returns false if there is no complete record at *at. */
 static bool next_record(struct bytes file, size_t *at, struct codec *body)
 {
     const char *head = file.p + *at;
@@ -401,7 +402,7 @@ static int read_write(struct raftlog *j, struct codec *c)
     return c->rc;
 }
 
-/* The mark is written without a flush of its own, so it may be torn: then it says nothing. */
+/* The mark has no flush of its own, so it may be torn; it then counts as 0. */
 static uint64_t read_mark(const char *mark)
 {
     return be32_get(mark + 8) == crc32c(0, mark, 8) ? be64_get(mark) : 0;

@@ -1,3 +1,4 @@
+/* Adds, promotes and removes Raft members, and transfers leadership. */
 #include "master/raft/reconfig.h"
 
 #include <stdio.h>
@@ -5,8 +6,8 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define ORDER_MS 10000u
-/* A standby that lacks no more entries has caught up. */
+#define REQUEST_TIMEOUT_MS 10000u
+/* A standby that lacks at most this many entries has caught up. */
 #define LAG_ENTRIES_MAX 64u
 
 #define MEMBERS_EACH(m, r) for (const struct member *(m) = (r)->members; (m) < (r)->members + (r)->count; (m)++)
@@ -17,17 +18,17 @@ static bool may_change(const struct node *n)
            min_u64(n->feature_index, raftlog_last(&n->raftlog)) <= n->consensus.applied;
 }
 
-static void put(struct node *n, struct member m, const char *news)
+static void put(struct node *n, struct member m, const char *message)
 {
     struct member_list r = n->consensus.member_list;
 
     member_list_put(&r, &m);
-    if (consensus_change(&n->consensus, &r) == 0 && news != NULL)
-        log_info("master %s:%u %s", m.addr.host, m.addr.port, news);
+    if (consensus_change(&n->consensus, &r) == 0 && message != NULL)
+        log_info("master %s:%u %s", m.addr.host, m.addr.port, message);
 }
 
 /* DFS_EDENIED: too few of the others are up. */
-static int drop(struct node *n, struct member m, const char *news)
+static int drop(struct node *n, struct member m, const char *message)
 {
     struct member_list r = n->consensus.member_list;
     int rc;
@@ -37,7 +38,7 @@ static int drop(struct node *n, struct member m, const char *news)
         return DFS_EDENIED;
     rc = consensus_change(&n->consensus, &r);
     if (rc == 0)
-        log_info("master %s:%u %s", m.addr.host, m.addr.port, news);
+        log_info("master %s:%u %s", m.addr.host, m.addr.port, message);
     return rc;
 }
 
@@ -52,7 +53,7 @@ static bool is_fit(const struct node *n, const struct member *m)
            matched + LAG_ENTRIES_MAX >= n->consensus.applied;
 }
 
-/* ---- by itself; each returns whether it has acted ---- */
+/* ---- automatic changes; each returns whether it has acted ---- */
 
 static bool admit(struct node *n, const struct peer *p)
 {
@@ -84,7 +85,7 @@ static bool bring_up_to_date(struct node *n, const struct member *m)
     return true;
 }
 
-/* From an odd number only with two standbys at hand: one master never becomes two that both must live. */
+/* An odd number of voters grows only when two standbys are ready, so one master never becomes two that must both be up. */
 static bool promote(struct node *n)
 {
     const struct member_list *r = &n->consensus.member_list;
@@ -127,7 +128,7 @@ static bool raise_feature_version(struct node *n)
     return true;
 }
 
-/* The voter that a master was before it lost its folder goes when the new member has caught up. */
+/* A master that lost its directory is still a voter under its old id, which is removed once the new member has caught up. */
 static bool drop_former_self(struct node *n, const struct member *m)
 {
     const struct member *former = member_list_at(&n->consensus.member_list, &m->addr);
@@ -135,7 +136,7 @@ static bool drop_former_self(struct node *n, const struct member *m)
     return former != m && is_fit(n, m) && drop(n, *former, "has caught up, and its former membership is removed") == 0;
 }
 
-/* The fit voter that has most, and of those the one that was heard last; NULL when there is none. */
+/* The fit voter with the most entries, and of those the one seen last; NULL if there is none. */
 static const struct member *best_successor(const struct node *n)
 {
     const struct member *best = NULL;
@@ -184,28 +185,28 @@ void reconfig_step(struct node *n)
             return;
 }
 
-/* ---- orders ---- */
+/* ---- admin requests ---- */
 
-static int refuse(int rc, char why[RAFT_TEXT_MAX], const char *subject, const char *rest)
+static int reject(int rc, char why[RAFT_TEXT_MAX], const char *subject, const char *rest)
 {
     snprintf(why, RAFT_TEXT_MAX, "%s %s", subject, rest);
     return rc;
 }
 
-/* No entry is taken meanwhile, so that the heir gets to have all. */
-static int hand_over(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
+/* No entries are accepted meanwhile, so that the successor can catch up completely. */
+static int transfer(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
 {
     bool serves = node_runs(n) && consensus_serves(&n->consensus);
     const struct peer *leader = node_leader(n);
 
     if (leader != NULL && o->kind == RECONFIG_TRANSFER && o->address[0] != '\0' && leader->status.id != o->successor_id)
-        return refuse(DFS_ESTALE, why, leader->name, "has become the leader instead: ask that master");
+        return reject(DFS_ESTALE, why, leader->name, "has become the leader instead: ask that master");
     if (leader != NULL)
         return o->kind == RECONFIG_TRANSFER ? 0
-                                            : refuse(DFS_ESTALE, why, o->address, "has transferred leadership: ask the new leader");
+                                            : reject(DFS_ESTALE, why, o->address, "has transferred leadership: ask the new leader");
     if (serves &&
         (o->acted || o->term != n->raftlog.term || loop_now_ms(n->loop) > o->began_ms + 2ull * n->options.election_timeout_ms))
-        return refuse(DFS_ETIMEOUT, why, "the other master",
+        return reject(DFS_ETIMEOUT, why, "the other master",
                       "did not take over in time, and this master remains the leader: try again");
     n->handing_over = true;
     if (serves && n->consensus.applied == raftlog_last(&n->raftlog))
@@ -214,30 +215,30 @@ static int hand_over(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX]
 }
 
 /* wanted NULL: the best one. */
-static int begin_to_hand_over(struct node *n, struct reconfig *o, const struct member *wanted, char why[RAFT_TEXT_MAX])
+static int begin_transfer(struct node *n, struct reconfig *o, const struct member *wanted, char why[RAFT_TEXT_MAX])
 {
     const struct member *successor = wanted != NULL ? wanted : best_successor(n);
 
     if (successor == NULL)
-        return refuse(DFS_EDENIED, why, "no other master", "is a voter that is up and has caught up, so none can take over");
+        return reject(DFS_EDENIED, why, "no other master", "is a voter that is up and has caught up, so none can take over");
     if (successor->id == n->raftlog.self_id)
         return 0;
     if (successor->role != MEMBER_VOTER)
-        return refuse(DFS_EDENIED, why, o->address, "is a standby, and cannot be the leader: name a voter");
+        return reject(DFS_EDENIED, why, o->address, "is a standby, and cannot be the leader: name a voter");
     if (!is_fit(n, successor))
-        return refuse(DFS_EDENIED, why, o->address, "is down, lagging, or cannot write its state: name another master");
+        return reject(DFS_EDENIED, why, o->address, "is down, lagging, or cannot write its state: name another master");
     o->successor_id = successor->id;
     o->began_ms = loop_now_ms(n->loop);
-    return hand_over(n, o, why);
+    return transfer(n, o, why);
 }
 
 static int remove_member(struct node *n, struct reconfig *o, const struct member *m, char why[RAFT_TEXT_MAX])
 {
-    /* Were it to remove itself, the last other voter would lead on in its term. */
+    /* If it removed itself, the last other voter would become the leader without a new term. */
     if (m->id == n->raftlog.self_id)
-        return begin_to_hand_over(n, o, NULL, why);
+        return begin_transfer(n, o, NULL, why);
     if (drop(n, *m, "is removed") == DFS_EDENIED)
-        return refuse(DFS_EDENIED, why, o->address, "is needed for the majority: first start or remove the masters that are down");
+        return reject(DFS_EDENIED, why, o->address, "is needed for the majority: first start or remove the masters that are down");
     o->acted = true;
     return DFS_EAGAIN;
 }
@@ -245,9 +246,9 @@ static int remove_member(struct node *n, struct reconfig *o, const struct member
 static int add_member(struct node *n, const struct reconfig *o, const struct peer *p, char why[RAFT_TEXT_MAX])
 {
     if (p == NULL || !peer_up(p))
-        return refuse(DFS_ENOTFOUND, why, o->address, "has not connected: start it with the cluster's -master.peers, and it joins");
+        return reject(DFS_ENOTFOUND, why, o->address, "has not connected: start it with the cluster's -master.peers, and it joins");
     if (!node_is_with(n, p) && p->status.used)
-        return refuse(DFS_EDENIED, why, o->address, "belongs to another cluster: to make it join, start it on an empty directory");
+        return reject(DFS_EDENIED, why, o->address, "belongs to another cluster: to make it join, start it on an empty directory");
     if (node_is_with(n, p) && p->status.progress.last_index != 0)
         n->rejoin_id = p->status.id;
     reconfig_step(n);
@@ -260,21 +261,21 @@ static int carry_on(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
     struct addr addr;
 
     if (o->successor_id != 0)
-        return hand_over(n, o, why);
+        return transfer(n, o, why);
     if (!node_leads(n) || o->term != n->raftlog.term)
-        return refuse(DFS_ESTALE, why, "this master", "is not the leader");
+        return reject(DFS_ESTALE, why, "this master", "is not the leader");
     if (!may_change(n))
         return DFS_EAGAIN;
     if (o->kind == RECONFIG_TRANSFER && o->address[0] == '\0')
-        return begin_to_hand_over(n, o, NULL, why);
+        return begin_transfer(n, o, NULL, why);
     if (addr_parse(bytes_str(o->address), &addr) != 0)
-        return refuse(DFS_ENOTFOUND, why, o->address, "is not a host:port");
+        return reject(DFS_ENOTFOUND, why, o->address, "is not a host:port");
     m = member_list_at(&n->consensus.member_list, &addr);
     if (o->kind == RECONFIG_ADD)
         return m != NULL ? 0 : add_member(n, o, peers_find(&n->peers, &addr), why);
     if (m == NULL)
-        return o->acted ? 0 : refuse(DFS_ENOTFOUND, why, o->address, "is not a member: `dfs cluster status` lists the members");
-    return o->kind == RECONFIG_TRANSFER ? begin_to_hand_over(n, o, m, why) : remove_member(n, o, m, why);
+        return o->acted ? 0 : reject(DFS_ENOTFOUND, why, o->address, "is not a member: `dfs cluster status` lists the members");
+    return o->kind == RECONFIG_TRANSFER ? begin_transfer(n, o, m, why) : remove_member(n, o, m, why);
 }
 
 int reconfig_execute(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
@@ -286,8 +287,8 @@ int reconfig_execute(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX]
         o->term = n->raftlog.term;
     }
     rc = carry_on(n, o, why);
-    if (rc == DFS_EAGAIN && loop_now_ms(n->loop) > o->began_ms + ORDER_MS)
-        rc = refuse(DFS_ETIMEOUT, why, "the masters",
+    if (rc == DFS_EAGAIN && loop_now_ms(n->loop) > o->began_ms + REQUEST_TIMEOUT_MS)
+        rc = reject(DFS_ETIMEOUT, why, "the masters",
                     "have not committed the change within 10 s: `dfs cluster status` shows its state");
     if (rc != DFS_EAGAIN) {
         n->handing_over = false;

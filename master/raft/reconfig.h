@@ -1,5 +1,5 @@
-/* What the leader does about the members: it takes new ones in, has them vote so that the number of voters is odd, drops those that
- * have lost their folders, and carries out an operator's orders.  One change at a time.  The log's thread. */
+/* Membership changes, made by the leader one at a time.  It admits new masters, promotes standbys so that the number of voters
+ * is odd, removes members that have lost their state, and executes admin requests.  Runs on the Raft thread. */
 #ifndef DFS_MASTER_RAFT_RECONFIG_H
 #define DFS_MASTER_RAFT_RECONFIG_H
 
@@ -7,19 +7,19 @@
 
 enum reconfig_kind { RECONFIG_TRANSFER, RECONFIG_REMOVE, RECONFIG_ADD };
 
-/* group.h says what each does. */
+/* An admin request; raft_cluster.h describes the kinds. */
 struct reconfig {
     enum reconfig_kind kind;
     char address[ADDR_TEXT_MAX];
     uint64_t began_ms; /* 0 = not yet */
     uint64_t term;     /* in which it began */
-    uint64_t successor_id; /* not 0: the leader hands over to this member */
-    bool acted;        /* Raft was told; what is left is to wait */
+    uint64_t successor_id; /* nonzero: leadership is being transferred to this member */
+    bool acted;            /* submitted to Raft; only waiting remains */
 };
 
-/* The next change that is due, if this master leads. */
+/* Makes the next change that is due, if this master is the leader. */
 void reconfig_step(struct node *n);
-/* Carries an order on, in place of reconfig_step(), as long as this returns DFS_EAGAIN.  Other failures come with a sentence. */
+/* Advances a request.  Call it instead of reconfig_step() while it returns DFS_EAGAIN.  Other errors fill in `why`. */
 int reconfig_execute(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX]);
 
 #endif

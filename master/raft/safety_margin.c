@@ -1,3 +1,4 @@
+/* Skips keys and volume ids ahead after a loss of state. */
 #include "master/raft/safety_margin.h"
 
 #include "net/sys/clock.h"

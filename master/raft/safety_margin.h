@@ -1,5 +1,5 @@
-/* Where ids go on when nobody knows what was handed out: a state was damaged or lost, or a group lost its majority.  That may
- * happen at night, with no operator there: the master has to work all the same, and to hand nothing out twice.  Any thread. */
+/* Skips ids ahead when it is unknown which were assigned: the state was damaged or lost, or the Raft cluster lost its majority.
+ * The master must keep working without an operator, and never assign an id twice.  Any thread. */
 #ifndef DFS_MASTER_RAFT_SAFETY_MARGIN_H
 #define DFS_MASTER_RAFT_SAFETY_MARGIN_H
 
@@ -7,22 +7,22 @@
 
 #include "master/raft/fsm.h"
 
-/* Keys go on so far above the greatest one known: ids may be on their way to a server. */
+/* Keys continue this far above the highest known one, because writes with assigned ids may still be in flight. */
 #define MARGIN_KEY_SKIP        1000000u
-/* And not before where the clock says: so many for each second since 2024.  Nothing else keeps them apart from those that were
- * handed out before and are still on their way, also when it happens twice. */
+/* Keys also continue no lower than this many per second since 2024.  Only that separates them from earlier keys that are still
+ * in flight, even when the state is lost twice. */
 #define MARGIN_KEYS_PER_SECOND (1u << 20)
-/* Volume ids go on so far above the greatest one known: servers that are away may have greater ones. */
+/* Volume ids continue this far above the highest known one, because offline servers may have higher ones. */
 #define MARGIN_VOLUME_SKIP     1000u
-/* Nobody knows how many servers there were: whoever comes in time is waited for. */
+/* The number of servers is unknown: the master waits for all that register in time. */
 #define MARGIN_SERVERS_UNKNOWN (UINT32_MAX - 1)
 
-/* For the log; takes the next key. */
+/* A log message; its argument is the next key. */
 #define MARGIN_TEXT                                                                                                                \
     "file ids continue at %" PRIu64 ", volume ids continue 1000 above the highest that volume servers report, and new volumes "    \
                                     "wait for 15 s, so that all servers can register"
 
-/* Moves the ids on; the next key is the new ceiling. */
+/* Advances the ids; the next key is the new high-water mark. */
 void safety_margin_apply(struct fsm_ids *ids);
 
 #endif

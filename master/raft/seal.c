@@ -1,3 +1,4 @@
+/* The handshake and the frame encryption between masters. */
 #include "master/raft/seal.h"
 
 #include <sodium.h>
@@ -73,16 +74,16 @@ static bool dialler_is_known(struct seal *s, const uint8_t *proof)
     return !keyring_enforced() && find_shared(s, DIALLER, proof);
 }
 
-static void greet(const struct seal *s, enum side side, bool with_proof, struct codec *out)
+static void send_hello(const struct seal *s, enum side side, bool with_proof, struct codec *out)
 {
-    uint8_t greeting[SEAL_HELLO_BYTES] = MAGIC;
+    uint8_t hello[SEAL_HELLO_BYTES] = MAGIC;
 
-    memcpy(greeting + NONCE_AT, s->nonces[side], SEAL_NONCE_BYTES);
+    memcpy(hello + NONCE_AT, s->nonces[side], SEAL_NONCE_BYTES);
     if (with_proof)
-        prove(s, side, greeting + PROOF_AT);
+        prove(s, side, hello + PROOF_AT);
     else
-        greeting[PROOF_AT] = FLAG_CURRENT_PROOFS | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
-    codec_append(out, bytes_of(greeting, sizeof greeting));
+        hello[PROOF_AT] = FLAG_CURRENT_PROOFS | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
+    codec_append(out, bytes_of(hello, sizeof hello));
 }
 
 void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec *out)
@@ -90,25 +91,25 @@ void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec 
     *s = (struct seal){.state = dialled ? SEAL_DIALLED : SEAL_ACCEPTED, .key_text = key_text};
     rand_bytes(s->nonces[dialled ? DIALLER : ACCEPTER], SEAL_NONCE_BYTES);
     if (!dialled)
-        greet(s, ACCEPTER, false, out);
+        send_hello(s, ACCEPTER, false, out);
 }
 
-static int take_greeting(struct seal *s, const uint8_t *greeting, struct codec *out)
+static int take_hello(struct seal *s, const uint8_t *hello, struct codec *out)
 {
     bool accepted = s->state == SEAL_ACCEPTED, right;
 
     if (s->state != SEAL_PROVED)
-        memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], greeting + NONCE_AT, SEAL_NONCE_BYTES);
+        memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], hello + NONCE_AT, SEAL_NONCE_BYTES);
     if (s->state == SEAL_DIALLED) {
-        s->by_key_file = keyring_enforced() || (keyring_count() != 0 && (greeting[PROOF_AT] & FLAG_KEY_FILE) != 0);
-        s->peer_is_legacy = (greeting[PROOF_AT] & FLAG_CURRENT_PROOFS) == 0;
-        greet(s, DIALLER, true, out);
+        s->by_key_file = keyring_enforced() || (keyring_count() != 0 && (hello[PROOF_AT] & FLAG_KEY_FILE) != 0);
+        s->peer_is_legacy = (hello[PROOF_AT] & FLAG_CURRENT_PROOFS) == 0;
+        send_hello(s, DIALLER, true, out);
         s->state = SEAL_PROVED;
         return 0;
     }
-    right = accepted ? dialler_is_known(s, greeting + PROOF_AT) : find_shared(s, ACCEPTER, greeting + PROOF_AT);
+    right = accepted ? dialler_is_known(s, hello + PROOF_AT) : find_shared(s, ACCEPTER, hello + PROOF_AT);
     if (accepted)
-        greet(s, ACCEPTER, right, out);
+        send_hello(s, ACCEPTER, right, out);
     if (!right)
         return DFS_EDENIED;
     derive(s, s->shared, 'f', s->key);
@@ -151,7 +152,7 @@ int seal_receive(struct seal *s, uint8_t *in, size_t n, size_t *used, struct byt
         return DFS_ESHORT;
     *frame = BYTES_NONE;
     *used = SEAL_HELLO_BYTES;
-    return take_greeting(s, in, out);
+    return take_hello(s, in, out);
 }
 
 void seal_send(struct seal *s, struct bytes frame, struct codec *out)

@@ -1,3 +1,4 @@
+/* Writes a master's initial state for a restored cluster. */
 #include "master/raft/seed.h"
 
 #include <stdio.h>

@@ -1,11 +1,11 @@
-/* The folder of a master for a store that is restored from a backup. */
+/* Creates the state directory of a master for a cluster that is restored from a backup. */
 #ifndef DFS_MASTER_RAFT_SEED_H
 #define DFS_MASTER_RAFT_SEED_H
 
 #include <stdint.h>
 
-/* Writes a state whose ids go on behind these, and behind what the lost store may have handed out since (caution.h).  A folder of
- * that cluster stays as it is.  Blocks, and logs why it fails.  DFS_EEXIST: it is another's; DFS_EBUSY: a master runs there. */
+/* Writes a state whose ids continue above these, with a safety margin (safety_margin.h).  A directory of that cluster is left
+ * unchanged.  Blocks, and logs failures.  DFS_EEXIST: it belongs to another cluster; DFS_EBUSY: a master uses it. */
 int master_seed(const char *dir, const char *cluster_id, uint64_t key_high_water, uint32_t max_volume_id);
 
 #endif

@@ -1,3 +1,4 @@
+/* File I/O in the master's state directory: the lock, the state file, the Raft log and the reserve. */
 #include "master/raft/state_dir.h"
 
 #include <errno.h>
@@ -23,8 +24,7 @@ static const char *path_of(const struct state_dir *f, const char *name, char out
 
 /* ---- opening ---- */
 
-/* By what the system calls it: there are fewer codes than reasons, and an operator wants to tell "permission denied" from "read
- * only file system". */
+/* Logs errno, which is more precise than rc: an operator wants to tell "permission denied" from "read-only file system". */
 static int cannot(int rc, const char *what, const char *path)
 {
     log_error("cannot %s '%s' for the master's state: %s", what, path, strerror(errno));
@@ -218,7 +218,7 @@ static int append_log(struct state_dir *f, struct bytes log)
 
     CHECK(f->log_fd != -1);
     rc = disk_fstat(f->log_fd, &st);
-    if (rc == 0 && (st.st_nlink == 0 || (uint64_t)st.st_size != f->log_bytes)) /* somebody has removed or cut it */
+    if (rc == 0 && (st.st_nlink == 0 || (uint64_t)st.st_size != f->log_bytes)) /* it was removed or truncated */
         rc = DFS_ESTALE;
     if (rc == 0)
         rc = disk_write(f->log_fd, log.p, log.n, f->log_bytes);
@@ -231,7 +231,7 @@ static int append_log(struct state_dir *f, struct bytes log)
     return disk_write(f->log_fd, mark, sizeof mark, RAFTLOG_MARK_AT);
 }
 
-/* Only where it is a small part of what is free. */
+/* The reserve is created only if it is a small part of the free space. */
 static void make_reserve(struct state_dir *f)
 {
     char path[PATH_MAX];
@@ -267,7 +267,7 @@ int state_dir_write(struct state_dir *f, struct state_dir_write *w)
 
     if (rc == 0 && whole)
         rc = disk_mkdir(path_of(f, "raft", path));
-    if (rc == 0 && w->state[0] != '\0') /* syncs the folder, too */
+    if (rc == 0 && w->state[0] != '\0') /* syncs the directory, too */
         rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
     else if (rc == 0 && whole)
         rc = disk_sync_folder(f->dir);

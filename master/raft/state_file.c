@@ -1,3 +1,4 @@
+/* Parses and formats the JSON file `state`. */
 #include "master/raft/state_file.h"
 
 #include <inttypes.h>

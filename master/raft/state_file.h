@@ -1,7 +1,7 @@
-/* The text of the file `state`: all that programs without a log keep, one line of JSON.
+/* The format of the file `state`: one line of JSON, which is all that versions without a Raft log store.
  *
- * A master takes it over when it founds a group.  At FEATURE_STATE_FILE it keeps it ahead of the log, so that such a program can be
- * started on the folder again; later it has a text there that these refuse.  Any thread. */
+ * A master imports it when it bootstraps a cluster.  At FEATURE_STATE_FILE it keeps the file ahead of the log, so that such a
+ * version can be started on the directory again.  Later the file holds a text that those versions reject.  Any thread. */
 #ifndef DFS_MASTER_RAFT_STATE_FILE_H
 #define DFS_MASTER_RAFT_STATE_FILE_H
 
@@ -14,8 +14,8 @@
 enum state_found {
     STATE_NONE,         /* no master ever wrote one here */
     STATE_GONE,         /* one did */
-    STATE_DAMAGED,      /* empty, zeros, or cut: what a crash of the system leaves of a file */
-    STATE_UNRECOGNIZED, /* whole, but not ours: of a newer version, for example */
+    STATE_DAMAGED,      /* empty, zeros, or truncated, as after a system crash */
+    STATE_UNRECOGNIZED, /* complete, but unknown: from a newer version, for example */
     STATE_IN_LOG,
     STATE_IDS,
 };

@@ -1,3 +1,4 @@
+/* Sends this master's status to its peers, and builds the view and the diagnostics for operators. */
 #include "master/raft/status_report.h"
 
 #include <inttypes.h>
@@ -9,7 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
-/* An election, or the start of the others, is no trouble yet. */
+/* An election, or the start of the other masters, is not logged as trouble before this time. */
 #define TROUBLE_FIRST_MS 1500u
 #define TROUBLE_AGAIN_MS 10000u
 
@@ -224,7 +225,7 @@ static enum master_role role_of(const struct node *n)
     return node_leads(n) ? MASTER_LEADER : n->removed ? MASTER_REMOVED : MASTER_FOLLOWER;
 }
 
-/* Kept from the view before: another process may be heard at its address meanwhile. */
+/* Taken from the previous view, since another process may be using its address by now. */
 static uint64_t down_since_s(const struct status_report *t, const struct member *m, const struct peer *p)
 {
     for (uint32_t i = 0; i < t->view.member_count; i++)

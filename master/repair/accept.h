@@ -1,5 +1,5 @@
-/* An operator's word that the current copies of a volume are lost: an older one counts from now on, or the volume is written off.
- * Belongs to the master's loop; for a planner that is ready. */
+/* An operator's word that the current replicas of a volume are lost: an older one counts from now on, or the volume is written off.
+ * Runs on the master's loop; for a planner that is ready. */
 #ifndef DFS_MASTER_REPAIR_ACCEPT_H
 #define DFS_MASTER_REPAIR_ACCEPT_H
 

@@ -1,7 +1,7 @@
-/* Evening out the servers of each data center, by the share of its room that each has filled: the bytes of its copies against those
- * and its free disk.  A move never makes a placement worse, and never leaves its target fuller than its source was.
+/* Evening out the servers of each data center, by the share of its room that each has filled: the bytes of its replicas against
+ * those and its free disk.  A move never makes a placement worse, and never leaves its target fuller than its source was.
  *
- * The moves are noted on the docket, so a balance ends with its leader.  Belongs to the master's loop; the planner is ready. */
+ * The moves are noted on the work queue, so a balance ends with its leader.  Runs on the master's loop; the planner is ready. */
 #ifndef DFS_MASTER_REPAIR_BALANCE_H
 #define DFS_MASTER_REPAIR_BALANCE_H
 
@@ -26,7 +26,7 @@ void balance_plan(struct repair *r, struct balance_plan *out);
 void balance_describe(const struct balance_plan *p, const struct reporter *s);
 /* Has the planner make them. */
 void balance_apply(struct repair *r, const struct balance_plan *p);
-/* Forgets the moves; copies that are not whole yet are given up. */
+/* Forgets the moves; replicas that are not whole yet are given up. */
 void balance_cancel(struct repair *r);
 /* After each round: when all moves are made, it plans the next ones or ends the balance. */
 void balance_go_on(struct repair *r);

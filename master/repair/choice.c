@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Where a copy has failed, others go for so long only if nowhere else will do. */
+/* Where a replica has failed, others go for so long only if nowhere else will do. */
 #define FAILED_LATELY_MS 600000u
 
 /* ---- members ---- */
@@ -98,7 +98,7 @@ bool choice_allows(const struct choice *c, const struct repair_node *d)
         return may_be_copied_over(c->volume, there) && has_room(c, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_BACKFILLING))
         return false;
-    if (there != NULL && replica_is_stray(there)) /* a fill overwrites it; heartbeats do not name one where that has begun */
+    if (there != NULL && replica_is_stray(there)) /* a backfill overwrites it; heartbeats do not name one where that has begun */
         return (there->replica == NULL && there->missing && !replica_is_lost(there)) ||
                condition_why_keep(c->volume, there) == NULL;
     return rejected_replicas_find(&d->node->rejected, c->volume->set_view.set.volume_id) == NULL && has_room(c, d);
@@ -134,7 +134,7 @@ static enum rank rank_of(const struct repair *r, const struct choice *c, const s
         return RANK_FAILED;
     if (d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS)
         return RANK_DOUBTFUL;
-    if (there != NULL) /* else its copy is broken, or an operator has taken it away */
+    if (there != NULL) /* else its replica is broken, or an operator has taken it away */
         return there->replica != NULL && !replica_is_lost(there) ? RANK_HAS_OLD_REPLICA : RANK_DOUBTFUL;
     if (c->any_disk_type && choice_disk_type(c->volume, d) != condition_disk_type(c->volume))
         return RANK_OTHER_TYPE;

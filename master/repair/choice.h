@@ -1,5 +1,5 @@
-/* Which copies of a volume stay, and where the next one goes.  The placement decides (topology/placement.h); this says in which
- * order it is offered the servers.  Belongs to the master's loop. */
+/* Which replicas of a volume stay, and where the next one goes.  The placement decides (topology/placement.h); this says in which
+ * order it is offered the servers.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_CHOICE_H
 #define DFS_MASTER_REPAIR_CHOICE_H
 
@@ -10,7 +10,7 @@ struct choice {
     const struct work_item *work_item;
     const struct data_node *without; /* as if it were being drained; may be NULL */
     bool with_backfills;             /* as if they were full */
-    bool by_volume_copy;             /* the target may be foreign, and must have no files of the volume */
+    bool by_volume_copy;             /* the target may be legacy, and must have no files of the volume */
     bool any_disk_type;              /* the target need not have the volume's disk type */
 };
 
@@ -21,9 +21,9 @@ struct placement choice_keep(const struct choice *c);
 struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal);
 /* The disk type for a new replica on a chosen server: the volume's if there is room on it, else DISK_TYPE_ANY. */
 uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d);
-/* Whether the server, which may be busy, could take a copy of the volume. */
+/* Whether the server, which may be busy, could take a replica of the volume. */
 bool choice_allows(const struct choice *c, const struct repair_node *d);
-/* The sentence on what is missing, when `goal` has too few copies. */
+/* The sentence on what is missing, when `goal` has too few replicas. */
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s);
 
 #endif

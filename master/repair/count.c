@@ -156,7 +156,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
             advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
-/* Neither server knows of the other, so neither relays.  A copy that VolumeCopy has brought is part of a move, and soon alone. */
+/* Neither server knows of the other, so neither relays.  A replica that VolumeCopy has brought is part of a move, and soon alone.
+ */
 static void say_doubled(struct repair *r, const struct condition *v)
 {
     struct reporter s = planner_speaker(r, &r->round.repair_stats.doubled);
@@ -202,7 +203,7 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
     return repaired;
 }
 
-/* Returns whether the volume is whole, and yet awaits a copy. */
+/* Returns whether the volume is whole, and yet awaits a replica. */
 static bool count_expected(struct stats_server *first, const struct condition *v)
 {
     bool any = false;
@@ -325,7 +326,7 @@ static void tell_absence(struct repair *r, struct repair_node *d)
     }
 }
 
-/* A server counts from its start, and the numbers of a copy go with it. */
+/* A server counts from its start, and the numbers of a replica go with it. */
 static void tell_records(struct repair *r, struct repair_node *d)
 {
     if (!d->now.heard || !controller_sees_live(d->node))
@@ -356,7 +357,7 @@ static void tell_drain(struct repair *r, struct repair_node *d)
     d->told.drained = left.volumes == 0;
 }
 
-/* One more server that goes later does not take the brake off. */
+/* One more server that goes later does not take the mass-failure guard off. */
 static void update_mass_failure_guard(struct repair *r, uint64_t last_went_ms)
 {
     uint64_t delay_ms = r->master->options.repair_delay_ms;

@@ -1,5 +1,5 @@
-/* Draining a volume server.  Its folders are marked in the log, and that is all: a copy in such a folder counts for no placement,
- * so the planner makes another one and then retires it.  Belongs to the master's loop. */
+/* Draining a volume server.  Its directories are marked in the log, and that is all: a replica in such a directory counts for no
+ * placement, so the planner makes another one and then retires it.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_DRAIN_H
 #define DFS_MASTER_REPAIR_DRAIN_H
 
@@ -12,12 +12,12 @@ struct stats_server drain_left(const struct repair_node *d);
 
 /* The rest is for a planner that is ready.  url: "host:port". */
 
-/* Whether the log has the server's folders as being drained.  DFS_ENOTFOUND: it knows no such server. */
+/* Whether the log has the server's directories as being drained.  DFS_ENOTFOUND: it knows no such server. */
 int drain_is_on(struct repair *r, const char *url, bool *out);
-/* Whether each of its copies finds another place; else it says what is missing.  Of a large server in a large cluster only the
+/* Whether each of its replicas finds another place; else it says what is missing.  Of a large server in a large cluster only the
  * sums and the first volumes are tried. */
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
-/* Proposes it for the folders of a server that the log knows; errors and `done` as with raft_cluster_propose(). */
+/* Proposes it for the directories of a server that the log knows; errors and `done` as with raft_cluster_propose(). */
 int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg);
 /* Says how far a drain that is on has come; returns whether the server may be stopped. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);

@@ -1,5 +1,5 @@
-/* SeaweedFS's gauges of copies, which have a series for each kind of volume and for each volume.  Only the first few get one; the
- * census has the whole numbers.  Pure; any thread. */
+/* SeaweedFS's gauges of replicas, which have a series for each kind of volume and for each volume.  Only the first few get one; the
+ * statistics has the whole numbers.  Pure; any thread. */
 #ifndef DFS_MASTER_REPAIR_GAUGES_H
 #define DFS_MASTER_REPAIR_GAUGES_H
 
@@ -20,7 +20,7 @@ struct gauges {
     uint32_t under_replicated_count, mismatched_count;
 };
 
-/* Counts a volume with these traits (census.h). */
+/* Counts a volume with these traits (repair_stats.h). */
 void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits);
 /* As /metrics has them. */
 void gauges_print(const struct gauges *g, struct text_buffer *out);

@@ -1,4 +1,4 @@
-/* What has happened to copies while this master led, for somebody who looks an hour later.  Like events are counted in one line.
+/* What has happened to replicas while this master led, for somebody who looks an hour later.  Like events are counted in one line.
  * When it is full, servers that went and came back are forgotten before losses are.  In memory; belongs to one thread. */
 #ifndef DFS_MASTER_REPAIR_HISTORY_H
 #define DFS_MASTER_REPAIR_HISTORY_H

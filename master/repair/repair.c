@@ -22,7 +22,7 @@
 /* With more between two rounds all volumes are counted, which takes no row for those that are well. */
 #define TOUCHES_MAX 16384u
 
-/* ---- what the keeper tells ---- */
+/* ---- what the controller tells ---- */
 
 static void on_touched(void *arg, uint32_t volume_id)
 {
@@ -62,7 +62,7 @@ static void note_backfilled(struct repair *r, struct work_item *c, const char *u
                                    url, c->volume_id, 1, NULL});
 }
 
-/* At once: by the next round the copy may be filling, and its reason gone. */
+/* At once: by the next round the replica may be backfilling, and its reason gone. */
 static void note_stepped_down(struct repair *r, uint32_t volume_id, uint32_t location, const char *url)
 {
     struct condition v;
@@ -151,7 +151,7 @@ static void act_on(struct repair *r, struct work_item *c)
         count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
     }
     count_traits(&r->round.repair_stats, c->outcome & ~(unsigned)c->traits);
-    if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its copies share a host, and there is no other */
+    if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its replicas share a host, and there is no other */
         id_table_remove(&r->work_items, c->volume_id);
 }
 

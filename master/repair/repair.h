@@ -1,5 +1,5 @@
-/* The planner (master/repair/DESIGN.md): on the leader it finds volumes whose copies are too few, too many or in the wrong place,
- * and has the keeper of the sets make and retire copies.  Belongs to the master's loop. */
+/* The planner (master/repair/DESIGN.md): on the leader it finds volumes whose replicas are too few, too many or in the wrong place,
+ * and has the controller of the sets make and retire replicas.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_REPAIR_H
 #define DFS_MASTER_REPAIR_REPAIR_H
 
@@ -8,11 +8,11 @@
 struct master_server;
 struct repair;
 
-/* After the keeper.  DFS_ENOMEM. */
+/* After the controller.  DFS_ENOMEM. */
 int repair_new(struct master_server *m, struct repair **out);
 /* When all calls to servers have ended, and before the topology is released.  NULL is allowed. */
 void repair_free(struct repair *r);
-/* The group's view or state has changed; after controller_update(). */
+/* The Raft cluster's view or state has changed; after controller_update(). */
 void repair_update(struct repair *r);
 
 #endif

@@ -9,7 +9,7 @@
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
-/* A copy needs its bytes, and so many parts of them more: for its index, and for what is written meanwhile. */
+/* A replica needs its bytes, and so many parts of them more: for its index, and for what is written meanwhile. */
 #define SPARE_PART 8u
 
 static int compare_urls(const void *a, const void *b)

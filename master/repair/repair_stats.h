@@ -1,4 +1,5 @@
-/* How the copies of all volumes stand: what one round of the planner has counted, and the same in sentences.  Pure; any thread. */
+/* How the replicas of all volumes stand: what one round of the planner has counted, and the same in sentences.  Pure; any thread.
+ */
 #ifndef DFS_MASTER_REPAIR_REPAIR_STATS_H
 #define DFS_MASTER_REPAIR_REPAIR_STATS_H
 
@@ -13,7 +14,7 @@
 
 /* A volume may have several. */
 enum trait {
-    TRAIT_UNDER_REPLICATED, /* fewer full copies are there than it should have, but one at least */
+    TRAIT_UNDER_REPLICATED, /* fewer full replicas are there than it should have, but one at least */
     TRAIT_UNAVAILABLE,      /* none is there */
     TRAIT_BACKFILLING,
     TRAIT_OVER_REPLICATED,
@@ -22,7 +23,7 @@ enum trait {
     TRAIT_UNVERIFIED,
     TRAIT_MOVING,   /* for a drain or a balance */
     TRAIT_BLOCKED,  /* the planner can do nothing for it */
-    TRAIT_WAITING,  /* for the repair delay or the brake */
+    TRAIT_WAITING,  /* for the repair delay or the mass-failure guard */
     TRAIT_CHANGING, /* its set is, in the log */
     TRAIT_CORRUPT,
     TRAITS,
@@ -53,19 +54,19 @@ struct repair_stats {
     uint32_t with[TRAITS];
     uint32_t balance_moves;
     uint64_t corrupt_records, repaired_records;
-    uint64_t left_bytes, bytes_per_s; /* of the copies that are being made or are due */
+    uint64_t left_bytes, bytes_per_s; /* of the replicas that are being made or are due */
     uint64_t due_s;                   /* when the first wait ends; wall clock */
-    uint32_t mass_failure_servers;    /* servers that went together; 0 = the brake is off */
+    uint32_t mass_failure_servers;    /* servers that went together; 0 = the mass-failure guard is off */
     char locked_by[128];              /* who has the shell's lock */
     bool locked;
     char master[ADDR_TEXT_MAX + 8]; /* who has counted: for the commands that are advised */
-    struct stats_servers absent;    /* with the volumes that lack a copy because of each */
+    struct stats_servers absent;    /* with the volumes that lack a replica because of each */
     struct stats_servers drained;   /* with what each has still */
     struct stats_server expected;   /* one that whole volumes wait for */
     struct stats_examples unavailable, blocked, corrupt, doubled;
 };
 
-/* Whether every volume has its copies, compared and in their places. */
+/* Whether every volume has its replicas, compared and in their places. */
 bool repair_stats_settled(const struct repair_stats *c);
 /* Whether something is wrong that will not mend by itself. */
 bool repair_stats_needs_operator(const struct repair_stats *c);

@@ -1,6 +1,6 @@
 /* Invariants:
  *   a listed member is retired only when the others are an exact placement, all there, and found equal;
- *   no copy is begun that would be the third into a server, or out of one. */
+ *   no replica is begun that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
 #include "master/repair/choice.h"
@@ -10,11 +10,11 @@
 
 /* Fills into a server that have all stood still for so long are given up. */
 #define STALL_MS 900000u
-/* Who brings a copy may be about to delete another; so long at least is left to them, whatever the repair delay. */
+/* Who brings a replica may be about to delete another; so long at least is left to them, whatever the repair delay. */
 #define BROUGHT_MS 120000u
 /* Searches for a target in one round.  Volumes that find none rest, so that all get their turn. */
 #define SEARCHES_MAX 2000u
-/* After so many copies in a row that failed, the status asks for an operator. */
+/* After so many replicas in a row that failed, the status asks for an operator. */
 #define FAILURES_TOLD 3u
 #define UNMOUNTED     "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
@@ -48,8 +48,8 @@ static bool is_held(const struct step *s)
     return waits(s, s->work_item->held_ms, s->repair->master->options.repair_delay_ms);
 }
 
-/* Its server is there, and has not just unmounted it: it has the volume in another folder, knows nothing of it, or says why it is
- * absent. */
+/* Its server is there, and has not just unmounted it: it has the volume in another directory, knows nothing of it, or says why it
+ * is absent. */
 static bool has_vanished(const struct condition *v, const struct replica_view *c)
 {
     bool explained = c->report->state == DFS_PB__COPY_STATE__COPY_ABSENT && c->report->why != NULL;
@@ -72,7 +72,7 @@ static bool is_expected(const struct step *s, const struct replica_view *c)
     return waits(s, c->away_ms != 0 ? c->away_ms : s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms);
 }
 
-/* Whether each copy that it lacks may still come by itself. */
+/* Whether each replica that it lacks may still come by itself. */
 static bool repair_can_wait(const struct step *s)
 {
     const struct condition *v = s->volume;
@@ -87,7 +87,7 @@ static bool repair_can_wait(const struct step *s)
     return v->full + v->backfilling + expected >= v->set_view.wanted || (given_up == 0 && is_held(s));
 }
 
-/* It is being made or deleted, or an operator is configuring its copies one after the other. */
+/* It is being made or deleted, or an operator is configuring its replicas one after the other. */
 static bool is_in_other_hands(const struct step *s)
 {
     const struct master_server *m = s->repair->master;
@@ -101,7 +101,7 @@ static bool is_in_other_hands(const struct step *s)
     return false;
 }
 
-/* ---- one copy less ---- */
+/* ---- one replica less ---- */
 
 static unsigned retire(const struct step *s, const struct replica_view *c, const char *why)
 {
@@ -117,7 +117,7 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     }
     if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
         return TRAIT(CHANGING);
-    /* Heartbeat and report come by two streams, and only both tell whether the keeper takes in an operator's copy. */
+    /* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */
     if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
         return TRAIT(CHANGING);
     if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
@@ -131,13 +131,13 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     return TRAIT(CHANGING);
 }
 
-/* The members may come from a backup, or have corrupt records: then a fill may bring what they lack. */
+/* The members may come from a backup, or have corrupt records: then a backfill may bring what they lack. */
 static bool backfill_may_be_source(const struct condition *v)
 {
     return v->set_view.unverified || (v->traits & TRAIT(CORRUPT)) != 0;
 }
 
-/* The fault may be the source's, and an old copy the better one.  So it stays where it is until the others are enough. */
+/* The fault may be the source's, and an old replica the better one.  So it stays where it is until the others are enough. */
 static int end_backfill(const struct step *s, const struct replica_view *c, bool stuck)
 {
     const struct condition *v = s->volume;
@@ -146,7 +146,7 @@ static int end_backfill(const struct step *s, const struct replica_view *c, bool
     return (kept ? controller_abandon : controller_retire)(s->repair->master->controller, s->id, c->location);
 }
 
-/* A filler that takes no writes holds up those of the whole set, so this waits for nobody. */
+/* A backfilling replica that takes no writes holds up those of the whole set, so this waits for nobody. */
 static bool abandon_stuck_backfill(const struct step *s)
 {
     FOREACH_REPLICA (c, &s->volume->set_view) {
@@ -198,7 +198,7 @@ static bool listed_are_enough(const struct condition *v)
     return count >= v->set_view.wanted && placement_best(v->rp, nodes, count, count).count == v->set_view.wanted;
 }
 
-/* A copy that gets no writes and cannot be filled, or NULL.  `held`: only one that is surely not part of an operator's move. */
+/* A replica that gets no writes and cannot be filled, or NULL.  `held`: only one that is surely not part of an operator's move. */
 static const struct replica_view *find_unlisted(const struct step *s, bool held)
 {
     const struct condition *v = s->volume;
@@ -212,7 +212,7 @@ static const struct replica_view *find_unlisted(const struct step *s, bool held)
     return NULL;
 }
 
-/* Of a loose set that is whole without it.  Where one copy is all that a write needs, the absent one may be the newer. */
+/* Of an unmanaged set that is whole without it.  Where one replica is all that a write needs, the absent one may be the newer. */
 static unsigned forget_absent_member(const struct step *s)
 {
     FOREACH_REPLICA (c, &s->volume->set_view) {
@@ -228,7 +228,7 @@ static unsigned forget_absent_member(const struct step *s)
     return TRAIT(WAITING);
 }
 
-/* ---- one copy more ---- */
+/* ---- one replica more ---- */
 
 static bool sources_are_free(const struct condition *v)
 {
@@ -256,7 +256,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
     if (target->repair_node->now.in >= NODE_BACKFILLS_MAX || !sources_are_free(v))
         return 0;
     if (there != NULL && replica_is_stray(there) && replica_is_lost(there) && !rules_forbid_backfill(&v->set_view)) {
-        s->work_item->held_ms = 0; /* once that copy is aside, nothing else says that there is none to wait for */
+        s->work_item->held_ms = 0; /* once that replica is aside, nothing else says that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     }
     if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)
@@ -296,7 +296,7 @@ static const char *why_no_replica(const struct step *s)
     return NULL;
 }
 
-/* `now` has too few copies, or two on one host. */
+/* `now` has too few replicas, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
     bool exact = now->count == s->volume->set_view.wanted;

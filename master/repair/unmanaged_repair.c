@@ -12,7 +12,7 @@
 
 /* The call may take so long, and a millisecond more for each KB. */
 #define COPY_MS 600000u
-/* By then a heartbeat has named the new copy. */
+/* By then a heartbeat has named the new replica. */
 #define REPORTED_MS 10000u
 
 struct unmanaged_repair {
@@ -68,7 +68,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     free(f);
 }
 
-/* The copy that has seen most. */
+/* The replica that has seen most. */
 static const struct data_node *best_source(const struct condition *v)
 {
     const struct replica *best = NULL;

@@ -106,7 +106,7 @@ static void on_proposed(void *arg, int rc, const char *why)
 {
     struct batch *b = arg;
 
-    (void)why; /* the group has logged it */
+    (void)why; /* the Raft cluster has logged it */
     b->proposed = false;
     if (rc == 0 && b->controller != NULL)
         end_batch(b);

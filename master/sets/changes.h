@@ -1,5 +1,5 @@
 /* Changes of sets on their way into the log.  Those of one step go together, some hundreds in an entry, and are flushed together.
- * A volume has one at a time.  Internal to this folder; belongs to the master's loop. */
+ * A volume has one at a time.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_CHANGES_H
 #define DFS_MASTER_SETS_CHANGES_H
 
@@ -15,7 +15,7 @@ int changes_add(struct controller *k, const struct set_view *s, const struct dec
 void changes_propose(struct controller *k);
 /* Proposes again what the disks did not take. */
 void changes_retry(struct controller *k);
-/* The reign is over. */
+/* The leader epoch is over. */
 void changes_abandon(struct controller *k);
 
 #endif

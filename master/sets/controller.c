@@ -53,7 +53,7 @@ static void on_dropped(void *arg, enum grpc_status status, struct bytes message,
     free(d);
 }
 
-/* A foreign server takes no orders.  By its number, for the collection may have new volumes by now. */
+/* A legacy server takes no orders.  By its number, for the collection may have new volumes by now. */
 static void drop_by_call(struct session *a, uint32_t volume_id)
 {
     struct drop *d = !a->dropping && loop_now_ms(a->controller->loop) >= a->drop_ms ? malloc(sizeof *d) : NULL;
@@ -143,7 +143,7 @@ static void review(struct controller *k, uint32_t volume_id)
 {
     struct set_view s;
 
-    /* Of all that the leader notes, only a filling member's server bears on the listing. */
+    /* Of all that the leader notes, only a backfilling member's server bears on the listing. */
     if (fsm_sets_find(&k->fsm->sets, volume_id, &s.set) && set_record_count(&s.set, ROLE_BACKFILLING) > 0)
         relist(k, volume_id);
     set_view_get(k, volume_id, &s);
@@ -182,7 +182,7 @@ static void relist_scanned(struct topo_volume *v, void *arg)
     topology_relist(arg, v);
 }
 
-/* What it said of the copy that it had before says nothing of this one. */
+/* What it said of the replica that it had before says nothing of this one. */
 static void begin_backfill(struct session *a, uint32_t volume_id)
 {
     struct replica_note *c = soft_state_find(a, volume_id);

@@ -15,7 +15,7 @@ static bool lies_at(const struct replica *r, const struct fsm_location *location
     return n->uuid_count == 0 && strcmp(n->url, location->server) == 0;
 }
 
-/* Whether the member's copy is there. */
+/* Whether the member's replica is there. */
 static bool list_member(const struct controller *k, struct topo_volume *v, uint32_t location)
 {
     for (struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
@@ -73,7 +73,7 @@ static bool has_fenced_member(struct controller *k, const struct set_record *set
     return false;
 }
 
-/* A member whose OUT is deferred serves nobody, so it is shown as awaited.  "InSync" tells it from one that has missed writes. */
+/* A member whose OUT is deferred serves nobody, so it is shown as expected.  "InSync" tells it from one that has missed writes. */
 static void put_roles(struct controller *k, const struct set_record *set, struct jsonw *w)
 {
     struct set_record shown = *set;
@@ -103,7 +103,7 @@ static void put_set(struct controller *k, const struct set_record *set, struct j
     jsonw_object_end(w);
 }
 
-/* Every server that the log knows, and whether all its folders are drained. */
+/* Every server that the log knows, and whether all its directories are drained. */
 static void put_servers(const struct fsm *a, struct jsonw *w)
 {
     jsonw_put_object(w, "Drained");

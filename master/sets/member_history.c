@@ -53,7 +53,7 @@ void member_history_note(struct replica_note *c)
     p->went_back |= (r->generation != 0 && r->generation < p->generation) || (sound && r->agreed_ns < p->saved_ns);
     p->was_stopped &= r->generation == p->generation;
     p->generation = r->generation;
-    if (sound && r->generation == set.generation && set_record_count(&set, ROLE_FULL) > 1) { /* compared with its sisters */
+    if (sound && r->generation == set.generation && set_record_count(&set, ROLE_FULL) > 1) { /* compared with its peers */
         p->went_back = false;
         p->saved_ns = min_u64(p->saved_ns, r->agreed_ns);
     }

@@ -1,5 +1,5 @@
-/* How far each full member of a strict set has got, as this leader has heard it.  That outlasts the server's stream, so a copy
- * that returns from a backup is known for one.  Internal to this folder; belongs to the master's loop. */
+/* How far each full member of a managed set has got, as this leader has heard it.  That outlasts the server's stream, so a replica
+ * that returns from a backup is known for one.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_MEMBER_HISTORY_H
 #define DFS_MASTER_SETS_MEMBER_HISTORY_H
 
@@ -10,12 +10,12 @@ void member_history_note(struct replica_note *c);
 /* With each review.  A witness was sound while all members were full, and has been open and heard ever since.  So it has all that
  * was acknowledged to those who have left. */
 void member_history_mark_known_good(const struct set_view *s);
-/* Whether the copy has less than it once had on its disk, and has not been compared since. */
+/* Whether the replica has less than it once had on its disk, and has not been compared since. */
 bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c);
 /* The member's server has stopped, and its OUT is deferred.  The note lasts until the member reports another generation. */
 void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t location);
 bool member_history_was_stopped(struct controller *k, uint32_t volume_id, uint32_t location);
-/* The copy is taken as it is. */
+/* The replica is taken as it is. */
 void member_history_forget(struct controller *k, uint32_t volume_id, uint32_t location);
 
 #endif

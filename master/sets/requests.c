@@ -1,4 +1,4 @@
-/* What others ask of the keeper: see keeper.h. */
+/* What others ask of the controller: see controller.h. */
 #include "master/sets/changes.h"
 #include "master/sets/controller.h"
 #include "master/sets/member_history.h"
@@ -48,7 +48,7 @@ static int ask(struct controller *k, uint32_t volume_id, uint32_t location,
     return rc == 0 && v.changes ? changes_add(k, &s, &v) : rc;
 }
 
-/* A server has one volume of a number, in whichever folder. */
+/* A server has one volume of a number, in whichever directory. */
 static bool can_take(const struct session *a, const struct set_view *s, uint32_t location)
 {
     if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)

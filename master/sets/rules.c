@@ -1,7 +1,7 @@
 /* Invariants, checked in conclude():
  * - A set that is not deleted has a full member.
- * - A full member leaves a strict set only when it has resigned or no lease covers it.
- * - A copy becomes a full member of a strict set only when it was filled in this very generation, or by an operator's hand. */
+ * - A full member leaves a managed set only when it has stepped down or no lease covers it.
+ * - A replica becomes a full member of a managed set only when it was filled in this very generation, or by an operator's hand. */
 #include "master/sets/rules.h"
 
 #include <string.h>
@@ -12,7 +12,7 @@
 #define STATE(name) DFS_PB__COPY_STATE__COPY_##name
 #define ORDER(name) DFS_PB__ORDER_KIND__ORDER_##name
 
-/* ---- what a copy is ---- */
+/* ---- what a replica is ---- */
 
 static bool says(const struct set_view *s, const struct replica_view *c, DfsPb__CopyState state)
 {
@@ -64,7 +64,7 @@ static bool is_named(const struct set_view *s, const struct replica_view *c)
     return c->replica != NULL && topo_volume_names(s->volume, c->node);
 }
 
-/* For a copy that cannot be filled.  Each put, overwrite and delete that it has missed shows in one of these numbers. */
+/* For a replica that cannot be filled.  Each put, overwrite and delete that it has missed shows in one of these numbers. */
 static bool is_even(const struct set_view *s, const struct replica_view *c)
 {
     FOREACH_REPLICA (o, s)
@@ -142,8 +142,8 @@ static void conclude(const struct set_view *s, struct decision *v)
         check_managed(s, v);
 }
 
-/* It may be the only one with files that a backup lacks.  While it is awaited the members keep their tombstones, so its fill can
- * tell those files from deleted ones.  The set must keep room for a filler. */
+/* It may be the only one with files that a backup lacks.  While it is expected the members keep their tombstones, so its fill can
+ * tell those files from deleted ones.  The set must keep room for a backfilling replica. */
 static bool may_know_more(const struct set_view *s, const struct replica_view *c)
 {
     if (!s->unverified || c->retiring || c->draining || c->dir_gone || s->set.count == FSM_MEMBERS_MAX)
@@ -158,9 +158,9 @@ static void stop_awaiting(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
 }
 
-/* ---- loose sets ---- */
+/* ---- unmanaged sets ---- */
 
-/* Copies that clients are not told of have got no writes. */
+/* Replicas that clients are not told of have got no writes. */
 static void tighten(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
@@ -184,7 +184,7 @@ bool rules_forbid_backfill(const struct set_view *s)
     return (s->set.flags & SET_IS_UNMANAGED) && unknown && sources + 1 < s->wanted;
 }
 
-/* Whether it has a source, and can be strict. */
+/* Whether it has a source, and can be managed. */
 static bool accepts_backfill(const struct set_view *s)
 {
     uint32_t sources = 0;
@@ -192,7 +192,7 @@ static bool accepts_backfill(const struct set_view *s)
     FOREACH_REPLICA (c, s) {
         if (rules_is_ahead(s, c->report->generation))
             return false;
-        /* Of two copies that were never compared, the one that is away may be the newer. */
+        /* Of two replicas that were never compared, the one that is away may be the newer. */
         if (c->role == ROLE_FULL && !holds(c) && s->wanted == 1 && (s->set.flags & SET_IS_UNMANAGED))
             return false;
         sources += stays(s, c) && is_named(s, c);
@@ -216,7 +216,7 @@ static bool may_tighten(const struct set_view *s, const struct decision *v)
 {
     uint32_t named = 0;
 
-    /* Where the set says which copies are named, that has to follow first. */
+    /* Where the set says which replicas are named, that has to follow first. */
     if (s->wanted == 1 || v->again || s->volume == NULL || (s->volume->by_set && differ(&s->set, &v->set)))
         return false;
     FOREACH_REPLICA (c, s) {
@@ -229,8 +229,8 @@ static bool may_tighten(const struct set_view *s, const struct decision *v)
     return named >= (v->set.flags & SET_WAS_MANAGED ? 1 : s->wanted);
 }
 
-/* A copy that has been out of a strict set may have missed deletes.  None is taken while a loose set lacks a copy, so once the
- * numbers of its sister are fresh, they tell. */
+/* A replica that has been out of a managed set may have missed deletes.  None is taken while an unmanaged set lacks a replica, so
+ * once the numbers of its peer are fresh, they tell. */
 static bool may_join(const struct set_view *s, struct decision *v, const struct replica_view *c)
 {
     if (!(v->set.flags & SET_WAS_MANAGED) || (c->role == ROLE_OUTSIDE && c->brought))
@@ -243,16 +243,16 @@ static bool may_join(const struct set_view *s, struct decision *v, const struct 
     return c->settled;
 }
 
-/* A foreign server does not say why a volume has gone, and nobody says so of one that expired while there was no leader. */
+/* A legacy server does not say why a volume has gone, and nobody says so of one that expired while there was no leader. */
 static bool went_on_purpose(const struct set_view *s, const struct replica_view *c)
 {
-    if (set_record_count(&s->set, ROLE_EXPECTED) > 0) /* a guess must not cost that copy */
+    if (set_record_count(&s->set, ROLE_EXPECTED) > 0) /* a guess must not cost that replica */
         return is_deleted(c);
     return is_deleted(c) || (c->missing && (c->legacy || (s->expires && !(s->set.flags & SET_IS_PUBLISHED))));
 }
 
-/* One that is only away may be the newest, unless every write has needed a sister that is here.  A latecomer has missed writes,
- * and is no reason to give it up.  Nor may it wait for a place that comes free, unless an operator is moving a copy to it. */
+/* One that is only away may be the newest, unless every write has needed a peer that is here.  A latecomer has missed writes,
+ * and is no reason to give it up.  Nor may it wait for a place that comes free, unless an operator is moving a replica to it. */
 static bool is_replaced(const struct set_view *s, const struct replica_view *c, uint32_t holding)
 {
     bool passed_over = c->replica != NULL && !is_named(s, c) && !c->brought;
@@ -298,7 +298,7 @@ static void tell_unmanaged(const struct set_view *s, struct decision *v)
         brought |= c->role != ROLE_FULL && holds(c) && (c->brought || c->replica->came_late); /* the report may lag */
         known &= holds(c) && !c->replica->outdated;
     }
-    /* With no member here, the one that was brought is nobody's copy, and may be an old one. */
+    /* With no member here, the one that was brought is nobody's replica, and may be an old one. */
     if (!ours || !(named >= s->wanted ? brought || known : brought && count_staying(s) > 0))
         return;
     FOREACH_REPLICA (c, s)
@@ -310,8 +310,8 @@ static void tell_unmanaged(const struct set_view *s, struct decision *v)
     set_flag(v, SET_WAS_MANAGED, true);
 }
 
-/* Only the first members are listed.  One that joins a set that is still short has missed nothing, and may soon be the last copy:
- * it goes before those who are absent.  A latecomer must not move up with it. */
+/* Only the first members are listed.  One that joins a set that is still short has missed nothing, and may soon be the last
+ * replica: it goes before those who are absent.  A latecomer must not move up with it. */
 static void list_the_joiners(const struct set_view *s, struct decision *v)
 {
     bool joined = false;
@@ -385,7 +385,7 @@ static bool was_put_there(const struct replica_view *c)
     return c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought);
 }
 
-/* A copy that neither the set nor its own server knows as a former member was put there since, and is a volume again. */
+/* A replica that neither the set nor its own server knows as a former member was put there since, and is a volume again. */
 static void judge_deleted(const struct set_view *s, struct decision *v)
 {
     bool remains = s->set.count > 0, is_back = false;
@@ -410,7 +410,7 @@ static void judge_deleted(const struct set_view *s, struct decision *v)
         found(s, v);
 }
 
-/* ---- strict sets ---- */
+/* ---- managed sets ---- */
 
 /* A server that is back without the member's directory has nothing to report.  One member at least must vouch for the set. */
 static bool all_have_reported(const struct set_view *s)
@@ -461,8 +461,8 @@ static void take_out(const struct set_view *s, struct decision *v, const struct 
         put(s, v, c, is_stand_in ? ROLE_OUTSIDE : ROLE_EXPECTED, CAUSE_LOST);
 }
 
-/* Whether the replica, whose server is heard, cannot go on while a full member is away.  A check, a repair and a fill involve all
- * full members; so does the removal of a replica outside.  A server of an older version does not report that a delete waits. */
+/* Whether the replica, whose server is heard, cannot go on while a full member is away.  A check, a repair and a backfill involve
+ * all full members; so does the removal of a replica outside.  A server of an older version does not report that a delete waits. */
 static bool needs_all_members(const struct set_view *s, const struct replica_view *c)
 {
     if (c->role != ROLE_FULL)
@@ -496,7 +496,7 @@ static bool is_at_a_member(const struct set_view *s, const struct replica_view *
     return false;
 }
 
-/* Heartbeats do not name a copy that is half filled. */
+/* Heartbeats do not name a replica that is half filled. */
 static bool can_be_backfilled(const struct set_view *s, const struct replica_view *c)
 {
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
@@ -524,7 +524,7 @@ static void judge_members(const struct set_view *s, struct decision *v, uint32_t
         set_flag(v, SET_IS_UNMANAGED, true);
 }
 
-/* SeaweedFS's shell deletes the source of a move when its own copy is made, and does not wait for IN. */
+/* SeaweedFS's shell deletes the source of a move when its own replica is made, and does not wait for IN. */
 static void delete_or_reassign(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
@@ -553,8 +553,8 @@ static void take_out_after_the_end(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_EXPECTED, CAUSE_LOST);
 }
 
-/* Nobody goes OUT.  A new generation ends resignations, but not for a copy that may be older than a sister that is away.
- * A member that has resigned only because its disk hung has missed no write, and need not wait for the others. */
+/* Nobody goes OUT.  A new generation ends resignations, but not for a replica that may be older than a peer that is away.
+ * A member that has stepped down only because its disk hung has missed no write, and need not wait for the others. */
 static void judge_no_live_member(const struct set_view *s, struct decision *v)
 {
     uint32_t full = set_record_count(&s->set, ROLE_FULL), deleted = 0, stepped_down = 0;
@@ -609,7 +609,7 @@ bool rules_is_ahead(const struct set_view *s, uint32_t generation)
     return generation > (s->set.flags & SET_IS_PUBLISHED ? s->set.generation : 0) && !(s->set.flags & SET_IS_DROPPED);
 }
 
-/* Whether a copy is ahead.  It is asked once the heartbeats have shown that it is a copy of this volume, and what that is. */
+/* Whether a replica is ahead.  It is asked once the heartbeats have shown that it is a replica of this volume, and what that is. */
 static bool ask_those_ahead(const struct set_view *s, struct decision *v)
 {
     bool any = false;
@@ -651,7 +651,7 @@ void rules_adopt(const struct set_view *s, const struct set_record *told, struct
     *out = (struct decision){.set = *told};
     out->set.collection = s->collection;
     out->set.replication = s->replication;
-    FOREACH_REPLICA (c, s) /* servers do not keep who is awaited */
+    FOREACH_REPLICA (c, s) /* servers do not keep who is expected */
         if (role_now(out, c) == ROLE_OUTSIDE && (c->role != ROLE_OUTSIDE || c->report->generation != 0))
             set_record_put(&out->set, c->location, ROLE_EXPECTED);
     if (told->generation <= s->set.generation) /* ours was never told */
@@ -698,7 +698,7 @@ int rules_retire(const struct set_view *s, uint32_t location, struct decision *o
     begin(s, out);
     if (c->role != ROLE_FULL || (s->set.flags & SET_IS_UNMANAGED))
         put(s, out, c, ROLE_OUTSIDE, CAUSE_RETIRED);
-    if (!(s->set.flags & SET_WAS_MANAGED)) { /* from now on the set says which copies count, and servers are told */
+    if (!(s->set.flags & SET_WAS_MANAGED)) { /* from now on the set says which replicas count, and servers are told */
         if (count_staying(s) < s->set.count)
             return DFS_EDENIED;
         tighten(s, out);

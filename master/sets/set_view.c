@@ -5,7 +5,7 @@
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
 
-/* The place of the server's copy; 0 = not known. */
+/* The place of the server's replica; 0 = not known. */
 static uint32_t place_of(const struct session *a, const struct replica_note *note, const struct replica *r)
 {
     if (a == NULL || a->location_count == 0)
@@ -109,7 +109,7 @@ static void add_those_outside(struct controller *k, struct set_view *s)
             add_if_outside(k, s, place_of(c->session, c, NULL));
 }
 
-/* What the volume is, its full members say; without a set, any copy. */
+/* What the volume is, its full members say; without a set, any replica. */
 static bool is_described(const struct set_view *s)
 {
     FOREACH_REPLICA (c, s)
@@ -127,7 +127,7 @@ static void describe(struct set_view *s)
     s->expires = ttl_to_u32(l->ttl) != 0;
 }
 
-/* Another volume has its number: none of its copies is ours to fill, to set aside or to drop. */
+/* Another volume has its number: none of its replicas is ours to fill, to quarantined or to drop. */
 static void disown(struct set_view *s)
 {
     s->volume = NULL;
@@ -137,7 +137,7 @@ static void disown(struct set_view *s)
     }
 }
 
-/* A sister that is here gives a backup what it lacks: a full one by the check, an awaited one by its fill. */
+/* A peer that is here gives a backup what it lacks: a full one by the check, an expected one by its fill. */
 static void mark_restored(struct controller *k, struct set_view *s)
 {
     bool full_away = false, other_away = false, other_here = false;

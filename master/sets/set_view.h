@@ -1,4 +1,4 @@
-/* All that the leader knows of one volume at one moment: its set, and each copy, member or not.  Pointers in it are good for the
+/* All that the leader knows of one volume at one moment: its set, and each replica, member or not.  Pointers in it are good for the
  * present step of the master's loop. */
 #ifndef DFS_MASTER_SETS_SET_VIEW_H
 #define DFS_MASTER_SETS_SET_VIEW_H
@@ -12,7 +12,7 @@
 
 struct controller;
 
-/* The last CopyReport of a copy (net/pb/sets.proto). */
+/* The last CopyReport of a replica (net/pb/sets.proto). */
 struct replica_report {
     uint32_t generation;
     DfsPb__CopyState state;
@@ -28,20 +28,20 @@ struct replica_view {
     uint32_t location;
     enum replica_role role;
     const char *url;                  /* of its server, or where that was last */
-    struct data_node *node;           /* that has the folder and is up; or NULL */
-    const struct replica *replica;    /* what heartbeats say of the copy; NULL: they do not name it */
+    struct data_node *node;           /* that has the directory and is up; or NULL */
+    const struct replica *replica;    /* what heartbeats say of the replica; NULL: they do not name it */
     const struct replica_report *report; /* never NULL; zeros when its server has said nothing, or is away */
     uint64_t away_ms;                 /* loop time since which its server is not heard, the takeover at the earliest; 0 = heard */
     bool heard;                       /* its server is up, answers, has told all its sets, and is not about to stop */
     bool legacy;                      /* its server is up and names no generations */
     bool missing;                     /* its server has named all its volumes, and not this one */
-    bool dir_gone;                    /* a server is up at its address, without that folder */
+    bool dir_gone;                    /* a server is up at its address, without that directory */
     bool draining;
     bool retiring;                    /* controller_retire() is under way */
     bool brought;                     /* by an operator's VolumeCopy */
     bool reported;
-    bool elsewhere;                   /* its server has the volume in another folder */
-    bool settled;                     /* its server has been up for more than a pulse */
+    bool elsewhere;                   /* its server has the volume in another directory */
+    bool settled;                     /* its server has been up for more than a heartbeat interval */
     bool fenced;                      /* its server is lost or stops, and no lease covers it any more */
     bool stopped;                     /* forfeit because its server is down or stops, not because it hangs */
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
@@ -57,10 +57,10 @@ struct set_view {
     uint8_t replication;
     bool expires;
     bool being_made;            /* its plan is open */
-    uint32_t wanted;            /* copies, by its replication */
+    uint32_t wanted;            /* replicas, by its replication */
     bool changing;              /* a change of the set is on its way into the log */
-    bool partial;               /* a copy is left out: its folder is not known yet */
-    bool unverified;            /* no full member is a witness (past.h): all of them may stem from a backup */
+    bool partial;               /* a replica is left out: its directory is not known yet */
+    bool unverified;            /* no full member is a witness (member_history.h): all of them may stem from a backup */
     uint32_t count;
     struct replica_view replicas[VIEW_REPLICAS_MAX]; /* set.members in their order, then those outside */
 };
@@ -72,7 +72,7 @@ static inline bool replica_report_says_gone(const struct replica_report *r)
     return r->state == DFS_PB__COPY_STATE__COPY_ABSENT || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
 }
 
-/* The copy at that place, or NULL. */
+/* The replica at that place, or NULL. */
 const struct replica_view *set_view_replica(const struct set_view *s, uint32_t location);
 /* Its ttl is over: every full member still has it, and names it no more.  They remove it some minutes later. */
 bool set_view_has_expired(const struct set_view *s);

@@ -148,7 +148,7 @@ void soft_state_resume(struct controller *k)
     id_list_release(&k->put_off);
 }
 
-/* ---- copies ---- */
+/* ---- replicas ---- */
 
 struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id)
 {

@@ -1,5 +1,5 @@
-/* What the leader notes beside the log: of servers, places, copies, and volumes that are to be looked at.  None of it outlasts a
- * reign.  Internal to this folder; belongs to the master's loop. */
+/* What the leader notes beside the log: of servers, places, replicas, and volumes that are to be looked at.  None of it outlasts a
+ * leader epoch.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_SOFT_STATE_H
 #define DFS_MASTER_SETS_SOFT_STATE_H
 
@@ -8,11 +8,11 @@
 #include "master/locations.h"
 #include "master/sets/controller.h"
 
-/* An answer promises that no copy goes OUT for so long.  A lease ends 2 s after its beat was sent, and a deposed leader answers for
- * RAFT_CONFIRMED_MS at most: so this is also how long a new leader waits. */
+/* An answer promises that no replica goes OUT for so long.  A lease ends 2 s after its heartbeat was sent, and a deposed leader
+ * answers for RAFT_CONFIRMED_MS at most: so this is also how long a new leader waits. */
 #define LEASE_GRACE_MS     3000u
-/* Without a beat for so long a server is not counted on, and then it is lost.  The gap is more than the time between two beats: of
- * servers that lose their power together, none goes OUT. */
+/* Without a heartbeat for so long a server is not counted on, and then it is lost.  The gap is more than the time between two
+ * heartbeats: of servers that lose their power together, none goes OUT. */
 #define SESSION_SUSPECT_MS 3000u
 #define SESSION_LOST_MS    5000u
 #define CONTROLLER_TICK_MS 200u
@@ -22,11 +22,11 @@ struct id_list {
     uint32_t count, cap;
 };
 
-/* A volume server, also one that never attends.  Lives as long as the keeper. */
+/* A volume server, also one that never attends.  Lives as long as the controller. */
 struct session {
     struct controller *controller;
     struct data_node *node;
-    uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its folders */
+    uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its directories */
     uint32_t location_count;                 /* 0 until the log has them all at this server */
     struct grpc_call *stream;             /* Attend, or NULL */
     uint64_t heartbeat, answered;         /* numbers */
@@ -38,7 +38,7 @@ struct session {
     bool leaving;
     bool reports_needs_out;
     bool pinged, silent;
-    bool dropping;    /* a foreign one: a VolumeDelete is under way */
+    bool dropping;    /* a legacy one: a VolumeDelete is under way */
     uint64_t drop_ms; /* none before */
     LIST_HEAD(, replica_note) notes;
     struct id_list sets, orders, moved; /* to be sent: volumes, volumes, places */
@@ -57,8 +57,8 @@ struct replica_note {
     uint8_t order; /* DfsPb__OrderKind: the last one */
     uint8_t dir;
     bool retiring, brought;
-    bool known_good;   /* past.h */
-    bool out_deferred; /* survey.h */
+    bool known_good;   /* member_history.h */
+    bool out_deferred; /* set_view.h */
     struct replica_report report;
 };
 
@@ -82,13 +82,13 @@ enum location_state {
 struct location_note {
     struct session *owner;   /* NULL: its server is down */
     struct id_list volumes;  /* whose sets name it */
-    struct id_table histories; /* past.c */
+    struct id_table histories; /* member_history.c */
     uint64_t promised_ms;    /* no OUT before */
-    uint64_t broken_ms;      /* of the last beat of a stream that has ended */
+    uint64_t broken_ms;      /* of the last heartbeat of a stream that has ended */
     uint64_t away_ms;
     uint32_t outs; /* on their way into the log */
     uint8_t state; /* when its volumes were last touched for it */
-    bool left;     /* its server has resigned everything, and has not attended since */
+    bool left;     /* its server has stepped down everything, and has not attended since */
 };
 
 struct controller {
@@ -140,7 +140,7 @@ uint32_t soft_state_take_touched(struct controller *k);
 void soft_state_resume(struct controller *k);
 /* Finds or makes; good until another one is made or dropped.  NULL without memory. */
 struct volume_note *soft_state_volume(struct controller *k, uint32_t volume_id);
-/* The first note of a copy of it, or NULL. */
+/* The first note of a replica of it, or NULL. */
 struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id);
 /* What that server has reported of it, or NULL. */
 struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id);

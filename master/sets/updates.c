@@ -158,7 +158,7 @@ static bool is_member(const struct session *a, const struct set_record *set)
     return false;
 }
 
-/* A copy without a set that is put beside a loose or a deleted one may become a member, and is not told that it is none. */
+/* A replica without a set that is put beside an unmanaged or a deleted one may become a member, and is not told that it is none. */
 static bool affects(const struct session *a, const struct replica_note *c, const struct set_record *set)
 {
     if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__COPY_STATE__COPY_DELETED))

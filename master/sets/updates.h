@@ -1,5 +1,5 @@
-/* What servers are told: sets, orders, addresses, and last the answer to their beat, which is their lease.
- * Internal to this folder; belongs to the master's loop. */
+/* What servers are told: sets, orders, addresses, and last the answer to their heartbeat, which is their lease.
+ * Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_UPDATES_H
 #define DFS_MASTER_SETS_UPDATES_H
 

@@ -1,5 +1,5 @@
 /* One volume server as the master sees it: where it is, what it holds, how it is reached.
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_DATA_NODE_H
 #define DFS_MASTER_TOPOLOGY_DATA_NODE_H
 
@@ -33,10 +33,10 @@ struct topo_volume;
 #define DATA_NODE_SILENT_MS 750u
 
 #define DATA_NODE_REJECTION_MAX 512
-/* A refused server asks again every few seconds: one that has not asked for so long is gone. */
+/* A rejected server asks again every few seconds: one that has not asked for so long is gone. */
 #define DATA_NODE_REJECTION_MS  60000u
 
-/* What its folders say of their cluster, and with it whose volumes are believed: a member's before a stranger's. */
+/* What its directories say of their cluster, and with it whose volumes are believed: a member's before a stranger's. */
 enum node_membership {
     MEMBERSHIP_UNKNOWN, /* nothing: a server of SeaweedFS, or one that has not named its volumes yet */
     MEMBERSHIP_PENDING, /* not all of them name ours yet */
@@ -49,7 +49,7 @@ typedef int data_node_token_fn(const void *arg, struct fencing_token *out);
 struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
-    uint64_t room_bytes; /* for a new copy; told by servers that keep sets */
+    uint64_t room_bytes; /* for a new replica; told by servers that keep sets */
     uint64_t newest_ns;  /* of its newest write; 0 = not reported */
     uint8_t disk_type;
 };
@@ -67,7 +67,7 @@ struct node_vacuum {
     uint32_t volume_count, digest;
 };
 
-/* It was refused for a directory that another server has, and that one was asked for a full heartbeat: duplicates.h. */
+/* It was rejected for a directory that another server has, and that one was asked for a full heartbeat: duplicates.h. */
 struct node_contest {
     uint32_t owner;    /* that server's number; 0 = none */
     uint32_t heartbeat_seq; /* that server's, at the time */
@@ -81,16 +81,16 @@ struct data_node {
     char id[ADDR_TEXT_MAX];        /* its own name, or url */
     char data_center[TOPOLOGY_NAME_MAX + 1];
     char rack[TOPOLOGY_NAME_MAX + 1];
-    struct node_uuid *uuids;       /* of its folders: topology_set_uuids() */
+    struct node_uuid *uuids; /* of its directories: topology_set_uuids() */
     uint32_t uuid_count;
     uint32_t number;               /* from 1, in the order in which the topology has met them */
 
     bool up;                       /* topology_node_up(), topology_node_down() */
     bool away;                     /* it was up, and is down */
     uint64_t last_heartbeat_ms;
-    LIST_HEAD(, volume_due) dues;  /* of the volumes whose first copy it has */
+    LIST_HEAD(, volume_due) dues;  /* of the volumes whose first replica it has */
     uint64_t decayed_ms;           /* when those were last halved */
-    uint32_t heartbeat_seq;        /* full beats so far: marks what the last one named */
+    uint32_t heartbeat_seq;        /* full heartbeats so far: marks what the last one named */
     uint32_t digest;               /* the sum of its replicas' */
     bool wants_list;               /* its volumes are to be judged again, though none may have changed */
     uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
@@ -99,12 +99,12 @@ struct data_node {
     bool named_all;                /* it has sent a list, and is not loading */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
-    char no_room[400];             /* why folders take no new volumes though they have slots; "" = they do */
+    char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool keeps_sets;               /* it names generations */
     struct session *session;       /* master/sets; or NULL */
-    bool draining;                 /* it takes no new data, and its copies are moved away: master/repair/drain.h */
+    bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
     struct node_health *health;    /* what master/health notes of it, freed with it; or NULL */
     uint64_t max_volumes;
@@ -121,14 +121,14 @@ struct data_node {
     struct node_claim claim;
     struct node_contest contest;
     struct node_vacuum vacuum;
-    uint32_t location; /* of its first folder in the log (master/locations.h); 0 = not looked up */
+    uint32_t location; /* of its first directory in the log (master/locations.h); 0 = not looked up */
     enum node_membership membership;
     bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */
     uint32_t told_volume_id;
     struct rejected_replicas rejected;
-    bool was_rejected; /* a copy of it, ever: it is in the topology's list of such */
+    bool was_rejected; /* a replica of it, ever: it is in the topology's list of such */
     struct data_node *next_rejected;
-    char rejection[DATA_NODE_REJECTION_MAX]; /* why the whole server was refused when it last asked; "" = it was not */
+    char rejection[DATA_NODE_REJECTION_MAX]; /* why the whole server was rejected when it last asked; "" = it was not */
     uint64_t rejected_ms;
 
     struct addr reach;             /* addr with its numeric addresses, once reachable: see node_reach.h */
@@ -148,7 +148,7 @@ struct data_node {
     uint64_t heard_ms;             /* since when: its last answer, or the first of them */
     /* notes of the placement under way */
     uint32_t load;                 /* volumes here of the layout that grows */
-    bool barred;                   /* as the main server: its rack cannot have the other copies */
+    bool barred;                   /* as the main server: its rack cannot have the other replicas */
     struct grpc_call *stream;      /* its heartbeats, NULL when down */
     struct data_node *next, *prev;
 };
@@ -157,10 +157,10 @@ struct data_node {
 int data_node_new(const struct addr *addr, struct data_node **out);
 void data_node_free(struct data_node *n);
 
-/* Hangs up for good: no new calls. */
+/* Hangs up permanently: no new calls. */
 void data_node_close(struct data_node *n);
 
-/* Whether it was refused when it last asked, and still asks. */
+/* Whether it was rejected when it last asked, and still asks. */
 bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
@@ -183,7 +183,8 @@ bool data_node_may_name(const struct data_node *n, const char *collection);
 
 /* The channel to it, dialled on first use.  DFS_ECANCELLED once closed, DFS_EUNAVAILABLE while its name is looked up. */
 int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
-/* The same for calls that only a leader makes, to be started at once: they show its mandate.  DFS_ESTALE: it does not lead. */
+/* The same for calls that only a leader makes, to be started at once: they show its fencing token.  DFS_ESTALE: it does not lead.
+ */
 int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
 /* grpc_unary() over that. */
 int data_node_call(struct data_node *n, struct loop *loop, const char *path, const ProtobufCMessage *request,
@@ -201,7 +202,7 @@ void data_node_allocation_answered(struct data_node *n, uint64_t now_ms);
 /* For how long it has left such calls without any answer; 0 = none is open. */
 uint64_t data_node_silence_ms(const struct data_node *n, uint64_t now_ms);
 
-/* How an AllocateVolume went: a failure makes growth leave the node alone for a while (why is copied, for the refusal's
+/* How an AllocateVolume went: a failure makes growth leave the node alone for a while (why is copied, for the error's
  * text), a success ends that.  Several that fail together are one failure. */
 void data_node_allocation_failed(struct data_node *n, uint64_t now_ms, const char *why);
 void data_node_allocation_worked(struct data_node *n);

@@ -1,8 +1,8 @@
 /* Writable volumes of one layout by the disks that they lie on, so that an assign finds some without looking at all.
  *
- * A lane is one disk location of one server; a volume stands in the lane of each of its copies.  The lanes are kept in four sorted
- * arrays, in which those of a data center, a rack or a server stand together.  A server's names must not change while it has lanes.
- * Belongs to the master's loop. */
+ * A lane is one disk location of one server; a volume stands in the lane of each of its replicas.  The lanes are kept in four
+ * sorted arrays, in which those of a data center, a rack or a server stand together.  A server's names must not change while it has
+ * lanes. Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 #define DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 

@@ -1,5 +1,5 @@
 /* The disk types that volume servers have reported (-disk), numbered so that a replica needs one byte for its type.  The numbers
- * are local to this process and are never reused.  Belongs to the master's loop. */
+ * are local to this process and are never reused.  Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_DISK_TYPES_H
 #define DFS_MASTER_TOPOLOGY_DISK_TYPES_H
 

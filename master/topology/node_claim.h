@@ -17,7 +17,7 @@ struct node_claim {
     bool was_used_before;               /* it has or had volumes, or names a cluster */
     bool several_dirs;
     char cluster_id[NODE_CLAIM_ID_MAX]; /* the newest that it names; "" = none */
-    char odd_id[NODE_CLAIM_ID_MAX];     /* of a folder that has nothing to do with that one; "" = none */
+    char odd_id[NODE_CLAIM_ID_MAX];     /* of a directory that has nothing to do with that one; "" = none */
     uint64_t term;
     uint32_t known_volume_id;           /* that a master told it to keep */
     uint32_t max_volume_id;             /* in the names of its files */

@@ -1,5 +1,5 @@
-/* Once the main rack is fixed, taking each server that is admitted gives as many copies as there can be, and the earliest servers:
- * no choice stands in the way of more than one other. */
+/* Once the main rack is fixed, taking each server that is admitted gives as many replicas as there can be, and the earliest
+ * servers: no choice stands in the way of more than one other. */
 #include "master/topology/placement.h"
 
 #include <string.h>

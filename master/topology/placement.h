@@ -1,4 +1,4 @@
-/* Placement xyz, for volumes that are made and for those that are mended or moved.
+/* Placement xyz, for volumes that are made and for those that are repaired or moved.
  *
  * An exact placement has 1 + z servers in one rack, the main one; y servers in other racks of that data center, each in its own;
  * and x servers in other data centers, each in its own.  Of two exact ones, that on more hosts is better.
@@ -22,7 +22,7 @@ struct placement {
     struct data_node *nodes[PLACEMENT_REPLICAS_MAX];
     uint32_t count;
     uint32_t hosts; /* different ones */
-    uint32_t kept;  /* servers that have a copy already */
+    uint32_t kept;  /* servers that have a replica already */
 };
 
 /* Racks of one name in two data centers are two racks. */
@@ -38,11 +38,11 @@ uint32_t placement_hosts(struct data_node *const *nodes, uint32_t count);
 bool placement_admits(struct replica_placement rp, const struct data_node *anchor, struct data_node *const *nodes, uint32_t count,
                       const struct data_node *n);
 
-/* The best choice among `nodes`, whose first `members` have a copy: most copies, then most hosts, then most members, then servers
- * that stand early.  Further copies go to those of it that are no members, and the members that are not in it leave.
+/* The best choice among `nodes`, whose first `members` have a replica: most replicas, then most hosts, then most members, then
+ * servers that stand early.  Further replicas go to those of it that are no members, and the members that are not in it leave.
  * Where one host stands in several racks, no exchange of one server gives more hosts, though one of two might. */
 struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members);
-/* Whether a has more copies than b, or as many on more hosts. */
+/* Whether a has more replicas than b, or as many on more hosts. */
 bool placement_safer(const struct placement *a, const struct placement *b);
 
 #endif

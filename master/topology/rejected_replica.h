@@ -1,7 +1,6 @@
-/* Volumes that a server reports, and that are no copies of the one that we know by that number: their collection, ttl or
- * replication differs, or there are copies enough and the server does not belong to the cluster.  Kept for each server, for the log
- * and the status.
- * Belongs to the master's loop. */
+/* Volumes that a server reports, and that are no replicas of the one that we know by that number: their collection, ttl or
+ * replication differs, or there are replicas enough and the server does not belong to the cluster.  Kept for each server, for the
+ * log and the status. Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_REJECTED_REPLICA_H
 #define DFS_MASTER_TOPOLOGY_REJECTED_REPLICA_H
 
@@ -29,12 +28,12 @@ struct rejected_replicas {
     uint32_t count, cap;
 };
 
-/* Remembers it as of that beat.  True: it was not known yet and is to be logged. */
+/* Remembers it as of that heartbeat.  True: it was not known yet and is to be logged. */
 bool rejected_replicas_add(struct rejected_replicas *r, uint32_t id, struct bytes collection, struct replica_placement placement,
                            struct ttl ttl, uint64_t heartbeat);
 struct rejected_replica *rejected_replicas_find(const struct rejected_replicas *r, uint32_t id);
 void rejected_replicas_remove(struct rejected_replicas *r, uint32_t id);
-/* Drops those that a full beat after `beat` has not named. */
+/* Drops those that a full heartbeat after `beat` has not named. */
 void rejected_replicas_forget_before(struct rejected_replicas *r, uint64_t heartbeat);
 bool rejected_replicas_in_collection(const struct rejected_replicas *r, const char *collection);
 void rejected_replicas_clear(struct rejected_replicas *r);

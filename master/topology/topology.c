@@ -248,7 +248,7 @@ void topology_node_down(struct topology *t, struct data_node *n)
     topology_set_loading(t, n, false);
     n->maintenance = false;
     n->membership = MEMBERSHIP_UNKNOWN;
-    n->told_cluster = false; /* what was refused stays so: who has the right one may be away when n comes back */
+    n->told_cluster = false; /* what was rejected stays so: who has the right one may be away when n comes back */
 }
 
 bool topology_first_of_data_center(const struct data_node *n)
@@ -591,7 +591,7 @@ static int add_replica(struct topo_volume *v, struct data_node *n, struct replic
     return 0;
 }
 
-/* Copies of one volume only grow, and after a vacuum they count one more. */
+/* Replicas of one volume only grow, and after a vacuum they count one more. */
 static bool is_ahead(const struct replica *a, const struct replica *b)
 {
     if (b->outdated)
@@ -601,8 +601,8 @@ static bool is_ahead(const struct replica *a, const struct replica *b)
     return a->size_bytes > b->size_bytes;
 }
 
-/* n goes down, and a copy that was one too many takes its place.  If that one is older, what was written to it now would be out of
- * sight once n is back. */
+/* n goes down, and a replica that was one too many takes its place.  If that one is older, what was written to it now would be out
+ * of sight once n is back. */
 static void note_stale(struct topo_volume *v, const struct data_node *n)
 {
     if (v->replica_count > topo_volume_named(v) && topo_volume_names(v, n) &&
@@ -610,7 +610,7 @@ static void note_stale(struct topo_volume *v, const struct data_node *n)
         v->stale = v->replicas[v->replica_count - 1].node->number;
 }
 
-/* The copy at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
+/* The replica at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
 static void rank(struct topo_volume *v, uint32_t one)
 {
     struct replica newer = v->replicas[one];
@@ -639,8 +639,8 @@ static void name_replicas(struct topo_volume *v, const struct data_node *n, bool
                     v->id, v->replica_count, topo_volume_named(v), v->replicas[v->replica_count - 1].node->url);
 }
 
-/* Counts what arrived: what a report shows beyond what any copy had before.  Every copy reports the same ids, so the first to do so
- * counts. */
+/* Counts what arrived: what a report shows beyond what any replica had before.  Every replica reports the same ids, so the first to
+ * do so counts. */
 static void count_arrivals(struct topo_volume *v, uint64_t size_before, uint64_t files_before)
 {
     uint64_t size = topo_volume_size(v), files = most_files(v);
@@ -650,7 +650,7 @@ static void count_arrivals(struct topo_volume *v, uint64_t size_before, uint64_t
         volume_room_arrived(v->due != NULL ? &v->due->room : &none, &v->layout->sizes, files - files_before, size - size_before);
 }
 
-/* ---- whether it is a copy ---- */
+/* ---- whether it is a replica ---- */
 
 static bool same_files(const struct volume_layout *a, const struct volume_layout *b)
 {
@@ -673,7 +673,7 @@ static int refuse_replica(struct topology *t, struct data_node *n, const struct 
     return DFS_EEXIST;
 }
 
-/* Copies are configured anew one after the other: the volume follows when all say the same. */
+/* Replicas are configured anew one after the other: the volume follows when all say the same. */
 static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
 {
     for (uint32_t i = 0; i < (v->by_set ? v->inside_count : v->replica_count); i++)
@@ -682,8 +682,8 @@ static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
     return true;
 }
 
-/* Which copies are named, and which replication holds, is decided when a copy is reported.  After a change of one copy that may
- * come out otherwise for another, whose server has no news to tell. */
+/* Which replicas are named, and which replication holds, is decided when a replica is reported.  After a change of one replica that
+ * may come out otherwise for another, whose server has no news to tell. */
 static void ask_again(struct topo_volume *v)
 {
     bool moves = v->replica_count > 0 && !all_agree(v, v->layout->placement) && all_agree(v, v->replicas[0].placement);
@@ -719,7 +719,7 @@ static bool member_has_it(const struct topo_volume *v)
     return false;
 }
 
-/* Refuses the copies of servers that do not belong to the cluster.  True: those were all. */
+/* Rejects the replicas of servers that do not belong to the cluster.  True: those were all. */
 static bool send_away_outsiders(struct topology *t, uint32_t id, bool non_members_only)
 {
     struct topo_volume *v = topology_find(t, id);
@@ -740,7 +740,7 @@ static bool send_away_outsiders(struct topology *t, uint32_t id, bool non_member
     return false;
 }
 
-/* Whether n's volume, of layout l, is a copy of what others have under its number; 0 or DFS_EEXIST. */
+/* Whether n's volume, of layout l, is a replica of what others have under its number; 0 or DFS_EEXIST. */
 static int judge_replica(struct topology *t, struct data_node *n, const struct volume_report *r, const struct volume_layout *l)
 {
     struct topo_volume *v = topology_find(t, r->id);
@@ -770,7 +770,8 @@ static int judge_replica(struct topology *t, struct data_node *n, const struct v
     return refuse_replica(t, n, r);
 }
 
-/* A copy that was just made has the size that its source has now.  It is not ahead for being larger than that was a beat ago. */
+/* A replica that was just made has the size that its source has now.  It is not ahead for being larger than that was a heartbeat
+ * ago. */
 static void outdate_numbers(struct topo_volume *v)
 {
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
@@ -807,7 +808,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
     bool new;
     int rc;
 
-    CHECK(n->up); /* or nothing would ever take the copy away */
+    CHECK(n->up); /* or nothing would ever take the replica away */
     if (collection_name_text(r->collection, collection) != 0 || r->id == 0)
         return DFS_EINVAL;
     named.collection = bytes_str(collection);
@@ -868,7 +869,7 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
     if (t->nodes_away == 0)
         v->layout->offline_volume_id = 0;
     drop_replica(t, n, v);
-    /* It was removed and is not just away: servers that were refused because of it may have its number now. */
+    /* It was removed and is not just away: servers that were rejected because of it may have its number now. */
     for (struct data_node *o = t->rejected; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_rejected)
         rejected_replicas_remove(&o->rejected, volume_id);
 }

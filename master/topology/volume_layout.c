@@ -128,7 +128,7 @@ void volume_layout_unindex(struct replica *r)
     r->disk_entry = NULL;
 }
 
-/* A copy may turn out to lie on another disk than was thought.  False without memory. */
+/* A replica may turn out to lie on another disk than was thought.  False without memory. */
 static bool index_replica(struct disk_index *set, struct topo_volume *v, struct replica *r)
 {
     if (r->disk_entry != NULL && r->disk_entry->set == set && r->disk_entry->disk_id == r->disk_id % INDEX_DISKS_MAX)
@@ -320,7 +320,7 @@ static void consider_disks(struct best *best, struct disk_index *set, const stru
     }
 }
 
-/* The server of its first copy that matches, or NULL. */
+/* The server of its first replica that matches, or NULL. */
 static const struct data_node *first_match(const struct topo_volume *v, const struct placement_filter *f)
 {
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
@@ -434,7 +434,7 @@ static uint32_t count_some(struct disk_index *set, const struct placement_filter
         const struct disk_entry *disk_entry = disk_range_at(&range, *range.turn + i);
         uint32_t share = at_most(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disk_index);
 
-        /* From the end, where the young ones are.  Where all lanes are seen, a volume is met once for each copy. */
+        /* From the end, where the young ones are.  Where all lanes are seen, a volume is met once for each replica. */
         for (uint32_t k = 1; k <= share && found < enough; k++) {
             struct topo_volume *v = disk_entry->volumes[disk_entry->count - k];
             const struct data_node *first = test(v) ? first_match(v, f) : NULL;

@@ -4,9 +4,9 @@
  * Picking is sticky: on each disk location one volume is handed out for a short run, so that the volume server can write in large
  * batches; then comes the one with the least bytes outstanding, so that all fill evenly; locations take turns.
  *
- * A volume server refuses what comes after the limit, so ids that would come too late are held back: a volume is roomy while what
+ * A volume server rejects what comes after the limit, so ids that would come too late are held back: a volume is roomy while what
  * it holds and what is on its way to it (volume_room.h) stay below 15/16 of the limit.
- * Belongs to the master's loop. */
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
 #define DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
 
@@ -86,7 +86,7 @@ void volume_layout_add_loads(const struct volume_layout *l);
 struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                        uint64_t expected_bytes, uint64_t now_ms);
 
-/* The same, but NULL when no volume that matches is roomy, so that all of the ids may go to it without one being refused. */
+/* The same, but NULL when no volume that matches is roomy, so that all of the ids may go to it without one being rejected. */
 struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                              uint64_t expected_bytes, uint64_t now_ms);
 
@@ -106,7 +106,7 @@ void volume_layout_remove(struct volume_layout *l, struct topo_volume *v);
 /* Before a replica goes. */
 void volume_layout_unindex(struct replica *r);
 
-/* Why a volume does not take writes, for refusals: a short static text; NULL when it does. */
+/* Why a volume does not take writes, for errors: a short static text; NULL when it does. */
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v);
 
 /* Calls fn once for each writable volume, disk by disk. */

@@ -46,7 +46,7 @@ struct vacuum_replica {
     uint32_t disk_id;
     struct grpc_call *compaction; /* while it runs */
     double garbage;
-    /* What is chosen and not yet committed has a copy under way, or left over, that a cleanup removes. */
+    /* What is chosen and not yet committed has a replica under way, or left over, that a cleanup removes. */
     enum { LEFT_ALONE, CHOSEN, COMPACTED, COMMITTED } progress; /* committed: or tried to */
 };
 
@@ -336,7 +336,7 @@ static void on_checked(void *arg, enum grpc_status status, struct bytes message,
         checked(t);
 }
 
-/* A copy that is one too many is left as it is: with one vacuum more it would look like the newest. */
+/* A replica that is one too many is left as it is: with one vacuum more it would look like the newest. */
 static bool is_driven(const struct vacuum_run *r, const struct topo_volume *v, uint32_t replica)
 {
     return replica < topo_volume_named(v) && (r->scope.asked_for || !v->replicas[replica].node->vacuum.itself);
@@ -349,7 +349,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     if (job_on_volume(&r->master->jobs, v) != NULL)
         return false;
     if (topo_volume_is_stale(v))
-        return false; /* an older copy stands in: the newest one is away */
+        return false; /* an older replica stands in: the newest one is away */
     if (r->scope.only_volume != 0)
         return true;
     if (v->replica_count < replica_placement_copies(v->layout->placement))

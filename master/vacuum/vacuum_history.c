@@ -7,7 +7,7 @@
 
 /* Failing volumes that the status names. */
 #define FAILING_SHOWN 100u
-/* A server repeats its failures with each pulse.  One that has not done so for this long has restarted, or is gone. */
+/* A server repeats its failures with each heartbeat interval.  One that has not done so for this long has restarted, or is gone. */
 #define HEARD_MS 60000u
 
 static void note(struct vacuum_history *h, struct vacuum_result result, const char *outcome)

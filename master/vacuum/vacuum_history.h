@@ -1,11 +1,11 @@
-/* What the last vacuums did, and which ones fail, whether the master drove them or a server itself.  Master thread. */
+/* What the last vacuums did, and which ones fail, whether the master drove them or a server itself.  Runs on the master's loop. */
 #ifndef DFS_MASTER_VACUUM_VACUUM_HISTORY_H
 #define DFS_MASTER_VACUUM_VACUUM_HISTORY_H
 
 #include "master/master.h"
 #include "net/pb/master.pb-c.h"
 
-/* One copy was vacuumed. */
+/* One replica was vacuumed. */
 void vacuum_history_done(struct master_server *m, uint32_t volume_id, double garbage, uint64_t before_bytes, uint64_t after_bytes);
 /* A try has failed: the clock leaves the volume alone for a while.  Of failures in a row with the same reason one is logged. */
 void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const char *why);

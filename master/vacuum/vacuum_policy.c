@@ -10,8 +10,8 @@
 /* What other servers report changes the list of those left alone, too.  It is made anew so often, or each interval. */
 #define REVIEW_S 60u
 
-/* A copy that is one too many, or stands in for a newer one, would look like the newest after a vacuum.  And a copy that is away
- * needs the tombstones of the others. */
+/* A replica that is one too many, or stands in for a newer one, would look like the newest after a vacuum.  And a replica that is
+ * away needs the tombstones of the others. */
 static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
 {
     return !topo_volume_names(v, n) || topo_volume_is_stale(v) || v->replica_count < replica_placement_copies(v->layout->placement);
@@ -25,7 +25,7 @@ static void tell(struct master_server *m, struct data_node *n, bool also_unchang
 
     policy.left_alone = calloc(n->volume_count + 1, sizeof *policy.left_alone);
     if (policy.left_alone == NULL)
-        return; /* with the next beat */
+        return; /* with the next heartbeat */
     policy.garbage_threshold = m->options.garbage_threshold;
     policy.interval_seconds = m->vacuum_disabled ? 0 : m->options.vacuum_interval_s;
     for (uint32_t i = 0; policy.interval_seconds != 0 && i < n->volume_count; i++)

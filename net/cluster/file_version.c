@@ -1,4 +1,4 @@
-/* See past.h. */
+/* See member_history.h. */
 #include "net/cluster/file_version.h"
 
 #include <stdlib.h>

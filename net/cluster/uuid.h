@@ -1,4 +1,4 @@
-/* The texts that name clusters and data folders: "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90".  Any thread. */
+/* The texts that name clusters and data directories: "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90".  Any thread. */
 #ifndef DFS_NET_CLUSTER_UUID_H
 #define DFS_NET_CLUSTER_UUID_H
 
