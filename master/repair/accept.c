@@ -1,3 +1,4 @@
+/* Makes an older replica authoritative, or writes a volume off, at an operator's request. */
 #include "master/repair/accept.h"
 
 #include <string.h>

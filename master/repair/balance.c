@@ -1,8 +1,9 @@
+/* Plans the moves that even out the fullness of servers. */
 #include "master/repair/balance.h"
 
 #include "master/repair/choice.h"
 
-/* Two servers are even when the emptier one is this much as full as the other. */
+/* Two servers are balanced when the emptier one is at least this share as full as the other. */
 #define EVEN_SHARE 0.9
 /* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
 #define VOLUMES_SEEN 64u
@@ -85,7 +86,7 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
     return false;
 }
 
-/* From the fullest server that can give; within its rack first, which every placement allows. */
+/* Moves from the fullest possible server; within its rack first, which every placement allows. */
 static bool plan_one(struct planning *p)
 {
     struct repair_nodes *ds = &p->repair->repair_nodes;
@@ -98,7 +99,7 @@ static bool plan_one(struct planning *p)
     return false;
 }
 
-/* A balance is often asked for just after a server was added, and no round may have met that one yet. */
+/* A balance is often requested just after a server was added, before any round has seen it. */
 static const struct data_node *find_newcomer(struct repair *r)
 {
     const struct data_node *found = NULL;

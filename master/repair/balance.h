@@ -1,7 +1,8 @@
-/* Evening out the servers of each data center, by the share of its room that each has filled: the bytes of its replicas against
- * those and its free disk.  A move never makes a placement worse, and never leaves its target fuller than its source was.
+/* Balances the servers of each data center by fullness: the bytes of a server's replicas, divided by those plus its free space.
+ * A move never makes a placement worse, and never leaves its target fuller than its source was.
  *
- * The moves are noted on the work queue, so a balance ends with its leader.  Runs on the master's loop; the planner is ready. */
+ * The moves are kept in the work queue, so a balance ends with its leader.  Runs on the master's loop; the planner must be
+ * ready. */
 #ifndef DFS_MASTER_REPAIR_BALANCE_H
 #define DFS_MASTER_REPAIR_BALANCE_H
 
@@ -22,11 +23,11 @@ struct balance_plan {
 
 /* Changes nothing; its work is bounded. */
 void balance_plan(struct repair *r, struct balance_plan *out);
-/* The moves, and their sum. */
+/* Reports the moves and their total. */
 void balance_describe(const struct balance_plan *p, const struct reporter *s);
-/* Has the planner make them. */
+/* Hands the moves to the planner. */
 void balance_apply(struct repair *r, const struct balance_plan *p);
-/* Forgets the moves; replicas that are not whole yet are given up. */
+/* Drops the moves, and abandons their unfinished backfills. */
 void balance_cancel(struct repair *r);
 /* After each round: when all moves are made, it plans the next ones or ends the balance. */
 void balance_go_on(struct repair *r);

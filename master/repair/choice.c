@@ -1,14 +1,15 @@
+/* Ranks members for retirement and servers as backfill targets. */
 #include "master/repair/choice.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* Where a replica has failed, others go for so long only if nowhere else will do. */
+/* After a failure, a server is the target of last resort for this long. */
 #define FAILED_LATELY_MS 600000u
 
 /* ---- members ---- */
 
-/* The member with most leaves first.  Fullness is 1 at most, so it decides only among equals. */
+/* The member with the highest value leaves first.  Fullness is at most 1, so it only breaks ties. */
 static double removal_priority(const struct choice *c, const struct replica_view *copy)
 {
     return 16 * (copy->role == ROLE_BACKFILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->work_item->from) +
@@ -47,7 +48,7 @@ struct placement choice_keep(const struct choice *c)
 
 /* ---- targets ---- */
 
-/* dfs keeps what it has until VolumeCopy has brought all, and then sets it aside.  SeaweedFS removes it first. */
+/* dfs keeps the existing replica until VolumeCopy is complete, and then quarantines it.  SeaweedFS removes it first. */
 static bool may_be_copied_over(const struct condition *v, const struct replica_view *c)
 {
     if (c->legacy || c->elsewhere || replica_serves(c))
@@ -56,7 +57,7 @@ static bool may_be_copied_over(const struct condition *v, const struct replica_v
         return c->missing;
     if (c->role == ROLE_FULL)
         return replica_is_lost(c);
-    return c->settled && condition_why_keep(v, c) == NULL; /* before, it may yet count as it is */
+    return c->settled && condition_why_keep(v, c) == NULL; /* until then it may still rejoin as it is */
 }
 
 uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d)
@@ -98,7 +99,7 @@ bool choice_allows(const struct choice *c, const struct repair_node *d)
         return may_be_copied_over(c->volume, there) && has_room(c, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_BACKFILLING))
         return false;
-    if (there != NULL && replica_is_stray(there)) /* a backfill overwrites it; heartbeats do not name one where that has begun */
+    if (there != NULL && replica_is_stray(there)) /* a backfill overwrites it; heartbeats omit it once that has begun */
         return (there->replica == NULL && there->missing && !replica_is_lost(there)) ||
                condition_why_keep(c->volume, there) == NULL;
     return rejected_replicas_find(&d->node->rejected, c->volume->set_view.set.volume_id) == NULL && has_room(c, d);

@@ -1,3 +1,4 @@
+/* Derives a volume's traits, and whether a replica may be retired, from its set_view. */
 #include "master/repair/condition.h"
 
 #include "master/repair/repair_stats.h"
@@ -139,7 +140,7 @@ static bool has_more_files(const struct replica *a, const struct replica *b)
 const char *condition_why_keep(const struct condition *v, const struct replica_view *c)
 {
     /* The members of other sets have every write that was acknowledged. */
-    bool larger = v->legacy && c->replica != NULL, sounder = true;
+    bool larger = v->legacy && c->replica != NULL, healthier = true;
     bool later = c->role == ROLE_OUTSIDE && !v->unmanaged && !replica_is_lost(c);
 
     if (c->legacy && !condition_is_unlisted(v, c))
@@ -152,12 +153,12 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
         if (other == c || !replica_serves(other))
             continue;
         later &= c->report->agreed_ns > other->report->agreed_ns;
-        sounder &= c->report->corrupt < other->report->corrupt;
+        healthier &= c->report->corrupt < other->report->corrupt;
         larger = larger && has_more_files(c->replica, other->replica);
     }
     if (later)
         return "it was compared later than the others, which may come from a backup";
-    if (sounder)
+    if (healthier)
         return may_be_healthier;
     return larger ? "it has more files than the others, which have lost or deleted them" : NULL;
 }

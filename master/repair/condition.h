@@ -1,4 +1,4 @@
-/* What a view says of a volume: which replicas count, and which may go.  Pure; any thread. */
+/* Evaluates a volume's set_view: which replicas are usable, and which may be retired.  Pure; any thread. */
 #ifndef DFS_MASTER_REPAIR_CONDITION_H
 #define DFS_MASTER_REPAIR_CONDITION_H
 
@@ -8,39 +8,39 @@
 struct condition {
     struct set_view set_view;
     struct replica_placement rp;
-    uint32_t full, backfilling; /* members that are there */
+    uint32_t full, backfilling; /* members that are up */
     uint64_t bytes;         /* of the largest full one */
-    unsigned traits;        /* repair_stats.h; those that the view alone tells */
+    unsigned traits;        /* repair_stats.h; those that follow from the view alone */
     bool crowded;           /* its placement is exact, but two replicas share a host */
-    bool legacy;            /* a full member that is there names no generations */
+    bool legacy;            /* a full member that is up does not support generations */
     bool brought;           /* an operator has made one of its replicas */
     bool unmanaged;
 };
 
-/* Fills in the rest from v->view. */
+/* Fills in the rest from v->set_view. */
 void condition_judge(struct condition *v);
 /* The disk type that a new replica should be on; DISK_TYPE_ANY for a volume that spans several. */
 uint8_t condition_disk_type(const struct condition *v);
-/* The replica on that server, a member before others unless it is expected in the wrong directory; or NULL. */
+/* The replica on that server, or NULL.  A member is preferred, unless it is expected in the wrong directory. */
 const struct replica_view *condition_replica_at(const struct condition *v, const struct data_node *n);
 
-/* A full member that answers readers; a backfilling one whose server is heard. */
+/* A full member that serves reads; a backfilling member whose server is live. */
 bool replica_serves(const struct replica_view *c);
 bool replica_is_backfilling(const struct replica_view *c);
-/* Files that are no member's. */
+/* A replica that exists but is not a member. */
 bool replica_is_stray(const struct replica_view *c);
 /* A member, full or expected, that does not serve. */
 bool replica_is_absent(const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */
 bool replica_is_lost(const struct replica_view *c);
 
-/* Whether all full members are there, and were found equal. */
+/* Whether all full members are up, and were verified to be equal. */
 bool condition_is_checked(const struct condition *v);
-/* Why that replica may hold something that the other full members lack, a static text; NULL: it does not. */
+/* Why that replica may hold data that the other full members lack, as a static string; NULL if it does not. */
 const char *condition_why_keep(const struct condition *v, const struct replica_view *c);
-/* Whether it is no member, and is kept only for records that are corrupt in all members.  A backfill leaves those as they are. */
+/* Whether it is a non-member that is kept only for records that are corrupt in all members.  A backfill preserves those. */
 bool condition_may_heal(const struct condition *v, const struct replica_view *c);
-/* Whether the set of a volume with several replicas keeps clients, and so all writes, from this one. */
+/* Whether the set of a replicated volume hides this replica from clients, so that it gets no writes. */
 bool condition_is_unlisted(const struct condition *v, const struct replica_view *c);
 
 #endif

@@ -1,3 +1,4 @@
+/* Counts volumes into the round's statistics, and records server events. */
 #include "master/repair/count.h"
 
 #include <inttypes.h>
@@ -16,7 +17,7 @@
 bool count_begin(struct repair *r)
 {
     const char *host = NULL;
-    bool news = false;
+    bool changed = false;
 
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
         repair_nodes_of(&r->repair_nodes, n);
@@ -32,13 +33,13 @@ bool count_begin(struct repair *r)
         struct repair_node *d = r->repair_nodes.all[i];
 
         d->now.open = d->now.heard && repair_node_is_open(d);
-        news |= (d->now.open && !d->last.open) || (d->now.draining && !d->last.draining);
+        changed |= (d->now.open && !d->last.open) || (d->now.draining && !d->last.draining);
         if (!repair_node_is_up(d))
             continue;
         r->round.many_hosts |= host != NULL && strcmp(host, d->node->addr.host) != 0;
         host = d->node->addr.host;
     }
-    return news;
+    return changed;
 }
 
 /* ---- a volume ---- */
@@ -85,7 +86,7 @@ static struct advice_command advice_to_accept(uint32_t volume_id, const char *se
     return advice_command("dfs volume accept %u %s -master %s", volume_id, server, master);
 }
 
-/* Of full members that are there and do not count.  Each may have files that the others lack, so an operator chooses. */
+/* For full members that are up but unusable.  Each may have files that the others lack, so an operator chooses. */
 static bool say_choice(const struct condition *v, const char *master, const struct reporter *s)
 {
     const struct replica_view *best = NULL;
@@ -104,7 +105,7 @@ static bool say_choice(const struct condition *v, const char *master, const stru
     return true;
 }
 
-/* Full members have missed no write, so any of them can serve.  False: at most one is away and may return. */
+/* Full members have missed no write, so any of them can serve.  Returns false if at most one is offline and may return. */
 static bool say_any_will_do(const struct condition *v, const char *master, const struct reporter *s)
 {
     const struct replica_view *first = NULL, *last = NULL;
@@ -156,8 +157,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
             advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
-/* Neither server knows of the other, so neither relays.  A replica that VolumeCopy has brought is part of a move, and soon alone.
- */
+/* Neither server knows of the other, so neither forwards.  A replica from VolumeCopy is part of a move, and soon the only one. */
 static void say_doubled(struct repair *r, const struct condition *v)
 {
     struct reporter s = planner_speaker(r, &r->round.repair_stats.doubled);
@@ -203,7 +203,7 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
     return repaired;
 }
 
-/* Returns whether the volume is whole, and yet awaits a replica. */
+/* Returns whether the volume is fully replicated, and yet expects a replica back. */
 static bool count_expected(struct stats_server *first, const struct condition *v)
 {
     bool any = false;
@@ -219,7 +219,7 @@ static bool count_expected(struct stats_server *first, const struct condition *v
     return any;
 }
 
-/* It is made, or the volume has changed so that it makes no sense any more. */
+/* Whether the move is done, or the volume has changed so that it no longer makes sense. */
 static bool move_is_over(const struct work_item *c, const struct condition *v)
 {
     const struct replica_view *from = condition_replica_at(v, c->from);
@@ -302,7 +302,7 @@ static void list_server(struct stats_servers *list, const struct stats_server *s
         list->first[list->count - 1] = *server;
 }
 
-static void tell_absence(struct repair *r, struct repair_node *d)
+static void record_absence(struct repair *r, struct repair_node *d)
 {
     if (d->now.absent > 0 && !d->now.heard && !d->told.away) {
         planner_note(r, (struct event){EVENT_DOWN, d->url, 0, d->now.absent, NULL});
@@ -326,8 +326,8 @@ static void tell_absence(struct repair *r, struct repair_node *d)
     }
 }
 
-/* A server counts from its start, and the numbers of a replica go with it. */
-static void tell_records(struct repair *r, struct repair_node *d)
+/* A server's counts begin at its start, and a replica's counts disappear with the replica. */
+static void record_corruption(struct repair *r, struct repair_node *d)
 {
     if (!d->now.heard || !controller_sees_live(d->node))
         return;
@@ -341,7 +341,7 @@ static void tell_records(struct repair *r, struct repair_node *d)
     d->told.repaired = d->now.repaired;
 }
 
-static void tell_drain(struct repair *r, struct repair_node *d)
+static void record_drain(struct repair *r, struct repair_node *d)
 {
     struct stats_server left;
 
@@ -357,7 +357,7 @@ static void tell_drain(struct repair *r, struct repair_node *d)
     d->told.drained = left.volumes == 0;
 }
 
-/* One more server that goes later does not take the mass-failure guard off. */
+/* One more server that goes down later does not lift the mass-failure guard. */
 static void update_mass_failure_guard(struct repair *r, uint64_t last_went_ms)
 {
     uint64_t delay_ms = r->master->options.repair_delay_ms;
@@ -384,9 +384,9 @@ void count_end(struct repair *r)
         if (d->now.in == 0 || d->now.in != d->last.in || d->now.done_bytes != d->last.done_bytes)
             d->progress_ms = planner_now_ms(r);
         d->last = d->now;
-        tell_absence(r, d);
-        tell_records(r, d);
-        tell_drain(r, d);
+        record_absence(r, d);
+        record_corruption(r, d);
+        record_drain(r, d);
         if (d->went_ms > last_went_ms)
             last_went_ms = d->went_ms;
     }

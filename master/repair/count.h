@@ -1,17 +1,17 @@
-/* The first half of a round: volumes are counted into the statistics and against their servers, and what is new of a server goes
- * into the history.  Runs on the master's loop. */
+/* The first half of a planner round: adds each volume to the statistics and to its servers' tallies, and records changes of
+ * servers in the history.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_COUNT_H
 #define DFS_MASTER_REPAIR_COUNT_H
 
 #include "master/repair/planner.h"
 
-/* Begins each server's tally.  True: one has begun to take replicas or to be drained, which may bear on volumes that are well. */
+/* Resets the servers' tallies.  Returns true if one has begun to accept replicas or to drain, which may affect healthy volumes. */
 bool count_begin(struct repair *r);
-/* Puts it on the work queue with its urgency, or takes it off. */
+/* Counts the volume, and puts it on the work queue with its urgency, or takes it off. */
 void count_volume(struct repair *r, uint32_t volume_id);
-/* One more volume has these. */
+/* Counts one more volume with these traits. */
 void count_traits(struct repair_stats *c, unsigned traits);
-/* All are counted. */
+/* Call when all volumes are counted. */
 void count_end(struct repair *r);
 
 #endif

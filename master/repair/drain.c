@@ -1,3 +1,4 @@
+/* Starts, checks and reports the drain of a volume server. */
 #include "master/repair/drain.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@
 /* Volumes times servers that drain_is_possible() looks at: some milliseconds. */
 #define TRIAL_LOOKS_MAX 100000u
 
-/* Not a directory that the server at its address has lost: that server may be a new one. */
+/* False for a directory that the server at its address has lost, as that server may be a new one. */
 static bool is_current(struct repair *r, const struct fsm_location *location)
 {
     struct topology *t = &r->master->topology;
@@ -17,7 +18,7 @@ static bool is_current(struct repair *r, const struct fsm_location *location)
     return n == NULL || !n->up || n->uuid_count == 0 || topology_uuid_owner(t, NULL, bytes_str(location->uuid)) == n;
 }
 
-/* The server's directory behind that one, which is NULL at first. */
+/* The server's next directory after that one; NULL gives the first. */
 static const struct fsm_location *next_dir(struct repair *r, const char *url, const struct fsm_location *after)
 {
     const struct fsm *a = raft_cluster_fsm(r->master->raft);

@@ -1,25 +1,25 @@
-/* Draining a volume server.  Its directories are marked in the log, and that is all: a replica in such a directory counts for no
- * placement, so the planner makes another one and then retires it.  Runs on the master's loop. */
+/* Drains a volume server.  A drain only marks the server's directories in the Raft log.  A replica in such a directory does not
+ * count for any placement, so the planner creates another one and then retires it.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_DRAIN_H
 #define DFS_MASTER_REPAIR_DRAIN_H
 
 #include "master/repair/planner.h"
 
-/* Marks depots and servers as the log has it, so that those get no new data. */
+/* Copies the committed marks to the servers' state, so that draining servers get no new data. */
 void drain_mark(struct repair *r);
-/* What the server has to hand over still, by the last count. */
+/* What is still to be moved off the server, as of the last round. */
 struct stats_server drain_left(const struct repair_node *d);
 
-/* The rest is for a planner that is ready.  url: "host:port". */
+/* The rest needs a planner that is ready.  url is "host:port". */
 
-/* Whether the log has the server's directories as being drained.  DFS_ENOTFOUND: it knows no such server. */
+/* Whether the server's directories are marked as draining.  DFS_ENOTFOUND: the log has no such server. */
 int drain_is_on(struct repair *r, const char *url, bool *out);
-/* Whether each of its replicas finds another place; else it says what is missing.  Of a large server in a large cluster only the
- * sums and the first volumes are tried. */
+/* Whether each of its replicas can be placed elsewhere; if not, reports what is missing.  For a large server in a large cluster
+ * only the totals and the first volumes are checked. */
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
-/* Proposes it for the directories of a server that the log knows; errors and `done` as with raft_cluster_propose(). */
+/* Proposes to set or clear the mark on a known server's directories; errors and `done` as with raft_cluster_propose(). */
 int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg);
-/* Says how far a drain that is on has come; returns whether the server may be stopped. */
+/* Reports the progress of an active drain; returns whether the server may be stopped. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);
 
 #endif

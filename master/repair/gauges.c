@@ -1,3 +1,4 @@
+/* Collects and prints SeaweedFS's gauges of under-replicated and misplaced volumes. */
 #include "master/repair/gauges.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
-/* SeaweedFS's gauges of replicas, which have a series for each kind of volume and for each volume.  Only the first few get one; the
- * statistics has the whole numbers.  Pure; any thread. */
+/* SeaweedFS's replica gauges, which have a series per kind of volume or per volume.  Only the first few get a series;
+ * repair_stats.h has the totals.  Pure; any thread. */
 #ifndef DFS_MASTER_REPAIR_GAUGES_H
 #define DFS_MASTER_REPAIR_GAUGES_H
 
@@ -15,14 +15,14 @@ struct gauges {
         struct replica_placement rp;
         struct ttl ttl;
         const char *disk_type; /* lives as long as the topology */
-        uint32_t number; /* lacking: of volumes; mismatched: the volume's */
+        uint32_t number;       /* under_replicated: a count of volumes; mismatched: the volume id */
     } under_replicated[GAUGES_SERIES_MAX], mismatched[GAUGES_SERIES_MAX];
     uint32_t under_replicated_count, mismatched_count;
 };
 
 /* Counts a volume with these traits (repair_stats.h). */
 void gauges_add(struct gauges *g, const struct topo_volume *v, unsigned traits);
-/* As /metrics has them. */
+/* Writes them in the format of /metrics. */
 void gauges_print(const struct gauges *g, struct text_buffer *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Merges, stores and words the replica events. */
 #include "master/repair/history.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 /* A sentence is: the server, `before`, the count with its word, `after`. */
 static const struct {
     const char *before, *one, *many, *after;
-    bool joins;   /* the line of its like, if that is not older than JOIN_S */
+    bool joins;   /* merges into a similar line that is not older than JOIN_S */
     bool routine; /* forgotten first */
 } kinds[] = {
     [EVENT_DOWN] = {"went down with ", "replica", "replicas", "", false, true},
@@ -56,7 +57,7 @@ static struct history_line *find_like(struct history *h, const struct history_li
     return NULL;
 }
 
-/* Out of the older half, so that the latest events are always told in full. */
+/* Drops a line from the older half, so that the latest events are always complete. */
 static void make_room(struct history *h)
 {
     uint32_t at = 0;

@@ -1,5 +1,5 @@
-/* What has happened to replicas while this master led, for somebody who looks an hour later.  Like events are counted in one line.
- * When it is full, servers that went and came back are forgotten before losses are.  In memory; belongs to one thread. */
+/* The replica events that this master has seen as the leader, for an operator who looks later.  Similar events share a line.
+ * When it is full, routine events are dropped before losses.  In memory; used by one thread. */
 #ifndef DFS_MASTER_REPAIR_HISTORY_H
 #define DFS_MASTER_REPAIR_HISTORY_H
 
@@ -29,7 +29,7 @@ enum event_kind {
 struct event {
     enum event_kind kind;
     const char *server;
-    uint32_t volume_id; /* 0 = of no single one */
+    uint32_t volume_id; /* 0 = not about a single volume */
     uint64_t count;     /* volumes or records; with a volume it is 1 */
     const char *why;    /* or NULL */
 };
@@ -45,7 +45,7 @@ struct history {
     uint32_t count;
 };
 
-/* Texts are copied.  What begins a new line is logged, too. */
+/* Strings are copied.  An event that starts a new line is also logged. */
 void history_note(struct history *h, uint64_t now_s, const struct event *e);
 /* The oldest first; each sentence begins with its time. */
 void history_describe(const struct history *h, const struct reporter *s);

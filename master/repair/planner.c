@@ -1,3 +1,4 @@
+/* Helpers that the planner's files share: the work queue, failures and reservations. */
 #include "master/repair/planner.h"
 
 #define WAKE_MS             20u
@@ -28,7 +29,7 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 {
     if (!set_view_get(r->master->controller, volume_id, &out->set_view))
         return false;
-    FOREACH_REPLICA (c, &out->set_view) /* so every server of a condition has its depot */
+    FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
             return false;
     condition_judge(out);

@@ -19,10 +19,10 @@
 #define GATHER_POLL_MS 20u
 #define WHOLE_EVERY_MS 600000u
 #define RATE_AFTER_MS 1000u
-/* With more between two rounds all volumes are counted, which takes no row for those that are well. */
+/* With more touches between two rounds all volumes are counted, which needs no work item for the healthy ones. */
 #define TOUCHES_MAX 16384u
 
-/* ---- what the controller tells ---- */
+/* ---- notifications from the controller ---- */
 
 static void on_touched(void *arg, uint32_t volume_id)
 {
@@ -196,7 +196,7 @@ static void act_next(struct repair *r)
         end_round(r);
 }
 
-/* To a new leader all would seem lost. */
+/* Until they have registered, all servers would look lost to a new leader. */
 static bool servers_are_coming(const struct repair *r)
 {
     bool coming = lookup_starting(r->master);

@@ -1,5 +1,5 @@
-/* The planner (master/repair/DESIGN.md): on the leader it finds volumes whose replicas are too few, too many or in the wrong place,
- * and has the controller of the sets make and retire replicas.  Runs on the master's loop. */
+/* The repair planner (master/repair/DESIGN.md).  On the leader it finds under-replicated, over-replicated and misplaced volumes,
+ * and has the replica set controller create and retire replicas.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_REPAIR_H
 #define DFS_MASTER_REPAIR_REPAIR_H
 

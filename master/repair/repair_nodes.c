@@ -1,3 +1,4 @@
+/* The planner's table of servers, their free space, and the detection of mass failures. */
 #include "master/repair/repair_nodes.h"
 
 #include <search.h>
@@ -9,7 +10,7 @@
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
-/* A replica needs its bytes, and so many parts of them more: for its index, and for what is written meanwhile. */
+/* A replica needs its size plus 1/SPARE_PART of it, for its index and for concurrent writes. */
 #define SPARE_PART 8u
 
 static int compare_urls(const void *a, const void *b)
@@ -170,7 +171,7 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64
     return disks.total_bytes == 0 || (double)disks.free_bytes > needed + (double)trial.bytes; /* 0: it does not tell */
 }
 
-/* ---- many at once ---- */
+/* ---- mass failures ---- */
 
 static bool went_within(const struct repair_node *d, uint64_t at_ms, uint64_t window_ms)
 {

@@ -1,3 +1,4 @@
+/* Describes the replication statistics in sentences. */
 #include "master/repair/repair_stats.h"
 
 #include <stdio.h>

@@ -1,5 +1,4 @@
-/* How the replicas of all volumes stand: what one round of the planner has counted, and the same in sentences.  Pure; any thread.
- */
+/* The replication statistics of one planner round, and their description in sentences.  Pure; any thread. */
 #ifndef DFS_MASTER_REPAIR_REPAIR_STATS_H
 #define DFS_MASTER_REPAIR_REPAIR_STATS_H
 
@@ -12,10 +11,10 @@
 #define STATS_EXAMPLES_MAX  3u
 #define STATS_EXAMPLE_BYTES 600u
 
-/* A volume may have several. */
+/* The conditions of a volume, which may have several. */
 enum trait {
-    TRAIT_UNDER_REPLICATED, /* fewer full replicas are there than it should have, but one at least */
-    TRAIT_UNAVAILABLE,      /* none is there */
+    TRAIT_UNDER_REPLICATED, /* at least one full replica is up, but too few */
+    TRAIT_UNAVAILABLE,      /* no full replica is up */
     TRAIT_BACKFILLING,
     TRAIT_OVER_REPLICATED,
     TRAIT_MISPLACED,
@@ -24,7 +23,7 @@ enum trait {
     TRAIT_MOVING,   /* for a drain or a balance */
     TRAIT_BLOCKED,  /* the planner can do nothing for it */
     TRAIT_WAITING,  /* for the repair delay or the mass-failure guard */
-    TRAIT_CHANGING, /* its set is, in the log */
+    TRAIT_CHANGING, /* a change of its set is in flight */
     TRAIT_CORRUPT,
     TRAITS,
 };
@@ -54,27 +53,27 @@ struct repair_stats {
     uint32_t with[TRAITS];
     uint32_t balance_moves;
     uint64_t corrupt_records, repaired_records;
-    uint64_t left_bytes, bytes_per_s; /* of the replicas that are being made or are due */
+    uint64_t left_bytes, bytes_per_s; /* of the running and due backfills */
     uint64_t due_s;                   /* when the first wait ends; wall clock */
-    uint32_t mass_failure_servers;    /* servers that went together; 0 = the mass-failure guard is off */
+    uint32_t mass_failure_servers;    /* servers that failed together; 0 = the mass-failure guard is off */
     char locked_by[128];              /* who has the shell's lock */
     bool locked;
-    char master[ADDR_TEXT_MAX + 8]; /* who has counted: for the commands that are advised */
-    struct stats_servers absent;    /* with the volumes that lack a replica because of each */
-    struct stats_servers drained;   /* with what each has still */
-    struct stats_server expected;   /* one that whole volumes wait for */
+    char master[ADDR_TEXT_MAX + 8]; /* this master, for the suggested commands */
+    struct stats_servers absent;    /* each with the volumes that it leaves under-replicated */
+    struct stats_servers drained;   /* each with what is left on it */
+    struct stats_server expected;   /* an offline server that fully replicated volumes wait for */
     struct stats_examples unavailable, blocked, corrupt, doubled;
 };
 
-/* Whether every volume has its replicas, compared and in their places. */
+/* Whether every volume has all its replicas, verified and correctly placed. */
 bool repair_stats_settled(const struct repair_stats *c);
-/* Whether something is wrong that will not mend by itself. */
+/* Whether something is wrong that will not be repaired automatically. */
 bool repair_stats_needs_operator(const struct repair_stats *c);
 /* Says what is in order; problems are findings.  has_loss: a server has reported a loss that the replica sets do not show. */
 void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
 /* The sentence on a server that is being drained. */
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
-/* As `say` of a speaker: keeps the sentence in a struct stats_examples, if that has room. */
+/* A reporter's `say`: stores the sentence in a struct stats_examples, if that has room. */
 void repair_stats_keep_example(void *examples, const char *text);
 
 #endif

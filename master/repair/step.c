@@ -1,6 +1,6 @@
-/* Invariants:
- *   a listed member is retired only when the others are an exact placement, all there, and found equal;
- *   no replica is begun that would be the third into a server, or out of one. */
+/* Decides and takes the next repair step of a volume.  Invariants:
+ *   a listed member is retired only when the others are an exact placement, all up, and verified to be equal;
+ *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
 #include "master/repair/choice.h"
@@ -8,13 +8,13 @@
 #include "master/sets/rules.h"
 #include "needle/check.h"
 
-/* Fills into a server that have all stood still for so long are given up. */
+/* The backfills into a server are abandoned when all have stalled for this long. */
 #define STALL_MS 900000u
-/* Who brings a replica may be about to delete another; so long at least is left to them, whatever the repair delay. */
+/* An operator who copies a replica may be about to delete another, and gets at least this long, whatever the repair delay. */
 #define BROUGHT_MS 120000u
-/* Searches for a target in one round.  Volumes that find none rest, so that all get their turn. */
+/* Searches for a target in one round.  Volumes that find none skip some rounds, so that all get their turn. */
 #define SEARCHES_MAX 2000u
-/* After so many replicas in a row that failed, the status asks for an operator. */
+/* After this many consecutive failed backfills, the status asks for an operator. */
 #define FAILURES_TOLD 3u
 #define UNMOUNTED     "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
@@ -87,7 +87,7 @@ static bool repair_can_wait(const struct step *s)
     return v->full + v->backfilling + expected >= v->set_view.wanted || (given_up == 0 && is_held(s));
 }
 
-/* It is being made or deleted, or an operator is configuring its replicas one after the other. */
+/* Whether it is being created or deleted, or an operator is reconfiguring its replicas one after the other. */
 static bool is_in_other_hands(const struct step *s)
 {
     const struct master_server *m = s->repair->master;
@@ -101,7 +101,7 @@ static bool is_in_other_hands(const struct step *s)
     return false;
 }
 
-/* ---- one replica less ---- */
+/* ---- retiring a replica ---- */
 
 static unsigned retire(const struct step *s, const struct replica_view *c, const char *why)
 {
@@ -121,7 +121,7 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
         return TRAIT(CHANGING);
     if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
-        return TRAIT(CHANGING); /* its agreed cut may not be told yet */
+        return TRAIT(CHANGING); /* it may not have reported its stable watermark yet */
     rc = c->legacy ? unmanaged_unmount(s->repair, s->work_item, c->node)
                    : controller_retire(s->repair->master->controller, s->id, c->location);
     if (rc == 0 && s->work_item->retired_location != c->location) {

@@ -1,3 +1,4 @@
+/* Runs and cancels VolumeCopy and VolumeUnmount calls for unmanaged sets. */
 #include "master/repair/unmanaged_repair.h"
 
 #include <stdio.h>

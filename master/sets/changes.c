@@ -1,5 +1,5 @@
-/* An entry that has failed may take effect all the same.  So it stays on its way, and its servers without a lease, until the same
- * entry has been committed, which changes nothing a second time. */
+/* Batches set changes into Raft entries.  A failed entry may still take effect, so it stays in flight, and its servers get no
+ * lease, until the same entry has been committed.  Applying it twice changes nothing. */
 #include "master/sets/changes.h"
 
 #include <stdlib.h>
@@ -147,7 +147,7 @@ void changes_abandon(struct controller *k)
     }
 }
 
-/* Has k->batch be one that takes any change. */
+/* Makes sure that k->batch has room for any one change. */
 static int make_room(struct controller *k)
 {
     struct batch *b = k->batch;
@@ -184,7 +184,7 @@ static void add_move(struct batch *b, const struct set_view *s, const struct dec
     b->moves[b->move_count++] = m;
 }
 
-static int refuse_for_room(uint32_t volume_id)
+static int reject_for_room(uint32_t volume_id)
 {
     static struct log_gate gate;
     uint64_t more;
@@ -199,7 +199,7 @@ int changes_add(struct controller *k, const struct set_view *s, const struct dec
 {
     struct set_record set = v->set;
     struct volume_note *note;
-    int rc = fsm_sets_have_room(&k->fsm->sets, &s->set, &set) ? make_room(k) : refuse_for_room(set.volume_id);
+    int rc = fsm_sets_have_room(&k->fsm->sets, &s->set, &set) ? make_room(k) : reject_for_room(set.volume_id);
 
     CHECK(k->rules && v->changes && !s->changing);
     if (rc != 0)

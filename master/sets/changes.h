@@ -1,21 +1,21 @@
-/* Changes of sets on their way into the log.  Those of one step go together, some hundreds in an entry, and are flushed together.
- * A volume has one at a time.  Internal to this directory; runs on the master's loop. */
+/* Batches replica set changes for the Raft log.  The changes of one loop step share entries of a few hundred each, and one
+ * flush.  A volume has at most one change in flight.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_CHANGES_H
 #define DFS_MASTER_SETS_CHANGES_H
 
 #include "master/sets/rules.h"
 #include "master/sets/soft_state.h"
 
-/* Entries on their way: ids must not wait behind a million sets. */
+/* The limit of entries in flight, so that id allocation does not wait behind a million sets. */
 #define CHANGES_BATCHES_MAX 32u
 
-/* The volume is touched when the log has it.  DFS_EBUSY, DFS_ENOSPC, DFS_ENOMEM. */
+/* Queues a change.  The volume is touched (soft_state.h) once it is committed.  DFS_EBUSY, DFS_ENOSPC, DFS_ENOMEM. */
 int changes_add(struct controller *k, const struct set_view *s, const struct decision *v);
 /* Proposes what was added. */
 void changes_propose(struct controller *k);
-/* Proposes again what the disks did not take. */
+/* Proposes the failed batches again. */
 void changes_retry(struct controller *k);
-/* The leader epoch is over. */
+/* Drops all batches at the end of a leader epoch. */
 void changes_abandon(struct controller *k);
 
 #endif

@@ -1,5 +1,5 @@
-/* Whatever happens touches the volumes that it concerns.  Each of them is then surveyed and judged by what is so, not by what has
- * happened: no event can be missed, and a new leader begins by touching all. */
+/* The controller's main loop.  An event only touches the volumes that it affects.  Each is then judged by its current state, not
+ * by the event, so no event can be missed, and a new leader starts by touching all volumes. */
 #include "master/sets/controller.h"
 
 #include <stdlib.h>
@@ -16,7 +16,7 @@
 #include "net/sys/log.h"
 
 #define REVIEWS_A_STEP 512u
-/* While lists of volumes stand in line: most of what is touched then is about to be touched again. */
+/* While registrations are queued, most touched volumes are about to be touched again. */
 #define REVIEWS_A_BUSY_STEP 64u
 #define DROP_AGAIN_MS 10000u
 
@@ -53,7 +53,7 @@ static void on_dropped(void *arg, enum grpc_status status, struct bytes message,
     free(d);
 }
 
-/* A legacy server takes no orders.  By its number, for the collection may have new volumes by now. */
+/* A legacy server takes no orders.  The volume is deleted by id, because the collection may have new volumes by now. */
 static void drop_by_call(struct session *a, uint32_t volume_id)
 {
     struct drop *d = !a->dropping && loop_now_ms(a->controller->loop) >= a->drop_ms ? malloc(sizeof *d) : NULL;
@@ -143,7 +143,7 @@ static void review(struct controller *k, uint32_t volume_id)
 {
     struct set_view s;
 
-    /* Of all that the leader notes, only a backfilling member's server bears on the listing. */
+    /* Of the leader's soft state, only the server of a backfilling member affects the listing. */
     if (fsm_sets_find(&k->fsm->sets, volume_id, &s.set) && set_record_count(&s.set, ROLE_BACKFILLING) > 0)
         relist(k, volume_id);
     set_view_get(k, volume_id, &s);
@@ -170,7 +170,7 @@ static void on_work(void *arg)
         soft_state_wake(k);
 }
 
-/* ---- what happens ---- */
+/* ---- events ---- */
 
 static void on_replicas(void *arg, uint32_t volume_id)
 {
@@ -182,7 +182,7 @@ static void relist_scanned(struct topo_volume *v, void *arg)
     topology_relist(arg, v);
 }
 
-/* What it said of the replica that it had before says nothing of this one. */
+/* The server's report on its previous replica does not apply to the new one. */
 static void begin_backfill(struct session *a, uint32_t volume_id)
 {
     struct replica_note *c = soft_state_find(a, volume_id);
@@ -193,7 +193,7 @@ static void begin_backfill(struct session *a, uint32_t volume_id)
         c->retiring = false;
 }
 
-static void tell_change(struct controller *k, const struct set_record *before, const struct set_record *after)
+static void publish_change(struct controller *k, const struct set_record *before, const struct set_record *after)
 {
     for (const struct set_member *m = after->members; m < after->members + after->count; m++) {
         struct session *a = soft_state_location(k, m->location)->owner;
@@ -235,11 +235,11 @@ static void on_set(void *arg, const struct set_record *before, const struct set_
         return;
     soft_state_index(k, before, after);
     soft_state_touch(k, after->volume_id);
-    tell_change(k, before, after);
+    publish_change(k, before, after);
 }
 
-/* False: not yet. */
-static bool welcome(struct controller *k, struct data_node *n)
+/* Creates and binds the server's session; false if that has to be tried again. */
+static bool bind_server(struct controller *k, struct data_node *n)
 {
     if (n->session == NULL && (n->session = malloc(sizeof *n->session)) != NULL)
         *n->session = (struct session){.controller = k, .node = n};
@@ -248,11 +248,11 @@ static bool welcome(struct controller *k, struct data_node *n)
     return n->session != NULL && (!k->rules || session_bind(n->session));
 }
 
-static void welcome_all(struct controller *k)
+static void bind_all(struct controller *k)
 {
     k->unbound = false;
     TOPOLOGY_FOREACH_NODE(n, k->topology)
-        if (n->up && !welcome(k, n))
+        if (n->up && !bind_server(k, n))
             k->unbound = true;
 }
 
@@ -260,11 +260,11 @@ void controller_server_changed(struct controller *k, struct data_node *n)
 {
     if (n->session != NULL)
         session_reset(n->session, "this server's heartbeat stream has ended");
-    if (k->leader_epoch != 0 && n->up && !welcome(k, n))
+    if (k->leader_epoch != 0 && n->up && !bind_server(k, n))
         k->unbound = true;
 }
 
-static void begin_to_rule(struct controller *k)
+static void activate(struct controller *k)
 {
     static const struct set_record none;
     struct set_record set = {0};
@@ -288,9 +288,9 @@ void controller_update(struct controller *k)
     if (k->leader_epoch == 0)
         return;
     if (!k->rules && k->fsm->feature_version >= FEATURE_SETS)
-        begin_to_rule(k);
+        activate(k);
     if (k->unbound)
-        welcome_all(k);
+        bind_all(k);
 }
 
 static void on_tick(void *arg)
@@ -298,7 +298,7 @@ static void on_tick(void *arg)
     struct controller *k = arg;
     uint64_t passed_ms = loop_now_ms(k->loop) - k->ticked_ms;
     uint64_t paused_ms = passed_ms > 2 * CONTROLLER_TICK_MS ? passed_ms - CONTROLLER_TICK_MS : 0;
-    /* Servers whose first heartbeats stand in line cannot attend yet. */
+    /* Servers whose registration is still queued cannot call Attend yet. */
     uint64_t discounted_ms = k->master->registration_queue.bytes > 0 ? passed_ms : paused_ms;
 
     k->ticked_ms += passed_ms;

@@ -1,7 +1,7 @@
-/* The controller of the replica sets (master/sets/DESIGN.md).  On every master it has lookups go by the log.  On the leader it
- * hears the servers, gives leases, and makes the changes that need no choice: it founds sets, takes lost members OUT, fills a
- * replica that is back or was brought, takes filled ones IN, and says how long a lost one is expected.  Where a new replica goes,
- * and which one is too many, it is told.
+/* The replica set controller (master/sets/DESIGN.md).  On every master it makes lookups follow the committed sets.  On the
+ * leader it also receives the servers' reports, grants leases, and makes the changes that need no placement decision: it creates
+ * sets, takes lost members OUT, starts the backfill (FILL) of a returning or manually copied replica, takes backfilled ones IN,
+ * and decides how long a lost one is expected back.  The planner (master/repair) tells it which replicas to add or retire.
  *
  * Runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_CONTROLLER_H
@@ -14,30 +14,30 @@ struct master_server;
 
 /* Why a member's role has changed. */
 enum set_cause {
-    CAUSE_DISCOVERED,   /* a new set, one that a server told of, or an unmanaged one that follows the heartbeats */
-    CAUSE_LOST,         /* OUT: its server is not heard, or stops */
+    CAUSE_DISCOVERED,   /* a new set, one that a server reported, or an unmanaged one that follows the heartbeats */
+    CAUSE_LOST,         /* OUT: its server is unresponsive or stopping */
     CAUSE_STEPPED_DOWN, /* OUT: the replica's report says why */
     CAUSE_DELETED,      /* OUT, on purpose */
     CAUSE_RETIRED,      /* OUT by controller_retire() */
-    CAUSE_GIVEN_UP,     /* expected no longer */
+    CAUSE_GIVEN_UP,     /* no longer expected back */
     CAUSE_BACK,         /* FILL of an expected replica */
-    CAUSE_BROUGHT,      /* FILL of an operator's replica, who may be about to delete another one */
+    CAUSE_BROUGHT,      /* FILL of a replica copied by an operator, who may be about to delete another one */
     CAUSE_PLANNED,      /* FILL by controller_backfill() */
     CAUSE_BACKFILLED,   /* IN */
     CAUSE_ACCEPTED,
 };
 
-/* Called on the leader, never inside a call of this header.  They only take notes: no call back. */
+/* Called on the leader, never from inside a function of this header.  They must not call back into the controller. */
 struct controller_watch {
-    /* Its view may differ: the set, a report, a server.  After a takeover once for every volume. */
+    /* The volume's set_view may have changed.  After a change of leader, called once for every volume. */
     void (*touched)(void *arg, uint32_t volume_id);
-    /* The log has it. */
+    /* A role change was committed. */
     void (*changed)(void *arg, uint32_t volume_id, uint32_t location, enum replica_role from, enum replica_role to,
                     enum set_cause cause);
     void *arg;
 };
 
-/* After the Raft cluster and the topology.  DFS_ENOMEM. */
+/* Call after the Raft cluster and the topology are set up.  DFS_ENOMEM. */
 int controller_new(struct master_server *m, struct controller **out);
 /* After raft_cluster_stop(), when all calls have ended.  NULL is allowed. */
 void controller_free(struct controller *k);
@@ -45,35 +45,35 @@ void controller_free(struct controller *k);
 void controller_watch(struct controller *k, const struct controller_watch *w);
 /* The Raft cluster's view or state has changed. */
 void controller_update(struct controller *k);
-/* The server has come or gone. */
+/* The server has come up or gone down. */
 void controller_server_changed(struct controller *k, struct data_node *n);
 
-/* Whether this master leads, and the log has the level for sets.  All below is only for that time. */
+/* Whether this master is the leader, at FEATURE_SETS or later.  The functions below may be used only then. */
 bool controller_is_active(const struct controller *k);
-/* Whether it has looked at all that has happened, and no change is on its way. */
+/* Whether it has reviewed all touched volumes, and no change is in flight. */
 bool controller_is_idle(const struct controller *k);
-/* The place of a server's directory (an index into its uuids); 0: the log does not have it yet. */
+/* The location of a server's directory (an index into its uuids); 0 if it is not committed yet. */
 uint32_t controller_location(struct controller *k, const struct data_node *n, uint32_t dir);
-/* Whether the server attends and is heard, so that it can take a replica. */
+/* Whether the server has a live Attend stream, so that it can receive a replica. */
 bool controller_sees_live(const struct data_node *n);
-/* What its disks allow for background work; 0 = it has not said. */
+/* The bandwidth that its disks allow for background work; 0 = not reported. */
 uint64_t controller_background_bytes_per_s(const struct data_node *n);
 
-/* These return 0 when the change is on its way; the view shows what came of it.  DFS_ENOTFOUND: no such set or replica; DFS_EBUSY:
- * another change is on its way; DFS_EDENIED: it would not be safe; DFS_ENOSPC; DFS_ENOMEM. */
+/* These return 0 when the change is queued; set_view_get() later shows the result.  DFS_ENOTFOUND: no such set or replica;
+ * DFS_EBUSY: another change is in flight; DFS_EDENIED: it would not be safe; DFS_ENOSPC; DFS_ENOMEM. */
 
-/* FILL, also of a replica outside.  It needs a sure set, a full member and a target that are heard, and not
- * rules_forbid_backfill(). An unmanaged set becomes managed, and unmanaged again when one replica is all that it has and wants. */
+/* Starts a backfill, also of a replica outside the set.  Needs a confirmed set, a live full member, a live target, and not
+ * rules_forbid_backfill().  An unmanaged set becomes managed, and unmanaged again when it has and wants a single replica. */
 int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location);
-/* The replica steps down, goes OUT, and is quarantined.  A full member needs as many others as the replication asks for; a
- * backfilling one, or a replica outside, needs one.  Not for a legacy replica. */
+/* The replica steps down, goes OUT, and is quarantined.  To retire a full member, as many others must remain as the replication
+ * asks for; for a backfilling one or one outside the set, one suffices.  Not for a legacy replica. */
 int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location);
-/* Forgets an expected or backfilling replica, or a member of an unmanaged set that is away and not the last.  Its files stay. */
+/* Forgets an expected or backfilling replica, or an offline member of an unmanaged set that is not its last.  The files stay. */
 int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t location);
-/* Makes that replica, whose server is heard, a full member, and takes OUT all that are away.  DFS_EBUSY while they may hold a
- * lease; DFS_EDENIED when it is no full member and one of those is there. */
+/* Makes that replica, whose server must be live, a full member, and takes all offline members OUT.  DFS_EBUSY while they may
+ * hold a lease; DFS_EDENIED if it is not a full member and a full member is up. */
 int controller_accept(struct controller *k, uint32_t volume_id, uint32_t location);
-/* Takes a volume of which no replica is there for deleted. */
+/* Marks a volume as deleted when none of its replicas is available. */
 int controller_write_off(struct controller *k, uint32_t volume_id);
 
 #endif

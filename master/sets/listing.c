@@ -1,3 +1,4 @@
+/* Marks the replicas that lookups return, and writes the JSON of /vol/sets. */
 #include "master/sets/listing.h"
 
 #include <string.h>
@@ -48,7 +49,7 @@ void listing_judge(void *arg, struct topo_volume *v)
         return;
     wanted = fsm_replica_count(set.replication);
     for (const struct set_member *m = set.members; m < set.members + set.count && !(set.flags & SET_IS_DELETED); m++) {
-        if (m->role == ROLE_EXPECTED || ((set.flags & SET_IS_UNMANAGED) && members == wanted)) /* the latecomers get no writes */
+        if (m->role == ROLE_EXPECTED || ((set.flags & SET_IS_UNMANAGED) && members == wanted)) /* extra replicas get no writes */
             continue;
         members++;
         present += m->role == ROLE_FULL ? list_member(k, v, m->location) : takes_writes(k, m->location);
@@ -73,7 +74,7 @@ static bool has_fenced_member(struct controller *k, const struct set_record *set
     return false;
 }
 
-/* A member whose OUT is deferred serves nobody, so it is shown as expected.  "InSync" tells it from one that has missed writes. */
+/* A member whose OUT is deferred is not serving, so it is shown as expected.  "InSync" distinguishes it from a stale one. */
 static void put_roles(struct controller *k, const struct set_record *set, struct jsonw *w)
 {
     struct set_record shown = *set;

@@ -1,4 +1,5 @@
-/* What clients and operators are told of the sets, on every master, from what it has applied.  Runs on the master's loop. */
+/* Decides which replicas clients are told of, and writes /vol/sets.  Every master does this from its committed state.
+ * Runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_LISTING_H
 #define DFS_MASTER_SETS_LISTING_H
 
@@ -7,7 +8,7 @@
 
 struct controller;
 
-/* So many sets are listed at once. */
+/* The maximum number of sets in one response. */
 #define LISTING_SETS_MAX 100000u
 
 /* topology.judge; arg: the controller. */

@@ -1,30 +1,31 @@
+/* Tracks each member's generation and watermark, to detect a replica that was restored from a backup. */
 #include "master/sets/member_history.h"
 
-/* A cut reaches the disk with the next checkpoint, a minute later.  The one before it may be a month older, so what tells a backup
- * from a crash is how long the server has lived with a cut, not how far it has fallen back. */
+/* A watermark reaches the disk with the next checkpoint, a minute later, and the previous one may be a month older.  So a backup
+ * is told from a crash by how long the server has had a watermark, not by how far it has fallen back. */
 #define SAVED_AFTER_MS 300000u
 
-struct heard_cut {
+struct watermark {
     uint64_t ns, heard_ms;
 };
 
-struct past {
+struct member_history {
     uint32_t volume_id, generation;
     uint64_t saved_ns;
-    struct heard_cut next, last; /* the oldest that may not be saved yet, and the newest */
-    bool went_back;              /* kept, since it is sent the newest set, and a sole member agrees with itself */
+    struct watermark next, last; /* the oldest that may not be saved yet, and the newest */
+    bool regressed;              /* sticky: it is then sent the newest set, and a sole member agrees with itself */
     bool was_stopped;            /* in this generation, and stayed a member */
 };
 
-static void follow_cuts(struct past *p, struct heard_cut now)
+static void follow_watermarks(struct member_history *p, struct watermark now)
 {
     if (now.ns < p->last.ns) /* those were lost */
         p->next = p->last = now;
     if (now.heard_ms >= p->next.heard_ms + SAVED_AFTER_MS) {
-        uint64_t ripe_ns = now.heard_ms >= p->last.heard_ms + SAVED_AFTER_MS ? p->last.ns : p->next.ns;
+        uint64_t durable_ns = now.heard_ms >= p->last.heard_ms + SAVED_AFTER_MS ? p->last.ns : p->next.ns;
 
-        if (ripe_ns > p->saved_ns)
-            p->saved_ns = ripe_ns;
+        if (durable_ns > p->saved_ns)
+            p->saved_ns = durable_ns;
         p->next = now;
     }
     if (now.ns > p->last.ns)
@@ -36,11 +37,11 @@ void member_history_note(struct replica_note *c)
     const struct session *a = c->session;
     const struct replica_report *r = &c->report;
     struct controller *k = a->controller;
-    bool sound = r->state == DFS_PB__COPY_STATE__COPY_SOUND;
+    bool intact = r->state == DFS_PB__COPY_STATE__COPY_SOUND;
     struct set_record set;
-    struct past *p;
+    struct member_history *p;
 
-    c->known_good &= sound || r->state == DFS_PB__COPY_STATE__COPY_DIFFERS;
+    c->known_good &= intact || r->state == DFS_PB__COPY_STATE__COPY_DIFFERS;
     if (!k->rules || c->dir >= a->location_count || !fsm_sets_find(&k->fsm->sets, c->volume_id, &set))
         return;
     if ((set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) || set_record_role(&set, a->locations[c->dir]) != ROLE_FULL) {
@@ -50,14 +51,14 @@ void member_history_note(struct replica_note *c)
     p = id_table_get(&soft_state_location(k, a->locations[c->dir])->histories, c->volume_id, sizeof *p);
     if (p == NULL)
         return;
-    p->went_back |= (r->generation != 0 && r->generation < p->generation) || (sound && r->agreed_ns < p->saved_ns);
+    p->regressed |= (r->generation != 0 && r->generation < p->generation) || (intact && r->agreed_ns < p->saved_ns);
     p->was_stopped &= r->generation == p->generation;
     p->generation = r->generation;
-    if (sound && r->generation == set.generation && set_record_count(&set, ROLE_FULL) > 1) { /* compared with its peers */
-        p->went_back = false;
+    if (intact && r->generation == set.generation && set_record_count(&set, ROLE_FULL) > 1) { /* compared with its peers */
+        p->regressed = false;
         p->saved_ns = min_u64(p->saved_ns, r->agreed_ns);
     }
-    follow_cuts(p, (struct heard_cut){r->agreed_ns, a->heartbeat_ms});
+    follow_watermarks(p, (struct watermark){r->agreed_ns, a->heartbeat_ms});
 }
 
 void member_history_mark_known_good(const struct set_view *s)
@@ -72,14 +73,14 @@ void member_history_mark_known_good(const struct set_view *s)
 
 bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c)
 {
-    const struct past *p = id_table_find(&soft_state_location(k, c->location)->histories, volume_id);
+    const struct member_history *p = id_table_find(&soft_state_location(k, c->location)->histories, volume_id);
 
-    return p != NULL && c->reported && (p->went_back || (c->replica != NULL && c->report->agreed_ns < p->saved_ns));
+    return p != NULL && c->reported && (p->regressed || (c->replica != NULL && c->report->agreed_ns < p->saved_ns));
 }
 
 void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    struct past *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+    struct member_history *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
 
     if (p != NULL)
         p->was_stopped = true;
@@ -87,7 +88,7 @@ void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t
 
 bool member_history_was_stopped(struct controller *k, uint32_t volume_id, uint32_t location)
 {
-    const struct past *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+    const struct member_history *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
 
     return p != NULL && p->was_stopped;
 }

@@ -1,21 +1,21 @@
-/* How far each full member of a managed set has got, as this leader has heard it.  That outlasts the server's stream, so a replica
- * that returns from a backup is known for one.  Internal to this directory; runs on the master's loop. */
+/* Remembers how far each full member of a managed set had got, as reported to this leader.  That outlasts the server's stream,
+ * so a replica that was restored from a backup is recognized.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_MEMBER_HISTORY_H
 #define DFS_MASTER_SETS_MEMBER_HISTORY_H
 
 #include "master/sets/soft_state.h"
 
-/* With each report, and once more when its stream ends.  Without memory nothing is noted. */
+/* Call with each report, and once more when its stream ends.  If out of memory, nothing is recorded. */
 void member_history_note(struct replica_note *c);
-/* With each review.  A witness was sound while all members were full, and has been open and heard ever since.  So it has all that
- * was acknowledged to those who have left. */
+/* Call with each review.  A known-good replica was intact while all members were full, and has been open and live ever since, so
+ * it has every write that was acknowledged by the members that have left. */
 void member_history_mark_known_good(const struct set_view *s);
 /* Whether the replica has less than it once had on its disk, and has not been compared since. */
 bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c);
 /* The member's server has stopped, and its OUT is deferred.  The note lasts until the member reports another generation. */
 void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t location);
 bool member_history_was_stopped(struct controller *k, uint32_t volume_id, uint32_t location);
-/* The replica is taken as it is. */
+/* Drops the history, so the replica is accepted as it is. */
 void member_history_forget(struct controller *k, uint32_t volume_id, uint32_t location);
 
 #endif

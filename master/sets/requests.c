@@ -1,4 +1,4 @@
-/* What others ask of the controller: see controller.h. */
+/* The controller's public queries, and the changes that the planner and operators request. */
 #include "master/sets/changes.h"
 #include "master/sets/controller.h"
 #include "master/sets/member_history.h"
@@ -30,7 +30,7 @@ uint64_t controller_background_bytes_per_s(const struct data_node *n)
     return n->session != NULL ? n->session->background_bytes_per_s : 0;
 }
 
-static int survey_idle(struct controller *k, uint32_t volume_id, struct set_view *s)
+static int get_idle_view(struct controller *k, uint32_t volume_id, struct set_view *s)
 {
     CHECK(k->rules);
     return !set_view_get(k, volume_id, s) ? DFS_ENOTFOUND : s->changing ? DFS_EBUSY : 0;
@@ -41,14 +41,14 @@ static int ask(struct controller *k, uint32_t volume_id, uint32_t location,
 {
     struct set_view s;
     struct decision v;
-    int rc = survey_idle(k, volume_id, &s);
+    int rc = get_idle_view(k, volume_id, &s);
 
     if (rc == 0)
         rc = rule(&s, location, &v);
     return rc == 0 && v.changes ? changes_add(k, &s, &v) : rc;
 }
 
-/* A server has one volume of a number, in whichever directory. */
+/* A server can have only one replica of a volume, in whichever directory. */
 static bool can_take(const struct session *a, const struct set_view *s, uint32_t location)
 {
     if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)
@@ -62,7 +62,7 @@ static bool can_take(const struct session *a, const struct set_view *s, uint32_t
 int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location)
 {
     struct set_view s;
-    int rc = location != 0 && location <= k->fsm->location_count ? survey_idle(k, volume_id, &s) : DFS_ENOTFOUND;
+    int rc = location != 0 && location <= k->fsm->location_count ? get_idle_view(k, volume_id, &s) : DFS_ENOTFOUND;
 
     if (rc != 0)
         return rc;
@@ -101,7 +101,7 @@ int controller_write_off(struct controller *k, uint32_t volume_id)
 {
     struct set_view s;
     struct decision v;
-    int rc = survey_idle(k, volume_id, &s);
+    int rc = get_idle_view(k, volume_id, &s);
 
     if (rc == 0)
         rc = rules_write_off(&s, &v);

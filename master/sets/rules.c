@@ -1,7 +1,7 @@
-/* Invariants, checked in conclude():
+/* The rules that derive a volume's next replica set.  Invariants, checked in conclude():
  * - A set that is not deleted has a full member.
  * - A full member leaves a managed set only when it has stepped down or no lease covers it.
- * - A replica becomes a full member of a managed set only when it was filled in this very generation, or by an operator's hand. */
+ * - A replica becomes a full member of a managed set only when it was backfilled in this generation, or an operator accepts it. */
 #include "master/sets/rules.h"
 
 #include <string.h>
@@ -64,7 +64,7 @@ static bool is_named(const struct set_view *s, const struct replica_view *c)
     return c->replica != NULL && topo_volume_names(s->volume, c->node);
 }
 
-/* For a replica that cannot be filled.  Each put, overwrite and delete that it has missed shows in one of these numbers. */
+/* For a replica that cannot be backfilled.  Every put, overwrite and delete that it has missed shows in one of these counts. */
 static bool is_even(const struct set_view *s, const struct replica_view *c)
 {
     FOREACH_REPLICA (o, s)
@@ -84,7 +84,7 @@ static bool may_retire(const struct set_view *s, const struct replica_view *c)
     return others >= (c->role == ROLE_FULL ? s->wanted : 1);
 }
 
-/* ---- verdicts ---- */
+/* ---- decisions ---- */
 
 static void begin(const struct set_view *s, struct decision *v)
 {
@@ -142,8 +142,8 @@ static void conclude(const struct set_view *s, struct decision *v)
         check_managed(s, v);
 }
 
-/* It may be the only one with files that a backup lacks.  While it is expected the members keep their tombstones, so its fill can
- * tell those files from deleted ones.  The set must keep room for a backfilling replica. */
+/* The replica may be the only one with files that a backup lacks.  While it is expected, the members keep their tombstones, so
+ * its backfill can tell those files from deleted ones.  The set must keep room for a backfilling replica. */
 static bool may_know_more(const struct set_view *s, const struct replica_view *c)
 {
     if (!s->unverified || c->retiring || c->draining || c->dir_gone || s->set.count == FSM_MEMBERS_MAX)
@@ -151,7 +151,7 @@ static bool may_know_more(const struct set_view *s, const struct replica_view *c
     return !c->heard || (is_of_use(c) && !c->legacy && !c->elsewhere && (c->reported || !c->missing));
 }
 
-static void stop_awaiting(const struct set_view *s, struct decision *v)
+static void stop_expecting(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
         if (role_now(v, c) == ROLE_EXPECTED && !may_know_more(s, c))
@@ -160,8 +160,8 @@ static void stop_awaiting(const struct set_view *s, struct decision *v)
 
 /* ---- unmanaged sets ---- */
 
-/* Replicas that clients are not told of have got no writes. */
-static void tighten(const struct set_view *s, struct decision *v)
+/* Makes the set managed.  Unlisted replicas have missed writes, so they leave it. */
+static void make_managed(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
         if (role_now(v, c) == ROLE_FULL && !(holds(c) && is_named(s, c)))
@@ -184,7 +184,7 @@ bool rules_forbid_backfill(const struct set_view *s)
     return (s->set.flags & SET_IS_UNMANAGED) && unknown && sources + 1 < s->wanted;
 }
 
-/* Whether it has a source, and can be managed. */
+/* Whether the set has a source for a backfill, and can become managed. */
 static bool accepts_backfill(const struct set_view *s)
 {
     uint32_t sources = 0;
@@ -200,23 +200,23 @@ static bool accepts_backfill(const struct set_view *s)
     return sources > 0 && !(s->set.flags & SET_IS_UNCONFIRMED) && !rules_forbid_backfill(s);
 }
 
-static bool tighten_for_brought(const struct set_view *s, struct decision *v)
+static bool manage_for_brought(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s) {
         if (c->report->state != STATE(BROUGHT) || !holds(c) || c->retiring || is_named(s, c) || !accepts_backfill(s))
             continue;
         put(s, v, c, ROLE_BACKFILLING, CAUSE_BROUGHT);
-        tighten(s, v);
+        make_managed(s, v);
         return true;
     }
     return false;
 }
 
-static bool may_tighten(const struct set_view *s, const struct decision *v)
+static bool may_manage(const struct set_view *s, const struct decision *v)
 {
     uint32_t named = 0;
 
-    /* Where the set says which replicas are named, that has to follow first. */
+    /* If the set determines which replicas are listed, the listing has to catch up with it first. */
     if (s->wanted == 1 || v->again || s->volume == NULL || (s->volume->by_set && differ(&s->set, &v->set)))
         return false;
     FOREACH_REPLICA (c, s) {
@@ -229,13 +229,13 @@ static bool may_tighten(const struct set_view *s, const struct decision *v)
     return named >= (v->set.flags & SET_WAS_MANAGED ? 1 : s->wanted);
 }
 
-/* A replica that has been out of a managed set may have missed deletes.  None is taken while an unmanaged set lacks a replica, so
- * once the numbers of its peer are fresh, they tell. */
+/* A replica that has been out of a managed set may have missed deletes.  An under-replicated unmanaged set accepts no deletes,
+ * so once its peer's counts are fresh, comparing them settles that. */
 static bool may_join(const struct set_view *s, struct decision *v, const struct replica_view *c)
 {
     if (!(v->set.flags & SET_WAS_MANAGED) || (c->role == ROLE_OUTSIDE && c->brought))
         return true;
-    if (s->wanted == 1) /* carried there by hand */
+    if (s->wanted == 1) /* moved there manually */
         return c->report->generation == 0 && s->set.count == 1 && (s->replicas[0].missing || s->replicas[0].dir_gone);
     if (count_staying(s) >= s->wanted || !is_even(s, c))
         return false;
@@ -243,7 +243,7 @@ static bool may_join(const struct set_view *s, struct decision *v, const struct 
     return c->settled;
 }
 
-/* A legacy server does not say why a volume has gone, and nobody says so of one that expired while there was no leader. */
+/* A legacy server does not say why a volume is gone, and nobody reports one that expired while there was no leader. */
 static bool went_on_purpose(const struct set_view *s, const struct replica_view *c)
 {
     if (set_record_count(&s->set, ROLE_EXPECTED) > 0) /* a guess must not cost that replica */
@@ -251,8 +251,9 @@ static bool went_on_purpose(const struct set_view *s, const struct replica_view 
     return is_deleted(c) || (c->missing && (c->legacy || (s->expires && !(s->set.flags & SET_IS_PUBLISHED))));
 }
 
-/* One that is only away may be the newest, unless every write has needed a peer that is here.  A latecomer has missed writes,
- * and is no reason to give it up.  Nor may it wait for a place that comes free, unless an operator is moving a replica to it. */
+/* An offline member may be the newest, unless every write needed a peer that is up.  An extra replica has missed writes, so it
+ * does not replace that member.  Nor may it stay to take a position that becomes free, unless an operator is moving a replica to
+ * it. */
 static bool is_replaced(const struct set_view *s, const struct replica_view *c, uint32_t holding)
 {
     bool passed_over = c->replica != NULL && !is_named(s, c) && !c->brought;
@@ -280,9 +281,9 @@ static bool has_one_too_many(const struct set_view *s, const struct decision *v)
     return count > s->wanted;
 }
 
-/* With a member too many, the set must say which ones get the writes: those stand first, and the servers hear of no others.  Else
- * each leader would take the ones that it hears first. */
-static void tell_unmanaged(const struct set_view *s, struct decision *v)
+/* With an extra member, the set must say which ones get the writes: those come first, and the servers are told of no others.
+ * Otherwise each leader would pick the ones that register first. */
+static void publish_unmanaged(const struct set_view *s, struct decision *v)
 {
     uint32_t named = 0;
     bool ours = false, brought = false, known = true;
@@ -298,7 +299,7 @@ static void tell_unmanaged(const struct set_view *s, struct decision *v)
         brought |= c->role != ROLE_FULL && holds(c) && (c->brought || c->replica->came_late); /* the report may lag */
         known &= holds(c) && !c->replica->outdated;
     }
-    /* With no member here, the one that was brought is nobody's replica, and may be an old one. */
+    /* With no member up, the manually copied replica has no known source, and may be stale. */
     if (!ours || !(named >= s->wanted ? brought || known : brought && count_staying(s) > 0))
         return;
     FOREACH_REPLICA (c, s)
@@ -310,8 +311,8 @@ static void tell_unmanaged(const struct set_view *s, struct decision *v)
     set_flag(v, SET_WAS_MANAGED, true);
 }
 
-/* Only the first members are listed.  One that joins a set that is still short has missed nothing, and may soon be the last
- * replica: it goes before those who are absent.  A latecomer must not move up with it. */
+/* Only the first members are listed.  A replica that joins an under-replicated set has missed nothing, and may soon be the last
+ * one, so it goes before the absent members.  An extra replica must not move up with it. */
 static void list_the_joiners(const struct set_view *s, struct decision *v)
 {
     bool joined = false;
@@ -342,30 +343,30 @@ static void follow_heartbeats(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_OUTSIDE, CAUSE_DISCOVERED);
     }
     if (holding >= s->wanted)
-        stop_awaiting(s, v);
+        stop_expecting(s, v);
     else if (v->set.flags & SET_WAS_MANAGED)
         list_the_joiners(s, v);
 }
 
 static void judge_unmanaged(const struct set_view *s, struct decision *v)
 {
-    if (s->partial || tighten_for_brought(s, v))
+    if (s->partial || manage_for_brought(s, v))
         return;
     follow_heartbeats(s, v);
     if (set_record_count(&v->set, ROLE_FULL) == 0)
         set_flag(v, SET_IS_DELETED, true);
-    else if (may_tighten(s, v))
-        tighten(s, v);
+    else if (may_manage(s, v))
+        make_managed(s, v);
     else if (s->wanted > 1)
-        tell_unmanaged(s, v);
+        publish_unmanaged(s, v);
 }
 
-static void found(const struct set_view *s, struct decision *v)
+static void create_set(const struct set_view *s, struct decision *v)
 {
     uint32_t holding = 0;
 
     FOREACH_REPLICA (c, s) {
-        if (!c->heard && !c->fenced) /* it may be about to tell of a set */
+        if (!c->heard && !c->fenced) /* it may be about to report a set */
             return;
         holding += holds(c);
     }
@@ -385,7 +386,7 @@ static bool was_put_there(const struct replica_view *c)
     return c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought);
 }
 
-/* A replica that neither the set nor its own server knows as a former member was put there since, and is a volume again. */
+/* A replica that neither the set nor its own server knows as a former member was added since, and revives the volume. */
 static void judge_deleted(const struct set_view *s, struct decision *v)
 {
     bool remains = s->set.count > 0, is_back = false;
@@ -396,7 +397,7 @@ static void judge_deleted(const struct set_view *s, struct decision *v)
         if (was_put_there(c))
             continue;
         remains = true;
-        if (is_back && !c->heard && (c->draining || c->dir_gone)) /* it will never give its files up */
+        if (is_back && !c->heard && (c->draining || c->dir_gone)) /* it will never delete its files */
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
         if (!c->heard)
             continue;
@@ -407,7 +408,7 @@ static void judge_deleted(const struct set_view *s, struct decision *v)
                 c->role != ROLE_OUTSIDE && (s->set.flags & SET_IS_DROPPED) ? ORDER(DROP) : ORDER(SET_ASIDE);
     }
     if (!remains)
-        found(s, v);
+        create_set(s, v);
 }
 
 /* ---- managed sets ---- */
@@ -496,7 +497,7 @@ static bool is_at_a_member(const struct set_view *s, const struct replica_view *
     return false;
 }
 
-/* Heartbeats do not name a replica that is half filled. */
+/* Heartbeats do not list a partly backfilled replica. */
 static bool can_be_backfilled(const struct set_view *s, const struct replica_view *c)
 {
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
@@ -519,12 +520,12 @@ static void judge_members(const struct set_view *s, struct decision *v, uint32_t
     FOREACH_REPLICA (c, s) /* a backup that was taken during its stop is then known by the older generation */
         v->changes |= c->returned && stays(s, c) && says(s, c, STATE(SOUND));
     if (staying >= s->wanted)
-        stop_awaiting(s, v);
+        stop_expecting(s, v);
     if (s->wanted == 1 && v->set.count == 1)
         set_flag(v, SET_IS_UNMANAGED, true);
 }
 
-/* SeaweedFS's shell deletes the source of a move when its own replica is made, and does not wait for IN. */
+/* SeaweedFS's shell deletes the source of a move as soon as its copy is made, and does not wait for IN. */
 static void delete_or_reassign(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
@@ -553,8 +554,8 @@ static void take_out_after_the_end(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_EXPECTED, CAUSE_LOST);
 }
 
-/* Nobody goes OUT.  A new generation ends resignations, but not for a replica that may be older than a peer that is away.
- * A member that has stepped down only because its disk hung has missed no write, and need not wait for the others. */
+/* No member goes OUT.  A new generation reinstates those that stepped down, unless one may be older than an offline peer.  A
+ * member that stepped down only because its disk hung has missed no write, and need not wait for the others. */
 static void judge_no_live_member(const struct set_view *s, struct decision *v)
 {
     uint32_t full = set_record_count(&s->set, ROLE_FULL), deleted = 0, stepped_down = 0;
@@ -562,7 +563,7 @@ static void judge_no_live_member(const struct set_view *s, struct decision *v)
     FOREACH_REPLICA (c, s) {
         bool waits = c->role == ROLE_FULL && c->heard && says(s, c, STATE(RESIGNED)) && !c->restored;
 
-        if (c->restored && full == 1) /* beside another full member it stays unchecked */
+        if (c->restored && full == 1) /* beside another full member it stays unverified */
             v->orders[c - s->replicas] = ORDER(RESIGN);
         deleted += c->role == ROLE_FULL && is_deleted(c);
         stepped_down += waits;
@@ -590,7 +591,7 @@ static void judge_managed(const struct set_view *s, struct decision *v)
     take_out_after_the_end(s, v);
 }
 
-/* ---- all of them ---- */
+/* ---- all sets ---- */
 
 static void order_retirements(const struct set_view *s, struct decision *v)
 {
@@ -609,7 +610,7 @@ bool rules_is_ahead(const struct set_view *s, uint32_t generation)
     return generation > (s->set.flags & SET_IS_PUBLISHED ? s->set.generation : 0) && !(s->set.flags & SET_IS_DROPPED);
 }
 
-/* Whether a replica is ahead.  It is asked once the heartbeats have shown that it is a replica of this volume, and what that is. */
+/* Whether a replica has a newer set than the log.  It is asked for that set once heartbeats have identified its volume. */
 static bool ask_those_ahead(const struct set_view *s, struct decision *v)
 {
     bool any = false;
@@ -630,7 +631,7 @@ void rules_judge(const struct set_view *s, struct decision *out)
     if (ask_those_ahead(s, out))
         return;
     if (s->set.generation == 0) {
-        found(s, out);
+        create_set(s, out);
     } else if (s->set.flags & SET_IS_DELETED) {
         judge_deleted(s, out);
     } else if (s->set.flags & SET_IS_UNCONFIRMED) {
@@ -654,7 +655,7 @@ void rules_adopt(const struct set_view *s, const struct set_record *told, struct
     FOREACH_REPLICA (c, s) /* servers do not keep who is expected */
         if (role_now(out, c) == ROLE_OUTSIDE && (c->role != ROLE_OUTSIDE || c->report->generation != 0))
             set_record_put(&out->set, c->location, ROLE_EXPECTED);
-    if (told->generation <= s->set.generation) /* ours was never told */
+    if (told->generation <= s->set.generation) /* ours was never published */
         out->set.generation = s->set.generation + 1;
     set_flag(out, SET_IS_PUBLISHED | SET_WAS_MANAGED, true);
     set_flag(out, SET_IS_UNCONFIRMED, !unmanaged);
@@ -663,7 +664,7 @@ void rules_adopt(const struct set_view *s, const struct set_record *told, struct
     out->changes = out->set.generation > s->set.generation && set_record_is_valid(&out->set);
 }
 
-/* ---- what is asked for ---- */
+/* ---- requested changes ---- */
 
 int rules_backfill(const struct set_view *s, uint32_t location, struct decision *out)
 {
@@ -673,7 +674,7 @@ int rules_backfill(const struct set_view *s, uint32_t location, struct decision 
         return DFS_EDENIED;
     begin(s, out);
     if (s->set.flags & SET_IS_UNMANAGED)
-        tighten(s, out);
+        make_managed(s, out);
     if (set_record_role(&out->set, location) <= ROLE_BACKFILLING)
         return DFS_EDENIED;
     if (!set_record_put(&out->set, location, ROLE_BACKFILLING))
@@ -701,7 +702,7 @@ int rules_retire(const struct set_view *s, uint32_t location, struct decision *o
     if (!(s->set.flags & SET_WAS_MANAGED)) { /* from now on the set says which replicas count, and servers are told */
         if (count_staying(s) < s->set.count)
             return DFS_EDENIED;
-        tighten(s, out);
+        make_managed(s, out);
         set_flag(out, SET_IS_UNMANAGED, true);
         if (set_record_count(&out->set, ROLE_FULL) == 0)
             return DFS_EDENIED;

@@ -1,3 +1,4 @@
+/* Serves Attend and GetSets: takes in the servers' reports, and pings servers that their peers call unresponsive. */
 #include "master/sets/session.h"
 
 #include <string.h>
@@ -21,7 +22,7 @@ static struct controller *controller_of(struct grpc_call *call)
 
 /* ---- whether it gets new data ---- */
 
-static void review_membership(struct session *a)
+static void review_server(struct session *a)
 {
     struct data_node *n = a->node;
     const char *why = a->leaving && a->controller->rules ? "on a server that stops"
@@ -45,14 +46,14 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
 
     (void)message;
     (void)response;
-    if (!a->pinged) /* it was dismissed meanwhile */
+    if (!a->pinged) /* the session was reset meanwhile */
         return;
     if (silent != a->silent)
         log_at(silent ? LOG_WARNING : LOG_INFO, "volume server %s %s", a->node->url,
                silent ? "responds neither to a peer nor to this master" : "responds again");
     a->pinged = false;
     a->silent = silent;
-    review_membership(a);
+    review_server(a);
     updates_wake(a);
 }
 
@@ -64,7 +65,7 @@ static void ping(struct session *a)
         return;
     a->pinged = data_node_call(a->node, a->controller->loop, "/volume_server_pb.VolumeServer/Ping", &req.base,
                                &volume_server_pb__ping_response__descriptor, PING_MS, on_pinged, a) == 0;
-    review_membership(a);
+    review_server(a);
 }
 
 void session_tick(struct session *a, uint64_t paused_ms)
@@ -76,7 +77,7 @@ void session_tick(struct session *a, uint64_t paused_ms)
         updates_wake(a);
 }
 
-/* ---- coming and going ---- */
+/* ---- start and end of a session ---- */
 
 bool session_bind(struct session *a)
 {
@@ -95,7 +96,7 @@ bool session_bind(struct session *a)
     }
     while (a->location_count < count)
         soft_state_location(k, a->locations[a->location_count++])->owner = a;
-    review_membership(a);
+    review_server(a);
     updates_add_server(a);
     updates_wake(a);
     return true;
@@ -136,7 +137,7 @@ void session_reset(struct session *a, const char *why)
         soft_state_check_location(a->controller, a->locations[i]);
     }
     a->leaving = a->pinged = a->silent = false;
-    review_membership(a);
+    review_server(a);
 }
 
 static struct session *session_at(struct controller *k, const char *url)
@@ -164,7 +165,7 @@ static struct session *admit(struct controller *k, struct grpc_call *call, const
 
 /* ---- sets that the log does not know ---- */
 
-/* DFS_EAGAIN: a place is being entered; DFS_EINVAL. */
+/* DFS_EAGAIN: a location is not committed yet; DFS_EINVAL. */
 static int take_members(struct controller *k, const DfsPb__SetBeat *b, const DfsPb__ReplicaSet *told, struct set_record *out)
 {
     int rc = 0;
@@ -243,7 +244,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetBeat *b)
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_copies; i++)
         take_report(a, b->copies[i]);
-    review_membership(a);
+    review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)
         adopt(a, b, b->sets[i]);
     for (size_t i = 0; a->controller->rules && i < b->n_silent; i++) {

@@ -1,4 +1,4 @@
-/* The service dfs_pb.Sets (net/pb/sets.proto), and how the leader stands with each server.  Runs on the master's loop. */
+/* The service dfs_pb.Sets (net/pb/sets.proto), and the leader's session with each volume server.  Runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_SESSION_H
 #define DFS_MASTER_SETS_SESSION_H
 
@@ -10,11 +10,11 @@ struct session;
 
 extern const struct grpc_call_ops attend_ops, get_sets_ops;
 
-/* Gives a server that is up its places; false while the log does not have them all. */
+/* Binds a server that is up to its locations; false while they are not all committed. */
 bool session_bind(struct session *a);
-/* Ends its stream, and forgets what it has said and where its directories are. */
+/* Ends its stream, and forgets its reports and its locations. */
 void session_reset(struct session *a, const char *why);
-/* Each CONTROLLER_TICK_MS.  paused_ms: for how long this process has just stood still. */
+/* Call every CONTROLLER_TICK_MS.  paused_ms: how long this process has just been stalled. */
 void session_tick(struct session *a, uint64_t paused_ms);
 
 #endif

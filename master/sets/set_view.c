@@ -1,3 +1,4 @@
+/* Builds the view of one volume from the committed set, the topology and the servers' reports. */
 #include "master/sets/set_view.h"
 
 #include "master/master.h"
@@ -5,8 +6,8 @@
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
 
-/* The place of the server's replica; 0 = not known. */
-static uint32_t place_of(const struct session *a, const struct replica_note *note, const struct replica *r)
+/* The location of the server's replica; 0 = not known. */
+static uint32_t location_of(const struct session *a, const struct replica_note *note, const struct replica *r)
 {
     if (a == NULL || a->location_count == 0)
         return 0;
@@ -17,11 +18,11 @@ static uint32_t place_of(const struct session *a, const struct replica_note *not
     return a->location_count == 1 ? a->locations[0] : 0;
 }
 
-static void add_what_it_says(struct set_view *s, struct replica_view *c, const struct session *a)
+static void add_reports(struct set_view *s, struct replica_view *c, const struct session *a)
 {
     const struct replica_note *note = soft_state_find(a, s->set.volume_id);
     const struct replica *r = s->volume != NULL ? topo_volume_replica(s->volume, a->node) : NULL;
-    uint32_t location = place_of(a, note, r);
+    uint32_t location = location_of(a, note, r);
 
     c->node = a->node;
     c->reports_needs_out = a->reports_needs_out;
@@ -67,7 +68,7 @@ static void add_replica(struct controller *k, struct set_view *s, uint32_t locat
     if (!c->heard)
         c->away_ms = p->state & LOCATION_HEARD ? loop_now_ms(k->loop) : p->away_ms;
     if (p->owner != NULL)
-        add_what_it_says(s, c, p->owner);
+        add_reports(s, c, p->owner);
 }
 
 const struct replica_view *set_view_replica(const struct set_view *s, uint32_t location)
@@ -102,14 +103,14 @@ static void add_those_outside(struct controller *k, struct set_view *s)
         const struct replica *r = &s->volume->replicas[i];
         const struct session *a = r->node->session;
 
-        add_if_outside(k, s, place_of(a, a != NULL ? soft_state_find(a, id) : NULL, r));
+        add_if_outside(k, s, location_of(a, a != NULL ? soft_state_find(a, id) : NULL, r));
     }
     for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
         if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
-            add_if_outside(k, s, place_of(c->session, c, NULL));
+            add_if_outside(k, s, location_of(c->session, c, NULL));
 }
 
-/* What the volume is, its full members say; without a set, any replica. */
+/* The volume's properties come from its full members; without a set, from any replica. */
 static bool is_described(const struct set_view *s)
 {
     FOREACH_REPLICA (c, s)
@@ -127,7 +128,7 @@ static void describe(struct set_view *s)
     s->expires = ttl_to_u32(l->ttl) != 0;
 }
 
-/* Another volume has its number: none of its replicas is ours to fill, to quarantined or to drop. */
+/* Another volume has the same id, so none of its replicas may be backfilled, quarantined or dropped for this set. */
 static void disown(struct set_view *s)
 {
     s->volume = NULL;
@@ -137,7 +138,7 @@ static void disown(struct set_view *s)
     }
 }
 
-/* A peer that is here gives a backup what it lacks: a full one by the check, an expected one by its fill. */
+/* A peer that is up repairs a restored replica: a full member through the comparison, an expected one through its backfill. */
 static void mark_restored(struct controller *k, struct set_view *s)
 {
     bool full_away = false, other_away = false, other_here = false;

@@ -1,5 +1,5 @@
-/* All that the leader knows of one volume at one moment: its set, and each replica, member or not.  Pointers in it are good for the
- * present step of the master's loop. */
+/* Everything that the leader knows about one volume at one moment: its set, and each replica, member or not.  Pointers in it are
+ * valid for the current step of the master's loop. */
 #ifndef DFS_MASTER_SETS_SET_VIEW_H
 #define DFS_MASTER_SETS_SET_VIEW_H
 
@@ -27,40 +27,41 @@ struct replica_report {
 struct replica_view {
     uint32_t location;
     enum replica_role role;
-    const char *url;                  /* of its server, or where that was last */
+    const char *url;                  /* of its server, current or last known */
     struct data_node *node;           /* that has the directory and is up; or NULL */
-    const struct replica *replica;    /* what heartbeats say of the replica; NULL: they do not name it */
-    const struct replica_report *report; /* never NULL; zeros when its server has said nothing, or is away */
-    uint64_t away_ms;                 /* loop time since which its server is not heard, the takeover at the earliest; 0 = heard */
-    bool heard;                       /* its server is up, answers, has told all its sets, and is not about to stop */
-    bool legacy;                      /* its server is up and names no generations */
-    bool missing;                     /* its server has named all its volumes, and not this one */
+    const struct replica *replica;    /* from the heartbeats; NULL if they do not list it */
+    const struct replica_report *report; /* never NULL; zeros if its server is offline or has not reported it */
+    uint64_t away_ms;                    /* loop time since its server is not live, at the earliest when this leader took over; 0 =
+                                          * live */
+    bool heard;                          /* live: its server is up, responds, has reported all its sets, and is not stopping */
+    bool legacy;                         /* its server is up and does not support generations */
+    bool missing;                        /* its server has listed all its volumes, and not this one */
     bool dir_gone;                    /* a server is up at its address, without that directory */
     bool draining;
     bool retiring;                    /* controller_retire() is under way */
-    bool brought;                     /* by an operator's VolumeCopy */
+    bool brought;                     /* created by an operator's VolumeCopy */
     bool reported;
     bool elsewhere;                   /* its server has the volume in another directory */
     bool settled;                     /* its server has been up for more than a heartbeat interval */
-    bool fenced;                      /* its server is lost or stops, and no lease covers it any more */
-    bool stopped;                     /* forfeit because its server is down or stops, not because it hangs */
+    bool fenced;                      /* its server is lost or stopping, and holds no lease any more */
+    bool stopped;                     /* fenced because its server is down or stopping, not because it hangs */
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
-    bool restored;                    /* a full member that is older than it was, while all who may have the rest are away */
+    bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */
 };
 
 struct set_view {
     struct set_record set;      /* generation 0: the log has none */
-    struct topo_volume *volume; /* NULL: no heartbeat names it */
+    struct topo_volume *volume; /* NULL: no heartbeat lists it */
     uint64_t collection;        /* these three: as its full members have them now, else as in the set */
     uint8_t replication;
     bool expires;
     bool being_made;            /* its plan is open */
     uint32_t wanted;            /* replicas, by its replication */
-    bool changing;              /* a change of the set is on its way into the log */
+    bool changing;              /* a change of the set is in flight */
     bool partial;               /* a replica is left out: its directory is not known yet */
-    bool unverified;            /* no full member is a witness (member_history.h): all of them may stem from a backup */
+    bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */
     uint32_t count;
     struct replica_view replicas[VIEW_REPLICAS_MAX]; /* set.members in their order, then those outside */
 };
@@ -72,12 +73,12 @@ static inline bool replica_report_says_gone(const struct replica_report *r)
     return r->state == DFS_PB__COPY_STATE__COPY_ABSENT || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
 }
 
-/* The replica at that place, or NULL. */
+/* The replica at that location, or NULL. */
 const struct replica_view *set_view_replica(const struct set_view *s, uint32_t location);
-/* Its ttl is over: every full member still has it, and names it no more.  They remove it some minutes later. */
+/* Whether its ttl is over: every full member still has it, but no longer lists it.  They remove it some minutes later. */
 bool set_view_has_expired(const struct set_view *s);
-/* Only while controller_is_active().  False: the volume has no set, or was deleted; *out is filled all the same.  To meet all
- * volumes, go through the log with fsm_sets_next(). */
+/* Only while controller_is_active().  Returns false if the volume has no set or was deleted; *out is filled in anyway.  To visit
+ * all volumes, iterate with fsm_sets_next(). */
 bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* The leader's tables of touched volumes, replica reports and location states. */
 #include "master/sets/soft_state.h"
 
 #include <stdlib.h>
@@ -8,7 +9,7 @@
 #include "needle/order.h"
 
 #define WHY_BYTES_MAX 300u
-#define COPIES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
+#define REPLICA_NOTES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
 #define BLOCK_IDS 32u
 
 struct touched_block {
@@ -115,7 +116,7 @@ void soft_state_defer(struct controller *k, uint32_t volume_id)
     k->short_of_memory |= !v->put_off;
 }
 
-/* The newest first: a new volume does not wait behind the million of a takeover. */
+/* Newest first, so that a new volume does not wait behind the million that a new leader touches. */
 uint32_t soft_state_take_touched(struct controller *k)
 {
     struct touched_block *b;
@@ -168,7 +169,7 @@ struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id
 
 static struct replica_note *new_replica(struct session *a, uint32_t volume_id)
 {
-    struct volume_note *v = a->controller->replica_count < COPIES_MAX ? soft_state_volume(a->controller, volume_id) : NULL;
+    struct volume_note *v = a->controller->replica_count < REPLICA_NOTES_MAX ? soft_state_volume(a->controller, volume_id) : NULL;
     struct replica_note *c = v != NULL ? malloc(sizeof *c) : NULL;
 
     if (c == NULL)
@@ -234,7 +235,7 @@ void soft_state_forget(struct replica_note *c)
     free(c);
 }
 
-/* ---- places ---- */
+/* ---- locations ---- */
 
 struct location_note *soft_state_location(struct controller *k, uint32_t location)
 {
@@ -245,7 +246,7 @@ struct location_note *soft_state_location(struct controller *k, uint32_t locatio
     return &k->location_notes[location - 1];
 }
 
-/* Silence is measured up to the last tick, which forgives the time that this process stood still. */
+/* Silence is measured up to the last tick, which discounts any time that this process was stalled. */
 bool controller_sees_live(const struct data_node *n)
 {
     const struct session *a = n->session;

@@ -1,5 +1,5 @@
-/* What the leader notes beside the log: of servers, places, replicas, and volumes that are to be looked at.  None of it outlasts a
- * leader epoch.  Internal to this directory; runs on the master's loop. */
+/* The leader's in-memory state about servers, locations and replicas, and the volumes that are touched, that is, due for review.
+ * All of it is dropped when the leader epoch ends.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_SOFT_STATE_H
 #define DFS_MASTER_SETS_SOFT_STATE_H
 
@@ -8,11 +8,11 @@
 #include "master/locations.h"
 #include "master/sets/controller.h"
 
-/* An answer promises that no replica goes OUT for so long.  A lease ends 2 s after its heartbeat was sent, and a deposed leader
- * answers for RAFT_CONFIRMED_MS at most: so this is also how long a new leader waits. */
+/* A heartbeat response promises that no replica of that server goes OUT for this long.  A lease ends 2 s after its heartbeat was
+ * sent, and a deposed leader responds for at most RAFT_CONFIRMED_MS, so this is also how long a new leader waits. */
 #define LEASE_GRACE_MS     3000u
-/* Without a heartbeat for so long a server is not counted on, and then it is lost.  The gap is more than the time between two
- * heartbeats: of servers that lose their power together, none goes OUT. */
+/* Without a heartbeat, a server first stops counting as live, and then is lost.  The gap is longer than a heartbeat interval, so
+ * when servers lose power together, none goes OUT. */
 #define SESSION_SUSPECT_MS 3000u
 #define SESSION_LOST_MS    5000u
 #define CONTROLLER_TICK_MS 200u
@@ -22,32 +22,32 @@ struct id_list {
     uint32_t count, cap;
 };
 
-/* A volume server, also one that never attends.  Lives as long as the controller. */
+/* The state for one volume server, even one that never calls Attend.  Lives as long as the controller. */
 struct session {
     struct controller *controller;
     struct data_node *node;
     uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its directories */
     uint32_t location_count;                 /* 0 until the log has them all at this server */
     struct grpc_call *stream;             /* Attend, or NULL */
-    uint64_t heartbeat, answered;         /* numbers */
+    uint64_t heartbeat, answered;         /* numbers of the last heartbeat, and of the last one responded to */
     uint64_t heartbeat_ms;
     uint64_t background_bytes_per_s;
     bool greeted;
-    bool listed;  /* its first list is whole */
+    bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
     bool reports_needs_out;
     bool pinged, silent;
-    bool dropping;    /* a legacy one: a VolumeDelete is under way */
-    uint64_t drop_ms; /* none before */
+    bool dropping;    /* legacy server: a VolumeDelete is in flight */
+    uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
-    struct id_list sets, orders, moved; /* to be sent: volumes, volumes, places */
+    struct id_list sets, orders, moved; /* to be sent: volume ids, volume ids, locations */
     bool overflowed;                    /* something is missing from those, or from its notes */
     bool due;
     SLIST_ENTRY(session) next_due;
 };
 
-/* Goes with the stream that brought it. */
+/* A server's report of one replica.  Freed when its stream ends. */
 struct replica_note {
     struct replica_note *next; /* of the volume */
     LIST_ENTRY(replica_note) entry;
@@ -86,9 +86,9 @@ struct location_note {
     uint64_t promised_ms;    /* no OUT before */
     uint64_t broken_ms;      /* of the last heartbeat of a stream that has ended */
     uint64_t away_ms;
-    uint32_t outs; /* on their way into the log */
+    uint32_t outs; /* OUT changes in flight */
     uint8_t state; /* when its volumes were last touched for it */
-    bool left;     /* its server has stepped down everything, and has not attended since */
+    bool left;     /* all its server's replicas have stepped down, and it has not reconnected since */
 };
 
 struct controller {
@@ -102,8 +102,8 @@ struct controller {
 
     uint64_t leader_epoch;
     bool rules;
-    bool short_of_memory; /* notes are missing: nobody is answered until they are made anew */
-    bool unbound;         /* a server may lack its places */
+    bool short_of_memory; /* state is incomplete: no lease is granted until it is rebuilt */
+    bool unbound;         /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
     struct loop_timer work, tick;
 
@@ -117,47 +117,47 @@ struct controller {
     SLIST_HEAD(, session) due;
 
     struct batch *batch;        /* changes.c: not proposed yet */
-    LIST_HEAD(, batch) batches; /* that one, and those on their way */
+    LIST_HEAD(, batch) batches; /* that one, and those in flight */
     uint32_t batch_count;
 };
 
 /* False without memory. */
 bool id_list_add(struct id_list *l, uint32_t id);
-/* Sorts it, and keeps each id once. */
+/* Sorts the list, and removes duplicates. */
 void id_list_tidy(struct id_list *l);
-/* In a tidy list that has it. */
+/* The index of id in a tidied list, which must contain it. */
 uint32_t id_list_position(const struct id_list *l, uint32_t id);
 void id_list_release(struct id_list *l);
 
-/* Has k->work run in the next step. */
+/* Schedules k->work for the next step. */
 void soft_state_wake(struct controller *k);
-/* Has the volume looked at in the next step; at the next tick. */
+/* Schedules a review of the volume: in the next step, or deferred to the next tick. */
 void soft_state_touch(struct controller *k, uint32_t volume_id);
 void soft_state_defer(struct controller *k, uint32_t volume_id);
 /* The next volume that was touched; 0 = none. */
 uint32_t soft_state_take_touched(struct controller *k);
-/* Touches those that were put off. */
+/* Touches the deferred volumes. */
 void soft_state_resume(struct controller *k);
-/* Finds or makes; good until another one is made or dropped.  NULL without memory. */
+/* Finds or creates the note; valid until another one is created or dropped.  NULL if out of memory. */
 struct volume_note *soft_state_volume(struct controller *k, uint32_t volume_id);
-/* The first note of a replica of it, or NULL. */
+/* The first replica note of the volume, or NULL. */
 struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id);
 /* What that server has reported of it, or NULL. */
 struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id);
-/* Keeps the report, and touches the volume.  False: no room. */
+/* Stores the report, and touches the volume.  Returns false if there is no room. */
 bool soft_state_report(struct session *a, const DfsPb__CopyReport *r);
 void soft_state_forget(struct replica_note *c);
 
-/* For any number of the log, while k->rules. */
+/* For any location number in the log, while the controller is active. */
 struct location_note *soft_state_location(struct controller *k, uint32_t location);
 /* Bits of enum location_state, as it is now. */
 unsigned soft_state_location_state(struct controller *k, uint32_t location);
-/* Touches the volumes of the place if its state has changed. */
+/* Touches the volumes of the location if its state has changed. */
 void soft_state_check_location(struct controller *k, uint32_t location);
 void soft_state_check_server(struct session *a);
-/* Keeps the places' lists of volumes. */
+/* Updates each location's list of volumes after a set change. */
 void soft_state_index(struct controller *k, const struct set_record *before, const struct set_record *after);
-/* Forgets all volumes and places.  No stream is open. */
+/* Forgets all volumes and locations.  No stream may be open. */
 void soft_state_clear(struct controller *k);
 
 #endif

@@ -1,3 +1,4 @@
+/* Builds the SetNews messages for volume servers, and grants their leases. */
 #include "master/sets/updates.h"
 
 #include <stdlib.h>
@@ -14,17 +15,17 @@
 struct set_part {
     DfsPb__ReplicaSet set;
     DfsPb__VolumeKind kind;
-    uint32_t members[FSM_MEMBERS_MAX]; /* the full ones, then those that fill: places at first, then indexes */
+    uint32_t members[FSM_MEMBERS_MAX]; /* full, then backfilling: locations at first, then indexes */
 };
 
-struct letter {
+struct update {
     DfsPb__SetNews news;
     struct id_list locations;
     bool failed;
 };
 
-/* Pointers to `count` zeroed elements, which lie behind them in the same allocation. */
-static void *new_array(struct letter *l, size_t count, size_t element_bytes)
+/* An array of pointers to `count` zeroed elements, which follow it in the same allocation. */
+static void *new_array(struct update *l, size_t count, size_t element_bytes)
 {
     void **array = count > 0 ? calloc(count, sizeof *array + element_bytes) : NULL;
 
@@ -34,7 +35,7 @@ static void *new_array(struct letter *l, size_t count, size_t element_bytes)
     return array;
 }
 
-static size_t add_members(struct letter *l, const struct set_record *set, enum replica_role role, uint32_t *out)
+static size_t add_members(struct update *l, const struct set_record *set, enum replica_role role, uint32_t *out)
 {
     size_t count = 0;
 
@@ -47,7 +48,7 @@ static size_t add_members(struct letter *l, const struct set_record *set, enum r
     return count;
 }
 
-static void add_set(struct controller *k, struct letter *l, const struct set_record *set)
+static void add_set(struct controller *k, struct update *l, const struct set_record *set)
 {
     struct set_part *p = CONTAINER_OF(l->news.sets[l->news.n_sets], struct set_part, set);
     const struct topo_volume *v = topology_find(k->topology, set->volume_id);
@@ -60,7 +61,8 @@ static void add_set(struct controller *k, struct letter *l, const struct set_rec
     p->set.awaits = set_record_count(set, ROLE_EXPECTED) > 0;
     p->set.full = p->members;
     p->set.n_full = add_members(l, set, ROLE_FULL, p->set.full);
-    if (p->set.loose && (set->flags & SET_WAS_MANAGED) && set->replication != 0) /* latecomers get no writes, so they must relay */
+    if (p->set.loose && (set->flags & SET_WAS_MANAGED) && set->replication != 0) /* extra replicas get no writes, so they must
+                                                                                  * forward */
         p->set.n_full = min_u64(p->set.n_full, fsm_replica_count(set->replication));
     p->set.filling = p->members + p->set.n_full;
     p->set.n_filling = add_members(l, set, ROLE_BACKFILLING, p->set.filling);
@@ -90,7 +92,7 @@ static void describe_place(struct controller *k, uint32_t number, DfsPb__Place *
     out->foreign = !n->keeps_sets;
 }
 
-static void add_locations(struct controller *k, struct letter *l)
+static void add_locations(struct controller *k, struct update *l)
 {
     id_list_tidy(&l->locations);
     l->news.places = new_array(l, l->locations.count, sizeof(DfsPb__Place));
@@ -106,8 +108,8 @@ static void add_locations(struct controller *k, struct letter *l)
     }
 }
 
-/* Adds those of the sets that servers keep, and releases the letter. */
-static int send_letter(struct controller *k, struct letter *l, const uint32_t *volume_ids, uint32_t count, struct grpc_call *call)
+/* Adds the published sets among those, sends the message, and releases it. */
+static int send_update(struct controller *k, struct update *l, const uint32_t *volume_ids, uint32_t count, struct grpc_call *call)
 {
     struct set_record set;
     int rc;
@@ -127,9 +129,9 @@ static int send_letter(struct controller *k, struct letter *l, const uint32_t *v
 
 void updates_reply(struct controller *k, struct grpc_call *call, const struct id_list *volume_ids)
 {
-    struct letter l = {.news = DFS_PB__SET_NEWS__INIT};
+    struct update l = {.news = DFS_PB__SET_NEWS__INIT};
 
-    grpc_call_finish(call, grpc_status_from_err(send_letter(k, &l, volume_ids->ids, volume_ids->count, call)), NULL);
+    grpc_call_finish(call, grpc_status_from_err(send_update(k, &l, volume_ids->ids, volume_ids->count, call)), NULL);
 }
 
 /* ---- what is due ---- */
@@ -158,7 +160,7 @@ static bool is_member(const struct session *a, const struct set_record *set)
     return false;
 }
 
-/* A replica without a set that is put beside an unmanaged or a deleted one may become a member, and is not told that it is none. */
+/* A replica without a set may still join an unmanaged or deleted set, so it is not told that it is not a member. */
 static bool affects(const struct session *a, const struct replica_note *c, const struct set_record *set)
 {
     if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__COPY_STATE__COPY_DELETED))
@@ -204,7 +206,7 @@ void updates_add_server(struct session *a)
         updates_add_location(a->controller, a->locations[i]);
 }
 
-/* Addresses may have changed while it was away, and no generation with them. */
+/* Addresses may have changed while it was offline, without a new generation. */
 static void brief(struct session *a)
 {
     struct set_record set;
@@ -233,7 +235,7 @@ void updates_clear(struct session *a)
 
 /* ---- the lease ---- */
 
-static bool may_answer(struct session *a)
+static bool may_grant_lease(struct session *a)
 {
     struct controller *k = a->controller;
 
@@ -245,7 +247,7 @@ static bool may_answer(struct session *a)
     return raft_cluster_is_confirmed(k->raft);
 }
 
-static void answer(struct session *a, DfsPb__SetNews *news)
+static void grant_lease(struct session *a, DfsPb__SetNews *news)
 {
     CHECK(a->sets.count == 0 && !a->overflowed);
     for (uint32_t i = 0; i < a->location_count; i++) {
@@ -258,7 +260,7 @@ static void answer(struct session *a, DfsPb__SetNews *news)
     news->in_force = a->controller->rules;
 }
 
-static void add_orders(struct session *a, struct letter *l)
+static void add_orders(struct session *a, struct update *l)
 {
     size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
 
@@ -277,10 +279,10 @@ static void add_orders(struct session *a, struct letter *l)
     }
 }
 
-/* Orders come behind the sets that they name, and the answer behind all. */
+/* Orders follow the sets that they refer to, and the heartbeat response comes last. */
 static int send_next(struct session *a)
 {
-    struct letter l = {.news = DFS_PB__SET_NEWS__INIT, .locations = a->moved};
+    struct update l = {.news = DFS_PB__SET_NEWS__INIT, .locations = a->moved};
     uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
     char shown[FENCING_TOKEN_TEXT_MAX] = "";
     struct fencing_token fencing_token;
@@ -293,9 +295,9 @@ static int send_next(struct session *a)
     a->sets.count -= count;
     if (a->sets.count == 0)
         add_orders(a, &l);
-    if (a->sets.count + a->orders.count == 0 && may_answer(a))
-        answer(a, &l.news);
-    return send_letter(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
+    if (a->sets.count + a->orders.count == 0 && may_grant_lease(a))
+        grant_lease(a, &l.news);
+    return send_update(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
 }
 
 static void send_all(struct session *a)
@@ -303,10 +305,10 @@ static void send_all(struct session *a)
     if (a->listed && a->location_count > 0 && !a->briefed)
         brief(a);
     id_list_tidy(&a->sets);
-    while (!a->overflowed && (a->sets.count + a->orders.count + a->moved.count > 0 || may_answer(a)))
+    while (!a->overflowed && (a->sets.count + a->orders.count + a->moved.count > 0 || may_grant_lease(a)))
         a->overflowed = send_next(a) != 0;
     updates_clear(a);
-    if (a->overflowed) /* it comes again, and is told everything */
+    if (a->overflowed) /* it reconnects, and is sent everything */
         grpc_call_cancel(a->stream);
 }
 

@@ -1,29 +1,29 @@
-/* What servers are told: sets, orders, addresses, and last the answer to their heartbeat, which is their lease.
+/* Sends updates on the Attend streams: sets, orders, addresses, and last the heartbeat response, which grants the lease.
  * Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_UPDATES_H
 #define DFS_MASTER_SETS_UPDATES_H
 
 #include "master/sets/soft_state.h"
 
-/* Of one message. */
+/* The limit for one message. */
 #define UPDATE_SETS_MAX 4096u
 
-/* These have something sent with the next updates_send(), if the server attends: whatever is due; */
+/* These queue something for the next updates_send(), if the server has a stream.  This one: whatever is due. */
 void updates_wake(struct session *a);
-/* the set, if the server has reported an older one or none; */
+/* The set, if the server has reported an older one or none. */
 void updates_add_set(struct session *a, uint32_t volume_id);
-/* an order, unless it is the same as the last; */
+/* An order, unless it equals the last one. */
 void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation);
-/* to all who share a set with that server, where it is now. */
+/* That server's current address, to all servers that share a set with it. */
 void updates_add_server(struct session *a);
-/* The same for one place. */
+/* The same for one location. */
 void updates_add_location(struct controller *k, uint32_t location);
 
-/* To all for whom something is due.  A stream that does not take it is ended. */
+/* Sends everything that is queued.  A stream that does not accept it is ended. */
 void updates_send(struct controller *k);
 /* Drops what was to be sent. */
 void updates_clear(struct session *a);
-/* Answers GetSets, on any master.  The ids are tidy. */
+/* Responds to GetSets, on any master.  The ids must be sorted and unique. */
 void updates_reply(struct controller *k, struct grpc_call *call, const struct id_list *volume_ids);
 
 #endif
