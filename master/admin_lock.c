@@ -16,7 +16,7 @@ void admin_lock_renew(const struct master_server *m, struct admin_lock *l)
     l->until_ms = loop_now_ms(m->loop) + ADMIN_LOCK_LEASE_MS;
 }
 
-/* Nobody waits for the entry: when it is lost, the next leader keeps the lock for one lease more. */
+/* Nobody waits for the entry: if it is lost, the next leader keeps the lock for one more lease. */
 void admin_lock_give_back(struct master_server *m, struct admin_lock *l)
 {
     l->until_ms = 0;

@@ -1,4 +1,4 @@
-/* The lists of jobs, and whose turn it is. */
+/* The lists of running and queued jobs, and their scheduling. */
 #include "master/job.h"
 
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-/* ---- who waits ---- */
+/* ---- waiters ---- */
 
 void job_wait(struct job *j, struct job_waiter *w)
 {
@@ -24,8 +24,8 @@ void job_unwait(struct job_waiter *w)
     w->in = NULL;
 }
 
-/* Who is called may begin the job again, and wait for that, or forget others that are still to be called. */
-static void answer_all(struct job *j, int rc, const char *why)
+/* A callback may restart the job and wait for it again, or remove other waiters that are still to be called. */
+static void call_waiters(struct job *j, int rc, const char *why)
 {
     struct job_waiters now = TAILQ_HEAD_INITIALIZER(now);
     struct job_waiter *w;
@@ -39,7 +39,7 @@ static void answer_all(struct job *j, int rc, const char *why)
     }
 }
 
-/* ---- whose turn it is ---- */
+/* ---- scheduling ---- */
 
 static uint32_t running(const struct jobs *js, const struct job_kind *kind)
 {
@@ -63,7 +63,7 @@ static bool has_collection(const struct job *j, const char *collection)
     return j->kind->whole_collection && strcmp(j->collection, collection) == 0;
 }
 
-/* By a job of another kind that has the whole collection. */
+/* Whether a job of another kind holds the whole collection. */
 static bool is_kept_out(const struct jobs *js, const struct job_kind *kind, const char *collection)
 {
     const struct job *j;
@@ -74,7 +74,7 @@ static bool is_kept_out(const struct jobs *js, const struct job_kind *kind, cons
     return false;
 }
 
-/* One job in a step of the loop, so that no stack grows and assigns get their turn. */
+/* Starts one job per loop step, so that the stack does not grow and assigns get their turn. */
 static void on_turn(void *arg)
 {
     struct jobs *js = arg;
@@ -120,7 +120,7 @@ void job_end(struct job *j, int rc, const char *why)
     job_leave(j);
     TAILQ_REMOVE(j->state == JOB_RUNNING ? &js->running : &js->in_line, j, entry);
     j->state = JOB_IDLE;
-    answer_all(j, rc, why);
+    call_waiters(j, rc, why);
     if (release != NULL)
         release(j);
     if (!TAILQ_EMPTY(&js->in_line))
@@ -180,7 +180,7 @@ void job_leave(struct job *j)
     topology_refresh(j->jobs->topology, v);
 }
 
-/* ---- all of them ---- */
+/* ---- all jobs ---- */
 
 void jobs_init(struct jobs *js, struct loop *loop, struct topology *t)
 {
@@ -206,7 +206,7 @@ void jobs_stop(struct jobs *js)
     end_all(&js->in_line, DFS_ECANCELLED);
     TAILQ_FOREACH(j, &js->running, entry)
         if (j->kind->start != NULL)
-            answer_all(j, DFS_ECANCELLED, dfs_err_text(DFS_ECANCELLED));
+            call_waiters(j, DFS_ECANCELLED, dfs_err_text(DFS_ECANCELLED));
 }
 
 void jobs_give_up(struct jobs *js)
@@ -218,7 +218,7 @@ void jobs_give_up(struct jobs *js)
         if (j->kind->give_up == NULL)
             continue;
         j->kind->give_up(j);
-        answer_all(j, DFS_ESTALE, dfs_err_text(DFS_ESTALE));
+        call_waiters(j, DFS_ESTALE, dfs_err_text(DFS_ESTALE));
     }
 }
 

@@ -1,14 +1,14 @@
-/* Long work on volumes: what is under way, on which volume, since when, and who waits for its end.
+/* Tracks long-running jobs: which are running, on which volume, since when, and who waits for them.
  *
  * A job is a vacuum, a growth, the deletion of a collection: work that calls volume servers and takes longer than a request.  Each
  * kind of job is a `struct job_kind` in the file that does the work, and its own struct has a `struct job` inside.  The calls, in
  * order:
  *
- *   job_begin()   the job runs when this returns; kinds with start() wait in line instead, and start() is called at their turn
- *   job_wait()    somebody wants to be called when it ends
+ *   job_begin()   the job runs when this returns; kinds with start() are queued instead, and start() is called at their turn
+ *   job_wait()    registers a callback for its end
  *   job_take()    it is about to work on this volume; rejected while another job has the volume
  *   job_leave()   it is done with the volume
- *   job_end()     calls those who wait, and lets the next in line begin
+ *   job_end()     calls the waiters, and lets the next queued job begin
  *
  * A kind needs no code for volume servers that vanish: jobs_sweep() ends the calls to such a server, and the job goes on as after
  * any call that failed.
@@ -27,24 +27,23 @@ struct job;
 struct topo_volume;
 struct topology;
 
-/* A server that is down is given up after so many heartbeat intervals without a heartbeat.  Three take it down; the others are for
- * one that restarts, and for one whose heartbeats alone are lost, which still does what it was asked for. */
+/* Calls to a server are ended after this many missed heartbeats.  Three mark it down; the rest allow for a server that restarts,
+ * or whose heartbeats alone are lost, and that still does what it was asked to. */
 #define JOB_SERVER_GONE_PULSES 6u
 
 struct job_kind {
     const char *name;               /* "vacuum": for status documents */
-    void (*start)(struct job *j);   /* its turn has come; never called inside job_begin().  NULL: it does not wait in line */
-    uint32_t at_once;               /* with start(): so many run at a time in the whole cluster */
+    void (*start)(struct job *j);   /* starts a queued job, never inside job_begin(); NULL: never queued */
+    uint32_t at_once;               /* with start(): the cluster-wide limit of running jobs */
     void (*release)(struct job *j); /* it has ended, its struct may be freed; may be NULL */
-    void (*give_up)(
-        struct job *j); /* this master is no longer the leader: it is to end soon, but not inside; NULL: it ends by itself */
+    void (*give_up)(struct job *j); /* leadership is lost: end soon, but not inside this call; may be NULL */
     const char *volume_is;          /* "being vacuumed": why a volume that it has taken gets no writes; NULL: it gets them */
     bool whole_collection;          /* meanwhile jobs of other kinds neither begin in its collection nor take a volume there */
 };
 
-/* Someone who waits for the end of a job; embedded.  Zeroed memory is one that does not wait. */
+/* A waiter for the end of a job, embedded in its owner.  When zeroed it is not waiting. */
 struct job_waiter {
-    /* rc: 0, or why it failed; `why` says it in words, and is valid until fn returns. */
+    /* rc is 0 or the error; `why` describes it, and is valid until fn returns. */
     void (*fn)(struct job_waiter *w, int rc, const char *why);
     struct job_waiters *in; /* NULL: it does not wait */
     TAILQ_ENTRY(job_waiter) entry;
@@ -58,7 +57,7 @@ struct job {
     struct jobs *jobs;
     const char *collection; /* that all its work is in; NULL: in no single one */
     uint32_t volume_id;     /* of the volume that it has taken; 0 = none */
-    uint64_t since_s;       /* when it began, or got in line */
+    uint64_t since_s;       /* when it began or was queued */
     struct job_waiters waiters;
     TAILQ_ENTRY(job) entry;
 };
@@ -67,27 +66,26 @@ TAILQ_HEAD(job_list, job);
 struct jobs {
     struct loop *loop;
     struct topology *topology;
-    struct job_list running, in_line; /* first come, first */
+    struct job_list running, in_line; /* in FIFO order */
     struct loop_timer turn;
 };
 
 /* No jobs yet. */
 void jobs_init(struct jobs *js, struct loop *loop, struct topology *t);
-/* The master is stopping.  Jobs in line end with DFS_ECANCELLED.  Those that run go on as far as there is time; but kinds that wait
- * in line may take hours, so who waits for one of those is called with DFS_ECANCELLED. */
+/* The master is stopping.  Queued jobs end with DFS_ECANCELLED.  Running ones continue while there is time, but the kinds that
+ * are queued may take hours, so their waiters are called with DFS_ECANCELLED. */
 void jobs_stop(struct jobs *js);
-/* This master is no longer the leader.  Jobs in line end with DFS_ESTALE; who waits for one that has give_up() is called with that.
- */
+/* This master is no longer the leader.  Queued jobs end with DFS_ESTALE, which the waiters of jobs with give_up() get too. */
 void jobs_give_up(struct jobs *js);
 /* The loop has ended, and so have all calls to servers: ends every job with DFS_ECANCELLED.  Zeroed memory is allowed. */
 void jobs_release(struct jobs *js);
-/* Gives up servers that are gone; call it each MASTER_SWEEP_MS or so. */
+/* Ends the calls to servers that are gone; call it about every MASTER_SWEEP_MS. */
 void jobs_sweep(struct jobs *js, uint32_t pulse_s);
 
-/* j is idle; collection is borrowed until its end, or NULL.  DFS_EBUSY: a job of another kind has the whole collection; kinds that
- * wait in line wait for that, too. */
+/* j must be idle.  collection is NULL, or borrowed until the job ends.  DFS_EBUSY: a job of another kind holds the whole
+ * collection; kinds that are queued wait for that instead. */
 int job_begin(struct jobs *js, struct job *j, const struct job_kind *kind, const char *collection);
-/* Leaves its volume, calls those who wait, then kind->release().  Who is called may begin the job again, if it has no release(). */
+/* Leaves its volume, calls the waiters, then kind->release().  A waiter may restart the job if its kind has no release(). */
 void job_end(struct job *j, int rc, const char *why);
 
 /* w->fn is called once, at the end of j, which is not idle. */
@@ -102,7 +100,7 @@ void job_leave(struct job *j);
 /* The job that has taken the volume, or has the whole collection that it is in; NULL: none. */
 const struct job *job_on_volume(const struct jobs *js, const struct topo_volume *v);
 
-/* Whether one of this kind runs or waits in line. */
+/* Whether a job of this kind is running or queued. */
 bool jobs_any(const struct jobs *js, const struct job_kind *kind);
 
 #endif

@@ -1,3 +1,4 @@
+/* Starts and stops the leader's work when this master gains or loses leadership, or the leader changes. */
 #include "master/master.h"
 
 #include "master/assign/assign.h"

@@ -1,4 +1,4 @@
-/* An index of the agreed places that runs ahead of the log: see locations.h. */
+/* An index of the locations that are committed or proposed, by uuid or address. */
 #include "master/locations.h"
 
 #include <stdio.h>
@@ -12,7 +12,7 @@
 struct known_location {
     struct known_location *next;
     uint32_t number;
-    const struct data_node *proposed_at; /* NULL: it is where the log says */
+    const struct data_node *proposed_at; /* NULL: its server is the one in the log */
     char key[];
 };
 
@@ -21,7 +21,7 @@ static const char *key_of(const struct fsm_location *location)
     return location->uuid[0] != '\0' ? location->uuid : location->server;
 }
 
-/* Where it is, or would be. */
+/* The hash chain link at which the key is, or would be added. */
 static struct known_location **slot_of(struct locations *p, const char *key)
 {
     struct known_location **at = &p->buckets[crc32c(0, key, strlen(key)) % BUCKETS];
@@ -85,7 +85,7 @@ static void on_entered(void *arg, int rc, const char *why)
 
     (void)why;
     p->proposed--;
-    if (rc != 0) /* the numbers behind it would leave a gap */
+    if (rc != 0) /* later numbers would leave a gap */
         locations_clear(p);
 }
 
@@ -105,7 +105,7 @@ static uint32_t enter_dir(struct locations *p, const struct data_node *n, const 
     if (n == NULL && k->number != 0)
         return k->number;
     fsm = k->number != 0 && k->number <= a->location_count ? &a->locations[k->number - 1] : NULL;
-    if (fsm != NULL && fsm->use == LOCATION_REPLACED) /* it is back after all, and is entered anew */
+    if (fsm != NULL && fsm->use == LOCATION_REPLACED) /* it is back after all, and is registered again */
         fsm = NULL;
     if (k->proposed_at != NULL ? k->proposed_at == n : fsm != NULL && strcmp(fsm->server, server) == 0)
         return k->number;

@@ -1,4 +1,4 @@
-/* The three lists of relay tasks, and the timer that moves relay tasks between them. */
+/* The three lists of forwarded requests, and the timer that moves tasks between them. */
 #include "master/relay.h"
 
 #include <stdio.h>
@@ -14,11 +14,11 @@
 #define LEADERS_MAX 4u
 #define DAY_MS 86400000u
 
-/* The deadlines are for a leader that still leads and cannot be heard on this way; it has shorter ones of its own for all but a
- * vacuum. */
+/* The deadlines cover a leader that is still in office but unreachable on this path.  The leader has shorter ones of its own for
+ * everything but a vacuum. */
 static const struct {
     uint32_t deadline_ms;
-    uint32_t former_ms; /* that a leader has to answer once it is no longer the leader */
+    uint32_t former_ms; /* the time that a former leader gets to respond */
 } patience[] = {
     [BY_LEADER_IF_ANY] = {500, 0},
     [BY_LEADER_FIRST] = {RELAY_WAIT_MS, 0},
@@ -93,7 +93,7 @@ void relay_task_retry(struct relay_task *e, bool untouched)
     struct relay *r = e->relay;
     uint64_t now_ms = loop_now_ms(r->loop);
 
-    /* Long work may outlast several leaders, and has the whole wait after each. */
+    /* A long request may outlast several leaders, and gets the full wait after each. */
     if (e->by == BY_LEADER_LONG && e->sent_to != e->waited_after && ++e->leaders <= LEADERS_MAX)
         e->until_ms = 0;
     e->waited_after = e->sent_to;
@@ -131,9 +131,9 @@ void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_
         send_or_wait(e);
 }
 
-/* ---- all of them ---- */
+/* ---- all tasks ---- */
 
-/* step() takes the relay task out of the list that it is given in.  An answer may begin and end other relay tasks. */
+/* step() must remove the task from the list that it is in.  A response may begin and end other tasks. */
 static void each(struct relay_tasks *list, void (*step)(struct relay_task *e))
 {
     struct relay_tasks now = TAILQ_HEAD_INITIALIZER(now);
@@ -228,7 +228,7 @@ void relay_leader_changed(struct relay *r)
 
 void relay_drain(struct relay *r)
 {
-    on_timer(r); /* what has waited through a hand-over goes to the new leader */
+    on_timer(r); /* requests that waited during a transfer go to the new leader */
     r->stopping = true;
     each(&r->sent, leave_with_former);
     loop_timer_set(&r->timer, 0);

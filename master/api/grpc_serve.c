@@ -1,4 +1,4 @@
-/* Requests, the front of the leader's methods, and calls that wait. */
+/* Unpacks gRPC requests, forwards leader-only methods, and tracks pending calls. */
 #include "master/api/grpc_serve.h"
 
 #include <stdlib.h>
@@ -34,7 +34,7 @@ void grpc_request_free(void *request)
         protobuf_c_message_free_unpacked(request, NULL);
 }
 
-/* ---- methods that only the leader answers ---- */
+/* ---- leader-only methods ---- */
 
 static const struct leader_method *method_of(const struct grpc_call *call)
 {

@@ -1,4 +1,4 @@
-/* What the handlers of the gRPC service share: requests, methods of the leader, and calls that are answered later.
+/* Helpers for the gRPC handlers: unpacking requests, leader-only methods, and calls that respond later.
  * Runs on the master's loop. */
 #ifndef DFS_MASTER_API_GRPC_SERVE_H
 #define DFS_MASTER_API_GRPC_SERVE_H
@@ -17,7 +17,7 @@ void *grpc_request(struct grpc_call *call, const ProtobufCMessageDescriptor *typ
 /* Frees it; NULL is allowed. */
 void grpc_request_free(void *request);
 
-/* ---- methods that only the leader answers ---- */
+/* ---- leader-only methods ---- */
 
 struct leader_method {
     struct grpc_call_ops front;
@@ -31,7 +31,7 @@ struct leader_method {
 /* The two steps of `front`. */
 void leader_method_message(struct grpc_call *call, struct bytes message);
 void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
-/* For a message that this master has taken and cannot answer, since it is no longer the leader.  The call has no user. */
+/* Forwards a message that this master accepted but cannot serve, since it is no longer the leader.  The call has no user. */
 void leader_method_forward(struct grpc_call *call, struct bytes message);
 
 /* ---- calls of such methods that wait for a job or for the Raft cluster ---- */
@@ -49,11 +49,11 @@ struct pending_call {
 struct pending_call *pending_new(struct grpc_call *call, struct bytes message);
 /* on_closed of such calls. */
 void pending_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
-/* These three free p.  The first leaves the answer to its caller. */
+/* These three free p.  The first leaves the response to its caller. */
 void pending_free(struct pending_call *p);
-/* GRPC_OK answers with a message that has no fields. */
+/* GRPC_OK responds with an empty message. */
 void pending_finish(struct pending_call *p, enum grpc_status status, const char *why);
-/* A raft_done_fn for p: finishes by rc, or with DFS_ESTALE passes the call on to the next leader. */
+/* A raft_done_fn for p: finishes according to rc, or with DFS_ESTALE forwards the call to the next leader. */
 void pending_done(void *arg, int rc, const char *why);
 
 #endif

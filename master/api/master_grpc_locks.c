@@ -50,7 +50,7 @@ static void take(struct grpc_call *call, struct bytes message, struct admin_lock
     struct pending_call *p;
     int rc;
 
-    l->fsm.token = (rand_u64() >> 1) | 1; /* 0 is what a client says that has none */
+    l->fsm.token = (rand_u64() >> 1) | 1; /* a client without a lock sends 0 */
     l->fsm.time_ns = clock_wall_ns();
     if (!admin_locks_logged(m)) {
         grant(call, l);

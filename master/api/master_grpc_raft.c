@@ -1,5 +1,4 @@
-/* The gRPC service: SeaweedFS's calls that list and change the Raft cluster of masters.  A master's id in them is its "host:port".
- */
+/* The gRPC service: SeaweedFS's calls that list and change the Raft members.  They identify a master by its "host:port". */
 #include <string.h>
 
 #include "master/api/master_grpc.h"

@@ -161,8 +161,8 @@ void master_assign(struct master_req *q)
 
 /* ---- lookups ---- */
 
-/* Once: a lookup that comes back is answered with what this master knows. */
-static bool passes_on(struct master_req *q, enum handled_by by)
+/* Forwards only once: a lookup that comes back is served from what this master knows. */
+static bool forwards(struct master_req *q, enum handled_by by)
 {
     if (by == BY_ANY || q->forwarded)
         return false;
@@ -170,7 +170,7 @@ static bool passes_on(struct master_req *q, enum handled_by by)
     return true;
 }
 
-/* One answer; returns its status. */
+/* Writes one result; returns its status. */
 static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 {
     struct topo_volume *v = NULL;
@@ -206,7 +206,7 @@ void master_lookup(struct master_req *q)
 
     if (text.n == 0)
         text = file;
-    if (passes_on(q, lookup_handled_by(q->master, text)))
+    if (forwards(q, lookup_handled_by(q->master, text)))
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
@@ -254,7 +254,7 @@ void master_batch_lookup(struct master_req *q)
     struct jsonw w;
 
     each_volume_id(q, note_who_answers, &by);
-    if (passes_on(q, by))
+    if (forwards(q, by))
         return;
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
@@ -311,6 +311,6 @@ void master_redirect(struct master_req *q)
 {
     struct bytes path = master_req_file(q);
 
-    if (!passes_on(q, lookup_handled_by(q->master, path)))
+    if (!forwards(q, lookup_handled_by(q->master, path)))
         redirect(q, path);
 }

@@ -1,4 +1,4 @@
-/* The ways to answer a request. */
+/* Helpers that send or forward the response to an HTTP request. */
 #include "master/api/master_req.h"
 
 #include <stdarg.h>

@@ -10,7 +10,7 @@ struct master_route {
     const char *path;
     enum permission permission;
     unsigned flags;
-    enum handled_by by; /* a lookup is BY_ANY, and passes on what this master does not know */
+    enum handled_by by; /* a lookup is BY_ANY, and forwards what this master does not know */
     void (*run)(struct master_req *q);
 };
 
@@ -33,28 +33,28 @@ struct master_req {
 /* ---- master_req.c ---- */
 /* Whether the client wants its JSON indented. */
 bool master_req_pretty(const struct master_req *q);
-/* Answers with the document, and releases it. */
+/* Responds with the document, and releases it. */
 void master_reply_json(struct master_req *q, int status, struct jsonw *w);
 /* {"error": "..."} with the precise reason as one word in X-Dfs-Reason. */
 void master_reply_rejected(struct master_req *q, int status, const char *word, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-/* Has the leader answer.  route->run() is called if this master is to answer after all. */
+/* Forwards the request to the leader.  route->run() is called if this master is to handle it after all. */
 void master_req_forward(struct master_req *q, enum handled_by by);
 
 /* ---- master_http_files.c ---- */
 /* The assign parameters of a request. */
 int master_req_assign(struct master_req *q);
-/* The answer to an assign that got an id. */
+/* Responds to a successful assign. */
 void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count);
-/* The answer to q->assign, which ended with rc, not 0; with DFS_ESTALE that of the next leader. */
+/* Responds to q->assign, which failed with rc; with DFS_ESTALE it is forwarded to the next leader. */
 void master_reply_unassigned(struct master_req *q, int rc);
 void master_assign(struct master_req *q);
 void master_lookup(struct master_req *q);
-/* Release 0.76: volumeId may be repeated, each a comma list; answers an object keyed by id. */
+/* From SeaweedFS 0.76: volumeId may be repeated, each a comma list; responds with an object keyed by id. */
 void master_batch_lookup(struct master_req *q);
 /* The path without escapes and slashes in front, in the request's memory, when it begins as a file id does; else empty. */
 struct bytes master_req_file(struct master_req *q);
-/* Answers such a path with where to ask. */
+/* Redirects such a path to a volume server. */
 void master_redirect(struct master_req *q);
 
 /* ---- replicas_http.c ---- */

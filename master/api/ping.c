@@ -1,9 +1,9 @@
-/* Ping: asks the server that is named, and tells when it answered.
+/* Ping: calls the named server, and reports when it responded.
  *
- * The name comes from a request, so it only picks one of those that are connected to us; nobody is dialled for being named.  A
- * volume server is asked over the channel that we have.  A filer is asked at the address that its own connection comes from,
- * whatever host it calls itself.  A master is asked at the address that the Raft cluster has agreed on.  Filers and SeaweedFS's
- * volume servers are connected to the leader alone, so a follower has the leader ask them. */
+ * The name comes from a request, so it only selects one of the servers that are connected to us; it is never dialled as given.
+ * A volume server is called over our existing channel.  A filer is called at the address that its own connection comes from,
+ * whatever host it claims.  A master is called at its address in the member list.  Filers and SeaweedFS's volume servers connect
+ * only to the leader, so a follower forwards those pings. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

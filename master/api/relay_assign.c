@@ -1,8 +1,8 @@
-/* A cheaper way to the leader for /dir/assign.
+/* A cheaper way to forward /dir/assign to the leader.
  *
- * Forwarded by HTTP, an assign costs a follower two system calls more, which doubles its work.  So while several are under way
- * they go as gRPC calls, which share one connection and its system calls.  Only an id that comes at once counts: at any error
- * or delay the request is forwarded by HTTP after all, so all other answers are still the leader's own. */
+ * Forwarding by HTTP costs a follower two more system calls per assign, which doubles its work.  So concurrent assigns go as
+ * gRPC calls, which share one connection and its system calls.  Only an immediate success is used: on any error or delay the
+ * request is forwarded by HTTP after all, so every other response is still the leader's own. */
 #include "master/api/master_req.h"
 #include "master/api/relay_grpc.h"
 #include "master/api/relay_http.h"
@@ -18,7 +18,7 @@ struct assign_task {
     struct grpc_call *call;
 };
 
-static void on_answer(struct grpc_call *call, struct bytes message)
+static void on_response(struct grpc_call *call, struct bytes message)
 {
     struct assign_task *s = grpc_call_user(call);
     MasterPb__AssignResponse *r = s != NULL ? (void *)grpc_unpack(&master_pb__assign_response__descriptor, message) : NULL;
@@ -44,7 +44,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
         relay_task_retry(&s->relay_task, false);
 }
 
-/* Values of parameters end with a zero. */
+/* Parameter values are NUL-terminated. */
 static char *text_of(struct bytes value)
 {
     return (char *)(uintptr_t)(value.n != 0 ? value.p : "");
@@ -52,7 +52,7 @@ static char *text_of(struct bytes value)
 
 static int send_task(struct relay_task *e, uint32_t deadline_ms)
 {
-    static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_closed};
+    static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_closed};
     struct assign_task *s = CONTAINER_OF(e, struct assign_task, relay_task);
     const struct assign *a = &s->req->assign;
     MasterPb__AssignRequest req = MASTER_PB__ASSIGN_REQUEST__INIT;
@@ -91,7 +91,7 @@ static void pass_on_by_http(struct relay_task *e)
     http_req_drop(q->http);
 }
 
-/* One that is alone has nobody to share with, and what it says about growths is left to HTTP. */
+/* A lone request has nothing to share a connection with, and growth parameters are left to HTTP. */
 static bool may_share(const struct master_req *q)
 {
     return q->master->relay->count > 0 && http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL &&

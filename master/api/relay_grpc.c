@@ -1,4 +1,4 @@
-/* A gRPC message on its way to the leader, and the answer on its way back. */
+/* Forwards a gRPC message to the leader, and returns the response. */
 #include "master/api/relay_grpc.h"
 
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-/* What a master that does not lead says to a request with RELAY_MARK; no method has another use for it. */
+/* A follower's status for a request with RELAY_MARK; no method uses it otherwise. */
 #define SENT_BACK GRPC_ABORTED
 
 struct grpc_task {
@@ -19,7 +19,7 @@ struct grpc_task {
     struct grpc_call *to_leader;
     /* For a relay task that may stay with a former leader, whose shared channel is closed. */
     struct grpc_channel *own_channel;
-    bool connected; /* that channel has been */
+    bool connected; /* that channel has connected */
     char marked[];
 };
 
@@ -37,7 +37,7 @@ static void forget_leader(struct grpc_task *g)
     g->own_channel = NULL;
 }
 
-/* The client's call is its method's again. */
+/* Returns the client's call to its method's handlers. */
 static void give_back(struct grpc_call *call)
 {
     grpc_call_set_user(call, NULL);
@@ -55,7 +55,7 @@ static void end_answered(struct grpc_task *g)
 
 /* ---- the call to the leader ---- */
 
-static void on_answer(struct grpc_call *call, struct bytes message)
+static void on_response(struct grpc_call *call, struct bytes message)
 {
     struct grpc_task *g = grpc_call_user(call);
 
@@ -116,7 +116,7 @@ static void recall(struct relay_task *e)
 
 static int send_task(struct relay_task *e, uint32_t deadline_ms)
 {
-    static const struct grpc_call_ops ops = {.on_message = on_answer, .on_closed = on_leader_closed};
+    static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_leader_closed};
     static const struct grpc_channel_ops own_ops = {.on_up = on_connected};
     struct grpc_task *g = grpc_task_of(e);
     struct relay_call call = {.path = grpc_call_path(g->request.call), .deadline_ms = deadline_ms, .ops = &ops, .user = g};
@@ -189,7 +189,7 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
     if (m->message.n != 0)
         memcpy(g->marked + RELAY_MARK_BYTES, m->message.p, m->message.n);
     g->request.message.p = g->marked + RELAY_MARK_BYTES;
-    grpc_call_pause(m->call); /* the answers on a stream keep the order of its messages */
+    grpc_call_pause(m->call); /* responses on a stream keep the order of the requests */
     grpc_call_set_ops(m->call, &paused_ops);
     grpc_call_set_user(m->call, g);
     relay_task_begin(r, &g->relay_task, &ops, m->by, m->message.n);

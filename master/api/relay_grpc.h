@@ -1,5 +1,5 @@
-/* gRPC calls as relay tasks (relay.h): each message goes to the leader in a call of its own, and answer and status come back as
- * they are.  Runs on the master's loop. */
+/* Forwards gRPC calls (relay.h).  Each message goes to the leader in a call of its own, and the response and status come back
+ * unchanged.  Runs on the master's loop. */
 #ifndef DFS_MASTER_API_RELAY_GRPC_H
 #define DFS_MASTER_API_RELAY_GRPC_H
 
@@ -7,15 +7,15 @@
 #include "net/grpc/grpc.h"
 
 struct relay_message {
-    struct grpc_call *call; /* has no user; its ops hear nothing of it until the message is answered */
+    struct grpc_call *call; /* has no user; its ops are not called until the response is sent */
     struct bytes message;   /* copied */
     enum handled_by by;
-    bool goes_on; /* a stream: the answer does not end the call */
-    /* Called instead of an answer when this master has become the leader, or is to answer a lookup itself after all. */
+    bool goes_on; /* a stream: the response does not end the call */
+    /* Called instead of a response when this master has become the leader, or is to serve a lookup itself after all. */
     void (*handle_locally)(struct grpc_call *call, struct bytes message);
 };
 
-/* Sees to the answer, perhaps before it returns. */
+/* Forwards the message and sends the response, possibly before it returns. */
 void relay_grpc(struct relay *r, const struct relay_message *m);
 
 /* ---- for relay tasks of other kinds ---- */

@@ -1,4 +1,4 @@
-/* An HTTP request on its way to the leader, and the answer on its way back. */
+/* Forwards an HTTP request to the leader, and returns the response. */
 #include "master/api/relay_http.h"
 
 #include <stdlib.h>
@@ -18,8 +18,8 @@ struct http_task {
     struct relay_request request;
     struct http_call *call; /* NULL: none, or it is being recalled */
     bool sent_back;
-    char *answer;
-    size_t answer_bytes, answer_length;
+    char *response;
+    size_t response_bytes, response_length;
 };
 
 static struct http_task *http_task_of(struct relay_task *e)
@@ -34,9 +34,9 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
     http_reply_error_body(http, status, bytes_str(why));
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* Nothing goes to the client before the body is whole, so the reply can be begun again after a setback. */
+/* Nothing goes to the client before the body is complete, so the response can be started again after a failure. */
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
@@ -46,7 +46,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     struct bytes token = http_header_get(head, "Authorization");
 
     (void)call;
-    h->answer_length = head->has_length ? head->content_length : 0;
+    h->response_length = head->has_length ? head->content_length : 0;
     h->sent_back = bytes_eq(reason, BYTES_LIT("follower")) || bytes_eq(reason, BYTES_LIT("stopping"));
     if (h->sent_back)
         return;
@@ -69,14 +69,14 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     (void)call;
     if (h->sent_back || in.n == 0)
         return 0;
-    if (in.n > h->answer_length - h->answer_bytes) /* a master always says the length */
+    if (in.n > h->response_length - h->response_bytes) /* a master always says the length */
         return DFS_EPROTO;
-    if (h->answer == NULL && relay_task_hold(&h->relay_task, h->answer_length))
-        h->answer = malloc(h->answer_length);
-    if (h->answer == NULL)
+    if (h->response == NULL && relay_task_hold(&h->relay_task, h->response_length))
+        h->response = malloc(h->response_length);
+    if (h->response == NULL)
         return DFS_ENOMEM;
-    memcpy(h->answer + h->answer_bytes, in.p, in.n);
-    h->answer_bytes += in.n;
+    memcpy(h->response + h->response_bytes, in.p, in.n);
+    h->response_bytes += in.n;
     return 0;
 }
 
@@ -87,12 +87,12 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
     (void)status;
     if (answered)
-        http_reply_bytes(h->request.http, bytes_of(h->answer, h->answer_bytes));
+        http_reply_bytes(h->request.http, bytes_of(h->response, h->response_bytes));
     else if (rc == DFS_ENOMEM)
         refuse(h->request.http, 503, "memory",
                "this master has no buffer space for the leader's response; try again, or ask the leader");
-    free(h->answer);
-    h->answer = NULL;
+    free(h->response);
+    h->response = NULL;
     h->call = NULL;
     if (answered || rc == DFS_ENOMEM) {
         relay_task_end(&h->relay_task);
@@ -180,7 +180,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
         .body_count = h->request.body_count,
         .body_is_form = h->request.body_is_form,
         .deadline_ms = deadline_ms,
-        .fresh_connection = e->by == BY_LEADER_ONCE, /* when a kept one breaks, nobody knows whether the request arrived */
+        .fresh_connection = e->by == BY_LEADER_ONCE, /* if a reused one breaks, it is unknown whether the request arrived */
         .ops = &ops,
         .arg = h,
     };
@@ -189,7 +189,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     if (rc != 0)
         return rc;
     h->sent_back = false;
-    h->answer_bytes = 0;
+    h->response_bytes = 0;
     write_head(&h->request, &call);
     return http_call_start(e->relay->http, &call, &h->call);
 }

@@ -1,4 +1,4 @@
-/* An operator's orders about replicas.  Each is answered with {"Story": [sentences]}, and may be repeated. */
+/* Admin requests about replicas.  Each responds with {"Story": [sentences]}, and may be repeated. */
 #include "master/api/master_req.h"
 #include "master/health/replica_status.h"
 #include "master/repair/accept.h"
@@ -6,7 +6,7 @@
 #include "master/repair/drain.h"
 #include "needle/err.h"
 
-/* The planner, or an answer and NULL. */
+/* Returns the planner, or responds with an error and returns NULL. */
 static struct repair *planner_of(struct master_req *q)
 {
     if (planner_ready(q->master->repair))
@@ -45,7 +45,7 @@ static void end_array_and_reply(struct master_req *q, struct jsonw *w)
     master_reply_json(q, 200, w);
 }
 
-/* A lone server has nothing to repair from.  False: the request is not answered. */
+/* A single server has nothing to repair from.  Returns false if it has not responded. */
 static bool give_up_dirs(struct master_req *q)
 {
     uint32_t count = controller_is_active(q->master->controller) ? 0 : locations_give_up_lost(&q->master->grower.plans.locations);

@@ -1,4 +1,4 @@
-/* From the code of a rejected assign to what clients act upon. */
+/* Maps the error code of an assign to a gRPC status and a reason code. */
 #include "master/assign/assign_error.h"
 
 #include <stdio.h>
@@ -8,8 +8,8 @@
 #include "master/master.h"
 #include "needle/err.h"
 
-/* Servers were lost a short while ago: when they come back there will be slots, places and volumes again.  After a lost state, or
- * where SeaweedFS ran before, nobody knows how many there were; once the start is over, all that were to come have come. */
+/* Whether servers were lost recently, so that slots and volumes may return.  After a lost state or a migration from SeaweedFS
+ * their number is unknown, and once the warm-up is over no more are expected. */
 static bool servers_were_lost(const struct master_server *m)
 {
     return m->fewer_since_ms != 0 && sequencer_servers(m->sequencer) != SEQUENCER_SERVERS_UNKNOWN;
@@ -36,7 +36,7 @@ static struct assign_error judge(const struct assign *a, int rc)
     switch (rc) {
     case DFS_ECANCELLED:
         return (struct assign_error){GRPC_UNAVAILABLE, "stopping"};
-    case DFS_ENOTFOUND: /* a place that no server is in */
+    case DFS_ENOTFOUND: /* no server matches the filter */
         if (lookup_may_miss(m))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
         return (struct assign_error){servers_were_lost(m) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
@@ -52,7 +52,7 @@ static struct assign_error judge(const struct assign *a, int rc)
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "busy"};
     case DFS_ENOMEM:
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "memory"};
-    case DFS_EUNAVAILABLE: /* its disk is full or broken, which may pass; the connection is well */
+    case DFS_EUNAVAILABLE: /* its disk is full or failed, which may pass; the connection is fine */
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "state"};
     case DFS_EINVAL:
     case DFS_ETOOBIG:

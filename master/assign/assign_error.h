@@ -1,7 +1,7 @@
-/* What a rejected assign is to its client.
+/* Maps a failed assign to the status and text that its client gets.
  *
- * Clients of SeaweedFS decide by the gRPC status and by words in the text whether to come again and whether to drop their
- * connection; ours by the HTTP status and X-Dfs-Reason.  Runs on the master's loop. */
+ * SeaweedFS's clients decide by the gRPC status and by words in the text whether to retry and whether to drop their connection.
+ * Ours decide by the HTTP status and X-Dfs-Reason.  Runs on the master's loop. */
 #ifndef DFS_MASTER_ASSIGN_ASSIGN_ERROR_H
 #define DFS_MASTER_ASSIGN_ASSIGN_ERROR_H
 
@@ -9,8 +9,8 @@
 #include "net/grpc/grpc.h"
 
 struct assign_error {
-    /* GRPC_RESOURCE_EXHAUSTED: come again.  GRPC_UNAVAILABLE: this master is going or coming; the connection is dropped.  All
-     * else: the same request has no prospect. */
+    /* GRPC_RESOURCE_EXHAUSTED: retry.  GRPC_UNAVAILABLE: this master is stopping or starting; the connection is dropped.
+     * Anything else: a retry will not help. */
     enum grpc_status grpc;
     const char *word; /* for X-Dfs-Reason */
 };
@@ -19,7 +19,7 @@ struct assign_error {
  * again". */
 struct assign_error assign_error_of(struct assign *a, int rc);
 
-/* The answer to a growth that was asked for and ended with DFS_ESTALE.  Passing it on would make its volumes twice. */
+/* The response to a requested growth that ended with DFS_ESTALE.  Forwarding it would create its volumes twice. */
 #define GROWTH_IN_DOUBT "the leader changed while volumes were being created: /vol/status shows which ones exist"
 
 #endif

@@ -1,4 +1,4 @@
-/* Opening plans, and bringing them to an end: see plans.h. */
+/* Opens the plans of new volumes, and completes or rolls back unfinished ones. */
 #include "master/assign/plans.h"
 
 #include <stdlib.h>
@@ -13,7 +13,7 @@ struct plan_replica {
     struct plan *plan;
     uint32_t location;
     bool untouched;
-    bool taken_back; /* its server has answered that call */
+    bool rolled_back; /* its server has responded to the rollback */
 };
 
 struct plan {
@@ -105,7 +105,7 @@ static void close_as(struct plan *p, enum entry_op op)
     p->pending += raft_cluster_propose(p->plans->locations.raft, &e, on_closed, p) == 0;
 }
 
-/* ---- those of growths ---- */
+/* ---- plans of running growths ---- */
 
 int plan_begin(struct plans *ps, uint32_t volume_id, struct data_node *const *nodes, uint32_t count, raft_done_fn *done, void *arg,
                struct plan **out)
@@ -143,7 +143,7 @@ void plan_give_up(struct plan *p, uint32_t untouched)
         p->replicas[i].untouched |= (untouched >> i & 1) != 0;
 }
 
-/* ---- those that were left ---- */
+/* ---- unfinished plans ---- */
 
 void plans_take_over(struct plans *ps)
 {
@@ -158,7 +158,7 @@ void plans_take_over(struct plans *ps)
     }
 }
 
-/* NULL unless it can be called and has named all its volumes. */
+/* NULL unless it is reachable and has listed all its volumes. */
 static struct data_node *server_of(const struct plan_replica *c)
 {
     struct data_node *n = locations_server(&c->plan->plans->locations, c->location);
@@ -177,7 +177,7 @@ static void on_replica_made(void *arg, enum grpc_status status, struct bytes mes
     let_settle(p);
 }
 
-/* False: a server is away. */
+/* Returns false if a server is offline. */
 static bool make_missing_replicas(struct plan *p, struct topo_volume *v)
 {
     struct data_node *nodes[FSM_REPLICAS_MAX];
@@ -199,21 +199,21 @@ static bool make_missing_replicas(struct plan *p, struct topo_volume *v)
 }
 
 /* SeaweedFS has one status for "no such volume" and "not empty": heartbeats tell which it was. */
-static void on_taken_back(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_rolled_back(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct plan_replica *c = arg;
 
     (void)message;
     (void)response;
-    c->taken_back = !replica_call_is_lost(status) && status != GRPC_FAILED_PRECONDITION;
+    c->rolled_back = !replica_call_is_lost(status) && status != GRPC_FAILED_PRECONDITION;
     c->plan->pending--;
     let_settle(c->plan);
-    if (!c->taken_back && c->plan->doublings < PLAN_DOUBLINGS_MAX)
+    if (!c->rolled_back && c->plan->doublings < PLAN_DOUBLINGS_MAX)
         c->plan->doublings++;
 }
 
 /* Also where no replica is reported: the call fences off an AllocateVolume of an earlier term that is still on its way. */
-static void take_back(struct plan *p, struct topo_volume *v)
+static void roll_back(struct plan *p, struct topo_volume *v)
 {
     bool all_gone = true;
 
@@ -221,13 +221,13 @@ static void take_back(struct plan *p, struct topo_volume *v)
         struct data_node *n = server_of(c);
         bool reported = n != NULL && v != NULL && topo_volume_replica(v, n) != NULL;
 
-        if (c->untouched || (c->taken_back && !reported))
+        if (c->untouched || (c->rolled_back && !reported))
             continue;
         all_gone = false;
-        if (c->taken_back && p->doublings < PLAN_DOUBLINGS_MAX)
+        if (c->rolled_back && p->doublings < PLAN_DOUBLINGS_MAX)
             p->doublings++;
         if (n != NULL)
-            p->pending += replica_call_rollback(n, p->plans->loop, p->volume_id, on_taken_back, c) == 0;
+            p->pending += replica_call_rollback(n, p->plans->loop, p->volume_id, on_rolled_back, c) == 0;
     }
     if (!all_gone)
         return;
@@ -242,10 +242,10 @@ static void step(struct plan *p, uint64_t now_ms)
     if (p->state == PLAN_MADE || (v != NULL && (v->replica_count >= p->count || topo_volume_size(v) > SUPERBLOCK_BYTES))) {
         plan_made(p);
     } else if (v == NULL || p->state == PLAN_GIVEN_UP) {
-        take_back(p, v);
+        roll_back(p, v);
     } else if (job_on_volume(p->plans->jobs, v) == NULL) {
         if (make_missing_replicas(p, v) || now_ms - p->since_ms >= PLAN_PATIENCE_MS)
-            p->state = PLAN_GIVEN_UP; /* unless it is whole at the next look */
+            p->state = PLAN_GIVEN_UP; /* unless it is complete at the next check */
     }
 }
 

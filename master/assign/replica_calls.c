@@ -1,3 +1,4 @@
+/* Sends AllocateVolume and VolumeDelete to volume servers. */
 #include "master/assign/replica_calls.h"
 
 #include "needle/superblock.h"

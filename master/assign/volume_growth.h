@@ -1,12 +1,12 @@
-/* Making volumes: choose servers that satisfy a replica placement, create the volume on each.
+/* A growth creates volumes: it chooses servers that satisfy a replica placement, and creates the volume on each.
  *
  * Placement xyz exactly: one main server; z more on other servers of its rack, y in other racks of its data center, x in other data
  * centers, each on a server of its own; on other hosts where there are any.  The server with the fewest writable volumes of the
  * layout is next, so that writes spread evenly however small the steps are; among equals the one with the least of its slots
  * used.
  *
- * A server that does not answer holds nobody up: after a moment the volume is made elsewhere, under another id.  What the silent
- * one makes of the first in the end is a volume like any other.
+ * An unresponsive server blocks nothing: after a moment the volume is created elsewhere, under another id.  If that server
+ * creates the first one in the end, it is a volume like any other.
  * Runs on the master's loop. */
 #ifndef DFS_MASTER_ASSIGN_VOLUME_GROWTH_H
 #define DFS_MASTER_ASSIGN_VOLUME_GROWTH_H
@@ -24,15 +24,15 @@
 #define GROWTH_REPLICAS_MAX   PLACEMENT_REPLICAS_MAX
 /* Volumes of one growth, whatever was asked for. */
 #define GROWTH_VOLUMES_MAX 4096u
-/* After a growth that made nothing, no other one is hoped for during GROWTH_HOPELESS_MS; nor is anything hoped for from one that
- * has been under way for GROWTH_SLOW_MS. */
+/* volume_growth_hopeful() is false for GROWTH_HOPELESS_MS after a growth that created nothing, and once a growth has been
+ * running for GROWTH_SLOW_MS. */
 #define GROWTH_HOPELESS_MS 1000u
 #define GROWTH_SLOW_MS 2000u
-/* A growth by demand makes one volume, or twice as many as the last one when writers wait again so soon after it. */
+/* A growth on demand creates one volume, or twice as many as the last one if writers wait again within this time. */
 #define GROWTH_AGAIN_MS 1000u
-/* Places that are tried for a volume, one after the other. */
+/* The number of placements that are tried for a volume, one after the other. */
 #define GROWTH_PLACEMENTS_MAX 5u
-/* Who asked for a certain number of volumes is told of fewer only after a server has been silent for so long. */
+/* A request for a specific number of volumes gets fewer only after a server has been unresponsive for this long. */
 #define GROWTH_COUNTED_MS 5000u
 
 struct grower {
@@ -66,7 +66,7 @@ int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, ui
 /* Whether volume_growth_place() would succeed now. */
 bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f);
 
-/* The text of a error: how many servers could have such a volume, and why the others cannot. */
+/* The text of the error: how many servers could take such a volume, and why the others cannot. */
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                            char *reason, size_t cap);
 
@@ -86,9 +86,10 @@ uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout
  * made a volume at least.  w may be NULL.  On failure, which comes with a reason, w is not called: DFS_ENOSPC, nothing can be
  * placed; DFS_EBUSY, the collection is being deleted; DFS_ESTALE, this master does not lead; DFS_ENOMEM. */
 int volume_growth_start(struct grower *g, const struct growth_request *r, struct job_waiter *w, char *reason, size_t cap);
-/* Makes elsewhere the volumes that silent servers hold up; call it each MASTER_SWEEP_MS or so. */
+/* Creates elsewhere the volumes that unresponsive servers block; call it about every MASTER_SWEEP_MS. */
 void volume_growth_sweep(struct grower *g);
-/* This master leads no longer: each growth ends, with DFS_ESTALE if it made nothing.  Open plans are the next leader's. */
+/* This master is no longer the leader: each growth ends, with DFS_ESTALE if it created nothing.  The next leader takes its
+ * plans. */
 void volume_growth_abandon(struct grower *g);
 /* Whether a growth is under way: another one would only join it. */
 bool volume_growth_active(const struct volume_layout *l);

@@ -1,4 +1,4 @@
-/* Servers for a new volume, and why there are none. */
+/* Chooses the servers for a new volume, and explains why there are none. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -46,22 +46,21 @@ static bool allowed(const struct placing *p, const struct data_node *n, struct r
     return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
-/* What speaks for a server; smaller is better, in this order. */
-struct merit {
+/* A server's score; smaller is better, in this order. */
+struct score {
     bool host_taken;   /* by another replica */
     uint32_t load;     /* volumes of the same layout: they share the writes */
     double slots_used; /* of 1, once it has this one */
 };
 
-static struct merit merit_of(const struct placing *p, const struct data_node *n)
+static struct score score_of(const struct placing *p, const struct data_node *n)
 {
     uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
 
-    return (struct merit){placement_has_host(p->chosen, p->count, n), n->load,
-                          (double)(slots - free_slots + 1) / (double)slots};
+    return (struct score){placement_has_host(p->chosen, p->count, n), n->load, (double)(slots - free_slots + 1) / (double)slots};
 }
 
-static int compare(const struct merit *a, const struct merit *b)
+static int compare(const struct score *a, const struct score *b)
 {
     if (a->host_taken != b->host_taken)
         return a->host_taken ? 1 : -1;
@@ -74,16 +73,16 @@ static int compare(const struct merit *a, const struct merit *b)
 static bool choose(struct placing *p, struct replica_placement rp)
 {
     struct data_node *pick = NULL;
-    struct merit best = {0};
+    struct score best = {0};
     uint32_t equals = 0;
 
     TOPOLOGY_FOREACH_NODE(n, p->grower->topology) {
-        struct merit m;
+        struct score m;
         int cmp;
 
         if (!usable(p, n) || !allowed(p, n, rp))
             continue;
-        m = merit_of(p, n);
+        m = score_of(p, n);
         cmp = pick == NULL ? -1 : compare(&m, &best);
         equals = cmp < 0 ? 1 : equals + (cmp == 0);
         if (cmp < 0 || (cmp == 0 && rand_below(equals) == 0)) {
@@ -120,8 +119,8 @@ static bool uses_all_hosts(const struct placing *p)
     return true;
 }
 
-/* From where the best main server stands, the other replicas may have no place to go, or none on other hosts.  That is true of its
- * whole rack then, and the best server of another rack is tried. */
+/* With the best main server, the other replicas may not fit, or not on other hosts.  That then holds for its whole rack, so the
+ * best server of another rack is tried. */
 static bool choose_all(struct placing *p, struct replica_placement rp)
 {
     struct placement best = {0};
@@ -147,13 +146,13 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
     return best.count > 0;
 }
 
-/* Different places among servers, counted as far as a placement can ask for. */
-struct location_count {
+/* Distinct racks or data centers, counted up to the most that a placement can ask for. */
+struct distinct_count {
     const struct data_node *seen[GROWTH_REPLICAS_MAX];
     uint32_t count;
 };
 
-static void count_location(struct location_count *c, const struct data_node *n, bool by_rack)
+static void count_location(struct distinct_count *c, const struct data_node *n, bool by_rack)
 {
     for (uint32_t i = 0; i < c->count; i++)
         if (by_rack ? placement_same_rack(c->seen[i], n) : placement_same_data_center(c->seen[i], n))
@@ -164,15 +163,15 @@ static void count_location(struct location_count *c, const struct data_node *n, 
 
 /* ---- why there are none ---- */
 
-/* A error repeats the reasons of so many servers without room. */
+/* An error repeats the reasons of at most this many full servers. */
 #define NO_ROOM_SHOWN 3u
 
-/* How many servers fell out for which reason, with an example where that says more. */
+/* How many servers were excluded for each reason, with examples where those help. */
 struct tally {
     uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type;
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
-    struct location_count centers, racks; /* of those that are left */
+    struct distinct_count centers, racks; /* of those that are left */
 };
 
 static void tally_node(struct tally *t, const struct placing *p, const struct data_node *n)
@@ -267,7 +266,7 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
         add(out, "%s %u more down", comma(out), t->down);
 }
 
-/* What was looked at and why each fell out. */
+/* Describes which servers were considered, and why each was excluded. */
 static void explain(const struct placing *p, struct replica_placement rp, char *reason, size_t cap)
 {
     struct text out = {.out = reason, .cap = cap};

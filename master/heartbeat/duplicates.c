@@ -61,7 +61,7 @@ static struct overlap find_overlap(struct master_server *m, const struct data_no
 }
 
 /* `lost`: the other server was compared with this one, and has won. */
-static void refuse(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *other, char **uuids,
+static void reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *other, char **uuids,
                    size_t count, bool lost)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
@@ -87,7 +87,7 @@ void duplicates_reject_loser(struct master_server *m, struct data_node *loser, c
 {
     struct overlap o = find_overlap(m, winner, hb);
 
-    refuse(m, loser->stream, loser, winner->url, o.uuids, o.count, true);
+    reject(m, loser->stream, loser, winner->url, o.uuids, o.count, true);
 }
 
 /* Its texts go into the log and the status. */
@@ -155,8 +155,8 @@ static int compare_unreplicated(struct master_server *m, struct data_node *owner
     return lead;
 }
 
-/* The newest writes can be equal although one directory is further on: a clone has caught up with its replicated volumes, or a
- * clock was set back. */
+/* The newest writes can be equal although one directory has more: a clone has caught up on its replicated volumes, or a clock
+ * was set back. */
 static bool newcomer_wins(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb,
                           const struct overlap *o)
 {
@@ -179,7 +179,7 @@ bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct da
     if (o.owner == NULL) {
         if (winner == NULL || !is_well_formed(winner) || winner_has_given_up(m, winner))
             return true;
-        refuse(m, call, n, winner->url, &winner->uuid, 1, true);
+        reject(m, call, n, winner->url, &winner->uuid, 1, true);
         return false;
     }
     compared = winner == NULL && !o.several_owners && o.newcomer_ns != 0 && o.owner_ns != 0 && owner_has_responded(m, n, o.owner);
@@ -187,6 +187,6 @@ bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct da
         *loser = o.owner;
         return true;
     }
-    refuse(m, call, n, o.owner->url, o.uuids, o.count, compared || winner != NULL);
+    reject(m, call, n, o.owner->url, o.uuids, o.count, compared || winner != NULL);
     return false;
 }

@@ -1,14 +1,14 @@
-/* Two volume servers that name the same data directory (by its uuid): one runs on a clone, or the disk is mounted twice.  Only one
- * of them is registered, and that is the one with the newer writes:
+/* Handles two volume servers with the same data directory (by its uuid): one runs on a clone, or the disk is mounted twice.  Only
+ * one of them is registered, and that is the one with the newer writes:
  *
  *   1. The newcomer is rejected, and the registered server is asked for a full heartbeat.
  *   2. When that has come, both are known to run at the same time, so the directory has not merely moved.  At the newcomer's next
  *      attempt the newer write wins.  If those are equal, the one with more in its unreplicated volumes wins, then the address in
  *      the Raft log, then the registered server.
  *   3. The leader tells the loser whom it has lost to.  The loser repeats that in its heartbeats until it is restarted, so no
- *      master takes it while the winner is away.
+ *      master accepts it while the winner is offline.
  *
- * Servers of SeaweedFS and older versions of dfs report no times: beside them the first to register stays.  Belongs to the master's
+ * Servers of SeaweedFS and older versions of dfs report no times: beside them the first to register stays.  Runs on the master's
  * loop. */
 #ifndef DFS_MASTER_HEARTBEAT_DUPLICATES_H
 #define DFS_MASTER_HEARTBEAT_DUPLICATES_H

@@ -1,4 +1,4 @@
-/* Answers to heartbeats: see greeting.h. */
+/* Builds and sends the responses to heartbeats. */
 #include "master/heartbeat/heartbeat_response.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* What a master tells volume servers on their heartbeat streams: limits and keys, who leads, who else is a master, and the leader's
+/* The responses that a master sends on heartbeat streams: limits and keys, the leader, the other masters, and the leader's
  * fencing token.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
 #define DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
@@ -11,11 +11,12 @@
 
 struct master_server;
 
-/* To a server that has a stream.  Once n->told_cluster is set, the leader adds what its directories are to keep (membership.h). */
+/* Sends one to a server with a stream.  Once n->told_cluster is set, the leader adds what its directories must store
+ * (membership.h). */
 void heartbeat_response_send(struct master_server *m, struct data_node *n);
 /* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
 bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call);
-/* Changes when servers have to be greeted again. */
+/* Changes when all servers need a new response. */
 uint32_t heartbeat_response_digest(const struct master_server *m);
 /* A data_node_token_fn; arg is the master. */
 int master_fencing_token(const void *arg, struct fencing_token *out);

@@ -1,4 +1,4 @@
-/* Servers and the cluster: see membership.h. */
+/* Compares a volume server's cluster id, term and volume ids with the master's state. */
 #include "master/heartbeat/membership.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "master/raft/raft_cluster.h"
 #include "net/sys/log.h"
 
-/* ---- what it says ---- */
+/* ---- what the server reports ---- */
 
 static void claim_cluster(struct node_claim *c, const char *id)
 {
@@ -42,9 +42,9 @@ static void read_claim(const struct master_server *m, struct node_claim *c, cons
 
 /* ---- whether it is ours ---- */
 
-/* The state was lost or is an old one.  When we have just begun, or know of no cluster, servers are waited for as after a damage.
- * That time runs from the first one on, and does not begin anew with each that comes, or one that comes and goes would hold up all
- * others for ever. */
+/* The state was lost or is outdated.  If we have just started, or know of no cluster, we wait for servers as after a damaged
+ * state.  The wait runs from the first server on and does not restart with each one, or a flapping server would block all others
+ * for ever. */
 static void doubt_state(struct master_server *m, uint32_t known_volume_id)
 {
     bool early = !sequencer_settled(m->sequencer) || loop_now_ms(m->loop) - m->start_ms < MASTER_WARM_UP_MS;
@@ -56,7 +56,7 @@ static void doubt_state(struct master_server *m, uint32_t known_volume_id)
     m->start_ms = loop_now_ms(m->loop);
 }
 
-/* A first start meets empty servers that know of no cluster; all else was there before us. */
+/* On a first start all servers are empty and know no cluster; anything else existed before our state. */
 static void compare_state(struct master_server *m, const struct node_claim *c)
 {
     if ((!sequencer_settled(m->sequencer) && c->was_used_before) || sequencer_missed_volume(m->sequencer, c->known_volume_id))
@@ -67,7 +67,7 @@ static void compare_state(struct master_server *m, const struct node_claim *c)
 static bool accept_cluster(struct master_server *m, const struct node_claim *c, const char *id, char why[DATA_NODE_REJECTION_MAX])
 {
     const char *ours = sequencer_cluster_id(m->sequencer);
-    /* Our state is not the lost one of a cluster that has a leader. */
+    /* If the server follows a live leader, ours is not that cluster's lost state. */
     bool may_ask = !master_leads(m) || !c->follows_other || strcmp(id, ours) == 0;
 
     if (id[0] == '\0' || uuid_succeeds(ours, id))
@@ -103,7 +103,7 @@ static bool judge(struct master_server *m, struct grpc_call *call, struct data_n
     char why[DATA_NODE_REJECTION_MAX];
 
     if (accept_cluster(m, c, c->cluster_id, why) && accept_cluster(m, c, c->odd_id, why)) {
-        /* The term of a log that was lost.  That of a live leader is not outbid: it would do the same. */
+        /* Exceed the term of a lost log, but not that of a live leader, which would do the same in turn. */
         if (master_leads(m) && !c->follows_other && c->term > sequencer_term(m->sequencer))
             sequencer_saw_term(m->sequencer, c->term);
         return true;
@@ -117,7 +117,7 @@ bool membership_admit(struct master_server *m, struct grpc_call *call, struct da
     struct node_claim c = {.to_all = hb->allegiance != NULL, .was_used_before = !hb->has_no_volumes};
 
     read_claim(m, &c, hb);
-    if (!judge(m, call, n, &c)) /* its numbers are none of ours */
+    if (!judge(m, call, n, &c)) /* its volume ids are not ours */
         return false;
     if (master_leads(m))
         compare_state(m, &c);
@@ -149,7 +149,7 @@ static void take_cluster_ids(struct data_node *n, const MasterPb__Heartbeat *hb)
             n->membership = MEMBERSHIP_PENDING;
 }
 
-/* A member has volumes that we never numbered: it was with a master of a later state. */
+/* A member has volume ids that we never assigned, so it was with a master that had a newer state. */
 static void check_numbers(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     uint32_t missed = sequencer_missed_volume(m->sequencer, hb->max_volume_id) ? hb->max_volume_id : 0;
@@ -170,7 +170,7 @@ void membership_note(struct master_server *m, struct data_node *n, const MasterP
         check_numbers(m, n, hb);
 }
 
-/* A follower tells the sequencer nothing: the number would pass for one of ours before it was compared. */
+/* A follower tells the sequencer nothing: the id would pass for one of ours before it was checked. */
 void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_t volume_id)
 {
     if (master_leads(m))
@@ -194,11 +194,11 @@ static void heed_numbers(struct master_server *m, const struct data_node *n)
     heed_number(m, n, n->claim.unheeded_volume_id);
     if (n->claim.unheeded_volume_id <= sequencer_max_volume_id(m->sequencer))
         return;
-    for (uint32_t i = 0; i < n->volume_count; i++) /* one from far away hides the others */
+    for (uint32_t i = 0; i < n->volume_count; i++) /* an outlying id hides the others */
         heed_number(m, n, n->volumes[i]->id);
 }
 
-/* A server that we have seen go is not waited for, unless it went to the leader. */
+/* A server that we have seen go down is not waited for, unless it moved to the leader. */
 void membership_expect(struct master_server *m)
 {
     uint32_t expected = sequencer_servers(m->sequencer);
@@ -238,7 +238,7 @@ void membership_take_over(struct master_server *m)
         m->start_ms = loop_now_ms(m->loop);
 }
 
-/* ---- what it is told ---- */
+/* ---- announcements ---- */
 
 static bool is_somebody_away(const struct master_server *m)
 {
@@ -247,8 +247,8 @@ static bool is_somebody_away(const struct master_server *m)
     return m->topology.nodes_away > 0 || lookup_starting(m) || (before != SEQUENCER_SERVERS_UNKNOWN && up < before);
 }
 
-/* Whether the volumes of directories that name no cluster are ours.  While servers are away that have other volumes of these
- * numbers nobody contradicts, and what was once taken in can never again be told from a replica. */
+/* Whether the volumes of directories without a cluster id may be adopted.  Offline servers may have other volumes with these
+ * ids, and an adopted volume can never again be told from a replica. */
 static bool may_join(const struct master_server *m, const struct data_node *n)
 {
     return n->membership == MEMBERSHIP_MEMBER || n->told_cluster || n->volume_count == 0 || !is_somebody_away(m);

@@ -1,24 +1,24 @@
-/* Whether a volume server belongs to this master's cluster, and whether this master still is the cluster's.
+/* Checks that a volume server belongs to this master's cluster, and that this master's state is still current.
  *
- * Directories keep the id of their cluster and the greatest volume number that its master had given out.  Servers say both when
- * they come:
+ * Data directories store their cluster's id and the highest volume id that its master had assigned.  A server reports both when
+ * it registers:
  *
- *   THEIR FOLDERS NAME   OUR ID IS   THEN
- *   another cluster      settled     the server is rejected, whole
- *   another cluster      open        we take that id: our state was lost; but not while the server follows another leader
- *   a forerunner of ours settled     as with ours; it changes over when it hears the leader
- *   a successor of ours  either      the server is rejected, and this master halts: raft_cluster_superseded()
- *   ours                 settled     it is a member, whose volumes are believed before those of others
- *   none                 either      it is a stranger until it is told to keep our id
+ *   ITS CLUSTER ID         OUR ID IS   THEN
+ *   another cluster's      settled     the whole server is rejected
+ *   another cluster's      open        our state was lost, and we adopt that id, unless the server follows another leader
+ *   a predecessor of ours  settled     as with ours; it switches to our id when the leader announces it
+ *   a successor of ours    either      the server is rejected, and this master halts: raft_cluster_superseded()
+ *   ours                   settled     it is a member, whose volumes are preferred in a conflict
+ *   none                   either      it is pending until it is told to store our id
  *
- * Servers of SeaweedFS say nothing of the kind, and are neither.  Whoever has volumes when we have just begun, or knows of greater
- * numbers than we do, shows that our state was lost or is an old one: sequencer_doubt().
+ * SeaweedFS's servers report neither.  A server that has volumes when our state is new, or that knows higher volume ids than we
+ * do, shows that our state was lost or is outdated: sequencer_doubt().
  *
- * An id is open until it is settled: by the first server that names one, by the first volume that is made, or by MASTER_WARM_UP_MS
- * with a server (sequencer.h).  Only a settled one is told.
+ * Our id is open until it is settled: by the first server that reports one, by the first volume that is created, or after
+ * MASTER_WARM_UP_MS with a server (sequencer.h).  Only a settled id is announced.
  *
- * Only the leader takes ids, doubts and tells.  Other masters keep what a server says (node_claim.h), reject it as soon as they
- * know a settled id, and judge the rest when they take over.  Runs on the master's loop. */
+ * Only the leader adopts ids, marks its state as outdated, and announces.  Followers store what a server reports (node_claim.h),
+ * reject it as soon as they know a settled id, and check the rest when they become the leader.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_MEMBERSHIP_H
 #define DFS_MASTER_HEARTBEAT_MEMBERSHIP_H
 
@@ -30,33 +30,31 @@
 
 struct master_server;
 
-/* With more servers than this, each hears of new volume ids in answer to its next heartbeat, and not all of them at once. */
+/* With more servers than this, each learns of new volume ids in the response to its next heartbeat, and not all at once. */
 #define MEMBERSHIP_TOLD_AT_ONCE 64u
 
-/* The first heartbeat of a stream.  False: the server is rejected, and the call was ended with the reason. */
+/* Checks the first heartbeat of a stream.  Returns false if the server is rejected; the call was then ended with the reason. */
 bool membership_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb);
-/* Judges a server that has a stream again: with a later heartbeat, or with NULL because our side may have changed.  False as above.
- */
+/* Checks a registered server again: with a later heartbeat, or with NULL because our state may have changed.  False as above. */
 bool membership_review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* Ends the call with the reason, which the status shows; the same one is logged once. */
 void membership_reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *why);
-/* A full heartbeat, before its volumes are taken up. */
+/* Call with a full heartbeat, before its volumes are registered. */
 void membership_note(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb);
 /* The server has a volume of this number. */
 void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_t volume_id);
 
-/* Works out for how many servers lookup_starting() waits.  Each sweep, on a master that does not lead. */
+/* Computes how many servers lookup_starting() waits for.  Call with each sweep on a follower. */
 void membership_expect(struct master_server *m);
-/* This master has become the leader, and all servers were reviewed: compares its state with theirs.  Those that talk only to the
- * leader get MASTER_WARM_UP_MS to come. */
+/* This master has become the leader, and all servers were reviewed: compares its state with theirs.  Servers that talk only to
+ * the leader get MASTER_WARM_UP_MS to register. */
 void membership_take_over(struct master_server *m);
 
-/* Tells the server which cluster's id and which volume number to keep, if that is news to it and all its volumes fit in with
- * ours. */
+/* Tells the server which cluster id and volume id to store, if those are new to it and none of its volumes conflicts with ours. */
 void membership_announce(struct master_server *m, struct data_node *n);
-/* Tells all servers how far the volume numbers have come; call it when volumes were made. */
+/* Announces the highest volume id to all servers; call it when volumes were created. */
 void membership_announce_all(struct master_server *m);
-/* Each sweep: settles the id after MASTER_WARM_UP_MS, whoever has not come by then. */
+/* Call with each sweep: settles the id after MASTER_WARM_UP_MS, even if servers are still missing. */
 void membership_settle(struct master_server *m, uint64_t now_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* First lists in line: see reception.h. */
+/* Queues long first heartbeats, and processes them in short time slices. */
 #include "master/heartbeat/registration_queue.h"
 
 #include <stdlib.h>
@@ -22,7 +22,7 @@ static void leave_line(struct registration_queue *r, struct arrival *one)
     free(one);
 }
 
-/* No call of the line is closed meanwhile: gRPC tells of that in a step of its own. */
+/* No queued call is closed meanwhile: gRPC reports that in a separate step. */
 static void on_turn(void *arg)
 {
     struct registration_queue *r = arg;
@@ -49,8 +49,8 @@ void registration_queue_release(struct registration_queue *r)
     loop_timer_release(&r->turn);
 }
 
-/* It need not repeat its list with each heartbeat interval while it waits. */
-static void say_heard(struct grpc_call *call)
+/* Acknowledges the list, so that the server does not resend it while it waits. */
+static void acknowledge(struct grpc_call *call)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
 
@@ -72,7 +72,7 @@ void registration_queue_add(struct registration_queue *r, struct grpc_call *call
     if (TAILQ_EMPTY(&r->line))
         loop_timer_set(&r->turn, 0);
     else
-        say_heard(call);
+        acknowledge(call);
     grpc_call_pause(call);
     TAILQ_INSERT_TAIL(&r->line, one, entry);
     r->bytes += message.n;

@@ -1,9 +1,8 @@
-/* The line of volume servers whose first list waits to be read.
+/* Queues the first volume lists of registering servers.
  *
- * When a master starts, all servers come at once.  Were each list read as it came, one step of the loop would take seconds; servers
- * would give up waiting for an answer and bring their lists again, for ever.  So long lists stand in line, their servers are told
- * at once that they were heard, and the line is worked off between other work.
- * Runs on the master's loop. */
+ * When a master starts, all servers register at once.  If each list were processed on arrival, one loop step would take seconds,
+ * and servers would time out and send their lists again, for ever.  So long lists are queued and acknowledged at once, and the
+ * queue is processed between other work.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_REGISTRATION_QUEUE_H
 #define DFS_MASTER_HEARTBEAT_REGISTRATION_QUEUE_H
 
@@ -24,14 +23,14 @@ struct registration_queue {
     struct loop_timer turn;
 };
 
-/* Nobody stands in line.  loop is borrowed. */
+/* Starts empty.  loop is borrowed. */
 void registration_queue_init(struct registration_queue *r, struct loop *loop);
 /* After all calls have been closed.  Zeroed memory is allowed. */
 void registration_queue_release(struct registration_queue *r);
 
 /* Gives the message to `take`: at once if it is short or there is no room, else later, and the call is paused until then. */
 void registration_queue_add(struct registration_queue *r, struct grpc_call *call, struct bytes message, registration_fn *take);
-/* The call is closed; it need not be in line. */
+/* The call is closed; it need not be queued. */
 void registration_queue_forget(struct registration_queue *r, const struct grpc_call *call);
 
 #endif

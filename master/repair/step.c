@@ -137,7 +137,7 @@ static bool backfill_may_be_source(const struct condition *v)
     return v->set_view.unverified || (v->traits & TRAIT(CORRUPT)) != 0;
 }
 
-/* The fault may be the source's, and an old replica the better one.  So it stays where it is until the others are enough. */
+/* The fault may be the source's, and the stale replica the better one, so its files stay until the others are enough. */
 static int end_backfill(const struct step *s, const struct replica_view *c, bool stuck)
 {
     const struct condition *v = s->volume;
@@ -146,7 +146,7 @@ static int end_backfill(const struct step *s, const struct replica_view *c, bool
     return (kept ? controller_abandon : controller_retire)(s->repair->master->controller, s->id, c->location);
 }
 
-/* A backfilling replica that takes no writes holds up those of the whole set, so this waits for nobody. */
+/* A backfilling replica that accepts no writes blocks those of the whole set, so this does not wait for any delay or lock. */
 static bool abandon_stuck_backfill(const struct step *s)
 {
     FOREACH_REPLICA (c, &s->volume->set_view) {
@@ -162,7 +162,7 @@ static bool abandon_stuck_backfill(const struct step *s)
     return false;
 }
 
-/* `best` counts the fillers too. */
+/* Retires surplus replicas.  `best` also counts the backfilling ones. */
 static unsigned trim(const struct step *s, const struct placement *best)
 {
     const struct condition *v = s->volume;
@@ -198,7 +198,8 @@ static bool listed_are_enough(const struct condition *v)
     return count >= v->set_view.wanted && placement_best(v->rp, nodes, count, count).count == v->set_view.wanted;
 }
 
-/* A replica that gets no writes and cannot be filled, or NULL.  `held`: only one that is surely not part of an operator's move. */
+/* A replica that gets no writes and cannot be backfilled, or NULL.  With `held`, only one that is not part of an operator's
+ * move. */
 static const struct replica_view *find_unlisted(const struct step *s, bool held)
 {
     const struct condition *v = s->volume;
@@ -212,7 +213,7 @@ static const struct replica_view *find_unlisted(const struct step *s, bool held)
     return NULL;
 }
 
-/* Of an unmanaged set that is whole without it.  Where one replica is all that a write needs, the absent one may be the newer. */
+/* For an unmanaged set that is complete without that member.  With a single wanted replica, the absent one may be the newer. */
 static unsigned forget_absent_member(const struct step *s)
 {
     FOREACH_REPLICA (c, &s->volume->set_view) {
@@ -228,7 +229,7 @@ static unsigned forget_absent_member(const struct step *s)
     return TRAIT(WAITING);
 }
 
-/* ---- one replica more ---- */
+/* ---- adding a replica ---- */
 
 static bool sources_are_free(const struct condition *v)
 {
@@ -256,7 +257,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
     if (target->repair_node->now.in >= NODE_BACKFILLS_MAX || !sources_are_free(v))
         return 0;
     if (there != NULL && replica_is_stray(there) && replica_is_lost(there) && !rules_forbid_backfill(&v->set_view)) {
-        s->work_item->held_ms = 0; /* once that replica is aside, nothing else says that there is none to wait for */
+        s->work_item->held_ms = 0; /* once that replica is quarantined, nothing else shows that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
     }
     if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)

@@ -11,9 +11,9 @@
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
-/* The call may take so long, and a millisecond more for each KB. */
+/* The timeout of the call; each KB adds a millisecond. */
 #define COPY_MS 600000u
-/* By then a heartbeat has named the new replica. */
+/* By then a heartbeat has listed the new replica. */
 #define REPORTED_MS 10000u
 
 struct unmanaged_repair {
@@ -129,7 +129,7 @@ static void cancel(struct unmanaged_repair *f)
     f->call = NULL;
 }
 
-/* But for its answer. */
+/* Whether the copy is done, except for its response. */
 static bool is_done(const struct unmanaged_repair *f, const struct condition *v)
 {
     const struct replica_view *there = condition_replica_at(v, f->target);

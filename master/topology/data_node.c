@@ -1,4 +1,4 @@
-/* Volume servers. */
+/* One volume server's slots, volumes, gRPC channel and allocation backoff. */
 #include "master/topology/data_node.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@ void data_node_hang_up(struct data_node *n)
 {
     struct grpc_channel *ch = n->channel;
 
-    n->channel = NULL; /* what the end of a call leads to may call again */
+    n->channel = NULL; /* the end of a call may start another one */
     grpc_channel_free(ch);
 }
 

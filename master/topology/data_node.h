@@ -33,23 +33,23 @@ struct topo_volume;
 #define DATA_NODE_SILENT_MS 750u
 
 #define DATA_NODE_REJECTION_MAX 512
-/* A rejected server asks again every few seconds: one that has not asked for so long is gone. */
+/* A rejected server retries every few seconds; one that has not done so for this long is gone. */
 #define DATA_NODE_REJECTION_MS  60000u
 
-/* What its directories say of their cluster, and with it whose volumes are believed: a member's before a stranger's. */
+/* Whether its directories carry our cluster id.  In a conflict, a member's volumes are preferred. */
 enum node_membership {
-    MEMBERSHIP_UNKNOWN, /* nothing: a server of SeaweedFS, or one that has not named its volumes yet */
+    MEMBERSHIP_UNKNOWN, /* a SeaweedFS server, or one that has not listed its volumes yet */
     MEMBERSHIP_PENDING, /* not all of them name ours yet */
     MEMBERSHIP_MEMBER,  /* all of them name ours */
 };
 
-/* What the master shows with its calls now.  DFS_ESTALE: it does not lead. */
+/* Gets the fencing token for the master's calls.  DFS_ESTALE: it is not the leader. */
 typedef int data_node_token_fn(const void *arg, struct fencing_token *out);
 
 struct node_uuid {
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
-    uint64_t room_bytes; /* for a new replica; told by servers that keep sets */
+    uint64_t room_bytes; /* for a new replica; reported by servers that support sets */
     uint64_t newest_ns;  /* of its newest write; 0 = not reported */
     uint8_t disk_type;
 };
@@ -90,19 +90,19 @@ struct data_node {
     uint64_t last_heartbeat_ms;
     LIST_HEAD(, volume_due) dues;  /* of the volumes whose first replica it has */
     uint64_t decayed_ms;           /* when those were last halved */
-    uint32_t heartbeat_seq;        /* full heartbeats so far: marks what the last one named */
+    uint32_t heartbeat_seq;        /* counts full heartbeats, to mark what the last one listed */
     uint32_t digest;               /* the sum of its replicas' */
     bool wants_list;               /* its volumes are to be judged again, though none may have changed */
     uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
     uint64_t up_ms;                /* since when */
-    bool loading;                  /* not all of its volumes are named yet: topology_set_loading() */
+    bool loading;                  /* it has not listed all its volumes yet: topology_set_loading() */
     bool named_all;                /* it has sent a list, and is not loading */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
     char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
-    bool keeps_sets;               /* it names generations */
+    bool keeps_sets;               /* it supports replica sets and generations */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
@@ -123,10 +123,10 @@ struct data_node {
     struct node_vacuum vacuum;
     uint32_t location; /* of its first directory in the log (master/locations.h); 0 = not looked up */
     enum node_membership membership;
-    bool told_cluster;             /* it was told to keep the cluster's id, and this beside it: */
+    bool told_cluster; /* it was told to store the cluster id, and this volume id: */
     uint32_t told_volume_id;
     struct rejected_replicas rejected;
-    bool was_rejected; /* a replica of it, ever: it is in the topology's list of such */
+    bool was_rejected; /* one of its replicas ever was; it is then in topology.rejected */
     struct data_node *next_rejected;
     char rejection[DATA_NODE_REJECTION_MAX]; /* why the whole server was rejected when it last asked; "" = it was not */
     uint64_t rejected_ms;
@@ -136,17 +136,17 @@ struct data_node {
     uint64_t lookup_again_ms;      /* when its name is next looked up; 0 = not scheduled */
     bool lookup_failed;            /* the last one did, and that was logged */
     struct grpc_channel *channel;  /* made on first use */
-    data_node_token_fn *fencing_token; /* NULL: calls show none */
+    data_node_token_fn *fencing_token; /* NULL: calls carry none */
     const void *token_arg;
-    char issued_key[CLUSTER_KEY_BYTES + 1]; /* of its last greeting; calls show it */
+    char issued_key[CLUSTER_KEY_BYTES + 1]; /* the cluster key last sent to it; calls carry it */
     bool closed;                   /* the master is ending: no new channel */
     bool ping_fails;               /* the leader cannot call it: master/health/probes.h */
     uint64_t backoff_until_ms;
     uint32_t backoff_ms;
     char last_error[ADDR_TEXT_MAX + 128];          /* of the last failed allocation */
     uint32_t unanswered;           /* AllocateVolume calls under way */
-    uint64_t heard_ms;             /* since when: its last answer, or the first of them */
-    /* notes of the placement under way */
+    uint64_t heard_ms;             /* its last response, or the start of the first such call */
+    /* scratch state of the current placement */
     uint32_t load;                 /* volumes here of the layout that grows */
     bool barred;                   /* as the main server: its rack cannot have the other replicas */
     struct grpc_call *stream;      /* its heartbeats, NULL when down */
@@ -157,10 +157,10 @@ struct data_node {
 int data_node_new(const struct addr *addr, struct data_node **out);
 void data_node_free(struct data_node *n);
 
-/* Hangs up permanently: no new calls. */
+/* Closes its channel permanently: no new calls. */
 void data_node_close(struct data_node *n);
 
-/* Whether it was rejected when it last asked, and still asks. */
+/* Whether its last registration was rejected, and it is still retrying. */
 bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
@@ -176,30 +176,29 @@ uint64_t data_node_kept_slots(const struct data_node *n, uint8_t disk_type);
 /* The type for a new replica, never DISK_TYPE_ANY: `wanted` if that has a free slot, else the one with the most. */
 uint8_t data_node_pick_disk_type(const struct data_node *n, uint8_t wanted);
 
-/* The server is opening volumes of these collections and has not named them yet; count 0: it may have any.  Names are copied. */
+/* The server is opening volumes of these collections, and has not listed them yet; count 0: of any.  Names are copied. */
 void data_node_set_unnamed(struct data_node *n, char *const *collections, size_t count);
-/* Whether it may yet name a volume of this one. */
+/* Whether it may still report a volume of this collection. */
 bool data_node_may_name(const struct data_node *n, const char *collection);
 
 /* The channel to it, dialled on first use.  DFS_ECANCELLED once closed, DFS_EUNAVAILABLE while its name is looked up. */
 int data_node_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
-/* The same for calls that only a leader makes, to be started at once: they show its fencing token.  DFS_ESTALE: it does not lead.
- */
+/* The same for leader-only calls, which must be started at once and carry the fencing token.  DFS_ESTALE: not the leader. */
 int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc_channel **out);
 /* grpc_unary() over that. */
 int data_node_call(struct data_node *n, struct loop *loop, const char *path, const ProtobufCMessage *request,
                    const ProtobufCMessageDescriptor *response_type, uint32_t deadline_ms, grpc_unary_cb *done, void *arg);
-/* Ends its calls (they are closed with GRPC_CANCELLED); the next one dials anew. */
+/* Ends its calls with GRPC_CANCELLED; the next call reconnects. */
 void data_node_hang_up(struct data_node *n);
 
 /* The set of volumes it holds, kept by topology.c together with the volume's own list.  DFS_ENOMEM. */
 int data_node_add_volume(struct data_node *n, struct topo_volume *v);
 void data_node_remove_volume(struct data_node *n, struct topo_volume *v);
 
-/* An AllocateVolume was sent; was answered, whatever the answer. */
+/* An AllocateVolume was sent; its response has arrived, successful or not. */
 void data_node_allocation_sent(struct data_node *n, uint64_t now_ms);
 void data_node_allocation_answered(struct data_node *n, uint64_t now_ms);
-/* For how long it has left such calls without any answer; 0 = none is open. */
+/* How long such calls have been without any response; 0 = none is open. */
 uint64_t data_node_silence_ms(const struct data_node *n, uint64_t now_ms);
 
 /* How an AllocateVolume went: a failure makes growth leave the node alone for a while (why is copied, for the error's

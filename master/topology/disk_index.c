@@ -1,4 +1,4 @@
-/* The lanes of a layout, sorted by place. */
+/* Keeps the disks of a layout sorted by server, rack and data center. */
 #include "master/topology/disk_index.h"
 
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 
-/* A position in one order.  What is left empty is equal to anything. */
+/* A position in one order.  Empty fields match anything. */
 struct disk_key {
     enum disk_order order;
     struct bytes name, rack;
@@ -50,7 +50,7 @@ static int compare(const struct disk_entry *disk_entry, const struct disk_key *k
     return cmp == 0 && k->node != NULL ? strcmp(disk_entry->node->url, k->node->url) : cmp;
 }
 
-/* How many lanes stand before the key; with_equal: or at it. */
+/* The number of entries before the key; with_equal: before or at it. */
 static uint32_t count_before(const struct disk_index *s, const struct disk_key *k, bool with_equal)
 {
     uint32_t low = 0, high = s->count;
@@ -143,13 +143,13 @@ static void close_disk_entry(struct disk_entry *disk_entry)
     free_disk_entry(disk_entry);
 }
 
-/* A server names its volumes in a row, so their lanes are near the last one. */
+/* A server lists its volumes together, so their entries are near the last one. */
 static uint32_t position_by_url(struct disk_index *s, const struct data_node *n, uint32_t disk_id)
 {
-    struct disk_entry *const *disk_index = s->sorted[DISKS_BY_URL];
-    uint32_t at = s->last_at < s->count ? s->last_at - disk_index[s->last_at]->disk_id + disk_id : s->count;
+    struct disk_entry *const *entries = s->sorted[DISKS_BY_URL];
+    uint32_t at = s->last_at < s->count ? s->last_at - entries[s->last_at]->disk_id + disk_id : s->count;
 
-    if (at >= s->count || disk_index[at]->node != n || disk_index[at]->disk_id != disk_id)
+    if (at >= s->count || entries[at]->node != n || entries[at]->disk_id != disk_id)
         at = position(s, DISKS_BY_URL, n, disk_id);
     s->last_at = at;
     return at;

@@ -1,8 +1,8 @@
-/* Writable volumes of one layout by the disks that they lie on, so that an assign finds some without looking at all.
+/* Indexes the writable volumes of one layout by disk, so that an assign finds some without scanning them all.
  *
- * A lane is one disk location of one server; a volume stands in the lane of each of its replicas.  The lanes are kept in four
- * sorted arrays, in which those of a data center, a rack or a server stand together.  A server's names must not change while it has
- * lanes. Runs on the master's loop. */
+ * There is one entry per disk of a server, and a volume is in the entry of each of its replicas.  The entries are kept in four
+ * sorted arrays, in which those of a data center, a rack or a server are adjacent.  A server's names must not change while it
+ * has entries.  Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 #define DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 
@@ -13,7 +13,7 @@
 
 struct topo_volume;
 
-/* Of one server, whatever it reports: further disks share lanes. */
+/* Per server, whatever it reports: further disks share entries. */
 #define INDEX_DISKS_MAX DATA_NODE_UUIDS_MAX
 
 enum disk_order { DISKS_BY_URL, DISKS_BY_ID, DISKS_BY_RACK, DISKS_BY_CENTER_AND_RACK, DISK_ORDERS };
@@ -25,15 +25,15 @@ struct disk_entry {
     uint32_t count, cap;
     uint32_t look_at; /* where in volumes the search for the next run begins */
     struct topo_volume **volumes;
-    uint32_t turns[DISK_ORDERS + 1]; /* of the ranges that begin with this lane: one for each order, and the data center's */
-    /* the run of ids under way */
+    uint32_t turns[DISK_ORDERS + 1]; /* of the ranges that begin here: one per order, and the data center's */
+    /* the current run of ids */
     uint32_t left;
     struct topo_volume *current; /* or NULL */
     uint64_t until_ms;
     bool held; /* current was not roomy when it was chosen, nor was any other */
 };
 
-/* Zeroed memory is an empty set.  No lane in it is empty. */
+/* A zeroed index is empty.  It never holds an empty entry. */
 struct disk_index {
     struct disk_entry **sorted[DISK_ORDERS];
     uint32_t count, cap;
@@ -41,24 +41,24 @@ struct disk_index {
     uint32_t last_at; /* where in the order by url a volume was last added */
 };
 
-/* Lanes that take turns; valid until a lane comes or goes. */
+/* Entries that take turns; valid until an entry is added or removed. */
 struct disk_range {
     struct disk_entry *const *disk_index;
     uint32_t count;
     uint32_t *turn;
 };
 
-/* Puts the volume at the end of that disk's lane, which is made if need be, and ends its run.  disk_id: below INDEX_DISKS_MAX.
- * NULL without memory. */
+/* Appends the volume to that disk's entry, which is created if needed, and ends its run.  disk_id must be below INDEX_DISKS_MAX.
+ * NULL if out of memory. */
 struct disk_entry *disk_index_add(struct disk_index *s, struct data_node *n, uint32_t disk_id, struct topo_volume *v);
-/* Takes a volume out, and frees the lane with its last one.  Returns the volume that has moved to that index, or NULL. */
+/* Removes a volume, and frees the entry with its last one.  Returns the volume that has moved to that index, or NULL. */
 struct topo_volume *disk_entry_remove(struct disk_entry *disk_entry, uint32_t index);
 void disk_index_release(struct disk_index *s);
 
-/* The lanes in that place, by binary search.  When the filter names a server, its other fields are the caller's to check. */
+/* The entries that match, by binary search.  If the filter names a server, the caller must check its other fields. */
 struct disk_range disk_index_range(struct disk_index *s, const struct placement_filter *f);
 
-/* Whose turn it is in a range that is not empty: r->count turns in a row come to each lane once.  The step is a prime and not 1,
+/* The entry for a turn in a non-empty range: r->count consecutive turns visit each entry once.  The step is a prime and not 1,
  * or a burst of writes would go to the disks of one rack. */
 static inline struct disk_entry *disk_range_at(const struct disk_range *r, uint32_t turn)
 {

@@ -1,5 +1,5 @@
-/* Once the main rack is fixed, taking each server that is admitted gives as many replicas as there can be, and the earliest
- * servers: no choice stands in the way of more than one other. */
+/* Finds the best replica placement.  Once the main rack is fixed, greedily taking each admitted server gives the most replicas
+ * and the earliest servers, because no choice excludes more than one other. */
 #include "master/topology/placement.h"
 
 #include <string.h>

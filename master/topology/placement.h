@@ -1,7 +1,7 @@
-/* Placement xyz, for volumes that are made and for those that are repaired or moved.
+/* The replica placement rules (replication "xyz"), for new volumes and for repairs and moves.
  *
  * An exact placement has 1 + z servers in one rack, the main one; y servers in other racks of that data center, each in its own;
- * and x servers in other data centers, each in its own.  Of two exact ones, that on more hosts is better.
+ * and x servers in other data centers, each in its own.  Of two exact placements, the one on more hosts is better.
  *
  * Pure functions of the servers' data center, rack and host; any thread. */
 #ifndef DFS_MASTER_TOPOLOGY_PLACEMENT_H
@@ -14,7 +14,7 @@
 #include "needle/replica_placement.h"
 
 #define PLACEMENT_REPLICAS_MAX 28u /* 1 + 9 + 9 + 9 */
-/* placement_best() tries so many racks as the main one: a bound on the work for a placement that no rack can meet. */
+/* placement_best() tries at most this many racks as the main one, which limits the work for an impossible placement. */
 #define PLACEMENT_RACKS_MAX 64u
 
 /* Servers that are an exact placement, or a part of one. */
@@ -38,9 +38,9 @@ uint32_t placement_hosts(struct data_node *const *nodes, uint32_t count);
 bool placement_admits(struct replica_placement rp, const struct data_node *anchor, struct data_node *const *nodes, uint32_t count,
                       const struct data_node *n);
 
-/* The best choice among `nodes`, whose first `members` have a replica: most replicas, then most hosts, then most members, then
- * servers that stand early.  Further replicas go to those of it that are no members, and the members that are not in it leave.
- * Where one host stands in several racks, no exchange of one server gives more hosts, though one of two might. */
+/* The best placement among `nodes`, of which the first `members` have a replica: most replicas, then most hosts, then most
+ * members, then the earliest servers.  Its non-members get new replicas, and the members outside it are retired.  If one host is
+ * in several racks, the result is only a local optimum: no swap of one server gives more hosts, though a swap of two might. */
 struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members);
 /* Whether a has more replicas than b, or as many on more hosts. */
 bool placement_safer(const struct placement *a, const struct placement *b);

@@ -1,4 +1,4 @@
-/* Where a caller wants its file or volume. */
+/* Restricts an assign or a new volume to a data center, rack or server. */
 #ifndef DFS_MASTER_TOPOLOGY_PLACEMENT_FILTER_H
 #define DFS_MASTER_TOPOLOGY_PLACEMENT_FILTER_H
 

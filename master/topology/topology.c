@@ -12,7 +12,8 @@
 #include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u
-/* The digest of a replica that is not as its server told it.  Not 0: the sum must differ, too, when the server lacks the volume. */
+/* The digest of a replica that differs from its server's report.  Not 0: the sum must also differ if the server lacks the
+ * volume. */
 #define DIGEST_UNTOLD 1u
 #define INLINE_REPLICAS_MAX 3u
 
@@ -20,7 +21,7 @@ _Static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
 {
-    return volume_id & (t->bucket_count - 1); /* ids are given out in a row */
+    return volume_id & (t->bucket_count - 1); /* ids are assigned consecutively */
 }
 
 int topology_init(struct topology *t, uint64_t size_limit_bytes)
@@ -248,7 +249,7 @@ void topology_node_down(struct topology *t, struct data_node *n)
     topology_set_loading(t, n, false);
     n->maintenance = false;
     n->membership = MEMBERSHIP_UNKNOWN;
-    n->told_cluster = false; /* what was rejected stays so: who has the right one may be away when n comes back */
+    n->told_cluster = false; /* rejections stay: the right replica may be offline when n returns */
 }
 
 bool topology_first_of_data_center(const struct data_node *n)
@@ -527,7 +528,7 @@ static void count_replica(const struct replica *r, int64_t sign)
     share->volume_count += (uint64_t)sign;
 }
 
-/* Every change of a volume's replicas stands between these two.  The first takes the volume out of all sums ... */
+/* Every change of a volume's replicas is bracketed by these two.  The first takes the volume out of all sums ... */
 static void begin_change(struct topology *t, struct topo_volume *v)
 {
     if (v->replica_count > 0)
@@ -591,7 +592,7 @@ static int add_replica(struct topo_volume *v, struct data_node *n, struct replic
     return 0;
 }
 
-/* Replicas of one volume only grow, and after a vacuum they count one more. */
+/* Replicas of one volume only grow, except that a vacuum raises their compaction revision. */
 static bool is_ahead(const struct replica *a, const struct replica *b)
 {
     if (b->outdated)
@@ -601,8 +602,7 @@ static bool is_ahead(const struct replica *a, const struct replica *b)
     return a->size_bytes > b->size_bytes;
 }
 
-/* n goes down, and a replica that was one too many takes its place.  If that one is older, what was written to it now would be out
- * of sight once n is back. */
+/* n goes down, and a surplus replica takes its place.  If that one is older, writes to it would be hidden once n is back. */
 static void note_stale(struct topo_volume *v, const struct data_node *n)
 {
     if (v->replica_count > topo_volume_named(v) && topo_volume_names(v, n) &&
@@ -610,7 +610,7 @@ static void note_stale(struct topo_volume *v, const struct data_node *n)
         v->stale = v->replicas[v->replica_count - 1].node->number;
 }
 
-/* The replica at `one` is one too many.  It takes the place of one that clients are told of, if it is ahead of that. */
+/* The replica at `one` is surplus.  It replaces a listed replica if it is ahead of that one. */
 static void rank(struct topo_volume *v, uint32_t one)
 {
     struct replica newer = v->replicas[one];
@@ -657,7 +657,7 @@ static bool same_files(const struct volume_layout *a, const struct volume_layout
     return strcmp(a->collection, b->collection) == 0 && ttl_to_u32(a->ttl) == ttl_to_u32(b->ttl);
 }
 
-static int refuse_replica(struct topology *t, struct data_node *n, const struct volume_report *r)
+static int reject_replica(struct topology *t, struct data_node *n, const struct volume_report *r)
 {
     char text[REJECTED_REPLICA_TEXT_MAX];
 
@@ -673,7 +673,7 @@ static int refuse_replica(struct topology *t, struct data_node *n, const struct 
     return DFS_EEXIST;
 }
 
-/* Replicas are configured anew one after the other: the volume follows when all say the same. */
+/* Replicas are reconfigured one after the other; the volume follows when all agree. */
 static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
 {
     for (uint32_t i = 0; i < (v->by_set ? v->inside_count : v->replica_count); i++)
@@ -682,8 +682,8 @@ static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
     return true;
 }
 
-/* Which replicas are named, and which replication holds, is decided when a replica is reported.  After a change of one replica that
- * may come out otherwise for another, whose server has no news to tell. */
+/* The listed replicas and the replication setting are decided when a replica is reported.  A change of one replica may change
+ * the outcome for another, whose server has nothing new to report, so that server is asked for a full list. */
 static void ask_again(struct topo_volume *v)
 {
     bool moves = v->replica_count > 0 && !all_agree(v, v->layout->placement) && all_agree(v, v->replicas[0].placement);
@@ -720,7 +720,7 @@ static bool member_has_it(const struct topo_volume *v)
 }
 
 /* Rejects the replicas of servers that do not belong to the cluster.  True: those were all. */
-static bool send_away_outsiders(struct topology *t, uint32_t id, bool non_members_only)
+static bool reject_outsiders(struct topology *t, uint32_t id, bool non_members_only)
 {
     struct topo_volume *v = topology_find(t, id);
 
@@ -732,7 +732,7 @@ static bool send_away_outsiders(struct topology *t, uint32_t id, bool non_member
 
         if (n->membership == MEMBERSHIP_MEMBER || (non_members_only && n->membership != MEMBERSHIP_PENDING))
             continue;
-        refuse_replica(t, n, &r);
+        reject_replica(t, n, &r);
         drop_replica(t, n, v);
         if (last)
             return true;
@@ -746,32 +746,31 @@ static int judge_replica(struct topology *t, struct data_node *n, const struct v
     struct topo_volume *v = topology_find(t, r->id);
     const struct replica *own = v != NULL ? topo_volume_replica(v, n) : NULL;
 
-    if (v == NULL) /* who has the other one may be away */
-        return rejected_replicas_find(&n->rejected, r->id) != NULL ? refuse_replica(t, n, r) : 0;
+    if (v == NULL) /* the other one's server may be offline */
+        return rejected_replicas_find(&n->rejected, r->id) != NULL ? reject_replica(t, n, r) : 0;
     if (own != NULL && v->replica_count == 1)
         return 0; /* it alone says what the volume is */
     if ((own != NULL || (v->by_set && n->membership != MEMBERSHIP_PENDING)) && same_files(v->layout, l))
-        return 0; /* at most its replication was configured anew, and that of the others will be */
+        return 0; /* at most its replication was reconfigured, and the others will follow */
     if (own == NULL && v->layout == l) {
         if (v->replica_count < replica_placement_copies(l->placement))
             return 0;
-        /* One more than there should be: a volume on its way to another server, or another cluster's of the same number. */
+        /* A surplus replica: a volume that is being moved, or another cluster's volume with the same id. */
         if (r->late && rejected_replicas_find(&n->rejected, r->id) == NULL)
-            return 0; /* its server did not bring it along */
+            return 0; /* it was created after its server registered */
         if (n->membership == MEMBERSHIP_MEMBER)
-            send_away_outsiders(t, r->id, true);
-        return n->membership == MEMBERSHIP_PENDING ? refuse_replica(t, n, r) : 0;
+            reject_outsiders(t, r->id, true);
+        return n->membership == MEMBERSHIP_PENDING ? reject_replica(t, n, r) : 0;
     }
     if (own != NULL)
         drop_replica(t, n, v);
     /* Members of the cluster are believed before others, also when the others came first. */
-    if (n->membership == MEMBERSHIP_MEMBER && !member_has_it(v) && send_away_outsiders(t, r->id, false))
+    if (n->membership == MEMBERSHIP_MEMBER && !member_has_it(v) && reject_outsiders(t, r->id, false))
         return 0;
-    return refuse_replica(t, n, r);
+    return reject_replica(t, n, r);
 }
 
-/* A replica that was just made has the size that its source has now.  It is not ahead for being larger than that was a heartbeat
- * ago. */
+/* A new replica has the current size of its source.  It is not ahead just because it is larger than the source's last report. */
 static void outdate_numbers(struct topo_volume *v)
 {
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
@@ -830,7 +829,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
     rep = topo_volume_replica(v, n);
     new = rep == NULL;
     if (!new && r->fresh)
-        return 0; /* its server was faster, and knows better */
+        return 0; /* its server's own report came first, and is more accurate */
     begin_change(t, v);
     if (new)
         rc = add_replica(v, n, &rep);
@@ -869,7 +868,7 @@ void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id
     if (t->nodes_away == 0)
         v->layout->offline_volume_id = 0;
     drop_replica(t, n, v);
-    /* It was removed and is not just away: servers that were rejected because of it may have its number now. */
+    /* It was removed, not just offline, so servers that were rejected because of it may use its id now. */
     for (struct data_node *o = t->rejected; o != NULL && topology_find(t, volume_id) == NULL; o = o->next_rejected)
         rejected_replicas_remove(&o->rejected, volume_id);
 }

@@ -1,4 +1,4 @@
-/* Who has which bytes: volume servers in racks in data centers, and every volume with its replicas.
+/* The cluster's topology: volume servers in racks in data centers, and every volume with its replicas.
  *
  * Built from heartbeats alone, kept in memory, owned by the master's loop: no lock.  A report, a lookup and an assign cost
  * about the same however many servers and volumes there are (master/DESIGN.md).  So some sums are kept beside the sets; they stay
@@ -24,7 +24,7 @@ struct volume_layout;
 #define DEFAULT_DATA_CENTER "DefaultDataCenter"
 #define DEFAULT_RACK "DefaultRack"
 
-/* What one server says of its replica. */
+/* One server's report of its replica. */
 struct volume_report {
     uint32_t id;
     struct bytes collection;
@@ -37,54 +37,54 @@ struct volume_report {
     int64_t modified_s;
     uint32_t disk_id;
     uint8_t disk_type; /* a number of topology.disk_types */
-    uint32_t digest; /* of the message that said all this; 0: it came in another way */
-    bool late;  /* it is no part of what its server had when it came */
-    bool fresh; /* just made: a full heartbeat that does not name it yet may still be on its way */
+    uint32_t digest;   /* of the heartbeat message; 0 if it came another way */
+    bool late;         /* the server did not have it when it registered */
+    bool fresh;        /* just created: a full heartbeat without it may still be in flight */
 };
 
 struct replica {
     struct data_node *node;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
-    struct disk_entry *disk_entry; /* that it stands in while the volume is writable; or NULL */
+    struct disk_entry *disk_entry; /* where it is indexed while the volume is writable; or NULL */
     uint32_t entry_pos : 24;       /* below TOPOLOGY_VOLUMES_MAX */
     uint32_t disk_type : 8;
     uint32_t modified_s;
     uint16_t compact_revision; /* as wide as in a superblock */
     uint16_t disk_id;
     uint32_t digest;    /* of its last report, while that is what we hold */
-    uint32_t seen_seq;  /* node->heartbeat_seq of the last full heartbeat that named it, or that may miss it */
-    struct replica_placement placement; /* as this replica has it: replicas are configured anew one after the other */
+    uint32_t seen_seq;  /* node->heartbeat_seq of the last full heartbeat that listed it or may omit it */
+    struct replica_placement placement; /* this replica's setting: replicas are reconfigured one by one */
     bool read_only : 1, can_delete : 1; /* can_delete: though read-only */
-    bool located : 1;                   /* its server has told disk_id */
-    bool outdated : 1;                  /* its numbers are from before another replica came late */
-    bool came_late : 1;                 /* after its server had named all that it had */
+    bool located : 1;                   /* its server has reported disk_id */
+    bool outdated : 1;                  /* its counts predate the late arrival of another replica */
+    bool came_late : 1;                 /* it appeared after its server had listed all its volumes */
     bool outside : 1;                   /* by_set: clients are not to be told of it */
-    bool told : 1;                      /* on_location() has been */
+    bool told : 1;                      /* on_location() was called for it */
 };
 
-/* Ids handed out for a volume that no report has shown used. */
+/* Assigned ids of a volume that no report has shown as written yet. */
 struct volume_due {
     struct volume_room room;
     struct topo_volume *volume;
     LIST_ENTRY(volume_due) entry;
 };
 
-/* What work on a volume leaves with it. */
+/* The state that jobs attach to a volume. */
 struct volume_work {
     uint32_t volume_id;
     const char *taken_as;                  /* why a job keeps writes from it, a static text; or NULL */
     struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
 };
 
-/* There may be millions, so what few of them need is allocated apart. */
+/* There may be millions, so rarely needed state is allocated separately. */
 struct topo_volume {
     uint32_t id;
     uint32_t replica_count;
     uint32_t stale; /* number of a server: see topo_volume_is_stale(); or 0 */
     uint8_t version;
     uint8_t inline_count;           /* of inline_replicas */
-    uint8_t inside_count;           /* by_set: replicas that are not outside; they stand first */
-    bool writable : 1;              /* counted in layout->writable_count, and its named replicas stand in lanes */
+    uint8_t inside_count;           /* by_set: replicas that are not outside; they come first */
+    bool writable : 1;              /* counted in layout->writable_count, with its listed replicas in a disk_index */
     bool nearly_full : 1;           /* counted in layout->nearly_full_count */
     bool by_set : 1;                /* its replica set says which replicas count, not their sizes */
     bool incomplete : 1;            /* by_set: a write would not reach all that it needs */
@@ -99,7 +99,7 @@ struct topo_volume {
 struct topology_sets {
     /* Sets by_set, incomplete, and each replica's outside. */
     void (*judge)(void *arg, struct topo_volume *v);
-    /* A replica has come, gone, or become another kind.  It only takes a note. */
+    /* A replica was added, removed or has changed its kind.  Must only record that. */
     void (*on_replicas)(void *arg, uint32_t volume_id);
     void *arg;
 };
@@ -127,10 +127,10 @@ struct topology {
 #define TOPOLOGY_FOREACH_NODE(n, t) for (struct data_node **n##_at = (t)->node_array, *(n); ((n) = *n##_at) != NULL; n##_at++)
 
 #define TOPOLOGY_LAYOUT_BUCKETS 1024u
-/* Bounds of what heartbeats can make us remember. */
+/* Limits on the memory that heartbeats can make us use. */
 #define TOPOLOGY_NODES_MAX 65536u
 #define TOPOLOGY_VOLUMES_MAX 16777216u
-/* A layout is made when someone asks for a name; when there are more than the first number, those without volumes go again. */
+/* A layout is created on request.  Beyond TOPOLOGY_LAYOUTS_KEPT, those without volumes are freed again. */
 #define TOPOLOGY_LAYOUTS_KEPT 1024u
 #define TOPOLOGY_LAYOUTS_MAX 65536u
 
@@ -146,46 +146,46 @@ struct data_node *topology_find_node(struct topology *t, struct bytes url);
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out);
 /* Another node that is up and has one of these directories; NULL. */
 struct data_node *topology_uuid_owner(struct topology *t, const struct data_node *but, struct bytes uuid);
-/* The node, which is down, has come.  Its names may be changed until it reports a volume. */
+/* Marks a node that was down as up.  Its names may be changed until it reports a volume. */
 void topology_node_up(struct topology *t, struct data_node *n);
-/* Its directories, copied; texts that are no uuids or have an owner are left out.  Without memory it has none. */
+/* Copies the uuids of its directories, skipping invalid ones and those that have an owner.  If out of memory it has none. */
 void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uuids, size_t count);
-/* Whether the node, which is up, has volumes that it has not named yet. */
+/* Sets whether the node, which is up, has volumes that it has not listed yet. */
 void topology_set_loading(struct topology *t, struct data_node *n, bool loading);
-/* The node is gone: its replicas too. */
+/* Marks the node as down, and removes its replicas. */
 void topology_node_down(struct topology *t, struct data_node *n);
 
 /* NULL when no server has reported it. */
 struct topo_volume *topology_find(struct topology *t, uint32_t volume_id);
-/* One replica on one node: added or updated.  DFS_ENOMEM, DFS_EINVAL (no name of a collection), DFS_ENOSPC; DFS_EEXIST: it is no
- * replica of the volume that we know by that id, see n->rejected. */
+/* Adds or updates one replica.  DFS_ENOMEM, DFS_EINVAL (invalid collection name), DFS_ENOSPC; DFS_EEXIST: it is not a replica of
+ * the volume known by that id, see n->rejected. */
 int topology_report(struct topology *t, struct data_node *n, const struct volume_report *r);
 /* The node has it no longer. */
 void topology_forget(struct topology *t, struct data_node *n, uint32_t volume_id);
-/* After a full heartbeat: what it did not name is gone. */
+/* After a full heartbeat: removes the replicas that it did not list. */
 void topology_full_heartbeat_done(struct topology *t, struct data_node *n);
-/* Once a heartbeat interval: halves what the unused ids of its volumes are expected to bring. */
+/* Call once per heartbeat interval: halves the bytes expected from the unused ids of its volumes. */
 void topology_decay(struct data_node *n);
 
-/* Takes what was learnt of a replica in another way than by a report.  `to` is a replica of it with other numbers or flags. */
+/* Updates a replica outside a report.  `to` is a copy of its struct with other counts or flags. */
 void topology_amend(struct topology *t, struct topo_volume *v, const struct replica *to);
 /* Call it after changing what decides whether the volume takes writes. */
 void topology_refresh(struct topology *t, struct topo_volume *v);
-/* The same for what sets.judge() goes by. */
+/* The same after changing what sets.judge() depends on. */
 void topology_relist(struct topology *t, struct topo_volume *v);
 
 /* The replica on that node, or NULL; valid until a replica of the volume comes or goes. */
 struct replica *topo_volume_replica(struct topo_volume *v, const struct data_node *n);
-/* Clients are told of as many replicas as its placement asks for: those that stand first.  Further ones, of a directory that was
- * copied or a volume on its way to another server, get no writes, and would answer with what is out of date.  With by_set they are
- * told of the full members, and there may be none. */
+/* The number of replicas that clients are told of: the first ones, as many as the placement asks for.  Further ones, from a
+ * copied directory or a move in progress, get no writes and would serve stale data.  With by_set, clients are told of the full
+ * members, of which there may be none. */
 uint32_t topo_volume_named(const struct topo_volume *v);
 bool topo_volume_names(const struct topo_volume *v, const struct data_node *n);
-/* Whether a replica that was once one too many stands in for a newer one that is away. */
+/* Whether a formerly surplus replica is standing in for a newer one that is offline. */
 bool topo_volume_is_stale(const struct topo_volume *v);
 /* Zeros for most volumes. */
 struct volume_work topo_volume_work(const struct topo_volume *v);
-/* DFS_ENOMEM, but only where it was zeros and is not to be. */
+/* DFS_ENOMEM, but only when it changes from zeros to something else. */
 int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 /* Its files less the overwritten and the deleted ones, which file_count has until a vacuum. */
 uint64_t replica_live_files(const struct replica *r);
@@ -215,8 +215,8 @@ void topology_sums(const struct topology *t, struct topology_sums *out);
 /* The same with the slots and volumes of one disk type. */
 void topology_sums_on(const struct topology *t, uint8_t disk_type, struct topology_sums *out);
 
-/* Whether n is the first server that is up, in the list of nodes, in its data center or in its rack.  So each place can be
- * visited once without a list of places. */
+/* Whether n is the first server in the node list that is up in its data center, or in its rack.  This lets a caller visit each
+ * of those once without a list of them. */
 bool topology_first_of_data_center(const struct data_node *n);
 bool topology_first_of_rack(const struct data_node *n);
 

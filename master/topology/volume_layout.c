@@ -233,7 +233,7 @@ static struct rank rank_of(const struct topo_volume *v, uint64_t more_bytes)
 
     if (size + r.expected_bytes + doubt_of(v) + more_bytes < almost_full_bytes(v->layout))
         return r;
-    /* A server tells at once when a volume enters its last quarter: one that has not is full only by estimate. */
+    /* A server reports at once when a volume enters its last quarter, so any other volume is full only by estimate. */
     r.class = size < limit - limit / 4 ? GUESSED_FULL : FULL;
     r.expected_bytes += size;
     return r;
@@ -256,7 +256,7 @@ struct wish {
     bool roomy_only;
 };
 
-/* Of those that a walk has come to. */
+/* The best volume found so far. */
 struct best {
     struct topo_volume *volume; /* NULL: none yet */
     struct disk_entry *disk_entry; /* whose run it is, or NULL */
@@ -294,7 +294,7 @@ static struct rank begin_run(struct disk_entry *disk_entry, const struct wish *w
     return best.rank;
 }
 
-/* Settles lane->current for the next ids.  A run ends early when its volume is no longer roomy, unless it began so. */
+/* Chooses disk_entry->current for the next ids.  A run ends early when its volume is no longer roomy, unless it began so. */
 static struct rank run_of(struct disk_entry *disk_entry, const struct wish *w)
 {
     struct rank r;
@@ -390,7 +390,7 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
         w->more_bytes = half;
     v = choose(l, w);
     if (v != NULL) {
-        CHECK(v->layout == l && v->writable); /* a lane may not outlive what it hands out */
+        CHECK(v->layout == l && v->writable); /* an entry must not outlive its volumes */
         hand_out(v, w->count, expected_bytes);
         note_demand(&l->demand, w->count, each, w->now_ms);
     }
@@ -428,18 +428,18 @@ static uint32_t count_some(struct disk_index *set, const struct placement_filter
                            uint32_t enough, struct topo_volume **last)
 {
     struct disk_range range = disk_index_range(set, f);
-    uint32_t disk_index = at_most(range.count, LAYOUT_DISKS_SEEN), found = 0;
+    uint32_t disks = at_most(range.count, LAYOUT_DISKS_SEEN), found = 0;
 
-    for (uint32_t i = 0; i < disk_index && found < enough; i++) {
+    for (uint32_t i = 0; i < disks && found < enough; i++) {
         const struct disk_entry *disk_entry = disk_range_at(&range, *range.turn + i);
-        uint32_t share = at_most(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disk_index);
+        uint32_t share = at_most(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disks);
 
-        /* From the end, where the young ones are.  Where all lanes are seen, a volume is met once for each replica. */
+        /* From the end, where the newest are.  If all disks are visited, a volume is seen once for each replica. */
         for (uint32_t k = 1; k <= share && found < enough; k++) {
             struct topo_volume *v = disk_entry->volumes[disk_entry->count - k];
             const struct data_node *first = test(v) ? first_match(v, f) : NULL;
 
-            if (first == NULL || (disk_index == range.count && first != disk_entry->node))
+            if (first == NULL || (disks == range.count && first != disk_entry->node))
                 continue;
             *last = v;
             found++;

@@ -1,4 +1,4 @@
-/* Volumes that are alike: same collection, replica placement, ttl and disk type.  Keeps which of them take writes and picks one for
+/* A layout is the volumes with one collection, replica placement, ttl and disk type.  It tracks the writable ones and picks one for
  * an assign.
  *
  * Picking is sticky: on each disk location one volume is handed out for a short run, so that the volume server can write in large
@@ -19,15 +19,15 @@
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
-/* One question looks at so many lanes at most, and at so many volumes of each; the next one goes on from there.  So in a large
- * layout "none has room" means: none of these, nor the newest volume. */
+/* One query examines at most this many disks, and this many volumes of each; the next one continues from there.  So in a large
+ * layout "none has room" means none of these, nor the newest volume. */
 #define LAYOUT_DISKS_SEEN   32u
 #define LAYOUT_VOLUMES_SEEN 16u
-/* Growing begins when each volume has less left than 1/10 of the limit, or less than this.  Small volumes are soon full: for them
- * 1/4 of the limit takes the place of this. */
+/* Growth begins when each volume has less left than 1/10 of the limit, or less than this.  Small volumes fill quickly, so this
+ * is capped at 1/4 of the limit. */
 #define LAYOUT_AHEAD_BYTES (64ull << 20)
-/* So many volumes may be full by estimate alone.  With more of them no growth begins for that reason, unless reports keep proving
- * the estimate: a wrong one must not use up all slots. */
+/* This many volumes may be full by estimate alone.  Beyond that no growth begins for that reason, unless reports keep confirming
+ * the estimate, so that a wrong one cannot use up all slots. */
 #define LAYOUT_GUESSED_MAX 4u
 
 /* A layout is busy while so many ids, or ids for so many bytes, are handed out within this time.  Then each disk gets a volume. */
@@ -64,13 +64,13 @@ struct volume_layout {
     uint32_t users;               /* assigns that wait for a volume, and volumes that are being made */
     uint64_t growth_tried_ms;     /* when growing ahead was last tried */
     uint32_t spread;              /* volumes that it should have while it is busy */
-    uint64_t spread_until_ms;     /* when that is reckoned anew */
+    uint64_t spread_until_ms;     /* when that is computed again */
     struct room_sizes sizes;      /* of what arrived in its volumes */
     struct layout_demand demand;
     struct volume_layout *next;
 };
 
-/* Finds or makes.  collection is a name's text.  DFS_ENOMEM, DFS_EINVAL, DFS_ENOSPC (TOPOLOGY_LAYOUTS_MAX). */
+/* Finds or creates the layout.  collection is in text form.  DFS_ENOMEM, DFS_EINVAL, DFS_ENOSPC (TOPOLOGY_LAYOUTS_MAX). */
 int volume_layout_get(struct topology *t, struct bytes collection, struct replica_placement rp, struct ttl ttl, uint8_t disk_type,
                       struct volume_layout **out);
 struct volume_layout *volume_layout_find(struct topology *t, struct bytes collection, struct replica_placement rp,
@@ -103,7 +103,7 @@ bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms);
 /* Puts the volume into the writable set or takes it out, by its state. */
 void volume_layout_update(struct topology *t, struct topo_volume *v);
 void volume_layout_remove(struct volume_layout *l, struct topo_volume *v);
-/* Before a replica goes. */
+/* Call before a replica is removed. */
 void volume_layout_unindex(struct replica *r);
 
 /* Why a volume does not take writes, for errors: a short static text; NULL when it does. */

@@ -1,8 +1,8 @@
-/* Vacuum, as the master drives it: ask every replica for its share of garbage, have those over the threshold compact, commit.
- * That is done when somebody asks for it, and by the clock for servers that do not vacuum by themselves (vacuum_policy.h).
+/* Vacuum, as the master drives it: ask every replica for its share of garbage, compact those over the threshold, and commit.
+ * This runs on request, and periodically for servers that do not vacuum by themselves (vacuum_policy.h).
  *
- * Several volumes at a time, but one on each disk: two would only slow each other down.  Each replica decides by its own garbage,
- * so one that missed a run catches up in the next. */
+ * Several volumes are vacuumed at a time, but only one per disk, since two would slow each other down.  Each replica is judged
+ * by its own garbage, so one that missed a run catches up in the next. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +21,7 @@
 #define COMMIT_TIMEOUT_MS 600000u
 /* Compaction: three minutes for each GB, and three more. */
 #define COMPACT_TIMEOUT_MS_PER_GB 180000u
-/* A server may still be breaking off the compaction that the leader before has asked for. */
+/* A server may still be aborting a compaction that the previous leader requested. */
 #define BUSY_PAUSE_MS 500u
 #define BUSY_PAUSES_MAX 20u
 #define REPLICAS_MAX              GROWTH_REPLICAS_MAX
@@ -37,7 +37,7 @@ struct vacuum_scope {
     uint32_t only_volume; /* 0 = all */
     bool any_collection;
     char collection[COLLECTION_NAME_MAX + 1];
-    bool asked_for; /* by someone who waits for it, not by the clock */
+    bool asked_for; /* on request, not periodic */
 };
 
 struct vacuum_replica {
@@ -46,12 +46,12 @@ struct vacuum_replica {
     uint32_t disk_id;
     struct grpc_call *compaction; /* while it runs */
     double garbage;
-    /* What is chosen and not yet committed has a replica under way, or left over, that a cleanup removes. */
+    /* A replica that is chosen and not committed may have a temporary copy, which a cleanup removes. */
     enum { LEFT_ALONE, CHOSEN, COMPACTED, COMMITTED } progress; /* committed: or tried to */
 };
 
-/* One volume under way.  The first try of a run keeps writes away from its volume.  The others do not, or a collection could be
- * left without a writable one; so they take only volumes that get no writes anyway, or whose servers vacuum under writes. */
+/* The vacuum of one volume.  The first try of a run blocks writes to its volume.  The others do not, or a collection could be
+ * left without a writable one, so they take only volumes that get no writes anyway, or whose servers can vacuum during writes. */
 struct vacuum_try {
     struct vacuum_run *run;
     struct job beside;  /* of the others, while they have taken their volume */
@@ -72,8 +72,8 @@ struct vacuum_run {
     uint32_t *ids;   /* what its last step has brought */
     uint32_t id_count, id_cap, id_at;
     uint32_t busy_pauses;
-    bool given_up; /* another master leads, and may be at the same volume: no call is made any more */
-    bool scanned;  /* there are no more lots */
+    bool given_up; /* another leader may be working on the same volume: no more calls */
+    bool scanned;  /* there are no more batches */
     int rc;
     struct vacuum_try tries[TRIES_MAX];
     struct loop_timer next_timer;
@@ -336,7 +336,7 @@ static void on_checked(void *arg, enum grpc_status status, struct bytes message,
         checked(t);
 }
 
-/* A replica that is one too many is left as it is: with one vacuum more it would look like the newest. */
+/* A surplus replica is skipped: with one more vacuum it would look like the newest. */
 static bool is_driven(const struct vacuum_run *r, const struct topo_volume *v, uint32_t replica)
 {
     return replica < topo_volume_named(v) && (r->scope.asked_for || !v->replicas[replica].node->vacuum.itself);
@@ -349,12 +349,12 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     if (job_on_volume(&r->master->jobs, v) != NULL)
         return false;
     if (topo_volume_is_stale(v))
-        return false; /* an older replica stands in: the newest one is away */
+        return false; /* an older replica is standing in for the newest, which is offline */
     if (r->scope.only_volume != 0)
         return true;
     if (v->replica_count < replica_placement_copies(v->layout->placement))
         return false; /* repair first */
-    /* Sizes here are a heartbeat old: good enough for the clock, not for someone who has just deleted. */
+    /* Sizes here are a heartbeat old: good enough for a periodic run, but not for a request just after a delete. */
     if (r->scope.asked_for)
         return true;
     if (vacuum_backoff_waits(backoff, loop_now_ms(r->master->loop)))
@@ -398,12 +398,12 @@ static void collect(struct topo_volume *v, void *arg)
         r->ids[r->id_count++] = v->id;
 }
 
-/* Goes on with the next lot of volumes, in a later step of the loop. */
+/* Continues with the next batch of volumes, in a later step of the loop. */
 static void next_lot(struct vacuum_run *r)
 {
     struct topology *t = &r->master->topology;
 
-    if (r->id_cap <= t->volume_count) { /* all of them might be in one lot */
+    if (r->id_cap <= t->volume_count) { /* all of them might be in one batch */
         free(r->ids);
         r->id_cap = t->volume_count + 1;
         r->ids = malloc(r->id_cap * sizeof *r->ids);
@@ -542,7 +542,7 @@ static bool same_scope(const struct vacuum_scope *a, const struct vacuum_scope *
            a->asked_for == b->asked_for && strcmp(a->collection, b->collection) == 0;
 }
 
-/* A run that has looked at nothing yet, for all who ask for the same. */
+/* A queued run with the same scope, which all such requests share. */
 static struct vacuum_run *run_in_line(struct master_server *m, const struct vacuum_scope *scope)
 {
     struct job *j;

@@ -1,4 +1,4 @@
-/* See vacuum_history.h. */
+/* Keeps the recent vacuum results and each volume's backoff, and writes them for /dir/status. */
 #include "master/vacuum/vacuum_history.h"
 
 #include <stdio.h>
@@ -105,7 +105,7 @@ static void put_failing(struct topo_volume *v, void *arg)
         vacuum_backoff_status(b, v->id, l->now_ms, l->w);
 }
 
-/* The volumes that the clock leaves alone for a while. */
+/* The volumes that periodic vacuums currently skip. */
 static void put_all_failing(struct master_server *m, struct jsonw *w)
 {
     struct failing_list l = {.w = w, .now_ms = loop_now_ms(m->loop)};

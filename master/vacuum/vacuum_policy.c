@@ -1,4 +1,4 @@
-/* See vacuum_policy.h. */
+/* Builds and sends the vacuum policy of servers that vacuum by themselves. */
 #include "master/vacuum/vacuum_policy.h"
 
 #include <stdlib.h>
@@ -7,11 +7,11 @@
 #include "master/vacuum/vacuum_history.h"
 #include "needle/crc.h"
 
-/* What other servers report changes the list of those left alone, too.  It is made anew so often, or each interval. */
+/* Other servers' reports also change the list of skipped volumes, so it is rebuilt this often, or once per vacuum interval. */
 #define REVIEW_S 60u
 
-/* A replica that is one too many, or stands in for a newer one, would look like the newest after a vacuum.  And a replica that is
- * away needs the tombstones of the others. */
+/* A replica that is surplus, or stands in for a newer one, would look like the newest after a vacuum.  And an offline replica
+ * needs the tombstones of the others. */
 static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
 {
     return !topo_volume_names(v, n) || topo_volume_is_stale(v) || v->replica_count < replica_placement_copies(v->layout->placement);

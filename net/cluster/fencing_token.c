@@ -1,3 +1,4 @@
+/* Validates, formats and parses fencing tokens. */
 #include "net/cluster/fencing_token.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* What a leading master shows to volume servers: its cluster and its term.  It goes with each call, as the gRPC metadata
- * "dfs-mandate: CLUSTER TERM", so that a server can tell the calls of a leader that was deposed.  Pure; any thread. */
+/* The leader's fencing token: its cluster id and its term.  It goes with each call to a volume server, as the gRPC metadata
+ * "dfs-mandate: CLUSTER TERM", so that the server can recognize calls from a deposed leader.  Pure; any thread. */
 #ifndef DFS_NET_CLUSTER_FENCING_TOKEN_H
 #define DFS_NET_CLUSTER_FENCING_TOKEN_H
 
@@ -17,9 +17,9 @@ struct fencing_token {
     uint64_t term;
 };
 
-/* DFS_EINVAL: no id of a cluster, or a term beyond FENCING_TOKEN_TERM_MAX. */
+/* DFS_EINVAL: an invalid cluster id, or a term above FENCING_TOKEN_TERM_MAX. */
 int fencing_token_make(struct bytes cluster_id, uint64_t term, struct fencing_token *out);
-/* The text, and a closing zero. */
+/* Writes the NUL-terminated text. */
 void fencing_token_format(const struct fencing_token *m, char out[FENCING_TOKEN_TEXT_MAX]);
 /* DFS_EINVAL. */
 int fencing_token_parse(struct bytes text, struct fencing_token *out);

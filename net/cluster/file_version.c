@@ -1,4 +1,4 @@
-/* See member_history.h. */
+/* Encodes, decodes, sorts and searches lists of file versions. */
 #include "net/cluster/file_version.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Versions of needles that undo deals with, as servers list them for each other and for the tool.  Pure; any thread. */
+/* The versions of a file that undelete deals with, as servers list them for each other and for `dfs undo`.  Pure; any thread. */
 #ifndef DFS_NET_CLUSTER_FILE_VERSION_H
 #define DFS_NET_CLUSTER_FILE_VERSION_H
 
@@ -9,23 +9,23 @@
 
 #define ATTIC_SERVICE "/dfs_pb.Attic/"
 
-/* These numbers are on disks and on the wire. */
+/* These values are stored on disk and sent on the wire. */
 enum version_kind {
     VERSION_NONE,        /* purged, or struck from a list */
-    VERSION_ROLLED_BACK, /* a write that was taken back; only key and times are known */
+    VERSION_ROLLED_BACK, /* only the key and the times are known */
     VERSION_LIVE,
     VERSION_DEAD,
 };
 
 struct file_version {
     uint64_t key;
-    uint64_t written_ns; /* with the key, it tells a version from all others */
+    uint64_t written_ns; /* identifies the version, together with the key */
     uint64_t died_ns;
     uint64_t file, pos; /* where the server that lists it has the record */
     uint32_t cookie, size, checksum;
     enum version_kind kind;
 };
-/* What it returns other than 0 ends a walk, and is returned. */
+/* A nonzero result ends the iteration, and is returned. */
 typedef int file_version_fn(void *arg, const struct file_version *p);
 
 /* The fields in their order, big endian, then a CRC-32C of them. */
@@ -33,9 +33,9 @@ typedef int file_version_fn(void *arg, const struct file_version *p);
 void file_version_encode(const struct file_version *p, uint8_t out[VERSION_ENTRY_BYTES]);
 /* DFS_ECORRUPT. */
 int file_version_decode(const uint8_t in[VERSION_ENTRY_BYTES], struct file_version *out);
-/* Calls fn for each row of a message.  DFS_EPROTO. */
+/* Calls fn for each entry of a message.  DFS_EPROTO. */
 int file_version_each(struct bytes rows, file_version_fn *fn, void *arg);
-/* Of its whole record. */
+/* The size of its whole record. */
 uint64_t file_version_bytes(const struct file_version *p);
 
 /* Zeroed, it is empty.  Its owner frees v. */
@@ -46,7 +46,7 @@ struct version_list {
 #define VERSION_LIST_MAX ((size_t)1 << 24)
 /* A file_version_fn.  DFS_ENOMEM, DFS_ETOOBIG. */
 int version_list_add(void *list, const struct file_version *p);
-/* By key, time of writing, kind, time of death; VERSION_NONE is dropped. */
+/* Sorts by key, write time, kind and deletion time, and drops VERSION_NONE. */
 void version_list_sort(struct version_list *l);
 /* In a sorted list: the index of the first that is not before that key and time. */
 size_t version_list_seek(const struct version_list *l, uint64_t key, uint64_t written_ns);

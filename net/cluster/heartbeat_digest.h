@@ -1,7 +1,7 @@
-/* How a volume server and a master check that they have the same list of volumes, without sending it.
+/* Lets a volume server and a master check that they have the same list of volumes, without sending it.
  *
- * Heartbeat.list_digest is the sum, modulo 2^32, of heartbeat_digest() of every volume as it was last told.  This is part of the
- * protocol: between programs that reckon it differently every heartbeat interval costs a full list.  Pure; any thread. */
+ * Heartbeat.list_digest is the sum, modulo 2^32, of heartbeat_digest() of every volume as last reported.  This is part of the
+ * protocol: between versions that compute it differently, every heartbeat costs a full list.  Pure; any thread. */
 #ifndef DFS_NET_CLUSTER_HEARTBEAT_DIGEST_H
 #define DFS_NET_CLUSTER_HEARTBEAT_DIGEST_H
 
@@ -9,7 +9,7 @@
 
 #include "net/pb/master.pb-c.h"
 
-/* A hash of all that a master keeps of the message.  It guards against mistakes, not against liars. */
+/* A hash of everything that a master stores of the message.  It is not cryptographic. */
 uint64_t heartbeat_digest(const MasterPb__VolumeInformationMessage *v);
 
 #endif

@@ -1,3 +1,4 @@
+/* A two-level sorted array of rows, keyed by volume id. */
 #include "net/cluster/id_table.h"
 
 #include <stdlib.h>
@@ -28,7 +29,7 @@ static uint32_t position(const void *array, size_t bytes, uint32_t count, uint32
 {
     uint32_t low = 0, high = count, guess = count == PAGE_IDS ? key % PAGE_IDS : count > 0 ? key - key_at(array, bytes, 0) : 0;
 
-    if (guess < count && key_at(array, bytes, guess) == key) /* ids are given out in a row */
+    if (guess < count && key_at(array, bytes, guess) == key) /* ids are assigned consecutively */
         return guess;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
@@ -70,7 +71,7 @@ void *id_table_next(const struct id_table *t, uint32_t id)
     return id < UINT32_MAX ? row_from(t, id + 1) : NULL;
 }
 
-/* The array with a new element of zeros at `at`; NULL without memory, and it is as it was. */
+/* Returns the array with a zeroed element inserted at `at`; NULL if out of memory, with the array unchanged. */
 static void *insert(void *array, size_t bytes, uint32_t count, uint32_t at, uint32_t key)
 {
     char *grown = count % ROWS_STEP == 0 ? reallocarray(array, count + ROWS_STEP, bytes) : array;

@@ -1,5 +1,5 @@
-/* Rows of one size by volume id, in the order of their ids.  Ids that lie close together share a page, so a row takes little more
- * than its own bytes, and adding one in the middle moves a page at most.  A table belongs to one thread. */
+/* A sorted table of fixed-size rows, keyed by volume id.  Neighbouring ids share a page, so a row takes little more than its own
+ * bytes, and an insertion moves at most one page.  A table is used by one thread. */
 #ifndef DFS_NET_CLUSTER_ID_TABLE_H
 #define DFS_NET_CLUSTER_ID_TABLE_H
 
@@ -19,7 +19,7 @@ void *id_table_find(const struct id_table *t, uint32_t id);
 void *id_table_next(const struct id_table *t, uint32_t id);
 /* Finds the row, or adds one of zeros; NULL without memory. */
 void *id_table_get(struct id_table *t, uint32_t id, size_t row_bytes);
-/* The row is there. */
+/* The row must exist. */
 void id_table_remove(struct id_table *t, uint32_t id);
 /* It is empty again. */
 void id_table_release(struct id_table *t);

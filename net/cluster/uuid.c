@@ -1,3 +1,4 @@
+/* Generates and checks UUIDs, and derives the id of a recovered cluster. */
 #include "net/cluster/uuid.h"
 
 #include <stdio.h>
