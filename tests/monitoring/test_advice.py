@@ -81,7 +81,7 @@ def a_collection_keeps_its_name(c, servers):
         if servers == 1:
             c.equal('it cannot be deleted', ask(master, '/col/delete?collection=invoices')[0], 503)
             return
-        s.wait('the page', lambda: re.search(rb'no copy is up(?:(?!</tr>).)*invoices', ask(master, '/')[2]))
+        s.wait('the page', lambda: re.search(rb'no replica online(?:(?!</tr>).)*invoices', ask(master, '/')[2]))
         s.wait('the finding', lambda: "of collection 'invoices'" in str(json_of(ask(master, '/cluster/health')[2])['Findings']))
         s[0].restart()
         s.wait('a new master knows it from the log', lambda: b'offline' in ask(master, '/collection/info?collection=invoices')[2])
@@ -96,7 +96,7 @@ def a_new_leader_knows_the_name(c):
         s.wait('every master', lambda: all('invoices' in str(n.get('/dir/status?local=true')) for n in s.nodes))
         owner.kill()
         s.leader().kill()
-        c.ok('its page', s.wait('the name', lambda: re.search(rb'no copy is up(?:(?!</tr>).)*invoices', ask(s.leader().master, '/')[2])))
+        c.ok('its page', s.wait('the name', lambda: re.search(rb'no replica online(?:(?!</tr>).)*invoices', ask(s.leader().master, '/')[2])))
 
 
 checks = Checks()

@@ -92,7 +92,7 @@ def a_server_is_waited_for_but_not_a_lost_folder(c):
         check_files(c, s, files, 2)
         away = s.full(volume)[0].kill()
         status, said = told(s, 'dfs cluster repair -now')
-        c.ok('it needs nobody', status == 0 and f'when {away.volume} went' in said, said)
+        c.ok('it needs nobody', status == 0 and f'on {away.volume} has been offline since' in said, said)
         c.ok('the metric', metric(s.leader().master, 'SeaweedFS_master_under_replicated_volumes', {'rp': '001'}))
         c.ok('nothing is copied', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 1, 1))
         c.equal('repair, and repair -now', [s.command('repair')[0], s.command('repair', '-now')[0]], [2, 0])

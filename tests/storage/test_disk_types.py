@@ -130,7 +130,7 @@ def the_status_follows_the_fallback(c):
     wait_for('a write to the other type', lambda: holders(put(m), v) == {v.dirs[1]})
     wait_for('a green status', lambda: dfs(m, 'status')[0] == 0)
     c.ok('disk=hdd is refused', 'fid' not in m.assign('disk=hdd'))
-    wait_for('the status to name the type', lambda: "on disk type 'hdd' are refused" in dfs(m, 'status')[1])
+    wait_for('the status to name the type', lambda: "on disk type 'hdd' are rejected" in dfs(m, 'status')[1])
 
 
 def balance_keeps_the_type(c):
