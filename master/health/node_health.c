@@ -19,7 +19,7 @@ struct node_health *node_health_of(struct data_node *n)
 
 bool node_health_is_current(const struct data_node *n)
 {
-    return n->up && n->health != NULL && n->health->told_up_ms == n->up_ms;
+    return n->up && n->health != NULL && n->health->report_up_ms == n->up_ms;
 }
 
 static void keep(struct data_node *n, const struct findings *report, uint32_t peer_list, uint64_t now_ms)
@@ -29,8 +29,8 @@ static void keep(struct data_node *n, const struct findings *report, uint32_t pe
     if (h == NULL)
         return;
     n->health = h;
-    h->told_ms = now_ms;
-    h->told_up_ms = n->up_ms;
+    h->report_ms = now_ms;
+    h->report_up_ms = n->up_ms;
     h->peer_list = peer_list;
     h->capacity = report->capacity;
     h->count = report->count;

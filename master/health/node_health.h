@@ -19,8 +19,8 @@ struct node_health {
     uint64_t down_s;                  /* wall clock; 0 while it responds */
     bool clock_off;                   /* in its last report */
     struct node_probe probe;
-    uint64_t told_ms;                 /* when its last report arrived */
-    uint64_t told_up_ms;              /* the fields below belong to the stream that began then */
+    uint64_t report_ms;               /* when its last report arrived */
+    uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
     uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
     uint32_t count;

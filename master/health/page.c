@@ -66,7 +66,7 @@ static void respond(struct master_page *p, struct reader *reader)
     struct text_buffer text = {0};
     struct table servers;
     struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
-                      .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .places = &servers,
+                      .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .locations = &servers,
                       .volumes = &reader->walk.table, .documents = documents};
 
     page_table_of_servers(m, f.view, &servers);

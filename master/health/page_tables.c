@@ -16,35 +16,17 @@
 #define SETS_PER_STEP 1024u
 #define STATE_MAX 128u
 
-static const struct table_spec servers_form = {
-    "servers",
-    "Servers",
-    "Address, rack or state",
-    VIEW_LOCATIONS,
-    {{"Server", COLUMN_SERVER},
-     {"State", COLUMN_STATE},
-     {"Data center", COLUMN_TEXT},
-     {"Rack", COLUMN_TEXT},
-     {"Volumes", COLUMN_COUNT},
-     {"Free slots", COLUMN_COUNT},
-     {"Stored", COLUMN_BYTES},
-     {"Free", COLUMN_BYTES},
+static const struct table_spec servers_spec = {
+    "servers", "Servers", "Address, rack or state", VIEW_LOCATIONS,
+    {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
+     {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Free", COLUMN_BYTES},
      {"Disks used", COLUMN_PERCENT}},
 };
 
-static const struct table_spec volumes_form = {
-    "volumes",
-    "Volumes",
-    "Id, collection, server",
-    VIEW_VOLUMES,
-    {{"Volume", COLUMN_ID},
-     {"State", COLUMN_STATE},
-     {"Collection", COLUMN_TEXT},
-     {"Replication", COLUMN_TEXT},
-     {"Servers", COLUMN_TEXT},
-     {"Files", COLUMN_COUNT},
-     {"Size", COLUMN_BYTES},
-     {"Deleted", COLUMN_BYTES}},
+static const struct table_spec volumes_spec = {
+    "volumes", "Volumes", "Id, collection, server", VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
+     {"Servers", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
 };
 
 /* ---- servers ---- */
@@ -57,23 +39,16 @@ static const struct finding *worst_finding(const struct findings *all, const str
     for (const struct finding *f = all->list; f < all->list + all->count; f++)
         if (strcmp(f->server, n->url) == 0)
             return f;
-    return all->left_out > 0 && n->up && own != NULL && own->told_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
+    return all->left_out > 0 && n->up && own != NULL && own->report_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
 }
 
 static const char *state_of_finding(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "not responding",
-        [FINDING_DIRECTORY_MISSING] = "directory missing",
-        [FINDING_BROKEN] = "damaged volumes",
-        [FINDING_CORRUPT] = "corrupt records",
-        [FINDING_STALE] = "stale replicas",
-        [FINDING_DISK_FULL] = "disk full",
-        [FINDING_READ_ONLY] = "read-only volumes",
-        [FINDING_SLOW] = "slow",
-        [FINDING_SPACE] = "filling up",
-        [FINDING_CERTIFICATE] = "certificate expiring",
-        [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_SERVER_DOWN] = "not responding", [FINDING_DIRECTORY_MISSING] = "directory missing",
+        [FINDING_BROKEN] = "damaged volumes", [FINDING_CORRUPT] = "corrupt records", [FINDING_STALE] = "stale replicas",
+        [FINDING_DISK_FULL] = "disk full", [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",
+        [FINDING_SPACE] = "filling up", [FINDING_CERTIFICATE] = "certificate expiring", [FINDING_UNREACHABLE] = "network fault",
     };
 
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
@@ -101,7 +76,7 @@ static enum severity server_state(const struct master_server *m, const struct da
 
 void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out)
 {
-    table_init(out, &servers_form, view);
+    table_init(out, &servers_spec, view);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         char state[STATE_MAX];
         struct table_row row = {
@@ -136,7 +111,7 @@ static bool may_be_lost(const struct replica *r)
 {
     const struct node_health *h = r->node->health;
 
-    for (uint32_t i = 0; r->read_only && h != NULL && h->told_up_ms == r->node->up_ms && i < h->count; i++)
+    for (uint32_t i = 0; r->read_only && h != NULL && h->report_up_ms == r->node->up_ms && i < h->count; i++)
         if (h->list[i].severity == SEVERITY_UNREADABLE &&
             (h->list[i].kind == FINDING_DIRECTORY_MISSING || h->list[i].kind == FINDING_BROKEN))
             return true;
@@ -175,8 +150,7 @@ static void offer_reported(struct topo_volume *v, void *table)
         .unmeasured = replicas == 0,
         .cells = {{.number = v->id}, {.text = lost ? "may be lost: see its server" : volume_state(v, severity)},
                   {.text = v->layout->collection}, {.text = replication}, {.text = servers.text},
-                  {.number = replica_live_files(&first)},
-                  {.number = first.size_bytes}, {.number = first.deleted_bytes}},
+                  {.number = replica_live_files(&first)}, {.number = first.size_bytes}, {.number = first.deleted_bytes}},
     };
 
     servers.text[0] = '\0';
@@ -221,7 +195,7 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
     if (w->bucket_count != t->bucket_count) {
         table_release(&w->table);
         *w = (struct volume_walk){.bucket_count = t->bucket_count};
-        table_init(&w->table, &volumes_form, view);
+        table_init(&w->table, &volumes_spec, view);
         if (!master_leads(m))
             w->table.caveat = "Only the leader lists volumes that have no replica online.";
     }

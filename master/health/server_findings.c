@@ -212,7 +212,7 @@ static bool is_responding(const struct master_server *m, const struct data_node 
     bool missed =
         planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
     uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
-    uint64_t last_ms = n->last_heartbeat_ms > n->health->told_ms ? n->last_heartbeat_ms : n->health->told_ms;
+    uint64_t last_ms = n->last_heartbeat_ms > n->health->report_ms ? n->last_heartbeat_ms : n->health->report_ms;
 
     return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }

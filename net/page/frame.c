@@ -49,7 +49,7 @@ static void write_head(const struct frame *f, struct text_buffer *out)
                 "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> <a href='#%s'>%s</a> "
                 "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
                 "<p id='lost' class='grave' role='alert'></p><main>",
-                f->places->form->id, f->places->form->title, f->volumes->form->id, f->volumes->form->title);
+                f->locations->spec->id, f->locations->spec->title, f->volumes->spec->id, f->volumes->spec->title);
 }
 
 /* ---- health ---- */
@@ -146,7 +146,7 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
     write_head(f, out);
     write_health(f->findings, f->caveat, f->now_s, out);
     write_capacity(&f->findings->capacity, f->now_s, out);
-    table_write(f->places, out);
+    table_write(f->locations, out);
     charts_write(f->timeline, f->view, f->now_s, out);
     table_write(f->volumes, out);
     text_printf(out, "<div id='more' data-live>");

@@ -15,7 +15,7 @@ struct frame {
     const struct findings *findings;
     const char *caveat; /* what the findings do not cover; or NULL */
     struct timeline *timeline;
-    struct table *places, *volumes;
+    struct table *locations, *volumes;
     const char *const *documents; /* paths of its JSON documents, ending with NULL */
 };
 

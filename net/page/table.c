@@ -17,18 +17,18 @@
 
 static const char *chosen(const struct table *t, unsigned what)
 {
-    return t->view->value[t->form->choices + what];
+    return t->view->value[t->spec->choices + what];
 }
 
-void table_init(struct table *t, const struct table_spec *form, const struct view *view)
+void table_init(struct table *t, const struct table_spec *spec, const struct view *view)
 {
     const char *sort;
     uint64_t rows;
 
-    *t = (struct table){.form = form, .view = view, .sort = -1, .limit = TABLE_ROWS_FIRST};
+    *t = (struct table){.spec = spec, .view = view, .sort = -1, .limit = TABLE_ROWS_FIRST};
     sort = chosen(t, VIEW_SORT);
-    for (int i = 0; form->columns[i].title != NULL; i++)
-        if (strcasecmp(sort + (sort[0] == '-'), form->columns[i].title) == 0)
+    for (int i = 0; spec->columns[i].title != NULL; i++)
+        if (strcasecmp(sort + (sort[0] == '-'), spec->columns[i].title) == 0)
             t->sort = i;
     t->descending = t->sort >= 0 && sort[0] == '-';
     if (bytes_u64(bytes_str(chosen(t, VIEW_ROWS)), &rows) && rows > 0)
@@ -51,7 +51,7 @@ void table_release(struct table *t)
 static bool has_word(const struct table *t, const struct table_row *row, const char *word)
 {
     uint64_t id = 0;
-    bool is_id = t->form->columns[0].kind == COLUMN_ID && word[0] != '0' && bytes_u64(bytes_of(word, strcspn(word, ",")), &id);
+    bool is_id = t->spec->columns[0].kind == COLUMN_ID && word[0] != '0' && bytes_u64(bytes_of(word, strcspn(word, ",")), &id);
 
     for (const struct cell *c = row->cells; c < row->cells + TABLE_COLUMNS_MAX; c++)
         if (c->text != NULL && (is_id ? strcmp(c->text, word) == 0 : strcasestr(c->text, word) != NULL))
@@ -79,7 +79,7 @@ static int compare_cells(const struct cell *a, const struct cell *b)
 
 static int compare_rows(const struct table *t, const struct table_row *a, const struct table_row *b)
 {
-    int order = t->sort < 0 || t->form->columns[t->sort].kind == COLUMN_STATE ? (int)b->severity - (int)a->severity : 0;
+    int order = t->sort < 0 || t->spec->columns[t->sort].kind == COLUMN_STATE ? (int)b->severity - (int)a->severity : 0;
 
     if (order == 0 && t->sort >= 0)
         order = compare_cells(&a->cells[t->sort], &b->cells[t->sort]);
@@ -147,7 +147,7 @@ static bool is_amount(const struct column *c)
 
 static void write_search(const struct table *t, struct text_buffer *out)
 {
-    const struct table_spec *f = t->form;
+    const struct table_spec *f = t->spec;
 
     text_printf(out,
                 "<form role='search' action='#%s'><input type='search' name='%s' aria-label='Search %s' "
@@ -161,7 +161,7 @@ static void write_search(const struct table *t, struct text_buffer *out)
 /* Amounts are sorted in descending order first. */
 static void write_heading(const struct table *t, int index, struct text_buffer *out)
 {
-    const struct column *c = &t->form->columns[index];
+    const struct column *c = &t->spec->columns[index];
     bool sorted = index == t->sort;
     char sort[VIEW_VALUE_MAX];
 
@@ -170,7 +170,7 @@ static void write_heading(const struct table *t, int index, struct text_buffer *
                 !sorted         ? ""
                 : t->descending ? " aria-sort='descending'"
                                 : " aria-sort='ascending'");
-    view_link(t->view, t->form->choices + VIEW_SORT, sort, t->form->id, out);
+    view_link(t->view, t->spec->choices + VIEW_SORT, sort, t->spec->id, out);
     text_printf(out, "%s</a></th>", c->title);
 }
 
@@ -219,12 +219,12 @@ static void write_row(const struct column *columns, const struct table_row *row,
 
 static void write_rows(const struct table *t, struct text_buffer *out)
 {
-    text_printf(out, "<table class='list' aria-label='%s'><thead><tr>", t->form->title);
-    for (int i = 0; t->form->columns[i].title != NULL; i++)
+    text_printf(out, "<table class='list' aria-label='%s'><thead><tr>", t->spec->title);
+    for (int i = 0; t->spec->columns[i].title != NULL; i++)
         write_heading(t, i, out);
     text_printf(out, "</tr></thead><tbody>\n");
     for (uint32_t i = 0; i < t->kept; i++)
-        write_row(t->form->columns, t->rows[i], out);
+        write_row(t->spec->columns, t->rows[i], out);
     text_printf(out, "</tbody></table>");
 }
 
@@ -245,7 +245,7 @@ static void write_counts(const struct table *t, struct text_buffer *out)
         return;
     }
     snprintf(rows, sizeof rows, "%" PRIu64, more);
-    view_link(t->view, t->form->choices + VIEW_ROWS, rows, t->form->id, out);
+    view_link(t->view, t->spec->choices + VIEW_ROWS, rows, t->spec->id, out);
     text_printf(out, "Show %s</a>", more >= t->matched ? "all" : phrase_number(more).text);
 }
 
@@ -256,9 +256,9 @@ void table_write(struct table *t, struct text_buffer *out)
         return;
     }
     sort_and_trim(t);
-    text_printf(out, "<section id='%s'><header><h2>%s</h2>", t->form->id, t->form->title);
+    text_printf(out, "<section id='%s'><header><h2>%s</h2>", t->spec->id, t->spec->title);
     write_search(t, out);
-    text_printf(out, "</header><div id='%s-rows' data-live>", t->form->id);
+    text_printf(out, "</header><div id='%s-rows' data-live>", t->spec->id);
     if (t->kept > 0)
         write_rows(t, out);
     text_printf(out, "<p class='note'>");

@@ -40,7 +40,7 @@ struct table_row {
 };
 
 struct table {
-    const struct table_spec *form;
+    const struct table_spec *spec;
     const struct view *view;
     const char *caveat; /* a static text on what it omits, which the caller may set; or NULL */
     int sort; /* a column, or -1 */
@@ -51,8 +51,8 @@ struct table {
     struct table_row **rows;
 };
 
-/* form and view are borrowed until the release. */
-void table_init(struct table *t, const struct table_spec *form, const struct view *view);
+/* spec and view are borrowed until the release. */
+void table_init(struct table *t, const struct table_spec *spec, const struct view *view);
 void table_release(struct table *t);
 /* Copies what it keeps. */
 void table_offer(struct table *t, const struct table_row *row);

@@ -31,7 +31,7 @@ struct ring {
 };
 
 struct timeline {
-    const struct timeline_spec *form;
+    const struct timeline_spec *spec;
     void *arg;
     struct loop *loop;
     struct loop_timer timer;
@@ -66,7 +66,7 @@ static void on_timer(void *arg)
     struct timeline *t = arg;
     struct sample now = {.at_ms = loop_now_ms(t->loop)};
 
-    t->form->read(t->arg, now.of);
+    t->spec->read(t->arg, now.of);
     pthread_mutex_lock(&t->lock);
     for (unsigned span = 0; span < TIMELINE_SPANS; span++) {
         uint64_t step = loop_wall_s(t->loop) / spans[span].step_s;
@@ -76,20 +76,20 @@ static void on_timer(void *arg)
         if (step != r->step)
             r->base = t->last;
         r->step = p->step = step;
-        take_point(t->form->charts, &r->base, &now, p);
+        take_point(t->spec->charts, &r->base, &now, p);
     }
     pthread_mutex_unlock(&t->lock);
     t->last = now;
     loop_timer_set(&t->timer, EVERY_MS);
 }
 
-int timeline_new(struct loop *loop, const struct timeline_spec *form, void *arg, struct timeline **out)
+int timeline_new(struct loop *loop, const struct timeline_spec *spec, void *arg, struct timeline **out)
 {
     struct timeline *t = calloc(1, sizeof *t);
 
     if (t == NULL)
         return DFS_ENOMEM;
-    t->form = form;
+    t->spec = spec;
     t->arg = arg;
     t->loop = loop;
     t->last.at_ms = loop_now_ms(loop);
@@ -111,7 +111,7 @@ void timeline_free(struct timeline *t)
 
 void timeline_get(struct timeline *t, enum timeline_span span, uint64_t now_s, struct timeline_points *out)
 {
-    out->charts = t->form->charts;
+    out->charts = t->spec->charts;
     out->count = spans[span].count;
     out->step_s = spans[span].step_s;
     pthread_mutex_lock(&t->lock);

@@ -38,9 +38,9 @@ struct timeline_points {
 
 struct timeline;
 
-/* Takes a reading every few seconds from now on.  Call both on that loop, or while it does not run; form is borrowed.
+/* Takes a reading every few seconds from now on.  Call both on that loop, or while it does not run; spec is borrowed.
  * DFS_ENOMEM. */
-int timeline_new(struct loop *loop, const struct timeline_spec *form, void *arg, struct timeline **out);
+int timeline_new(struct loop *loop, const struct timeline_spec *spec, void *arg, struct timeline **out);
 void timeline_free(struct timeline *t);
 /* The span that ends at now_s, wall clock.  Any thread. */
 void timeline_get(struct timeline *t, enum timeline_span span, uint64_t now_s, struct timeline_points *out);

@@ -50,34 +50,16 @@ const struct timeline_spec volume_page_history = {
 
 /* ---- tables ---- */
 
-static const struct table_spec dirs_form = {
-    "folders",
-    "Directories",
-    "Path or state",
-    VIEW_LOCATIONS,
-    {{"Directory", COLUMN_TEXT},
-     {"State", COLUMN_STATE},
-     {"Volumes", COLUMN_COUNT},
-     {"Free slots", COLUMN_COUNT},
-     {"Disk", COLUMN_BYTES},
-     {"Free", COLUMN_BYTES},
-     {"Used", COLUMN_PERCENT},
-     {"Trash", COLUMN_BYTES}},
+static const struct table_spec dirs_spec = {
+    "folders", "Directories", "Path or state", VIEW_LOCATIONS,
+    {{"Directory", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT},
+     {"Disk", COLUMN_BYTES}, {"Free", COLUMN_BYTES}, {"Used", COLUMN_PERCENT}, {"Trash", COLUMN_BYTES}},
 };
 
-static const struct table_spec volumes_form = {
-    "volumes",
-    "Volumes",
-    "Id, collection, state",
-    VIEW_VOLUMES,
-    {{"Volume", COLUMN_ID},
-     {"State", COLUMN_STATE},
-     {"Collection", COLUMN_TEXT},
-     {"Replication", COLUMN_TEXT},
-     {"Directory", COLUMN_TEXT},
-     {"Files", COLUMN_COUNT},
-     {"Size", COLUMN_BYTES},
-     {"Deleted", COLUMN_BYTES}},
+static const struct table_spec volumes_spec = {
+    "volumes", "Volumes", "Id, collection, state", VIEW_VOLUMES,
+    {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
+     {"Directory", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
 };
 
 /* NULL: none. */
@@ -103,14 +85,9 @@ static void offer_dir(const struct findings *all, const struct location_info *l,
                     : bad_disk || l->offline || l->low_space ? SEVERITY_AT_RISK
                                                              : SEVERITY_FINE,
         .unmeasured = l->offline,
-        .cells = {{.text = l->dir_as_given},
-                  {.text = bad_disk ? disk_state_name(l->disk.state) : state},
-                  {.number = l->volumes},
-                  {.number = l->free_slots},
-                  {.number = l->total_bytes},
-                  {.number = l->free_bytes},
-                  {.number = percent_used(l->free_bytes, l->total_bytes)},
-                  {.number = l->trash_bytes}},
+        .cells = {{.text = l->dir_as_given}, {.text = bad_disk ? disk_state_name(l->disk.state) : state}, {.number = l->volumes},
+                  {.number = l->free_slots}, {.number = l->total_bytes}, {.number = l->free_bytes},
+                  {.number = percent_used(l->free_bytes, l->total_bytes)}, {.number = l->trash_bytes}},
     };
 
     table_offer(table, &row);
@@ -160,22 +137,14 @@ int volume_page_write(const struct health_sources *s, struct bytes query, struct
     struct findings *findings = health_check_findings(s);
     struct table dirs, volumes;
     struct view view;
-    struct frame f = {.role = "volume server",
-                      .server = s->node->self_url,
-                      .start_s = s->node->start_s,
-                      .now_s = clock_wall_s(),
-                      .view = &view,
-                      .findings = findings,
-                      .timeline = s->timeline,
-                      .places = &dirs,
-                      .volumes = &volumes,
-                      .documents = documents,
-                      .caveat = "This page covers one server. A master's page covers the whole cluster."};
+    struct frame f = {.role = "volume server", .server = s->node->self_url, .start_s = s->node->start_s, .now_s = clock_wall_s(),
+                      .view = &view, .findings = findings, .timeline = s->timeline, .locations = &dirs, .volumes = &volumes,
+                      .documents = documents, .caveat = "This page covers one server. A master's page covers the whole cluster."};
     int rc;
 
     view_parse(&view, query);
-    table_init(&dirs, &dirs_form, &view);
-    table_init(&volumes, &volumes_form, &view);
+    table_init(&dirs, &dirs_spec, &view);
+    table_init(&volumes, &volumes_spec, &view);
     rc = findings != NULL ? fill_tables(s, findings, &dirs, &volumes) : DFS_ENOMEM;
     if (rc == 0) {
         frame_begin(&f, out);

@@ -13,7 +13,7 @@
 /* How long a new volume may wait for its flushes.  It has no files yet, so none is at risk. */
 #define CREATION_MS 5000u
 
-enum problem { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, TIME_AHEAD, LOADING, FILLING, OUTSIDE, MARKED, PROBLEMS };
+enum problem { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, TIME_AHEAD, LOADING, BACKFILLING, OUTSIDE, MARKED, PROBLEMS };
 
 static const struct {
     enum finding_kind kind;
@@ -39,8 +39,8 @@ static const struct {
          "Correct this server's clock if it is wrong, and restart it. If all replicas stay read-only, stop their servers, remove "
          "the volume's .ckp files, and start them. Then rewrite the files that were written while the clock was wrong."},
     [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are asked to retry.", ""},
-    [FILLING] = {FINDING_STALE, SEVERITY_AT_RISK, "not up to date", "The missing data is being backfilled from the other replicas.",
-                 ""},
+    [BACKFILLING] = {FINDING_STALE, SEVERITY_AT_RISK, "not up to date",
+                     "The missing data is being backfilled from the other replicas.", ""},
     [OUTSIDE] = {FINDING_STALE, SEVERITY_AT_RISK, "stale, and not in use",
                  "Once a current replica is online, a stale one catches up or is quarantined.", ""},
     [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To undo that, run volume.mark -writable in weed shell."},
@@ -87,7 +87,7 @@ static enum problem problem_of(const struct health_sources *s, const struct volu
     if ((v->no_write & VOLUME_TIME_AHEAD) != 0)
         return TIME_AHEAD;
     if (set.role == SET_BACKFILLING || set.role == SET_OUTSIDE)
-        return set.role == SET_BACKFILLING ? FILLING : OUTSIDE;
+        return set.role == SET_BACKFILLING ? BACKFILLING : OUTSIDE;
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : PROBLEMS;
 }
 
