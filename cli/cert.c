@@ -1,6 +1,6 @@
-/* certs/ca.crt, certs/ca.key                 the authority: made once, used again for further nodes and for renewals
- * certs/HOST/{ca.crt,node.crt,node.key}      all that one node needs
- * tls                                        this node's folder, here a link: so one security.toml serves all nodes */
+/* certs/ca.crt, certs/ca.key                 the CA: created once, and reused for further nodes and for renewals
+ * certs/HOST/{ca.crt,node.crt,node.key}      everything that one node needs
+ * tls                                        this node's directory (here a symlink), so one security.toml fits all nodes */
 #include "cli/cert.h"
 
 #include <errno.h>
@@ -53,7 +53,7 @@ static bool check_node(const char *hosts)
 
 /* ---- keys and certificates ---- */
 
-/* A file that is replaced keeps its owner: root renews what the daemon's user reads. */
+/* A replaced file keeps its owner, so root can renew files that the daemon's user reads. */
 static bool save(const struct identity *id, const char *dir, const char *name)
 {
     bool key = strstr(name, ".key") != NULL;

@@ -1,4 +1,4 @@
-/* `dfs cert`: an authority and certificates for nodes, in the current folder, and the lines of security.toml that use them. */
+/* `dfs cert`: creates a CA and node certificates in the current directory, and the security.toml lines that use them. */
 #ifndef DFS_CLI_CERT_H
 #define DFS_CLI_CERT_H
 

@@ -1,4 +1,4 @@
-/* See config_check.h. */
+/* Validates a daemon's options, directories and ports, and prints each value with its source. */
 #include "cli/config_check.h"
 
 #include <errno.h>
@@ -40,8 +40,8 @@ static enum command_id take_daemon(int *argc, char ***argv)
     return cmd;
 }
 
-/* A misspelt folder is no error for a daemon: it makes it.  One that no file names may be the default in place of a
- * line that was refused. */
+/* A daemon creates a missing directory, so a misspelled one is not an error.  A directory that no file names may be the default
+ * that replaced a rejected line. */
 static int check_directory(const char *where, const char *path)
 {
     struct stat st;
@@ -78,7 +78,7 @@ static int check_directories(const struct config *c)
     return rc;
 }
 
-/* systemd makes the folder that the units name for logs. */
+/* systemd creates the log directory that the units name. */
 static int check_log(const struct config *c, const char *name, const char *path)
 {
     static const char of_units[] = "/var/log/dfs";

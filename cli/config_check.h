@@ -4,8 +4,8 @@
 
 #include "conf/config.h"
 
-/* c: after config_init().  argv: a daemon's options, with its name in front or behind; "server" without.  Prints every mistake to
- * standard error, or else every value to standard output.  Returns what option_parse() does. */
+/* Call after config_init().  argv: a daemon's options, preceded or followed by its name (default "server").  Prints every error
+ * to standard error, or else every value to standard output.  Returns the same as option_parse(). */
 int config_check(struct config *c, int argc, char **argv);
 
 #endif

@@ -79,7 +79,7 @@ static void print_each_dir(struct text_buffer *out, const struct volume_options 
     }
 }
 
-/* Prints nothing for a value that speaks for itself.  What 0 means differs by option, and the help says it. */
+/* Prints nothing for a self-explanatory value.  The meaning of 0 differs by option, and the help explains it. */
 static void print_meaning(struct text_buffer *out, const struct config *c, const struct option *o)
 {
     const void *field = (const char *)c + o->offset;

@@ -1,4 +1,4 @@
-/* See notify.h. */
+/* Sends readiness, status and watchdog notifications to systemd. */
 #include "cli/notify.h"
 
 #include <stdarg.h>
@@ -19,7 +19,7 @@ static void send_to(const char *path, const char *text)
     static const struct timeval timeout = {.tv_sec = 1};
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     size_t n = strnlen(path, sizeof to.sun_path);
-    /* Kept for good: a server that has run out of descriptors is still alive. */
+    /* Stays open, so that a server that has run out of descriptors can still report that it is alive. */
     static int fd = -1;
 
     memcpy(to.sun_path, path, n);

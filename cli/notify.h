@@ -1,4 +1,4 @@
-/* What a daemon tells systemd, by the datagrams of sd_notify(3).  Without $NOTIFY_SOCKET nothing is sent.  Main thread. */
+/* Notifications to systemd, as sd_notify(3) datagrams.  Without $NOTIFY_SOCKET nothing is sent.  Main thread. */
 #ifndef DFS_CLI_NOTIFY_H
 #define DFS_CLI_NOTIFY_H
 
@@ -12,9 +12,9 @@ struct watchdog {
     uint64_t period_ms;
 };
 
-/* If systemd asks for signs of life, gives them for as long as every loop of the process answers. */
+/* If systemd has enabled its watchdog, pings it as long as every loop of the process responds. */
 void watchdog_start(struct watchdog *w, struct loop *loop);
-/* Also for one that is zeroed. */
+/* Accepts a zeroed struct. */
 void watchdog_release(struct watchdog *w);
 
 #endif

@@ -1,4 +1,4 @@
-/* See reload.h. */
+/* Reloads a daemon's options at SIGHUP, and logs what has changed. */
 #include "cli/reload.h"
 
 #include <sodium.h>
@@ -33,7 +33,7 @@ static bool differs(const struct config *a, const struct config *b, const struct
 {
     const struct option_origin *from = &a->given[o - option_table];
 
-    if (from->value != NULL && from->where == NULL) /* the command line stays, but a key is wiped from it */
+    if (from->value != NULL && from->where == NULL) /* the command line cannot change, but a key in it is wiped */
         return false;
     if (option_is_secret(o))
         return strcmp(a->master.key, b->master.key) != 0;

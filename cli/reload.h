@@ -1,5 +1,5 @@
-/* SIGHUP: a daemon reads its options anew.  Those whose row says LIVE take effect; other changes are named, in the log and in
- * `systemctl status`, at every reload until a restart.  One mistake leaves everything as it is.  Main thread. */
+/* A daemon reloads its options at SIGHUP.  Options marked LIVE take effect.  Other changes are listed in the log and in
+ * `systemctl status` at every reload until a restart.  After any error, nothing changes.  Main thread. */
 #ifndef DFS_CLI_RELOAD_H
 #define DFS_CLI_RELOAD_H
 
@@ -7,13 +7,13 @@
 
 struct reload {
     const struct config *started;
-    struct config latest; /* zeroed until a reload has gone well; config_release() it at the end */
+    struct config latest; /* zeroed until a reload succeeds; config_release() it at exit */
 };
 
-/* The options whose LIVE rows hold now; valid until the next reload. */
+/* The options whose LIVE values are in effect; valid until the next reload. */
 const struct config *reload_current(const struct reload *r);
 
-/* Calls tune() with the new options, unless they are wrong.  They are borrowed for the call. */
+/* Calls tune() with the new options, unless they are invalid.  They are borrowed for the call. */
 void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg);
 
 #endif

@@ -1,4 +1,4 @@
-/* See complaint.h. */
+/* Prints configuration errors, without duplicates. */
 #include "conf/config_error.h"
 
 #include <stdarg.h>

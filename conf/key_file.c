@@ -30,7 +30,7 @@ static int fail(char why[KEY_FILE_WHY_MAX], const char *fmt, ...)
 
 /* ---- reading ---- */
 
-/* NULL, or what is wrong with it. */
+/* Returns NULL, or what is wrong with the line. */
 static const char *take_line(struct bytes line, struct keyring *k)
 {
     while (line.n > 0 && line.p[line.n - 1] == '\r')
@@ -94,7 +94,7 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
 
 /* ---- dfs key ---- */
 
-/* The file is there whole or not at all, with mode 0600.  One that is replaced keeps its owner, who is the daemon's user. */
+/* Writes the file atomically, with mode 0600.  A replaced file keeps its owner, which is the daemon's user. */
 static int write_secret(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
 {
     char temporary[PATH_MAX + 8];
@@ -134,7 +134,7 @@ static const char *random_digits(char out[KEY_DIGITS + 1])
     return sodium_bin2hex(out, KEY_DIGITS + 1, key, sizeof key);
 }
 
-/* A security.toml beside the key file.  One that is there is the site's own, and is left alone. */
+/* Writes a security.toml next to the key file.  An existing one belongs to the operator, and is not changed. */
 static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
 {
     char whole[PATH_MAX], directory[PATH_MAX], other[PATH_MAX], path[PATH_MAX + 16];

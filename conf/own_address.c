@@ -179,7 +179,7 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
 
 /* ---- choosing ---- */
 
-/* An IPv6 address may be written as it is in a list of masters.  False without memory. */
+/* Removes the brackets that an IPv6 address has in a list of masters.  False if out of memory. */
 static bool drop_brackets(struct config *c, const char **host)
 {
     size_t n = strlen(*host);
@@ -214,7 +214,7 @@ int own_address_choose(struct config *c, enum command_id cmd)
 
 /* ---- waiting ---- */
 
-/* A wrong numeric address does not come right by waiting, nor does text that is no host name. */
+/* Waiting helps only for a host name, not for a wrong numeric address or malformed text. */
 static bool is_late_name(const char *host)
 {
     char text[ADDR_TEXT_MAX];
@@ -225,7 +225,7 @@ static bool is_late_name(const char *host)
     return addr_parse(bytes_str(text), &a) == 0 && addr_sockets(&a, false, &sockets) != 0 && !listener_can_bind(host);
 }
 
-/* What the start has to wait for, for the log; NULL: nothing. */
+/* What startup is waiting for, for the log; NULL if nothing. */
 static const char *missing_address(const struct config *c, enum command_id cmd)
 {
     const struct common_options *o = &c->common;
@@ -249,7 +249,7 @@ bool own_address_wait(const struct config *c, enum command_id cmd)
 
     if (missing == NULL)
         return true;
-    /* The first process of a container is not ended by a signal that it neither handles nor blocks. */
+    /* PID 1 in a container is not terminated by a signal that it neither handles nor blocks. */
     sigemptyset(&stop);
     sigaddset(&stop, SIGTERM);
     sigaddset(&stop, SIGINT);

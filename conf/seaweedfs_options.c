@@ -125,7 +125,7 @@ static int read_variable(struct config *c, enum command_id cmd, const char *name
 
     if (value == NULL || (value[0] == '\0' && !is_switch))
         return 0;
-    /* A unit may use this name for words that it passes on the command line. */
+    /* A systemd unit may use this variable for arguments that it passes on the command line. */
     if (strcmp(name, "options") == 0 && access(value, F_OK) != 0) {
         if (!c->again)
             config_error(NULL, variable, "is ignored: it does not name a file");
@@ -166,8 +166,8 @@ bool seaweedfs_variable_wins(const struct config *c, const struct option *o)
 
 static const struct master_setting {
     const char *name;
-    const char *option;  /* that it sets; NULL: it is not obeyed */
-    const char *neutral; /* the value that asks for nothing that dfs lacks; NULL: every value is such */
+    const char *option;  /* the option that it sets; NULL: it is ignored */
+    const char *neutral; /* the value that needs no feature that dfs lacks; NULL: any value */
     const char *instead;
 } master_settings[] = {
     {"master.volume_growth.copy_1", "growth.copy1", NULL, NULL},
@@ -202,7 +202,7 @@ static void take_setting(struct config *c, enum command_id cmd, const struct mas
         config_error(NULL, where, "%s is ignored: %s", s->name, s->instead);
 }
 
-/* Of a remote tier only the switch is worth a line. */
+/* Of a remote tier's settings, only `enabled` deserves a warning. */
 static bool is_inactive(const char *name, const char *value)
 {
     return strncasecmp(name, "storage.backend.", strlen("storage.backend.")) == 0 &&
@@ -254,7 +254,7 @@ static const char *find_master_file(const struct config *c, bool report)
     return path;
 }
 
-/* Earlier releases did not read the file, so a mistake in it does not prevent the start. */
+/* Earlier releases did not read this file, so an error in it does not prevent startup. */
 static void read_master_file(struct config *c, enum command_id cmd)
 {
     struct master_file f = {.config = c, .cmd = cmd, .path = find_master_file(c, !c->again)};

@@ -1,5 +1,5 @@
-/* The ways to configure SeaweedFS besides a command's own options: global options before the command, WEED_* variables, and
- * master.toml.  Whatever dfs does not obey gets one line.  Main thread; reading files blocks. */
+/* The other ways to configure SeaweedFS: global options before the command, WEED_* variables, and master.toml.  Whatever dfs
+ * ignores gets a warning.  Main thread; reading files blocks. */
 #ifndef DFS_CONF_SEAWEEDFS_OPTIONS_H
 #define DFS_CONF_SEAWEEDFS_OPTIONS_H
 

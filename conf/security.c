@@ -1,5 +1,5 @@
-/* A server warns of weak settings, and refuses files that it cannot read.  A client takes what it finds: the store is not its to
- * guard, and its user may have no right to the servers' files. */
+/* A server warns about weak settings, and fails on files that it cannot read.  A client uses what it finds, because it does not
+ * enforce access control, and its user may have no access to the servers' files. */
 #include "conf/security.h"
 
 #include <sodium.h>
@@ -28,9 +28,9 @@ static struct {
 } started;
 
 static char *white_list;            /* in effect, from join_allowlists() */
-static struct security_files files; /* of the last reading */
+static struct security_files files; /* as last read */
 
-/* All that holds a secret on its way, in memory that is not dumped and is wiped at the end. */
+/* Everything that holds secrets while settings are read.  Its memory is excluded from core dumps, and wiped afterwards. */
 struct reading {
     struct security_settings settings, scratch;
 };
@@ -57,7 +57,7 @@ static int check_keys(struct security_settings *s, const struct token_settings *
     if (t->other_key.text[0] != '\0')
         return security_settings_fail(s, "%s: %s alone does not enable tokens: add %s", t->other_key.where, t->other_key.name,
                                       t->key.name);
-    /* A file that is half written, or has been moved away, must not open the store. */
+    /* A half-written or missing file must not disable authentication. */
     return tokens_needed(use) ? security_settings_fail(s, "%s was removed: disabling tokens requires a restart", t->key.name) : 0;
 }
 
@@ -95,7 +95,7 @@ static int sort_address(struct bytes entry, void *arg)
     return 0;
 }
 
-/* As in SeaweedFS, an entry that is no address matches nobody. */
+/* As in SeaweedFS, an entry that is not an address matches no client. */
 static int add_addresses(struct security_settings *s, const struct setting *setting, bool strict, FILE *out)
 {
     struct address_list list = {.out = out};
@@ -162,14 +162,14 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     bool volume = started.cmd == CMD_VOLUME || (started.cmd == CMD_SERVER && c->common.run_volume);
     struct grpc_tls_settings *grpc = &s->options.grpc_client;
 
-    /* No other tool speaks gRPC, and its user may have no right to these files. */
+    /* No other tool uses gRPC, and its user may have no access to these files. */
     if (started.cmd != CMD_CLUSTER && started.cmd != CMD_BACKUP && started.cmd != CMD_UNDO && started.cmd != CMD_PURGE)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
     return why == NULL ? 0 : security_settings_fail(s, "%s", why);
 }
 
-/* Not 0: s->error says why, or is empty when that has been said. */
+/* On failure, s->error has the reason, or is empty if the error was already printed. */
 static int apply(struct security_settings *s, const struct config *c, bool again)
 {
     const struct security_options *o = &s->options;

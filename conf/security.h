@@ -1,5 +1,5 @@
-/* Finds and reads the settings of security, and hands them to those who use them.  The WEED_* variables win over the section
- * [security] of dfs.ini, and that wins over security.toml.  Main thread. */
+/* Finds and reads the security settings, and passes them to the modules that use them.  WEED_* variables override the [security]
+ * section of dfs.ini, which overrides security.toml.  Main thread. */
 #ifndef DFS_CONF_SECURITY_H
 #define DFS_CONF_SECURITY_H
 
@@ -17,7 +17,7 @@ void security_log(void);
 /* After security_start(): see security_settings_show().  Also prints what security_log() would log. */
 void security_show(const struct config *c, setting_show_fn *show);
 
-/* Reads all of it anew.  What is wrong, or would switch tokens off, is logged, and the keys stay as they were. */
+/* Reloads all settings.  If they are invalid or would disable tokens, that is logged and the keys stay unchanged. */
 void security_reload(const struct config *c);
 
 #endif

@@ -40,7 +40,7 @@ static bool is_found(const char *directory, const char *path, const struct forma
         return false;
     if (lstat(path, &st) == 0)
         return true;
-    /* A closed directory is reported once, under the usual name.  The working directory may be anybody's. */
+    /* An inaccessible directory is reported once, under the usual name.  The working directory may belong to anyone. */
     return errno == EACCES && format->parse == toml_parse && strcmp(directory, ".") != 0 && lstat(directory, &st) == 0;
 }
 

@@ -27,7 +27,7 @@ struct settings_files {
 void settings_file_set_directory(const char *config_dir);
 
 /* Lists every NAME.SUFFIX in SeaweedFS's directories, then beside ini_path (may be NULL) and in /etc/dfs; each file once.
- * A server also finds what it cannot read (a dangling link, a closed directory), so that reading it reports the error. */
+ * A server also finds what it cannot read (a dangling link, an inaccessible directory), so that reading it reports the error. */
 void settings_file_find(const char *name, const char *ini_path, bool for_server, struct settings_files *out);
 
 /* Whether the directory has NAME in a supported format other than TOML, which a new NAME.toml would hide or be hidden by.  If so,

@@ -9,7 +9,7 @@
 #define EXEMPT_BUCKETS    512u
 #define EXEMPT_PER_BUCKET 8u
 
-/* Numbers of addresses plus 1; 0: free.  Whole numbers, so that nobody is spared for meeting another in a row. */
+/* Each address as a number plus 1; 0 is a free slot.  The full number is stored, so a hash collision exempts nobody. */
 static _Atomic uint64_t exempt[EXEMPT_BUCKETS][EXEMPT_PER_BUCKET];
 
 static uint64_t number_of(const struct sockaddr_storage *client)
@@ -23,7 +23,7 @@ static uint64_t number_of(const struct sockaddr_storage *client)
     return IN6_IS_ADDR_V4MAPPED(v6) ? ntohl(v6->s6_addr32[3]) : be64toh(network);
 }
 
-/* The machines of one /24 never meet in a row. */
+/* Addresses of the same /24 never share a bucket. */
 uint32_t ip_bucket(const struct sockaddr_storage *client, uint64_t secret)
 {
     uint64_t number = number_of(client);
@@ -31,7 +31,7 @@ uint32_t ip_bucket(const struct sockaddr_storage *client, uint64_t secret)
     return (uint32_t)((rand_mix64(number >> 8 ^ secret) + (number & 0xff)) % IP_QUOTA_BUCKETS);
 }
 
-/* Where the number is, or else would be put. */
+/* The slot that holds the number, or the one that it would take. */
 static _Atomic uint64_t *exempt_slot(uint64_t number)
 {
     _Atomic uint64_t *bucket = exempt[rand_mix64(number) % EXEMPT_BUCKETS];

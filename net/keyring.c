@@ -8,7 +8,7 @@
 #include "needle/err.h"
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
-static struct keyring *ring; /* from sodium_malloc(), which says MADV_DONTDUMP; for the life of the process */
+static struct keyring *ring; /* from sodium_malloc(), which sets MADV_DONTDUMP; never freed */
 static atomic_uint key_count;
 static atomic_bool optional;
 

@@ -1,5 +1,5 @@
-/* The keys of the cluster's key file: one, or two during a rotation.  They lie in memory that no core dump has.  Requests prove
- * them as net/auth/proof.h says.  Any thread, unless said otherwise. */
+/* The keys from the cluster key file: one, or two during a rotation.  Their memory is excluded from core dumps.
+ * net/auth/proof.h describes how a request proves that its sender has one.  Any thread, unless noted otherwise. */
 #ifndef DFS_NET_KEYRING_H
 #define DFS_NET_KEYRING_H
 
@@ -17,16 +17,16 @@ struct keyring {
     uint32_t count;
 };
 
-/* Copies the keys, at least one, in place of those before.  Main thread.  DFS_ENOMEM. */
+/* Replaces the keys with a copy of these, of which there is at least one.  Main thread.  DFS_ENOMEM. */
 int keyring_set(const struct keyring *k);
-/* How many keys this process has: 0 without a key file.  One load. */
+/* The number of keys, which is 0 without a key file.  Costs one atomic load. */
 uint32_t keyring_count(void);
-/* Keyed BLAKE2b of text, by the key of that number, or by the last when there are fewer.  There must be one. */
+/* Keyed BLAKE2b of text, with the key at that index, or the last key if there are fewer.  There must be a key. */
 void keyring_derive(uint32_t key, struct bytes text, uint8_t out[KEYRING_KEY_BYTES]);
-/* A shorter keyed BLAKE2b of text for each key, one behind the other; returns their length.  There must be a key. */
+/* Concatenates a shorter keyed BLAKE2b of text for each key, and returns the total length.  There must be a key. */
 size_t keyring_tags(struct bytes text, uint8_t out[KEYRING_KEYS_MAX * KEYRING_TAG_BYTES]);
 
-/* cluster.optional: the key is proved to others, but whoever would get in without a key file still does. */
+/* cluster.optional: this process sends proofs, but still admits every caller that it would admit without a key file. */
 void keyring_set_optional(bool on);
 /* Whether there is a key, and it is not optional. */
 bool keyring_enforced(void);

@@ -1,23 +1,23 @@
-/* What a route asks of its caller.  Every row of a table of routes says it, and net/auth/gate.h decides who meets it. */
+/* The permission that a route requires.  Every row of a route table names one, and net/auth/gate.h decides who has it. */
 #ifndef DFS_NET_PERMISSION_H
 #define DFS_NET_PERMISSION_H
 
 enum permission {
-    PERM_UNSET,             /* a row that has forgotten to say: nobody gets in */
+    PERM_UNSET,             /* the row names no permission, so everyone is rejected */
     PERM_PUBLIC,            /* health checks, redirects */
     PERM_STATUS,            /* status and metrics */
-    PERM_PROBE,             /* a status that orchestrators probe: who does not meet PERM_STATUS gets a minimal response */
-    PERM_UI,                /* the volume server's page for browsers */
-    PERM_CLIENT,            /* ids and places from a master, and with them tokens */
+    PERM_PROBE,             /* a status for orchestrators: callers without PERM_STATUS get a minimal response */
+    PERM_UI,                /* the volume server's web UI */
+    PERM_CLIENT,            /* file ids, locations and tokens from a master */
     PERM_UPLOAD,            /* the same, to create files: a master's /dir/assign and /submit */
     PERM_DELETE,            /* the same, to delete files: a master's /delete */
-    PERM_READ,              /* one file */
-    PERM_WRITE,             /* one file, also to delete it */
+    PERM_READ,              /* to read one file */
+    PERM_WRITE,             /* to write or delete one file */
     PERM_BATCH,             /* to delete many files, which no token covers */
-    PERM_REPLICA,           /* type=replicate: a write past the rules for clients */
+    PERM_REPLICA,           /* type=replicate: a write that bypasses the rules for clients */
     PERM_ADMIN,             /* to manage volumes and the cluster */
-    PERM_ADMIN_ALLOWLISTED, /* the same over gRPC, and without a key file also a place on the white list */
-    PERM_SERVER,            /* to be a server of this cluster */
+    PERM_ADMIN_ALLOWLISTED, /* the same over gRPC; without a key file the caller must also be on the allowlist */
+    PERM_SERVER,            /* only for servers of this cluster */
 };
 
 #endif

@@ -15,7 +15,7 @@
 #define TOO_DEEP "the settings are nested too deeply"
 #define NOT_A_MAPPING "the file must contain a mapping of names to values"
 
-/* The first error stays, and ends every loop. */
+/* The first error is kept, and ends every loop. */
 struct walk {
     toml_entry_cb *on_entry;
     void *arg;

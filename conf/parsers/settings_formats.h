@@ -1,6 +1,6 @@
 /* The formats besides TOML that SeaweedFS accepts for its configuration files.  Each parser has the contract of toml_parse():
  * nested names are joined with dots, lists with commas, a null is the empty text, and messages quote nothing of the input.
- * Only TOML reports the heads of tables.  Any bytes are safe.  Any thread. */
+ * Only TOML reports table headers.  Any bytes are safe.  Any thread. */
 #ifndef DFS_CONF_PARSERS_SETTINGS_FORMATS_H
 #define DFS_CONF_PARSERS_SETTINGS_FORMATS_H
 

@@ -1,4 +1,4 @@
-/* Recursive descent.  The first error stays and uses up the input, so every loop ends without a test of its own. */
+/* A recursive descent parser.  The first error is kept and consumes the input, so loops need no error check of their own. */
 #include "conf/parsers/toml.h"
 
 #include <stdlib.h>
@@ -54,7 +54,7 @@ static bool take(struct parser *t, const char *word)
     return true;
 }
 
-/* What editors and web pages leave in a text is named, because it looks right on the screen. */
+/* Names the characters that editors and web pages leave in a text, because they look correct on the screen. */
 static void unexpected(struct parser *t, const char *why)
 {
     if (is_at(t, "\xc2\xa0") || is_at(t, "\xa0"))
@@ -133,7 +133,7 @@ static void read_escape(struct parser *t, struct text *to, bool many_lines)
         put(t, to, meanings[letter - letters]);
     } else if (ascii_lower(peek(t)) == 'u') {
         read_code_point(t, to, next(t) == 'u' ? 4 : 8);
-    } else { /* at the end of a line it joins the next word on */
+    } else { /* a backslash at the end of a line continues the string */
         skip_blanks(t);
         if (!many_lines || !take_newline(t))
             fail(t, BAD_ESCAPE);
@@ -181,7 +181,7 @@ static bool is_of_name(char c)
 
 #define NO_ENTRY "expected `name = value`, a [section] or a # comment"
 
-/* Appends to the name of the table that it stands in. */
+/* Appends to the name of the enclosing table. */
 static void read_name(struct parser *t)
 {
     do {

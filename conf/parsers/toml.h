@@ -8,11 +8,11 @@
 #define TOML_NAME_MAX 256u
 #define TOML_VALUE_MAX 16384u
 
-/* name: the whole dotted one.  value: as text, the items of a list with commas between them; NULL for the head of a table.  Both
- * are valid until it returns.  NULL goes on; a sentence ends the parse. */
+/* name: the full dotted name.  value: as text, with list items separated by commas; NULL for a table header.  Both are valid
+ * during the call.  Return NULL to continue, or an error message to stop. */
 typedef const char *toml_entry_cb(void *arg, const char *name, const char *value, unsigned line);
 
-/* NULL, or what is wrong at *line.  The parser's own sentences are static and quote nothing, since the text holds secrets. */
+/* Returns NULL, or the error at *line.  The parser's own messages are static and quote nothing, since the text holds secrets. */
 const char *toml_parse(struct bytes text, unsigned *line, toml_entry_cb *on_entry, void *arg);
 
 #endif

@@ -41,7 +41,7 @@ static int is_other_master(struct bytes entry, void *arg)
     return addr_parse(entry, &a) == 0 && (a.port != (*own)->port || strcmp(a.host, (*own)->ip) != 0);
 }
 
-/* Without a key file, certificates can close the gRPC ports.  Without -master.key too, they also protect the Raft port. */
+/* Without a key file, certificates can protect the gRPC ports.  If -master.key is unset too, they also protect the Raft port. */
 static int check_without_key(struct security_settings *s, const struct master_options *master, bool volume)
 {
     const struct security_options *o = &s->options;
@@ -59,7 +59,7 @@ static int check_without_key(struct security_settings *s, const struct master_op
     return 0;
 }
 
-/* A key that came with a rotation of the log would cut this server off from the others, unless it is optional. */
+/* A key picked up by the SIGHUP of a log rotation would isolate this server, unless the key is optional. */
 int gate_check_reload(struct security_settings *s)
 {
     const struct setting *file = &s->options.cluster_key_file;

@@ -9,7 +9,7 @@
 #include "conf/seaweedfs_options.h"
 #include "needle/check.h"
 
-/* The name of a protection that `a` switches on and `b` does not, or NULL. */
+/* The name of a protection that `a` enables and `b` does not, or NULL. */
 static const char *protects_more(const struct security_options *a, const struct security_options *b)
 {
     const struct setting *const pairs[][2] = {

@@ -1,4 +1,4 @@
-/* Names are compared without case, as SeaweedFS does.  An unknown one is reported: a misspelled key is an open store. */
+/* Names are case-insensitive, as in SeaweedFS.  Unknown names are reported, because a misspelled key leaves the cluster open. */
 #include "conf/security/security_settings.h"
 
 #include <ctype.h>
@@ -73,8 +73,9 @@ static const struct row {
 _Static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
 _Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
 
-/* For the other programs of SeaweedFS, which share the file: passed over, with the names right below them.  Two are single
- * settings, because a [jwt.signing...] follows them in the usual file, and its key would slip in there if that line were lost. */
+/* Sections of the other SeaweedFS programs that share the file.  They and their direct children are skipped.  Two entries are
+ * single settings: [jwt.signing...] follows them in the usual file, and its key would land in their section if that line were
+ * lost. */
 static const char *const of_others[] = {
     "cors.allowed_origins.values", "filer.expose_directory_metadata.enabled", "jwt.filer_signing", "jwt.filer_signing.read",
     "admin", "admin.readonly", "s3.sse", "s3.sse.kek", "s3.trusted_proxies", "https.admin", "https.filer", "https.s3",
@@ -98,7 +99,7 @@ __attribute__((format(printf, 2, 0)))
 static void write_error(struct security_settings *s, const char *fmt, va_list ap)
 {
     vsnprintf(s->error, sizeof s->error, fmt, ap);
-    for (char *p = s->error; *p != '\0'; p++) /* a name in quotes may have any */
+    for (char *p = s->error; *p != '\0'; p++) /* a quoted name may contain control characters */
         if (ascii_is_control(*p))
             *p = '?';
 }
@@ -171,7 +172,7 @@ static bool parse_seconds(const char *value, uint64_t *out)
     return fraction[strspn(fraction, "0123456789")] == '\0' && bytes_u64(bytes_of(value, whole), out) && *out <= UINT32_MAX;
 }
 
-/* Messages repeat the name of a file, so what was pasted in its place gets no further: PEM, PEM in base64, the cluster's key. */
+/* Detects PEM, PEM in base64 or a cluster key pasted in place of a file name, because messages would repeat it. */
 static bool is_content_of_file(const char *value)
 {
     size_t digits = strspn(value, "0123456789abcdefABCDEF");
@@ -235,7 +236,7 @@ static int check_section(struct security_settings *s, const char *name, unsigned
     return security_settings_warn(s, "%s:%u: unknown section [%s]; see `man dfs.ini`", s->path, line, name);
 }
 
-/* The name is not repeated: a key in base64 that has slipped onto a line of its own looks like one. */
+/* The message omits the name, because a base64 key that ended up on a line of its own looks like one. */
 static int warn_of_name(struct security_settings *s, const char *name, const char *where)
 {
     const char *nearest = rows[0].name;

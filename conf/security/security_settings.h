@@ -1,4 +1,4 @@
-/* The names of the settings of security, and one reading of their values.  They are no options: a command line is shown by ps.
+/* The names of the security settings, and one set of their values.  They are not options, because ps shows the command line.
  * Main thread. */
 #ifndef DFS_CONF_SECURITY_SECURITY_SETTINGS_H
 #define DFS_CONF_SECURITY_SECURITY_SETTINGS_H
@@ -19,7 +19,7 @@ struct security_settings {
     bool strict; /* warnings are errors; true after security_settings_init() */
     struct security_notes notes;
     const char *secret_where;       /* of a signing key in the file that was read last; NULL: none */
-    char error[SETTINGS_ERROR_MAX]; /* after a call that returned -1: one line with the place, and with no value */
+    char error[SETTINGS_ERROR_MAX]; /* after -1: one line with the location, never a value */
 
     /* private */
     const char *path;
@@ -29,10 +29,10 @@ struct security_settings {
     char kept[64 * 1024];
 };
 
-/* The defaults.  Sources follow from the weakest to the strongest; an empty value changes nothing. */
+/* Sets the defaults.  Apply the sources in order of rising precedence; an empty value changes nothing. */
 void security_settings_init(struct security_settings *s);
 
-/* A file begins; path is borrowed.  Its settings come one by one, or as a whole text of TOML.  0 or -1. */
+/* Starts a file; path is borrowed.  Then add its settings one by one, or as a whole TOML text.  0 or -1. */
 void security_settings_begin(struct security_settings *s, const char *path);
 int security_settings_set(struct security_settings *s, const char *name, const char *value, unsigned line);
 int security_settings_from_toml(struct security_settings *s, struct bytes text);
@@ -42,13 +42,13 @@ int security_settings_from_file(struct security_settings *s, const char *path);
 /* WEED_JWT_SIGNING_KEY for jwt.signing.key, and so on.  0 or -1. */
 int security_settings_from_environment(struct security_settings *s);
 
-/* Calls show() for each setting that was given, with no signing key as its value.  live: a change needs no restart. */
+/* Calls show() for each setting that was given, with signing keys hidden.  live: a change needs no restart. */
 typedef void setting_show_fn(const char *name, const char *value, bool live, const char *from);
 void security_settings_show(struct security_settings *s, setting_show_fn *show);
 
 /* Writes s->error; returns -1. */
 int security_settings_fail(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* For what SeaweedFS runs with: adds to s->notes and returns 0, or refuses if s->strict. */
+/* For a weakness that SeaweedFS tolerates: adds to s->notes and returns 0, or fails if s->strict. */
 int security_settings_warn(struct security_settings *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

@@ -1,5 +1,5 @@
-/* Tells the requests that a web page causes from those of programs and people.  A page acts with the address and the client
- * certificate of whoever views it, so neither may give it authority.  Pure; any thread. */
+/* Distinguishes requests caused by a web page from those of programs and people.  A page acts with its viewer's address and
+ * client certificate, so neither may authorize its requests.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_BROWSER_H
 #define DFS_NET_AUTH_BROWSER_H
 

@@ -27,7 +27,7 @@ static const char *const rejection_names[GATE_REJECTIONS] = {
 
 static struct gate_settings settings;
 
-/* Other threads read a list without a lock, so none is freed.  An operator's edit adds one. */
+/* Other threads read the lists without a lock, so no list is freed.  Each edit by an operator adds one. */
 struct reloaded_list {
     struct whitelist list;
     struct reloaded_list *before;
@@ -41,10 +41,10 @@ const struct whitelist *gate_allowlist(const struct gate *g)
     return r != NULL ? &r->list : &g->white_list;
 }
 
-/* One request at the gate.  The functions that take it say whether it may go on, and note why not. */
+/* The check of one request.  Functions that take it return whether the request may proceed, and record the reason if not. */
 struct access_check {
     struct gate *gate;
-    bool lenient; /* keys that are optional are left out of account */
+    bool lenient; /* ignore keys that are optional */
     enum proof_verdict proof;
     bool misdirected; /* the proof is good, but does not name this node */
     enum gate_rejection rejection;
@@ -87,7 +87,7 @@ static bool reject_unset(struct access_check *v)
     return reject(v, REJECTED_CLOSED, "this route has no permission defined");
 }
 
-/* A server that has tried with its key is told of that, not of what a client would need. */
+/* A server whose key was rejected is told about its key, not about what a client would need. */
 static void count_rejection(struct access_check *v, const char *peer)
 {
     static struct log_gate rate;
@@ -139,7 +139,7 @@ bool gate_has_optional_key(void)
            tokens_needed(TOKEN_READ) != tokens_enforced(TOKEN_READ);
 }
 
-/* The count tells the operator when the keys can be made mandatory, and the log who is not ready. */
+/* The counter shows when the keys can be made mandatory, and the log shows which callers are not ready. */
 static bool tolerate(struct access_check *v, const char *peer)
 {
     static struct log_gate rate;
@@ -169,7 +169,7 @@ static bool issued_key_counts(const struct access_check *v, const struct gate_re
     return q->has_issued_key && !demands_key(v);
 }
 
-/* Of a request that another master has passed on, the client counts, not that master. */
+/* For a request that another master has forwarded, the client's address is checked, not that master's. */
 static bool client_is_listed(struct access_check *v, const struct gate_request *q)
 {
     return q->client.p == NULL || address_is_listed(v, q->client);
@@ -226,7 +226,7 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
     return is_listed(v, r, q) && (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
-/* In a store with keys an empty white list does not make everybody an administrator. */
+/* In a cluster with keys, an empty allowlist does not make everyone an administrator. */
 static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
@@ -287,7 +287,7 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
     return reject_unset(v);
 }
 
-/* A probe comes from the orchestrator's address and needs only the status code.  A caller that has tried a key is no probe. */
+/* A probe comes from the orchestrator's address and needs only the status code.  A caller that sent a key is not a probe. */
 static bool respond_to_probe(const struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (q->permission != PERM_PROBE || v->rejection != REJECTED_ALLOWLIST || v->proof != PROOF_MISSING)
@@ -326,7 +326,7 @@ static bool challenge_request(const struct gate *g, struct http_req *r)
     return false;
 }
 
-/* The proof is looked for last, so that it costs clients nothing. */
+/* The proof is checked last, so that it adds no cost for clients. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q)
 {
     struct access_check v;
@@ -377,7 +377,7 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(method->path)};
     if (proves_key(v, grpc_call_proofs(call), &q, grpc_call_fd(call)))
         return true;
-    /* Who needs a certificate to get tokens over HTTP does not get them here without one. */
+    /* A client that needs a certificate to get tokens over HTTP needs one here too. */
     bool for_clients = method->permission == PERM_CLIENT && !settings.master_http_certified;
     return for_clients ? caller_is_listed(v, call) : reject_for_key(v);
 }
@@ -405,7 +405,7 @@ bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
     return reject_call(&v, call);
 }
 
-/* With a key file the caller has shown its own right to the call, and answers for its clients. */
+/* With a key file, the caller has already authenticated itself, and is trusted to have checked its clients. */
 bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *client)
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};

@@ -1,5 +1,5 @@
-/* A token is checked for every request, so the form that masters write is taken apart in place.  Any other goes through the JSON
- * library.  Claims are looked at only after the signature. */
+/* A token is checked on every request, so the form that masters write is parsed in place.  Any other form goes through the JSON
+ * library.  Claims are parsed only after the signature is verified. */
 #include "net/auth/jwt.h"
 
 #include <jansson.h>
@@ -12,7 +12,7 @@
 #define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
 #define CLAIMS_MAX 144u
 #define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
-#define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* with one byte behind it */
+#define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* includes the terminator */
 
 _Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(HMAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
 
@@ -54,8 +54,8 @@ size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, cha
 
 /* ---- verifying ---- */
 
-/* The 24 bits of up to four characters; higher ones are set if one is not of base64url.  By a table, because libsodium's decoder,
- * which hides what it reads, would cost as much as the HMAC; whoever sent this text knows it. */
+/* Decodes up to four characters to 24 bits; higher bits are set if one is not base64url.  It uses a table, because libsodium's
+ * constant-time decoder would cost as much as the HMAC, and the sender knows this text anyway. */
 static inline uint32_t group_bits(const char *p, size_t n)
 {
     static const uint8_t value_plus_1[256] = {
@@ -130,7 +130,7 @@ static bool take(struct bytes *rest, struct bytes word)
     return true;
 }
 
-/* False when the name stands there without a number. */
+/* False if the name is present without a number. */
 static bool take_number(struct bytes *rest, struct bytes name, uint64_t *out)
 {
     struct bytes digits;
@@ -160,7 +160,7 @@ static bool read_usual_claims(struct bytes rest, struct jwt_claims *c)
     return bytes_eq(rest, BYTES_LIT("}"));
 }
 
-/* Times may have fractions.  False when the claim is there and is no number. */
+/* Times may have fractions.  False if the claim is present and is not a number. */
 static bool read_number(const json_t *claims, const char *name, uint64_t *out)
 {
     const json_t *claim = json_object_get(claims, name);

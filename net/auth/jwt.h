@@ -11,7 +11,7 @@
 #include "needle/fid.h"
 #include "net/auth/hmac.h"
 
-#define JWT_TEXT_MAX 288u   /* of a token that we sign, with its closing zero */
+#define JWT_TEXT_MAX  288u /* of a token that we sign, with its terminator */
 #define JWT_TAKEN_MAX 4096u /* of one that we verify */
 #define JWT_NEVER UINT64_MAX
 
@@ -32,17 +32,17 @@ struct jwt_claims {
     char fid[FID_TEXT_MAX]; /* as spelled, since SeaweedFS compares texts; "" when there is none, or it is too long */
     uint64_t expires_s;     /* Unix time, or JWT_NEVER */
     uint64_t not_before_s;  /* read, never written */
-    uint64_t count;         /* of the ids from fid on that it is for; 0: not said */
+    uint64_t count;         /* how many ids it covers, from fid on; 0: absent */
     bool read_only;
     bool no_manifest; /* "cm":false */
     bool no_chunks;   /* "chunks":false */
 };
 
-/* Writes the token and a closing zero; returns its length.  claims->fid has nothing that JSON would escape. */
+/* Writes the null-terminated token and returns its length.  claims->fid must not need JSON escaping. */
 size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX]);
 
-/* Whether one of the keys has signed the token, which may be any bytes, and it is valid at now_s.  *out is set with JWT_GOOD,
- * JWT_EXPIRED and JWT_EARLY.  What the claims allow is for the caller to judge. */
+/* Checks that one of the keys signed the token, which may be any bytes, and that it is valid at now_s.  *out is set with
+ * JWT_GOOD, JWT_EXPIRED and JWT_EARLY.  The caller decides what the claims allow. */
 enum jwt_verdict jwt_verify(const struct hmac_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
                             struct jwt_claims *out);
 

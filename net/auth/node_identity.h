@@ -11,7 +11,7 @@ struct node_identity {
 };
 
 /* True for the announced host with one of its ports; for the local address and port of `fd`, the request's socket; and for the
- * node id with any port.  The first takes no system call. */
+ * node id with any port.  The first case needs no system call. */
 bool node_identity_matches(const struct node_identity *own, int fd, const struct proof_destination *to);
 
 #endif

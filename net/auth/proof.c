@@ -56,8 +56,8 @@ bool proof_legacy_in_use(void)
     return !atomic_load(&legacy_decided) || legacy_is_needed();
 }
 
-/* A master learns of an older volume server by its heartbeat stream, so that call is accepted in the legacy form at any time.
- * In return it is never sent in that form on a mere guess: an upgraded cluster leaves no such proof to replay. */
+/* A master learns of an older volume server from its heartbeat stream, so that call is always accepted in the legacy form.  In
+ * return it is sent in that form only when known to be needed, so an upgraded cluster leaves no such proof to replay. */
 static bool is_heartbeat(const struct proof_request *q)
 {
     return bytes_eq(q->method, PROOF_GRPC) && bytes_eq(q->path, BYTES_LIT("/master_pb.Seaweed/SendHeartbeat"));
@@ -98,7 +98,7 @@ bool proof_learn_node(const struct addr *to, uint16_t port, struct bytes node)
     return true;
 }
 
-/* Appends them to a list of hosts and returns its new end.  Behind a load balancer there are several. */
+/* Appends the node ids learned for the address (several behind a load balancer) to a host list, and returns its new end. */
 static char *put_learned_nodes(char *end, const struct addr *to, uint16_t port)
 {
     if (learned_count == 0)
@@ -119,7 +119,7 @@ static char *put_learned_nodes(char *end, const struct addr *to, uint16_t port)
 
 /* ---- tags ---- */
 
-/* Returns their length.  Each part is hashed with a line end, which only parts of fixed length may contain. */
+/* Returns the length of the tags.  Each part is hashed with a newline, which only fixed-length parts may contain. */
 static size_t tag_parts(const struct bytes *parts, size_t count, uint8_t out[TAGS_BYTES_MAX])
 {
     uint8_t digest[crypto_generichash_BYTES];
@@ -134,7 +134,7 @@ static size_t tag_parts(const struct bytes *parts, size_t count, uint8_t out[TAG
     return keyring_tags(bytes_of(digest, sizeof digest), out);
 }
 
-/* The label stands where the legacy form has its time, and is no valid one: a tag of one form is never good in the other. */
+/* The label takes the place of the legacy form's time and is not a valid time, so a tag of one form never passes as the other. */
 static size_t tag_current(const uint8_t fixed[FIXED_BYTES], struct bytes destination, const struct proof_request *q,
                           uint8_t out[TAGS_BYTES_MAX])
 {
@@ -209,7 +209,7 @@ static bool decode(struct bytes hex, size_t tags_at, struct decoded *out)
     return out->tags.n % KEYRING_TAG_BYTES == 0;
 }
 
-/* A proof is good when one of its tags is made with one of our keys. */
+/* A proof is valid if one of its tags was made with one of our keys. */
 static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t *own, size_t own_n)
 {
     uint64_t made_s = be64_get(given->bytes), now_s = clock_wall_s();

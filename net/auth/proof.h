@@ -7,7 +7,7 @@
  *
  * A tag covers the time, the digest, "PORT HOSTS", the method, the target and the body's length.  So no key travels, and a proof is
  * useless at another server, for another request, or later.  Bodies that hold parameters have a digest.  File content and the
- * messages of client streams do not: against those who can listen in there is TLS.
+ * messages of client streams do not: use TLS against eavesdroppers.
  *
  * A node behind NAT or a load balancer does not know the address at which it was called.  It responds to such a proof with a
  * challenge: 401 or UNAUTHENTICATED, and its random node id in x-dfs-node.  The HTTP and gRPC clients then repeat the request, and
@@ -29,7 +29,7 @@
 #define PROOF_NODE_HEADER "x-dfs-node"
 #define PROOF_NODES_MAX 8u /* node ids in one proof, and challenges to one request */
 #define PROOF_NODES_TEXT_MAX (PROOF_NODES_MAX * sizeof ",#4294967295")
-#define PROOF_TEXT_MAX (124u + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX) /* with a closing zero */
+#define PROOF_TEXT_MAX        (124u + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX) /* with the terminator */
 #define PROOF_LEGACY_TEXT_MAX 81u
 #define PROOF_GOOD_S 300             /* to either side of the receiver's clock */
 #define PROOF_GRPC BYTES_LIT("gRPC") /* stands for the method; the path is the call's */
@@ -39,7 +39,7 @@ struct proof_request {
     uint64_t body_bytes;              /* Content-Length; 0 for gRPC */
 };
 
-/* Writes the header's value and returns its length: 0 without keys.  to: looked up.  body: NULL if it is not to be covered. */
+/* Writes the header's value and returns its length, or 0 without keys.  `to` is resolved.  body: NULL to leave it uncovered. */
 size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t port, const struct bytes *body,
                   char out[PROOF_TEXT_MAX]);
 /* The same for the legacy header; also 0 when no receiver needs it. */
@@ -59,7 +59,7 @@ struct proof_destination {
     uint16_t port;
 };
 enum proof_verdict {
-    PROOF_GOOD, /* if the destination is this server, which the caller judges */
+    PROOF_GOOD, /* provided the caller finds that it names this server */
     PROOF_GOOD_LEGACY,
     PROOF_MISSING, /* also when this process has no keys */
     PROOF_WRONG,
@@ -76,7 +76,7 @@ bool proof_fits_body(struct bytes current, struct bytes body);
 
 #define PROOF_LEGACY_LINGER_MS 10000u /* bridges the time in which an older node reconnects */
 
-/* The cluster has a node that knows only the legacy form.  Holds for so long; call again while it is true. */
+/* The cluster has a node that knows only the legacy form.  This lasts for_ms; call it again while it is true. */
 void proof_legacy_needed(uint32_t for_ms);
 /* The process has learned what its cluster needs: only proof_legacy_needed() counts from now on. */
 void proof_legacy_decided(void);

@@ -1,5 +1,5 @@
-/* What security.toml, the section [security] of dfs.ini and the WEED_* variables say about keys and certificates.  conf/security.c
- * fills it at the start and anew at each SIGHUP, and wipes it after use: whoever needs a value later copies it.  Main thread. */
+/* The key and certificate settings from security.toml, the [security] section of dfs.ini and WEED_* variables.  conf/security.c
+ * fills this in at startup and at each SIGHUP, and wipes it after use, so copy any value that is needed later.  Main thread. */
 #ifndef DFS_NET_AUTH_SECURITY_OPTIONS_H
 #define DFS_NET_AUTH_SECURITY_OPTIONS_H
 
@@ -15,9 +15,9 @@ struct setting {
 /* [jwt.signing] and [jwt.signing.read] */
 struct token_settings {
     struct setting key;       /* signs and verifies */
-    struct setting other_key; /* only verifies: the next or the former key during an exchange */
+    struct setting other_key; /* only verifies: the next or previous key during a rotation */
     struct setting expires_s; /* 0: never */
-    struct setting optional;  /* while they are switched on node by node */
+    struct setting optional;  /* while tokens are enabled node by node */
 };
 
 /* [grpc.master], [grpc.volume] and [grpc.client] */

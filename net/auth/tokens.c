@@ -1,4 +1,5 @@
-/* The keys lie in memory of libsodium's, which is not swapped, not dumped, and wiped when it is freed. */
+/* Issues and checks tokens.  The keys are in libsodium's guarded memory, which is not swapped or dumped, and is wiped when
+ * freed. */
 #include "net/auth/tokens.h"
 
 #include <inttypes.h>
@@ -11,7 +12,8 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
-/* No assign gives more ids.  Masters go on above the highest key that is stored, so a write to any "_N" could use up all keys. */
+/* The most ids that one assign returns.  Masters continue above the highest stored key, so any larger "_N" could exhaust the
+ * keys. */
 #define COUNT_MAX UINT32_MAX
 
 struct key_pair {
@@ -138,7 +140,7 @@ struct bytes token_of_request(const struct http_head *head)
     return cookie_of(head);
 }
 
-/* The file is parsed by the functions that the handlers use, so no spelling can mean one file here and another one there. */
+/* The path is parsed by the same functions as in the handlers, so it cannot mean one file here and another file there. */
 static bool covers(const struct jwt_claims *c, struct bytes file)
 {
     struct fid_path asked;
@@ -153,7 +155,7 @@ static bool covers(const struct jwt_claims *c, struct bytes file)
         return asked.fid.key - first.key < c->count;
     if (asked.fid.key - first.key >= COUNT_MAX)
         return false;
-    /* Without a count it is for its id with an "_N", as in SeaweedFS; but only for that one if it has an "_N" itself. */
+    /* Without a count, a token covers its id with any "_N", as in SeaweedFS.  If its own id has an "_N", it covers only that. */
     return asked.fid.key == first.key || (memchr(file.p, '_', file.n) != NULL && strchr(c->fid, '_') == NULL);
 }
 

@@ -15,10 +15,10 @@
 
 enum token_use { TOKEN_WRITE, TOKEN_READ, TOKEN_USES };
 
-/* Takes the keys, in place of those before.  Main thread.  DFS_ENOMEM: nothing has changed. */
+/* Replaces the keys.  Main thread.  After DFS_ENOMEM, nothing has changed. */
 int tokens_configure(const struct security_options *o);
 
-/* Whether there is a key for that use.  One load. */
+/* Whether there is a key for that use.  Costs one atomic load. */
 bool tokens_needed(enum token_use use);
 /* The same, unless the settings make these tokens optional: they are then issued, but no request is rejected for them. */
 bool tokens_enforced(enum token_use use);
@@ -27,19 +27,19 @@ struct token_grant {
     enum token_use use;
     struct bytes file; /* begins with a file id; "_N", an extension, a name or a query may follow */
     uint64_t count;    /* of the ids from that one on, "_N" included; 0: any "_N" that an assign can give */
-    uint32_t longer_s; /* than the settings say */
+    uint32_t longer_s; /* added to the configured lifetime */
     bool no_manifest;  /* it writes no chunk manifest */
     bool no_chunks;    /* it neither reads nor deletes the files that a manifest names */
 };
 /* Writes a token and returns its length; "" when there is no key for that use, or no file id. */
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX]);
 
-/* The token that a request carries: in ?jwt=, else in "Authorization: Bearer", else in the cookie AT.  Points into the head. */
+/* The token that a request carries: in ?jwt=, else in "Authorization: Bearer", else in the cookie AT.  Points into `head`. */
 struct bytes token_of_request(const struct http_head *head);
 
-/* Whether the token lets its bearer do that with a file; JWT_GOOD also when no key is set.  file: a file id or a decoded request
- * path in any spelling; the token of "3,01637037d6" is good for "3,01637037d6_1", too.  why, unless NULL, gets the sentence for a
- * refusal, which tells nothing secret. */
+/* Whether the token permits that use of a file; also JWT_GOOD when no key is set.  file: a file id or a decoded request path in
+ * any spelling; the token of "3,01637037d6" also covers "3,01637037d6_1".  why, unless NULL, gets the reason for a rejection,
+ * which reveals no secret. */
 #define TOKEN_WHY_MAX 160u
 enum jwt_verdict token_check(enum token_use use, struct bytes token, struct bytes file, char *why);
 /* The same for writing the file as a chunk manifest, through which the files that it names can be read and deleted. */

@@ -1,5 +1,5 @@
-/* A stream has two sides: its reader, which waits, and the loop, which has the call.  The reader asks for everything by one
- * message, the poke, and the loop then looks at what is due: to start, to go on, or to end.  The loop frees the stream. */
+/* A stream has two sides: the reader, which blocks, and the loop, which owns the call.  The reader signals every change with one
+ * message, `poke`, and the loop then starts, resumes or ends the call.  The loop frees the stream. */
 #include "net/grpc/grpc_caller.h"
 
 #include <pthread.h>
@@ -17,7 +17,7 @@
 #define UNREAD_BYTES_MAX (2u << 20)
 #define IDLE_CONNECTIONS_MAX 256u
 
-/* A channel, and where it leads. */
+/* A channel and its destination. */
 struct connection {
     TAILQ_ENTRY(connection) entry;
     struct addr to;
@@ -28,9 +28,9 @@ struct connection {
 struct grpc_caller {
     enum tls_use tls;
     struct cluster_key *issued_key;       /* or NULL */
-    TAILQ_HEAD(, connection) connections; /* the loop's; the one that was used last comes first */
+    TAILQ_HEAD(, connection) connections; /* owned by the loop; most recently used first */
 
-    pthread_mutex_t lock; /* of what follows, and of the shared part of every stream */
+    pthread_mutex_t lock; /* protects the fields below, and the shared part of every stream */
     pthread_cond_t changed;
     struct loop *loop; /* NULL before the first call */
     bool stopped;
@@ -43,11 +43,11 @@ struct grpc_stream {
     uint32_t deadline_ms;
     size_t message_max;
 
-    /* the reader's */
+    /* owned by the reader */
     struct grpc_sync_call *sc;
     ProtobufCMessage *current;
 
-    /* the loop's */
+    /* owned by the loop */
     struct grpc_packed *request; /* NULL once the call is started */
     struct grpc_call *call;
     struct connection *connection;
@@ -243,7 +243,7 @@ int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct gr
     return 0;
 }
 
-/* Until there is a message, or the end. */
+/* Waits for a message or the end of the stream. */
 static int wait_locked(struct grpc_stream *st)
 {
     struct grpc_caller *c = st->caller;

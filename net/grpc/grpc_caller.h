@@ -1,7 +1,7 @@
 /* gRPC calls that block, for threads that run no loop: unary calls and streams from the server.
  *
  * A caller keeps one channel for each address, on a loop of its own that starts with the first call.  Messages are packed and
- * unpacked on the calling thread.  Calls show the cluster's key and certificate as those of any channel do.  Any thread. */
+ * unpacked on the calling thread.  Calls use the cluster key and the certificate, as on any channel.  Any thread. */
 #ifndef DFS_NET_GRPC_GRPC_CALLER_H
 #define DFS_NET_GRPC_GRPC_CALLER_H
 
@@ -28,27 +28,27 @@ struct grpc_sync_call {
     char why[GRPC_WHY_MAX];
 };
 
-/* tls: whose certificate it shows.  DFS_ENOMEM. */
+/* tls: selects the client certificate.  DFS_ENOMEM. */
 int grpc_caller_new(enum tls_use tls, struct grpc_caller **out);
-/* Each call shows the current value of the key, which is borrowed until grpc_caller_free().  Before the first call. */
+/* Each call sends the current value of the key, which is borrowed until grpc_caller_free().  Set it before the first call. */
 void grpc_caller_set_issued_key(struct grpc_caller *c, struct cluster_key *key);
 /* Every call that waits, and every later one, fails with DFS_ECANCELLED.  NULL is allowed. */
 void grpc_caller_stop(struct grpc_caller *c);
-/* When no thread uses it any more.  NULL is allowed. */
+/* Call when no thread uses it any more.  NULL is allowed. */
 void grpc_caller_free(struct grpc_caller *c);
 
 /* A unary call.  Free *response with protobuf_c_message_free_unpacked(m, NULL); response may be NULL.  Errors: what
  * grpc_err_from_status() makes of the status, DFS_ETIMEOUT, DFS_EPROTO, DFS_ECANCELLED, DFS_EUNAVAILABLE (unknown name). */
 int grpc_caller_call(struct grpc_caller *c, struct grpc_sync_call *sc, ProtobufCMessage **response);
 
-/* Begins a call whose answer is a stream.  The server is held back while the reader is slow.  Errors as above. */
+/* Starts a server-streaming call.  Flow control stalls the server while the reader is slow.  Errors as above. */
 int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct grpc_stream **out);
-/* Waits for the next message, which is valid until the next call on this stream.  0 with NULL: the stream has ended well. */
+/* Waits for the next message, which is valid until the next call on this stream.  0 with NULL: the stream ended successfully. */
 int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message);
 /* Cancels the call if it has not ended.  NULL is allowed. */
 void grpc_stream_close(struct grpc_stream *st);
 
-/* The three in one: take() gets each message, and a code other than 0 from it ends the call and is returned. */
+/* Opens, reads and closes a stream.  take() gets each message; a nonzero result from it ends the call and is returned. */
 int grpc_caller_each(struct grpc_caller *c, struct grpc_sync_call *sc, int (*take)(void *arg, const ProtobufCMessage *message),
                      void *arg);
 

@@ -1,4 +1,4 @@
-/* A list of blocks. */
+/* Allocates serialized messages, and queues them in a linked list. */
 #include "net/grpc/grpc_packed.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Packed messages on their way between a loop and a thread that blocks.  The owner of a queue locks it. */
+/* Serialized messages that pass between a loop and a blocking thread.  The owner of a queue does the locking. */
 #ifndef DFS_NET_GRPC_GRPC_PACKED_H
 #define DFS_NET_GRPC_GRPC_PACKED_H
 
@@ -12,17 +12,17 @@ struct grpc_packed {
     uint8_t p[];
 };
 
-/* First in, first out.  Zeroed memory is an empty one. */
+/* A FIFO queue.  A zeroed one is empty. */
 struct grpc_packed_queue {
     struct grpc_packed *first, *last;
     size_t bytes; /* of memory, so that empty messages count too */
 };
 
-/* For free(); NULL when memory is out. */
+/* The caller calls free() on the result.  NULL if out of memory. */
 struct grpc_packed *grpc_packed_new(const ProtobufCMessage *message);
 struct grpc_packed *grpc_packed_copy(struct bytes packed);
 
-/* The queue takes the parcel, and gives it to the caller; NULL when it is empty. */
+/* Push takes ownership of the message.  Pop passes it to the caller, or returns NULL if the queue is empty. */
 void grpc_packed_push(struct grpc_packed_queue *q, struct grpc_packed *p);
 struct grpc_packed *grpc_packed_pop(struct grpc_packed_queue *q);
 /* Frees all that it holds. */

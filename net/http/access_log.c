@@ -34,7 +34,7 @@ static struct bytes before_token(struct bytes path)
     return path;
 }
 
-/* The path is not parsed: an id that is spelled wrong still has its cookie. */
+/* The path is not parsed, because a malformed file id still contains its cookie. */
 void http_logged_path(struct bytes path, char *out, size_t cap)
 {
     size_t n = 0, hex_from = 0, hex_end = 0;

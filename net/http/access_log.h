@@ -1,17 +1,17 @@
-/* A line for each request, where -accessLog asks for it.  On the request's loop, in its on_close. */
+/* Writes a line per request if -accessLog is set.  Called on the request's loop, from its on_close. */
 #ifndef DFS_NET_HTTP_ACCESS_LOG_H
 #define DFS_NET_HTTP_ACCESS_LOG_H
 
 #include "net/http/http_server.h"
 
-/* 499: the client went before it was answered. */
+/* 499: the client disconnected before the response. */
 static inline int http_logged_status(const struct http_req *r)
 {
     return r->replied ? r->status : 499;
 }
 
-/* A path for a log, cut to fit and before a token: with x for all that may be a cookie, and escaped so that no client can end the
- * field or line. */
+/* Formats a path for a log.  It is truncated to fit and before any token, anything that may be a cookie becomes x, and it is
+ * escaped so that a client cannot end the field or line. */
 void http_logged_path(struct bytes path, char *out, size_t cap);
 
 /* The Common Log Format, then the bytes received, the seconds, the request's id, and `daemon`.  The query is left out: it may hold

@@ -60,7 +60,7 @@ const char *cluster_key_line(struct cluster_key *k, char out[CLUSTER_KEY_LINE_MA
     return out;
 }
 
-/* Takes as long whatever the first wrong byte is. */
+/* Compares in constant time. */
 bool cluster_key_equals(const char *key, struct bytes given)
 {
     return given.n == CLUSTER_KEY_BYTES && key[0] != '\0' && sodium_memcmp(key, given.p, CLUSTER_KEY_BYTES) == 0;

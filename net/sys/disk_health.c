@@ -39,7 +39,7 @@ static void count_waits(struct disk_health *h, const struct disk_sample *now)
     count_wait(&h->oldest_age_ms, now->oldest != 0 && now->oldest == last->oldest);
 }
 
-/* For how long the disk has made no progress, and with what. */
+/* How long the disk has made no progress, and on which kind of I/O. */
 static uint64_t longest_wait_ms(const struct disk_health *h, const struct disk_sample *now, enum disk_io *what)
 {
     uint64_t age_ms = max_u64(h->probe_age_ms, h->oldest_age_ms), wait_ms = h->probe_wait_ms;

@@ -1,4 +1,4 @@
-/* The rules by which a disk is judged.  disk_monitor.h takes a sample of its I/O at every tick and feeds it in here.
+/* The state machine of a disk's health.  disk_monitor.h takes a sample of its I/O at every tick and feeds it in here.
  *
  *   HEALTHY -> STALLED   calls wait, and none of their kind has returned for DISK_STALLED_MS
  *   STALLED -> HEALTHY   one returns
@@ -16,7 +16,7 @@
 #define DISK_TICK_MS 500u
 #define DISK_STALLED_MS 6000u
 #define DISK_FAILED_MS 12000u
-/* A single call that has waited for so long is a stall, even while others return. */
+/* A single call that has waited this long is a stall, even while others return. */
 #define DISK_OVERDUE_MS 30000u
 #define DISK_PROBE_ERRORS_MAX 3u
 #define DISK_IO_ERRORS_MAX 5u
@@ -35,7 +35,7 @@ struct disk_sample {
     } io[DISK_IO_KINDS]; /* of the server's own work */
     uint64_t oldest;     /* stays the same for as long as an old call has not returned; 0 = there is none */
     struct {
-        uint64_t call;   /* number of the call that is under way; 0 = none */
+        uint64_t call;   /* number of the call in progress; 0 = none */
         enum disk_io io; /* of that call */
         uint64_t passed; /* probes, in all */
         uint32_t errors; /* probes in a row */
@@ -47,8 +47,8 @@ struct disk_sample {
 struct disk_status {
     enum disk_state state;
     enum disk_io io;     /* what hangs or has failed */
-    int error;           /* errno with which it has failed; 0 = by not returning */
-    bool hangs;          /* now: whoever touches the disk is likely to be blocked */
+    int error;           /* errno of the failure; 0 = a call hangs */
+    bool hangs;          /* I/O on the disk is likely to block now */
     int create_error;    /* errno if the last probe lacked permission, space or a descriptor for a new file; else 0 */
     uint32_t recover_ms; /* while a failed disk passes its probes: what is left of the hold-down time; else 0 */
 };

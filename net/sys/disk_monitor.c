@@ -1,4 +1,4 @@
-/* The probe of a disk, the counters of its real I/O, and the thread that judges both. */
+/* The probe of a disk, the counters of its real I/O, and the thread that evaluates both. */
 #include "net/sys/disk_monitor.h"
 
 #include <errno.h>
@@ -32,7 +32,7 @@ struct disk_monitor {
     _Atomic uint64_t phase;
     _Atomic uint32_t in_phase[2];
 
-    pthread_mutex_t lock; /* of all below; never held over a file call */
+    pthread_mutex_t lock; /* protects all below; never held during a file call */
     pthread_cond_t wake;
     struct monitor_thread prober, judge;
     struct disk_sample sample; /* the prober keeps `probe` up to date */
@@ -73,7 +73,7 @@ int disk_call_end(struct disk_call call, int rc)
     return rc;
 }
 
-/* False: the thread is to end. */
+/* False: the thread must exit. */
 static bool sleep_locked(struct disk_monitor *m, const struct monitor_thread *t, uint32_t ms)
 {
     struct timespec deadline = thread_deadline(ms);
@@ -105,8 +105,8 @@ static void probe_next_call(struct probe *p, enum disk_io io)
     pthread_mutex_unlock(&m->lock);
 }
 
-/* Notes a failure that is the disk's, and returns whether the call has succeeded.  The kernel remounts a file system read-only
- * after errors; network and user-space file systems have codes of their own for a lost server. */
+/* Records a failure that the disk caused, and returns whether the call succeeded.  The kernel remounts a file system read-only
+ * after errors; network and user-space file systems have their own codes for a lost server. */
 static bool probe_check(struct probe *p, int rc)
 {
     if (rc == DFS_EIO || rc == DFS_ESTALE || rc == DFS_ECLOSED || rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE ||
@@ -118,7 +118,7 @@ static bool probe_check(struct probe *p, int rc)
     return rc == 0;
 }
 
-/* False also when the directory is gone or is another one, as after an unmount: its user reports that. */
+/* Also false if the directory is missing or was replaced, as after an unmount.  The monitor's owner reports that. */
 static bool probe_directory(struct probe *p)
 {
     const char *dir = p->monitor->o.dir;
@@ -154,7 +154,7 @@ static void probe_file(struct probe *p)
     (void)probe_check(p, disk_read(p->fd, block, sizeof block, 0, NULL));
 }
 
-/* Returns the errno that keeps a new file from taking its first block, unless the disk is at fault.  Nothing is flushed. */
+/* Returns the errno that prevents a new file from allocating its first block, unless the disk is at fault.  Nothing is flushed. */
 static int probe_creation(struct probe *p)
 {
     static const char block[PROBE_BYTES];
@@ -184,7 +184,7 @@ static void probe_once(struct probe *p)
     if (found && !m->o.read_only)
         probe_file(p);
     m->create_error = found && !m->o.read_only && p->error == 0 ? probe_creation(p) : 0;
-    if (!found || p->error != 0) /* the next probe takes another block, so that one bad sector does not condemn the disk */
+    if (!found || p->error != 0) /* the next probe uses another block, so that one bad sector does not fail the disk */
         disk_close(&p->fd);
     pthread_mutex_lock(&m->lock);
     m->sample.probe.call = 0;

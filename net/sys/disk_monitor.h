@@ -5,7 +5,7 @@
  * appears or changes in the directory.  A lack of space, memory, descriptors or permission is no failure of the disk.  The probe
  * also creates a second such file, and reports in `create_error` if that is not possible.
  *
- * A monitor has two threads: one probes and may hang with the disk, the other judges and makes no file call. */
+ * A monitor has two threads: one probes and may hang with the disk, the other evaluates and makes no file call. */
 #ifndef DFS_NET_SYS_DISK_MONITOR_H
 #define DFS_NET_SYS_DISK_MONITOR_H
 
@@ -48,12 +48,12 @@ struct disk_status disk_monitor_status(struct disk_monitor *m);
 /* Fields of that status, without a lock. */
 enum disk_state disk_monitor_state(const struct disk_monitor *m);
 bool disk_monitor_hangs(const struct disk_monitor *m);
-/* An operator's word that the disk works: see disk_health_clear().  New failures count as before. */
+/* The operator declares that the disk works: see disk_health_clear().  New failures count as before. */
 void disk_monitor_clear(struct disk_monitor *m);
 /* Whether the disk of any monitor in this process hangs. */
 bool disk_monitor_any_hangs(void);
 
-/* Of a disk that is not healthy: "flushes do not return", "writes fail with Input/output error".  Returns out. */
+/* Describes an unhealthy disk: "flushes are hanging", "writes fail with Input/output error".  Returns out. */
 const char *disk_status_text(const struct disk_status *s, char out[DISK_STATUS_TEXT_MAX]);
 
 #endif

@@ -1,4 +1,4 @@
-/* Makes a system call again while signals interrupt it.  Unlike TEMP_FAILURE_RETRY, it keeps the type of the result. */
+/* Retries a system call while signals interrupt it.  Unlike TEMP_FAILURE_RETRY, it keeps the type of the result. */
 #ifndef DFS_NET_SYS_EINTR_H
 #define DFS_NET_SYS_EINTR_H
 

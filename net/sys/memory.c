@@ -9,7 +9,7 @@
 #include "needle/bytes.h"
 #include "needle/check.h"
 
-/* Where a limit stands, in both versions of control groups. */
+/* Where cgroup v1 and v2 keep the memory limit. */
 static const struct limit {
     const char *line; /* in /proc/self/cgroup, in front of the group's path */
     const char *mount, *most, *used;
@@ -19,7 +19,7 @@ static const struct limit {
     {":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.usage_in_bytes"},
 };
 
-/* The rest of the first line that has `key`, inside `line`; NULL when there is none. */
+/* Reads the first line that contains `key` into `line`, and returns the text after the key, or NULL. */
 static char *text_behind(const char *folder, const char *name, const char *key, char line[PATH_MAX])
 {
     FILE *f = snprintf(line, PATH_MAX, "%s/%s", folder, name) < PATH_MAX ? fopen(line, "re") : NULL;
@@ -44,7 +44,7 @@ static uint64_t number_behind(const char *folder, const char *name, const char *
     return end == text ? otherwise : n;
 }
 
-/* Each group above ours limits us, too.  In a container only the top one may be there. */
+/* The limits of all ancestor cgroups apply too.  In a container only the top one may be visible. */
 static void apply_limit(struct memory_room *room, const char *root, const struct limit *l)
 {
     char line[PATH_MAX], folder[PATH_MAX];

@@ -88,7 +88,7 @@ uint64_t process_open_fds(void)
     for (const struct dirent *e; (e = readdir(dir)) != NULL;)
         n += e->d_name[0] != '.';
     closedir(dir);
-    return n > 0 ? n - 1 : 0; /* without that of `dir` */
+    return n > 0 ? n - 1 : 0; /* not counting the descriptor of `dir` */
 }
 
 uint64_t process_limit(int resource)

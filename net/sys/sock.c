@@ -14,10 +14,10 @@
 
 #include "net/sys/eintr.h"
 
-/* Of a file that cannot be sent from where it is. */
+/* The buffer for a file that sendfile() cannot send. */
 #define COPY_BYTES ((size_t)64 << 10)
 
-/* NULL: the system calls, without the price of an indirect call. */
+/* NULL: use the system calls, without the cost of an indirect call. */
 static const struct sock_ops *replaced;
 
 void sock_set_ops(const struct sock_ops *ops)
@@ -44,7 +44,7 @@ void sock_drop(int fd)
     CALL(close, fd);
 }
 
-/* For a caller that wants to know why. */
+/* Closes fd after a failure, and preserves errno. */
 static int drop_failed(int fd)
 {
     int err = errno;
@@ -133,7 +133,7 @@ void sock_close(struct sock *s, bool reset)
 {
     if (s->fd == -1)
         return;
-    event_del(&s->recv_event); /* also when sock_recv_soon() alone has called for it */
+    event_del(&s->recv_event); /* also if only sock_recv_soon() activated it */
     sock_wait_send(s, false);
     if (reset) {
         struct linger now = {.l_onoff = 1, .l_linger = 0};
@@ -260,7 +260,7 @@ ssize_t sock_sendv(struct sock *s, struct iovec *iov, size_t count, bool more)
     return RETRY_EINTR(CALL(sendmsg, s->fd, &msg, flags));
 }
 
-/* What the socket does not take is read again with the next call. */
+/* Bytes that the socket does not accept are read again by the next call. */
 static ssize_t __attribute__((noinline)) send_copy(struct sock *s, int file, off_t pos, size_t n)
 {
     char buf[COPY_BYTES];

@@ -1,4 +1,4 @@
-/* Every socket call of the program: the seam where tests refuse, cut, slow down or lose what goes between two addresses
+/* Every socket call of the program: the layer where tests refuse, reset, delay or drop traffic between two addresses
  * (tests/support/bad_link.h).
  *
  * Descriptors come from sock_listen(), sock_accept() and sock_connect(), may go to another loop, and are then given to a struct
@@ -42,40 +42,40 @@ struct sock_ops {
     int (*close)(int fd);
 };
 
-/* Replace them all (tests; before any loop runs); NULL puts the system calls back.  The table must outlive its use. */
+/* For tests, before any loop runs: replaces the system calls; NULL restores them.  The table must outlive its use. */
 void sock_set_ops(const struct sock_ops *ops);
 
 /* ---- descriptors: TCP, non-blocking, close-on-exec ---- */
 
-/* Neither bound nor connected.  Any thread, as all of these. */
+/* A socket that is neither bound nor connected.  Any thread, like the rest of this section. */
 int sock_new(int family);
 /* With SO_REUSEADDR.  The IPv6 wildcard accepts IPv4, too, whatever net.ipv6.bindv6only says. */
 int sock_listen(const struct sockaddr *at, socklen_t at_len, int backlog);
-/* A connection that has come in, with TCP_NODELAY.  Here and below, an IPv4-mapped address is returned as AF_INET. */
+/* Accepts a connection, with TCP_NODELAY.  Here and below, an IPv4-mapped address is returned as AF_INET. */
 int sock_accept(int listening, struct sockaddr_storage *peer);
-/* Begins to connect, with TCP_NODELAY.  When it can send it is connected, or sock_connect_error() says why not. */
+/* Starts to connect, with TCP_NODELAY.  Once writable, the socket is connected or sock_connect_error() has the error. */
 int sock_connect(const struct sockaddr *to, socklen_t to_len);
-/* Its own address, and that of the other end. */
+/* The local address, and the peer's address. */
 int sock_name(int fd, struct sockaddr_storage *out);
 int sock_other_name(int fd, struct sockaddr_storage *out);
 /* The local address that the routing table chooses for that destination.  Sends nothing. */
 int sock_route_source(const struct sockaddr *to, socklen_t to_len, struct sockaddr_storage *out);
-/* Closes one that no struct sock has. */
+/* Closes a descriptor that no struct sock owns. */
 void sock_drop(int fd);
 
 /* ---- on a loop ---- */
 
-/* What stands between an owner and its descriptor.  It does the waiting, and makes the owner's events active. */
+/* A layer between the owner and its descriptor.  It waits on the descriptor, and activates the owner's events. */
 struct sock_layer {
     const struct sock_layer_ops *ops;
-    bool passes_sends; /* they go straight to the descriptor */
+    bool passes_sends; /* sends go straight to the descriptor */
 };
 struct sock_layer_ops {
     bool (*waits_changed)(struct sock_layer *l);
     int (*connect_error)(struct sock_layer *l);
     ssize_t (*recv)(struct sock_layer *l, void *buf, size_t n, int flags); /* 0, MSG_TRUNC, or MSG_PEEK for one byte */
     ssize_t (*sendv)(struct sock_layer *l, const struct iovec *iov, size_t count, bool more);
-    int (*end_sending)(struct sock_layer *l);        /* before the descriptor's own end */
+    int (*end_sending)(struct sock_layer *l);        /* called before the descriptor's shutdown */
     void (*close)(struct sock_layer *l, bool reset); /* closes the descriptor and frees the layer */
 };
 
@@ -88,48 +88,47 @@ struct sock {
 
 /* Takes fd; waits for nothing yet.  A listening socket is one whose on_recv() accepts; it needs no on_send(). */
 void sock_init(struct sock *s, struct event_base *base, int fd, event_callback_fn on_recv, event_callback_fn on_send, void *arg);
-/* -1 is fine.  reset: the other end learns that what it got is not whole.  No callback follows. */
+/* Accepts a closed socket.  reset: the peer sees a reset, and so knows that its data is incomplete.  No callback follows. */
 void sock_close(struct sock *s, bool reset);
 
-/* Whether the callback is to come, again and again, while the call could do something.  False: no memory for it. */
+/* Enables or disables the callback, which is level-triggered.  False if out of memory. */
 bool sock_wait_recv(struct sock *s, bool on);
 bool sock_wait_send(struct sock *s, bool on);
-/* on_recv() soon, once, though nothing may have come. */
+/* Schedules one call of on_recv(), even if nothing has arrived. */
 void sock_recv_soon(struct sock *s);
 
-/* 0, or the errno of the connecting. */
+/* 0, or the errno of the connection attempt. */
 int sock_connect_error(struct sock *s);
-/* The other end in numbers, without its port, for messages: out, or "?". */
+/* The peer's numeric address without the port, for messages.  Returns out, or "?". */
 #define SOCK_ADDRESS_TEXT_MAX 64
 const char *sock_other_address(struct sock *s, char out[SOCK_ADDRESS_TEXT_MAX]);
 
-/* 0: the other end sends no more. */
+/* Returns 0 at the end of the stream. */
 ssize_t sock_recv(struct sock *s, void *buf, size_t n);
-/* The same without the bytes, which are lost, or stay. */
+/* Like sock_recv(), but the bytes are discarded, or stay in the socket. */
 ssize_t sock_discard(struct sock *s, size_t n);
 ssize_t sock_peek(struct sock *s);
-/* What is known of the other end without receiving: it may send more, or has ended that, or the connection is broken. */
+/* The peer's state, without receiving: it may send more, it has shut down sending, or the connection is broken. */
 enum sock_peer { SOCK_PEER_SENDS, SOCK_PEER_ENDED, SOCK_PEER_GONE };
 enum sock_peer sock_peer(struct sock *s);
-/* Bytes that are here and not received; -1: it cannot be told. */
+/* Bytes waiting in the receive queue; -1 if unknown. */
 ssize_t sock_unread(struct sock *s);
-/* Bytes that were sent and have not arrived; -1: it cannot be told. */
+/* Bytes sent but not yet acknowledged; -1 if unknown. */
 ssize_t sock_under_way(struct sock *s);
 
-/* Bytes that the socket took.
- * more: the next bytes follow at once, so that a small packet may wait for them. */
+/* Return the number of bytes accepted.  more: further bytes follow immediately, so a small packet may wait for them. */
 ssize_t sock_send(struct sock *s, const void *p, size_t n);
 ssize_t sock_sendv(struct sock *s, struct iovec *iov, size_t count, bool more);
-/* Bytes of a file from pos on; 0 at its end.  May have to wait for the disk when they are not in memory. */
+/* Sends bytes of a file from pos on; returns 0 at its end.  May block on the disk if they are not cached. */
 ssize_t sock_send_file(struct sock *s, int file, uint64_t pos, size_t n);
-/* The other end is told that no more will come; receiving goes on. */
+/* Shuts down sending; receiving continues. */
 int sock_end_sending(struct sock *s);
 
-/* While it is on, only full packets leave; the rest follows when it goes off, or after 200 ms. */
+/* While corked, only full packets are sent.  The rest follows when it is uncorked, or after 200 ms. */
 void sock_cork(struct sock *s, bool on);
-/* How many bytes may wait in the socket beyond what the other end's window takes; 0: the system's bound. */
+/* Limits the unsent bytes queued beyond the peer's window; 0: the system's default. */
 void sock_bound_unsent(struct sock *s, int bytes);
-/* Sent bytes that are not acknowledged for so long break the connection. */
+/* The connection fails if sent bytes stay unacknowledged this long. */
 void sock_set_ack_timeout(struct sock *s, unsigned ms);
 
 #endif

@@ -9,11 +9,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define LOW_PRIORITY_NICE     10 /* a tenth of a core that one other thread wants */
-/* Since Linux 6.12 a thread that wakes up interrupts one with a longer slice than its own, which is 3 ms at most; else it may wait
- * for the end of that slice. */
+#define LOW_PRIORITY_NICE     10 /* a tenth of a core that one other thread competes for */
+/* Since Linux 6.12, a waking thread preempts one with a longer time slice than its own, which is at most 3 ms.  Otherwise it may
+ * wait for the end of that slice. */
 #define LOW_PRIORITY_SLICE_NS 4000000u
-#define PREEMPTIVE_SLICE_NS   100000u /* the shortest there is */
+#define PREEMPTIVE_SLICE_NS   100000u /* the kernel's minimum */
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
@@ -28,7 +28,7 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
     return err == 0 ? 0 : DFS_ENOTHREAD;
 }
 
-/* Of the calling thread.  slice_ns 0: the usual one. */
+/* Applies to the calling thread.  slice_ns 0: the default. */
 static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
 {
     /* The kernel's struct sched_attr, which older C libraries lack. */
@@ -40,7 +40,7 @@ static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
         uint64_t runtime_ns, deadline_ns, period_ns;
     } attr = {.size = sizeof attr, .policy = policy, .runtime_ns = slice_ns};
 
-    attr.nice = getpriority(PRIO_PROCESS, 0) + nicer; /* in Linux, of this thread */
+    attr.nice = getpriority(PRIO_PROCESS, 0) + nicer; /* on Linux, per thread */
     (void)syscall(SYS_sched_setattr, 0, &attr, 0);
 }
 

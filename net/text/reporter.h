@@ -1,4 +1,4 @@
-/* Sentences for an operator, one at a time, and the numbers in them.  Pure; any thread. */
+/* Emits sentences for an operator, one at a time, and formats the numbers in them.  Pure; any thread. */
 #ifndef DFS_NET_TEXT_REPORTER_H
 #define DFS_NET_TEXT_REPORTER_H
 
@@ -16,7 +16,7 @@ struct phrase {
     char text[80];
 };
 
-/* Cut to SENTENCE_MAX. */
+/* Truncates to SENTENCE_MAX. */
 void reportf(const struct reporter *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* As `say`: adds a text to the open array of a struct jsonw. */
 void report_to_json(void *jsonw, const char *text);
@@ -26,7 +26,7 @@ struct phrase phrase_time(uint64_t wall_s);
 struct phrase phrase_span(uint64_t seconds);
 struct phrase phrase_since(const struct reporter *s, uint64_t then_s);
 struct phrase phrase_bytes(uint64_t bytes);
-/* The number, and the words that go with it: "1 copy is", "2 copies are". */
+/* The number with its singular or plural: "1 replica is", "2 replicas are". */
 struct phrase phrase_count(uint64_t n, const char *one, const char *many);
 /* "48,210"; "48,210 files". */
 struct phrase phrase_number(uint64_t n);

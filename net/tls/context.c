@@ -19,7 +19,7 @@
 
 #define WARNING_SHARE 5
 #define WARNING_MAX_S (60 * 86400)
-#define HOST_SLOT 0 /* of a session's extra data: the one that OpenSSL leaves to the application */
+#define HOST_SLOT     0 /* the ex_data index that OpenSSL reserves for the application */
 
 static _Thread_local char refusal[1024];
 
@@ -71,14 +71,14 @@ static bool is_numeric(const char *host)
     return addr_numeric(host, 0, &sa, &len) == 0;
 }
 
-/* SeaweedFS checks no host name in gRPC, so its sites have certificates with only a common name: those name no other host. */
+/* SeaweedFS checks no host names in gRPC, so its users have certificates with only a common name.  Those count as matching. */
 static bool names_host(const struct tls_context *c, X509 *cert, const char *host)
 {
     if (c->plan.grpc && X509_get_ext_by_NID(cert, NID_subject_alt_name, -1) < 0)
         return true;
     if (is_numeric(host))
         return X509_check_ip_asc(cert, host, 0) == 1;
-    /* With a dot in front OpenSSL would take every name below it. */
+    /* With a leading dot, OpenSSL would accept every subdomain. */
     return host[0] != '.' && X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
 }
 
@@ -99,8 +99,8 @@ static void note_misnamed_peer(const char *host)
     security_notes_publish(NOTES_OF_PEERS, &notes);
 }
 
-/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers.
- * `dfs cert` names each node, so its certificates must fit, unless our own shows that this site shares one. */
+/* In gRPC the CA alone decides, as in SeaweedFS, whose Helm chart issues certificates that do not name the volume servers.  `dfs
+ * cert` names each node, so its certificates must match, unless our own shows that the nodes share one. */
 static bool accepts_host(const struct tls_context *c, X509 *cert, const char *host)
 {
     if ((c->plan.grpc && host[0] == '\0') || names_host(c, cert, host))
@@ -180,14 +180,14 @@ static bool set_rules(struct tls_context *c, bool server)
 
     SSL_CTX_set_mode(c->ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_read_ahead(c->ssl, 1);
-    /* No session is resumed: every connection is checked by the rules of the day. */
+    /* Sessions are never resumed, so every connection is checked against the current settings. */
     SSL_CTX_set_options(c->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
     SSL_CTX_set_session_cache_mode(c->ssl, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(c->ssl, 0);
     SSL_CTX_set_cert_verify_callback(c->ssl, verify_peer, c);
     SSL_CTX_set_verify(c->ssl, c->verifies ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, NULL);
     if (server) {
-        /* A request says where it ends, so a cut one is noticed without TLS's last word.  An answer may not. */
+        /* A request is self-delimiting, so truncation is detected without close_notify.  A response may not be. */
         SSL_CTX_set_options(c->ssl, SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
         SSL_CTX_set_alpn_select_cb(c->ssl, choose_protocol, c);
     } else if (SSL_CTX_set_alpn_protos(c->ssl, (const void *)ours.p, (unsigned)ours.n) != 0) { /* here 0 is success */
@@ -219,7 +219,7 @@ static bool load_ca(struct tls_context *c, const struct setting *ca)
         return SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_fail(ca, "is needed: %s", openssl_reason());
     if (!check_file(c, ca, false))
         return false;
-    /* As in Go, whatever the file holds is trusted, be it a root or not. */
+    /* As in Go, every certificate in the file is trusted, whether or not it is a root. */
     X509_STORE_set_flags(SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
     return SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
 }
@@ -253,7 +253,7 @@ static bool check_dates(struct tls_context *c, const struct setting *s, X509 *ce
     return true;
 }
 
-/* gRPC has one file of authorities for both ends, so what the other end will say is known.  Of HTTP it is not. */
+/* gRPC uses one CA file for both ends, so the peer's verdict on our certificate is known here.  For HTTP it is not. */
 static bool check_chain(struct tls_context *c, const struct tls_plan *p, X509 *cert)
 {
     X509_STORE_CTX *check = X509_STORE_CTX_new();

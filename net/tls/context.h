@@ -1,4 +1,4 @@
-/* From the files of one use to an OpenSSL context, with every check that can be made before a connection. */
+/* Builds the OpenSSL context for one use from its files, with every check that is possible before a connection. */
 #ifndef DFS_NET_TLS_CONTEXT_H
 #define DFS_NET_TLS_CONTEXT_H
 
@@ -13,10 +13,10 @@ struct tls_plan {
     bool on, server, grpc;
     bool strict;                           /* warnings are errors, and gRPC checks host names */
     bool among_misnamed;                   /* gRPC client: a certificate of this process does not name its own host */
-    bool trusts_anybody;                   /* client */
+    bool trusts_anybody;                   /* client: do not verify the server */
     const struct setting *cert, *key, *ca; /* never NULL, but may be unset */
     const char *host;                      /* what cert must name; NULL: anything */
-    const char *names, *domain;            /* allowed common names of clients, and their allowed end; NULL or both "": any */
+    const char *names, *domain;            /* allowed common names of clients, and their allowed suffix; NULL or both "": any */
     const struct setting *min_version, *max_version, *cipher_suites; /* never NULL, but may be unset */
 };
 
@@ -28,10 +28,10 @@ struct tls_context {
     bool misnamed; /* its certificate does not name plan.host */
     bool invalid; /* peers reject its certificate, for its dates or its issuer */
     struct security_notes notes;
-    const char *setting; /* the name of the certificate's; NULL: it has none */
-    int64_t expires_s;   /* Unix time, the first of its chain */
-    int64_t warn_s;      /* from when on a certificate of its chain expires soon */
-    uint32_t users;      /* net/tls/setup.c counts them */
+    const char *setting; /* the certificate's setting; NULL: no certificate */
+    int64_t expires_s;   /* Unix time of the earliest expiry in its chain */
+    int64_t warn_s;      /* Unix time at which the expiry warning starts */
+    uint32_t users;      /* reference count, kept by net/tls/setup.c */
 
     /* what `plan` points to */
     struct setting settings[6];
@@ -48,9 +48,9 @@ void tls_context_free(struct tls_context *c);
 /* A session for the server's side (host NULL) or for a client of host, which must outlive it.  NULL: no memory.  Any thread. */
 SSL *tls_context_session(struct tls_context *c, char *host);
 
-/* Notes what is wrong with a setting, for tls_error_text() of the same thread, and returns false. */
+/* Records what is wrong with a setting, for tls_error_text() on the same thread, and returns false. */
 bool tls_fail(const struct setting *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* For what SeaweedFS runs with: adds a note and returns true, or if `strict` does what tls_fail() does. */
+/* For a weakness that SeaweedFS tolerates: adds a note and returns true, or acts as tls_fail() if `strict`. */
 bool tls_warn(struct security_notes *notes, bool strict, const struct setting *s, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
 const char *tls_error_text(void);

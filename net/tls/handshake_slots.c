@@ -1,4 +1,4 @@
-/* Addresses are counted by the rows of crowd.h. */
+/* Schedules TLS handshakes fairly among client addresses, which are hashed into the buckets of net/ip_quota.h. */
 #include "net/tls/handshake_slots.h"
 
 #include <pthread.h>
@@ -12,7 +12,7 @@
 #define QUOTA_PERIOD_MS 1000u
 
 struct handshake_source {
-    TAILQ_ENTRY(handshake_source) entry; /* in the line, while any of it waits */
+    TAILQ_ENTRY(handshake_source) entry; /* in the queue while it has waiting handshakes */
     LIST_HEAD(, handshake_slot) waiting; /* the newest first: it is the least likely to have given up */
     uint64_t period_end_ms;
     uint32_t taken, started, started_before; /* the last two: in this period, and in the one just before */
@@ -110,7 +110,7 @@ static void enqueue_locked(struct handshake_slot *s)
     s->state = HANDSHAKE_QUEUED;
 }
 
-/* The rest of its address goes to the back. */
+/* The other waiting handshakes of its address move to the back of the queue. */
 static void dequeue_locked(struct handshake_slot *s)
 {
     LIST_REMOVE(s, entry);
@@ -120,7 +120,7 @@ static void dequeue_locked(struct handshake_slot *s)
     s->state = HANDSHAKE_IDLE;
 }
 
-/* The first of those with the fewest seats; NULL: nobody waits. */
+/* The first waiting address among those with the fewest slots; NULL if none waits. */
 static struct handshake_source *next_source_locked(void)
 {
     struct handshake_source *best = TAILQ_FIRST(&queue);

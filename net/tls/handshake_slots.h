@@ -1,10 +1,10 @@
-/* A handshake takes up to 256 KB and a millisecond of computing before anything is known of the client.  So a process has only so
- * many seats for them, shares these by address, and computes on threads that do not serve.
+/* A handshake costs up to 256 KB and a millisecond of CPU before the client is authenticated.  So a process has a limited number
+ * of handshake slots, shares them by client address, and runs handshakes on threads that serve no requests.
  *
- * An address that asks for more than its ration is a crowd.  Crowds leave some seats free, and their threads give way to all
- * others.  A seat that becomes free goes to the waiting address that has the fewest.
+ * An address that exceeds its quota cannot take the last slots, and its handshakes run on low-priority threads.  A slot that
+ * becomes free goes to the waiting address that holds the fewest.
  *
- * Any loop; a seat belongs to the loop of its connection. */
+ * Any loop; a slot belongs to the loop of its connection. */
 #ifndef DFS_NET_TLS_HANDSHAKE_SLOTS_H
 #define DFS_NET_TLS_HANDSHAKE_SLOTS_H
 
@@ -16,10 +16,10 @@
 #include "net/sys/work.h"
 
 #define HANDSHAKE_SLOTS            512u
-#define HANDSHAKE_SLOTS_OVER_QUOTA 448u /* a crowd sits down only while fewer are taken */
-#define HANDSHAKE_QUOTA            16u  /* of one address: at a time, and in one second */
+#define HANDSHAKE_SLOTS_OVER_QUOTA 448u /* an address over quota gets a slot only while fewer are in use */
+#define HANDSHAKE_QUOTA            16u  /* per address: concurrently, and per second */
 
-/* Private.  A zeroed one may be left. */
+/* Private.  A zeroed one may be released. */
 struct handshake_slot {
     LIST_ENTRY(handshake_slot) entry;
     struct handshake_source *source;
@@ -30,24 +30,24 @@ struct handshake_slot {
 
 /* Starts the threads.  DFS_ENOMEM, DFS_ENOTHREAD.  Main thread. */
 int handshake_slots_start(void);
-/* Before the loops end; afterwards nothing is posted to them.  Fine without a start.  Main thread. */
+/* Call before the loops end; afterwards nothing is posted to them.  Allowed without a start.  Main thread. */
 void handshake_slots_stop(void);
 
-/* For a client at that address.  step: the next step of its handshake, which outlives the seat. */
+/* For a client at that address.  step: the next step of its handshake, which must outlive the slot. */
 void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage *client, struct work *step);
 
 enum handshake_dispatch {
-    HANDSHAKE_SUBMITTED, /* the step runs on a thread, now or when there is a seat */
-    HANDSHAKE_RUN_HERE,  /* there are no threads: the caller has a seat, and does the step itself */
-    HANDSHAKE_REJECTED,  /* there are no threads, and no seat */
+    HANDSHAKE_SUBMITTED, /* the step runs on a thread, now or when a slot is free */
+    HANDSHAKE_RUN_HERE,  /* no threads: the caller has a slot, and runs the step itself */
+    HANDSHAKE_REJECTED,  /* no threads, and no free slot */
 };
-/* Takes a seat unless s has one.  Not again before the step is done. */
+/* Acquires a slot unless s has one, and submits the step.  Do not call it again before the step is done. */
 enum handshake_dispatch handshake_slot_submit(struct handshake_slot *s);
-/* Takes back a step that still waits for a seat.  False: it is too late, and its done() will come. */
+/* Cancels a step that is still waiting for a slot.  False: it is too late, and its done() will be called. */
 bool handshake_slot_cancel(struct handshake_slot *s);
-/* Whether a client waits that has as good a right to this seat. */
+/* Whether a client is waiting whose address holds no more slots than this one's. */
 bool handshake_slot_is_contended(const struct handshake_slot *s);
-/* Not while a step is submitted.  One that was never taken is fine. */
+/* Do not call it while a step is submitted.  Accepts a slot that was never acquired. */
 void handshake_slot_release(struct handshake_slot *s);
 
 #endif

@@ -4,11 +4,11 @@
 #include <stdbool.h>
 #include <string.h>
 
-/* Address space that core dumps leave out, for private keys: those of the certificates, and one of 32 bytes for each connection. */
+/* Memory excluded from core dumps, for private keys: those of the certificates, and one of 32 bytes for each connection. */
 #define SECURE_HEAP_BYTES ((size_t)16 << 20)
 #define SECURE_HEAP_UNIT 32
 
-/* LeakSanitizer does not look in there, and would take all that is held from there for lost. */
+/* LeakSanitizer does not scan the secure heap, and would report everything referenced from it as leaked. */
 #ifndef __has_feature
 #define __has_feature(x) 0
 #endif
@@ -18,7 +18,7 @@
 #define HAS_SECURE_HEAP true
 #endif
 
-/* OpenSSL's decoders free their copies of a key as they are. */
+/* OpenSSL's decoders free their copies of a key without wiping them. */
 static _Thread_local bool wiping;
 
 static void free_wiped(void *p, const char *file, int line)

@@ -9,7 +9,7 @@
 
 /* Initializes the library, once.  Returns NULL, or the error as a static text.  Main thread. */
 const char *openssl_init(void);
-/* The private key of a PEM file without a passphrase, of which no copy stays in memory that is dumped.  NULL: it cannot be read. */
+/* Reads the private key from a PEM file without a passphrase, leaving no copy that a core dump would contain.  NULL on failure. */
 EVP_PKEY *openssl_read_key(int fd);
 /* Why the last call of this thread failed, as a static text.  Empties the thread's queue of errors. */
 const char *openssl_reason(void);

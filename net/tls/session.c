@@ -1,10 +1,10 @@
 /* One TLS connection, as a layer of its owner's struct sock.
  *
- * The session waits on the wire, drives the handshake itself, and wakes the owner by its events: no code of the owner runs inside.
- * OpenSSL's queue of errors is empty between calls, as SSL_get_error() demands: whoever meets a failure empties it.
+ * The session waits on the socket, drives the handshake, and wakes the owner through its events, so it never calls the owner's
+ * code.  OpenSSL's error queue is empty between calls, as SSL_get_error() requires: the code that sees a failure empties it.
  *
- * A server does the steps of a handshake on other threads (seats.h).  While a step is `away`, the loop leaves ssl, context, outcome
- * and the wire's bytes alone, and a session that breaks or is closed keeps them and its descriptor until the step is back. */
+ * A server runs handshake steps on other threads (handshake_slots.h).  While `step_submitted`, the loop does not touch ssl,
+ * context, outcome or the wire's bytes, and a broken or closed session keeps them and its descriptor until the step returns. */
 #include "net/tls/tls.h"
 
 #include <errno.h>
@@ -26,13 +26,13 @@
 #define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 #define SEND_BYTES_MAX (16 * RECORD_BYTES) /* of one call */
 #define SPARE_RECEIVES 2u                  /* of one call, beyond those that its bytes need */
-#define LARGE_HELD_MAX 64u                 /* while a process holds so many writes of several records, it gathers none */
+#define LARGE_HELD_MAX 64u                 /* with this many multi-record writes held in the process, records are sent singly */
 #define HANDSHAKE_MS 10000u
-#define FAIR_MS 2000u /* that a client may keep us waiting on a seat that another one wants */
+#define FAIR_MS        2000u /* how long a client may keep us waiting on a contended slot */
 #define LOG_EVERY_MS 5000u
 
 enum phase {
-    AWAITING_WIRE, /* the client's first byte, or the end of connecting; costs no memory of OpenSSL's */
+    AWAITING_WIRE, /* waiting for the client's first byte or for connect(); no OpenSSL memory yet */
     HANDSHAKING,
     OPEN,
     BROKEN,
@@ -40,41 +40,41 @@ enum phase {
 
 enum direction { IN, OUT };
 
-/* A write that OpenSSL has begun and that the socket did not take whole.  Its bytes do not count as sent before it has, so nothing
- * is lost by a close: the owner offers them again. */
+/* A write that OpenSSL has begun and that the socket accepted only in part.  Its bytes count as sent only once all are accepted,
+ * so a close loses nothing: the owner offers them again. */
 struct held_write {
     size_t n, counted;
     bool encrypted;
     char bytes[];
 };
 
-/* What a call of OpenSSL came to. */
+/* The result of an OpenSSL call. */
 struct outcome {
     int error;            /* 0, EAGAIN, or the errno that breaks the session */
-    enum direction needs; /* EAGAIN: of the wire, before the call is repeated */
+    enum direction needs; /* with EAGAIN: what to wait for before retrying */
 };
 
 struct session {
     struct sock_layer layer;
-    struct sock *owner; /* NULL: it has closed */
+    struct sock *owner; /* NULL: the owner has closed it */
     struct tls_wire wire;
-    struct event timer; /* before OPEN the time limit; then it wakes the owner for what the wire does not show */
+    struct event timer; /* before OPEN, the timeout; then it wakes the owner for buffered data */
     struct handshake_slot handshake_slot;
     struct work step;
     struct outcome outcome; /* of the step */
-    atomic_bool cancelled;  /* a step that has not begun is of no use */
+    atomic_bool cancelled;  /* skip the step if it has not begun */
     struct tls_context *context;
     SSL *ssl;
     struct held_write *held;
     uint64_t deadline_ms;
-    uint64_t client_turn_ms, client_took_ms; /* since when the handshake waits for the client; how long it has before */
+    uint64_t client_turn_ms, client_took_ms; /* when the current wait for the client began; the sum of earlier waits */
     enum tls_use use;
     enum phase phase;
     enum direction handshake_needs, recv_needs, send_needs;
     int error;     /* BROKEN: the errno of every call */
     bool buffered; /* a receive may have a result although the socket is empty */
     bool server, step_submitted, certified, sent_close_notify;
-    char host[]; /* of a client's server */
+    char host[]; /* for a client: the server's name */
 };
 
 static atomic_uint large_held;
@@ -110,7 +110,7 @@ static bool has_pending_event(const struct session *s)
     return s->phase == BROKEN ? s->owner->waits_recv || s->owner->waits_send : s->buffered && s->owner->waits_recv;
 }
 
-/* News goes by the timer, not by an active event, so that the loop's other sockets have their turn first. */
+/* Wakeups use the timer, not an active event, so that the loop's other sockets are served first. */
 static bool set_waits(struct sock_layer *layer)
 {
     struct session *s = session_of(layer);
@@ -213,7 +213,7 @@ static void log_failure(struct session *s, int reason)
         reject_plain_http(s);
 }
 
-/* A call of OpenSSL has returned rc without success, on this thread. */
+/* Interprets the failure `rc` of an OpenSSL call on this thread. */
 static struct outcome outcome_of(struct session *s, int rc)
 {
     int kind = SSL_get_error(s->ssl, rc);
@@ -234,7 +234,7 @@ static void wait_or_break(struct session *s, struct outcome o, enum direction *n
         set_broken(s, o.error);
 }
 
-/* The end of an owner's call that has moved n bytes. */
+/* The return value for an owner's call that transferred n bytes. */
 static ssize_t result(struct session *s, size_t n)
 {
     keep_waiting(s);
@@ -275,13 +275,13 @@ static void set_open(struct session *s)
     tls_count_handshake(s->layer.passes_sends ? TLS_BY_KERNEL : TLS_BY_LIBRARY);
 }
 
-/* Breaks a handshake whose time is over, or sets the timer for the next look.  Time that steps are away is not the client's. */
+/* Fails a handshake that has timed out, or sets the timer for the next check.  Time spent in steps is not charged to the client. */
 static void watch_time(struct session *s)
 {
     uint64_t now_ms = clock_mono_ms(), left_ms = s->deadline_ms - now_ms;
     bool has_slot = s->server && s->phase == HANDSHAKING && !s->step_submitted;
     uint64_t took_ms = s->client_took_ms + now_ms - s->client_turn_ms;
-    /* Spread, so that clients that came together are not all closed in one step of the loop. */
+    /* Adds jitter, so that clients that connected together are not all closed in one loop iteration. */
     uint64_t check_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_mix64((uintptr_t)s) % (FAIR_MS / 2);
 
     if (now_ms >= s->deadline_ms || (has_slot && took_ms >= FAIR_MS && handshake_slot_is_contended(&s->handshake_slot)))
@@ -339,7 +339,7 @@ static void begin_handshake(struct session *s)
     int err = sock_connect_error(&s->wire.sock);
 
     if (err == 0 && s->server && (sock_peek(&s->wire.sock) == 0 || sock_other_name(s->wire.sock.fd, &client) == -1))
-        err = ECONNRESET; /* it has only looked whether the port is open */
+        err = ECONNRESET; /* the client only probed whether the port is open */
     if (err != 0) {
         set_broken(s, err);
         return;
@@ -396,14 +396,14 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
         return result(s, 0);
     s->wire.receives_left = n / RECORD_BYTES + SPARE_RECEIVES;
     s->recv_needs = IN;
-    s->send_needs = OUT; /* what a send waited for may be taken off the wire now */
+    s->send_needs = OUT; /* this receive may consume what a send was waiting for */
     while (s->phase == OPEN && got < n && (s->buffered || s->wire.receives_left > 0)) {
         size_t more;
         if ((peek ? SSL_peek_ex(s->ssl, buf, n, &more) : SSL_read_ex(s->ssl, buf + got, n - got, &more)) == 1) {
             got += more;
             s->buffered = SSL_has_pending(s->ssl) == 1;
         } else if (SSL_get_error(s->ssl, 0) == SSL_ERROR_ZERO_RETURN) {
-            s->buffered = true; /* as a socket at its end is always readable */
+            s->buffered = true; /* like a socket at EOF, it stays readable */
             keep_waiting(s);
             return (ssize_t)got;
         } else {
@@ -429,7 +429,7 @@ static ssize_t session_recv(struct sock_layer *layer, void *buf, size_t n, int f
 
 /* ---- sending ---- */
 
-/* n bytes of the pieces, from `skip` on, in one place: where they are if one piece has them all, else in room. */
+/* Returns n contiguous bytes of the vector from `skip` on: in place if one element has them all, else copied to `room`. */
 static const char *contiguous(const struct iovec *iov, size_t skip, size_t n, char *room)
 {
     for (; skip >= iov->iov_len; iov++)
@@ -445,7 +445,7 @@ static const char *contiguous(const struct iovec *iov, size_t skip, size_t n, ch
     return room;
 }
 
-/* How many of the n bytes from `skip` on go into one write: several records only when they lie in one piece. */
+/* How many of the n bytes from `skip` on go into one write: several records only if they are contiguous. */
 static size_t portion(const struct session *s, const struct iovec *iov, size_t skip, size_t n)
 {
     if (s->held != NULL)
@@ -496,7 +496,7 @@ static bool send_new(struct session *s, const char *p, size_t n, bool more)
     return false;
 }
 
-/* OpenSSL wants the very same call again, while the owner may offer the bytes in other portions. */
+/* OpenSSL requires a retry with the same arguments, while the owner may offer the bytes in different portions. */
 static bool send_held(struct session *s, const char *p, size_t n)
 {
     struct held_write *h = s->held;
@@ -539,7 +539,7 @@ static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, 
 
 /* ---- beginning and ending ---- */
 
-/* Said once and not waited for: with a full socket the other end sees the end of TCP alone. */
+/* Sent once, without waiting.  If the socket is full, the peer sees only the TCP close. */
 static int send_close_notify(struct sock_layer *layer)
 {
     struct session *s = session_of(layer);

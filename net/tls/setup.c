@@ -191,7 +191,7 @@ struct planning {
     struct tls_plan plans[TLS_USES];
 };
 
-/* Half of the settings leave a port open that looks closed.  SeaweedFS then runs without TLS; `fatal`: it does not run. */
+/* With only one of the two settings, a port looks protected but is not.  SeaweedFS then runs without TLS, or exits if `fatal`. */
 static bool check_pair(struct planning *g, const struct setting *s, const struct setting *other, bool fatal)
 {
     if (!is_set(s) || is_set(other))
@@ -294,7 +294,7 @@ static bool plan_http_server(struct planning *g, const struct https_settings *s,
         !tls_warn(&g->notes, g->strict, &s->cert,
                   "is not enough, since servers also call one another: add enabled = true to [https.client]"))
         return false;
-    /* With `ca` and no certificate, a volume server of SeaweedFS serves nobody; ours must not serve everybody. */
+    /* With `ca` and no certificate, a SeaweedFS volume server rejects everyone, so ours must not accept everyone. */
     return check_pair(g, &s->cert, &s->key, volume && is_set(&s->ca)) && check_pair(g, &s->key, &s->cert, !volume) &&
            check_pair(g, &s->ca, &s->cert, volume) && needs(g, &s->ca, &o->https_client.cert);
 }
@@ -339,7 +339,7 @@ static bool limits_names(const char *names, const char *domain)
     return names[0] != '\0' || domain[0] != '\0';
 }
 
-/* A file that is half written must not open a port. */
+/* A half-written file must not remove the protection of a port. */
 static bool checks_clients_as_before(const struct tls_plan *p, const struct tls_context *before)
 {
     if (is_set(p->ca) != before->verifies)
@@ -364,7 +364,7 @@ static bool make_context(const struct tls_plan *p, const struct tls_context *bef
     return *out != NULL;
 }
 
-/* Asked once: a socket that asks in vain makes the kernel look for the module each time. */
+/* Checked once, because each failed attempt makes the kernel search for the module. */
 static bool ask_kernel(void)
 {
     char list[256] = "";

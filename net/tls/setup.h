@@ -1,4 +1,4 @@
-/* The certificates of this process: read at the start, at SIGHUP and on a change (renewal.h); shown in status and metrics. */
+/* The certificates of this process: read at startup, at SIGHUP and on a change (renewal.h), and shown in status and metrics. */
 #ifndef DFS_NET_TLS_SETUP_H
 #define DFS_NET_TLS_SETUP_H
 
@@ -7,10 +7,10 @@
 #include "net/text/jsonw.h"
 #include "net/tls/tls.h"
 
-/* master_host, volume_host: by what the others call these servers; NULL for one that is not in this process, so both in a tool.
- * The first call, before any thread, settles which uses are on; later ones replace their certificates, for new connections.
- * What SeaweedFS would run with is published as a warning (net/auth/security_notes.h), unless `strict`.
- * All or nothing: returns NULL, or one line that says why not, valid until the next call.  Reads files.  Main thread. */
+/* master_host, volume_host: the advertised addresses; NULL for a daemon that is not in this process, so both are NULL in a tool.
+ * The first call, before any thread starts, decides which uses have TLS; later calls replace their certificates for new
+ * connections.  Weaknesses that SeaweedFS tolerates are published as warnings (net/auth/security_notes.h), unless `strict`.  All
+ * or nothing: returns NULL, or a one-line error that is valid until the next call.  Reads files.  Main thread. */
 const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host, bool strict);
 
 /* All below: any thread. */
@@ -21,7 +21,7 @@ void tls_metrics(struct text_buffer *out);
 /* The setting, a static text, whose certificate expires first, if that is soon; else NULL. */
 const char *tls_expires_soon(int64_t *at_s);
 
-/* For sessions.  The context of a use that is on; it outlives a reload until it is given back (NULL is allowed there). */
+/* For sessions: a reference to the context of an enabled use.  It survives reloads until tls_context_put(), which accepts NULL. */
 struct tls_context *tls_context_get(enum tls_use use);
 void tls_context_put(struct tls_context *c);
 /* For the renewal.  Takes `next`, and makes it the current context unless a reload has replaced `old` meanwhile. */

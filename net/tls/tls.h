@@ -1,5 +1,5 @@
-/* TLS for the connections of this process.  Servers and clients name what a connection is for; whether that use has certificates is
- * settled at the start (net/tls/setup.h).  After tls_accept() or tls_connect() the struct sock is used as any other. */
+/* TLS for the connections of this process.  Servers and clients state what a connection is for; whether that use has TLS is
+ * decided at startup (net/tls/setup.h).  After tls_accept() or tls_connect(), the struct sock is used like any other. */
 #ifndef DFS_NET_TLS_TLS_H
 #define DFS_NET_TLS_TLS_H
 
@@ -23,18 +23,18 @@ enum tls_use {
 
 /* Any thread. */
 bool tls_is_on(enum tls_use use);
-/* TLS_HTTP_CLIENT or TLS_NEVER: many sites of SeaweedFS have HTTPS on their volume servers alone, some on their masters alone. */
+/* TLS_HTTP_CLIENT or TLS_NEVER.  Many SeaweedFS sites have HTTPS only on their volume servers, and some only on their masters. */
 enum tls_use tls_use_towards(enum addr_role role);
 
-/* Both follow sock_init() at once, on its thread, and do nothing when the use is off.  False: no memory, and s must be closed.
- * Until the handshake is over every call on s says EAGAIN; after one that failed, or took too long, EPROTO or ETIMEDOUT. */
+/* Call these right after sock_init(), on its thread.  They do nothing if the use has no TLS.  False: out of memory; close s.
+ * Calls on s fail with EAGAIN during the handshake, and with EPROTO or ETIMEDOUT after it has failed or timed out. */
 bool tls_accept(struct sock *s, enum tls_use use);
 /* host: what the server's certificate must name, or ""; copied.  s counts as connected when the handshake is over. */
 bool tls_connect(struct sock *s, enum tls_use use, const char *host);
 
-/* TCP is connected.  The handshake has a time limit of its own, so the owner's for connecting is over. */
+/* TCP is connected.  The handshake has its own timeout, so the owner's connect timeout no longer applies. */
 bool tls_is_under_way(const struct sock *s);
-/* The other end has shown a certificate of our authority, with a common name that is allowed. */
+/* The peer presented a certificate from our CA, with an allowed common name. */
 bool tls_is_certified(const struct sock *s);
 
 #endif

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define GATHER_ROOM (TLS_GATHER_BYTES + 4096) /* with the frames of the smallest records that a client can ask for */
+#define GATHER_ROOM (TLS_GATHER_BYTES + 4096) /* includes the framing of the smallest records that a client can request */
 
 static BIO_METHOD *method;
 
@@ -25,7 +25,7 @@ static int wire_read(BIO *bio, char *buf, int n)
     return -1;
 }
 
-/* How many bytes are done with: after an error all are. */
+/* Returns how many bytes were consumed; after an error, all of them. */
 static size_t put(struct tls_wire *w, const char *p, size_t n)
 {
     struct iovec iov = {(void *)(uintptr_t)p, n};
@@ -135,7 +135,7 @@ bool tls_wire_attach(struct tls_wire *w, SSL *ssl, bool offer_kernel)
     SSL_set_bio(ssl, bio, bio);
     if (!offer_kernel)
         return true;
-    /* Only a socket of OpenSSL's own kind can pass keys to the kernel. */
+    /* Only OpenSSL's own socket BIO can pass keys to the kernel. */
     SSL_set_options(ssl, SSL_OP_ENABLE_KTLS);
     return SSL_set_wfd(ssl, w->sock.fd) == 1;
 }

@@ -1,4 +1,4 @@
-/* The encrypted side of a session: OpenSSL receives and sends through a plain struct sock, and so through the seam of net/sys. */
+/* The encrypted side of a session.  OpenSSL receives and sends through a plain struct sock, and so through net/sys. */
 #ifndef DFS_NET_TLS_WIRE_H
 #define DFS_NET_TLS_WIRE_H
 
@@ -9,12 +9,12 @@
 
 struct tls_wire {
     struct sock sock;
-    /* Set before a call of OpenSSL.  At 0 it is told to come back, so records that carry nothing cannot hold the thread.  It
+    /* The receives that the next OpenSSL call may make.  At 0 it is told to retry, so empty records cannot hold the thread.  It
      * becomes 0 when the socket is empty. */
     size_t receives_left;
     bool more;  /* another record follows at once */
-    bool ended; /* the other end sends no more */
-    /* Kept from OpenSSL, which allows no reading after an error: an answer may have come before the other end closed. */
+    bool ended; /* the peer has shut down sending */
+    /* Hidden from OpenSSL, which allows no reads after an error: a response may have arrived before the peer closed. */
     int send_errno;
     /* Private.  Records that are not in the socket: on the stack while they are gathered, afterwards on the heap. */
     char *records;
@@ -24,13 +24,13 @@ struct tls_wire {
 
 /* w outlives ssl.  offer_kernel: OpenSSL may hand the keys for sending to the kernel.  False: no memory. */
 bool tls_wire_attach(struct tls_wire *w, SSL *ssl, bool offer_kernel);
-/* After the handshake: the kernel has taken them, and encrypts whatever is sent on the socket. */
+/* After the handshake: whether the kernel has the keys, and encrypts whatever is sent on the socket. */
 bool tls_wire_kernel_sends(SSL *ssl);
 
-/* SSL_write_ex() of up to TLS_GATHER_BYTES, with one send for all its records.  The wire keeps what the socket does not take; it
- * must keep nothing yet. */
+/* SSL_write_ex() of up to TLS_GATHER_BYTES, with one send for all its records.  The wire buffers what the socket does not
+ * accept; its buffer must be empty before the call. */
 int tls_wire_write_gathered(struct tls_wire *w, SSL *ssl, const char *p, size_t n);
-/* Sends what it keeps.  False: the socket is full. */
+/* Sends the buffered records.  False: the socket is full. */
 bool tls_wire_flush(struct tls_wire *w);
 /* As sock_close(). */
 void tls_wire_close(struct tls_wire *w, bool reset);
