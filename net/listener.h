@@ -30,7 +30,7 @@ struct listener_options {
     uint32_t gather_local;
     /* Each socket that on_accept gets has entered these, and the owner makes it leave.  NULL: nobody counts. */
     struct ip_quota *ip_quota;
-    /* So many at the end of `loops`, fewer than all, get the sockets that are beyond their ration, and no others. */
+    /* This many at the end of `loops`, fewer than all, get the connections that exceed their quota, and no others. */
     uint32_t low_priority_loops;
     void *arg;
 };

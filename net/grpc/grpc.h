@@ -113,7 +113,7 @@ void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
 void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use);
 /* Calls started from now on show it; it is copied. */
 void grpc_channel_set_mandate(struct grpc_channel *ch, const struct fencing_token *m);
-/* The same for the told key (net/http/cluster_key.h); "" for none. */
+/* The same for the issued key (net/http/cluster_key.h); "" for none. */
 void grpc_channel_set_issued_key(struct grpc_channel *ch, const char *key);
 
 /* Starts a call.  deadline_ms 0 = none; sent as grpc-timeout and kept here.  Never calls back before it returns.
@@ -156,9 +156,9 @@ size_t grpc_call_pending_bytes(const struct grpc_call *call);
 struct bytes grpc_call_mandate(const struct grpc_call *call);
 /* The same for proof_check(). */
 struct proof_headers grpc_call_proofs(const struct grpc_call *call);
-/* The same for the told key. */
+/* The same for the issued key. */
 struct bytes grpc_call_issued_key(const struct grpc_call *call);
-/* Server: the caller says that it is dfs up to release 184e384, which sends no told key and only legacy proofs. */
+/* Server: the caller says that it is dfs up to release 184e384, which sends no issued key and only legacy proofs. */
 bool grpc_call_is_legacy(const struct grpc_call *call);
 /* Server: finishes the call as UNAUTHENTICATED with the challenge of net/auth/proof.h; node_id is not 0.  A client repeats a call
  * that has one request by itself.  A stream ends as UNAVAILABLE, and the next one has the right proof. */

@@ -43,7 +43,7 @@
 #define LINGER_MS 3000u                        /* for a client to read why we close, while it still sends */
 #define LINGER_BYTES_MAX (32u * 1024u * 1024u)
 #define REFUSED_MAX 256u                       /* connections above the limit that get a 503; more are just closed */
-#define RESERVE_PART 16u                       /* of the limit, is kept for those who are no crowd */
+#define RESERVE_PART 16u                       /* of the limit, reserved for clients within their quota */
 #define SWEEP_BURST 64u
 #define REPLY_HEAD_INLINE 1024u
 #define REPLY_HEAD_MAX (128u * 1024u)
@@ -135,7 +135,7 @@ struct http_conn {
     uint32_t kept;           /* of [pos, len): counted in lane->kept_bytes */
     size_t scanned;
     uint32_t linger_left;
-    uint32_t row;            /* of its address, in the server's crowds */
+    uint32_t row;            /* its address's bucket in the server's ip_quota */
     uint8_t queue;
     bool running, ready;
     bool eof;                /* the client has sent its last byte */

@@ -116,7 +116,7 @@ static void choose_sweep(struct http_lane *lane)
 
 /* ---- taking turns ---- */
 
-/* Crowds also keep threads busy that do not give way.  Without crowds, to interrupt others would only cost changes of threads. */
+/* Clients over quota also keep normal-priority threads busy.  Without such clients, preemption would only add context switches. */
 void lane_update_preemption(struct http_lane *lane)
 {
     bool wanted = lane->server->opts.low_priority_loops > 0 && ip_quota_excess(&lane->server->ip_quota) > 0;
@@ -135,7 +135,7 @@ static void post_ready(struct http_lane *lane)
     loop_post(lane->loop, &lane->ready_msg);
 }
 
-/* However long the small requests of a crowd keep the loop, a third of its time is left for turns. */
+/* However long the small requests of many clients keep the loop, a third of its time is left for turns. */
 static uint64_t end_of_turns_ns(const struct http_lane *lane)
 {
     uint64_t now_ns = clock_mono_ns(), share_ns = (now_ns - lane->ready_since_ns) / 2;

@@ -30,7 +30,7 @@ static struct http_lane *lane_of(struct http_server *s, const struct loop *loop)
     return NULL;
 }
 
-/* Crowds cannot shut the others out: some of their connections count only against themselves. */
+/* Clients over quota cannot lock the others out: some of their connections count only against themselves. */
 static uint32_t limit_for(const struct http_server *s, uint32_t row)
 {
     uint32_t most = s->opts.max_connections;

@@ -80,14 +80,14 @@ struct http_server_options {
     struct loop *const *loops; /* borrowed for the server's life */
     uint32_t loop_count;
     uint32_t low_priority_loops; /* listener.h */
-    uint32_t connections_per_ip; /* crowd.h */
+    uint32_t connections_per_ip; /* net/ip_quota.h */
     const char *host;
     uint16_t port;
     enum tls_use tls;
     const struct http_handler *handler;
     void *arg;
     const char *server_header;  /* "dfs Volume 0.1"; borrowed */
-    uint32_t max_connections;   /* more: answered 503 with Retry-After and closed; beside crowds, others get a sixteenth more */
+    uint32_t max_connections;   /* more are closed after 503 with Retry-After; others get 1/16 more while one IP is over quota */
     uint32_t idle_timeout_ms;   /* between requests */
     uint32_t head_timeout_ms;   /* first byte of a head to its last */
     uint32_t body_timeout_ms;   /* without a byte of progress, reading or writing */

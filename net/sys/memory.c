@@ -20,9 +20,9 @@ static const struct limit {
 };
 
 /* Reads the first line that contains `key` into `line`, and returns the text after the key, or NULL. */
-static char *text_behind(const char *folder, const char *name, const char *key, char line[PATH_MAX])
+static char *text_after(const char *dir, const char *name, const char *key, char line[PATH_MAX])
 {
-    FILE *f = snprintf(line, PATH_MAX, "%s/%s", folder, name) < PATH_MAX ? fopen(line, "re") : NULL;
+    FILE *f = snprintf(line, PATH_MAX, "%s/%s", dir, name) < PATH_MAX ? fopen(line, "re") : NULL;
     char *at = NULL;
 
     if (f == NULL)
@@ -36,9 +36,9 @@ static char *text_behind(const char *folder, const char *name, const char *key, 
     return at + strlen(key);
 }
 
-static uint64_t number_behind(const char *folder, const char *name, const char *key, uint64_t otherwise)
+static uint64_t number_after(const char *dir, const char *name, const char *key, uint64_t otherwise)
 {
-    char line[PATH_MAX], *text = text_behind(folder, name, key, line), *end = text;
+    char line[PATH_MAX], *text = text_after(dir, name, key, line), *end = text;
     uint64_t n = text == NULL ? 0 : strtoull(text, &end, 10);
 
     return end == text ? otherwise : n;
@@ -47,14 +47,14 @@ static uint64_t number_behind(const char *folder, const char *name, const char *
 /* The limits of all ancestor cgroups apply too.  In a container only the top one may be visible. */
 static void apply_limit(struct memory_room *room, const char *root, const struct limit *l)
 {
-    char line[PATH_MAX], folder[PATH_MAX];
-    const char *group = text_behind(root, "proc/self/cgroup", l->line, line);
+    char line[PATH_MAX], dir[PATH_MAX];
+    const char *group = text_after(root, "proc/self/cgroup", l->line, line);
 
-    if (group == NULL || snprintf(folder, sizeof folder, "%s%s%s/", root, l->mount, group) >= PATH_MAX)
+    if (group == NULL || snprintf(dir, sizeof dir, "%s%s%s/", root, l->mount, group) >= PATH_MAX)
         return;
-    for (char *top = folder + strlen(root) + strlen(l->mount), *slash; (slash = strrchr(top, '/')) != NULL;) {
+    for (char *top = dir + strlen(root) + strlen(l->mount), *slash; (slash = strrchr(top, '/')) != NULL;) {
         *slash = '\0';
-        uint64_t most = number_behind(folder, l->most, "", UINT64_MAX), used = number_behind(folder, l->used, "", 0);
+        uint64_t most = number_after(dir, l->most, "", UINT64_MAX), used = number_after(dir, l->used, "", 0);
 
         room->free_bytes = min_u64(room->free_bytes, most - min_u64(most, used));
         room->available_bytes = min_u64(room->available_bytes, most);
@@ -64,8 +64,8 @@ static void apply_limit(struct memory_room *room, const char *root, const struct
 struct memory_room memory_room(const char *root)
 {
     struct memory_room room = {
-        .free_bytes = number_behind(root, "proc/meminfo", "MemFree:", 0) << 10,
-        .available_bytes = number_behind(root, "proc/meminfo", "MemAvailable:", 0) << 10,
+        .free_bytes = number_after(root, "proc/meminfo", "MemFree:", 0) << 10,
+        .available_bytes = number_after(root, "proc/meminfo", "MemAvailable:", 0) << 10,
     };
 
     for (size_t i = 0; i < ARRAY_LEN(limits); i++)

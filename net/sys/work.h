@@ -25,7 +25,7 @@ struct work {
 /* name: thread name.  threads >= 1; with two or more, a quarter (at least one) serves privileged items only.
  * DFS_ENOMEM, DFS_ENOTHREAD. */
 int work_pool_new(const char *name, uint32_t threads, struct work_pool **out);
-/* The same with threads that give way to all others: see thread_lower_priority(). */
+/* The same with low-priority threads: see thread_lower_priority(). */
 int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_pool **out);
 
 /* Any thread; never blocks.  The queue is bounded by what its callers hold; see each caller's own bound. */

@@ -21,11 +21,11 @@
 #define WARNING_MAX_S (60 * 86400)
 #define HOST_SLOT     0 /* the ex_data index that OpenSSL reserves for the application */
 
-static _Thread_local char refusal[1024];
+static _Thread_local char last_error[1024];
 
 const char *tls_error_text(void)
 {
-    return refusal;
+    return last_error;
 }
 
 __attribute__((format(printf, 2, 0)))
@@ -34,8 +34,8 @@ static void describe(const struct setting *s, const char *fmt, va_list args)
     char why[512];
 
     vsnprintf(why, sizeof why, fmt, args);
-    snprintf(refusal, sizeof refusal, "%s%s%s '%s' %s", s->where, s->where[0] != '\0' ? ": " : "", s->name, s->text, why);
-    for (char *p = refusal; *p != '\0'; p++)
+    snprintf(last_error, sizeof last_error, "%s%s%s '%s' %s", s->where, s->where[0] != '\0' ? ": " : "", s->name, s->text, why);
+    for (char *p = last_error; *p != '\0'; p++)
         if (ascii_is_control(*p))
             *p = '?';
 }
@@ -58,7 +58,7 @@ bool tls_warn(struct security_notes *notes, bool strict, const struct setting *s
     describe(s, fmt, args);
     va_end(args);
     if (!strict)
-        security_notes_add(notes, refusal);
+        security_notes_add(notes, last_error);
     return !strict;
 }
 

@@ -88,7 +88,7 @@ void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage
     pthread_mutex_unlock(&lock);
 }
 
-/* ---- the line ---- */
+/* ---- the queue ---- */
 
 static bool has_room_locked(const struct handshake_source *from)
 {
@@ -143,7 +143,7 @@ static void dispatch_next_locked(void)
     submit_locked(s);
 }
 
-/* ---- a seat ---- */
+/* ---- one slot ---- */
 
 enum handshake_dispatch handshake_slot_submit(struct handshake_slot *s)
 {

@@ -220,10 +220,10 @@ static struct outcome outcome_of(struct session *s, int rc)
 
     if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
         return (struct outcome){EAGAIN, kind == SSL_ERROR_WANT_READ ? IN : OUT};
-    bool refused = kind == SSL_ERROR_SSL && !s->wire.ended;
-    if (refused)
+    bool rejected = kind == SSL_ERROR_SSL && !s->wire.ended;
+    if (rejected)
         log_failure(s, ERR_GET_REASON(ERR_peek_last_error()));
-    return (struct outcome){.error = refused ? EPROTO : ECONNRESET};
+    return (struct outcome){.error = rejected ? EPROTO : ECONNRESET};
 }
 
 static void wait_or_break(struct session *s, struct outcome o, enum direction *needs)

@@ -1,4 +1,4 @@
-/* Seats for handshakes: who gets one, who is next, and on which threads the steps run. */
+/* Handshake slots: who gets one, who is next, and on which threads the steps run. */
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <string.h>
