@@ -13,7 +13,7 @@ enum chunk_state {
     CHUNK_DATA_CR,  /* behind the data */
     CHUNK_DATA_LF,
     CHUNK_LINE,     /* first byte of a trailer line */
-    CHUNK_TRAILER,  /* inside one, dropped */
+    CHUNK_TRAILER,  /* inside one */
     CHUNK_TRAILER_LF,
     CHUNK_LAST_LF,  /* CR of the empty line seen */
     CHUNK_DONE,
@@ -63,9 +63,19 @@ static int step_extension(struct http_chunked *c, char b)
     return 0;
 }
 
+static int keep_trailer_byte(struct http_chunked *c, char b)
+{
+    if (c->line_bytes == HTTP_TRAILERS_MAX)
+        return DFS_EPROTO;
+    if (c->trailers != NULL)
+        c->trailers[c->line_bytes] = b;
+    c->line_bytes++;
+    return 0;
+}
+
 static int step_trailer(struct http_chunked *c, char b)
 {
-    if (++c->line_bytes > HTTP_TRAILERS_MAX)
+    if (keep_trailer_byte(c, b) != 0)
         return DFS_EPROTO;
     if (b == '\r')
         c->state = c->state == CHUNK_LINE ? CHUNK_LAST_LF : CHUNK_TRAILER_LF;
@@ -104,8 +114,7 @@ static int step(struct http_chunked *c, char b)
     case CHUNK_TRAILER:
         return step_trailer(c, b);
     case CHUNK_TRAILER_LF:
-        c->line_bytes++;
-        return expect(c, b, '\n', CHUNK_LINE);
+        return keep_trailer_byte(c, b) != 0 ? DFS_EPROTO : expect(c, b, '\n', CHUNK_LINE);
     case CHUNK_LAST_LF:
         return expect(c, b, '\n', CHUNK_DONE);
     case CHUNK_DATA:

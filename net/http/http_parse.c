@@ -156,7 +156,7 @@ static int split_target(struct http_head *h)
     struct bytes path = h->target;
     h->query = BYTES_NONE;
     if (path.n == 1 && path.p[0] == '*') {
-        h->path = path;
+        h->path = h->raw_path = path;
         return h->method == HTTP_OPTIONS ? 0 : 400;
     }
     if (path.p[0] != '/' && !reduce_absolute(&path))
@@ -166,6 +166,7 @@ static int split_target(struct http_head *h)
         h->query = bytes_of(mark + 1, path.n - (size_t)(mark - path.p) - 1);
         path.n = (size_t)(mark - path.p);
     }
+    h->raw_path = path.n > 0 ? path : BYTES_LIT("/");
     /* base + "/" + "/3,01..." is common: to servers that clean paths, and so here, it is one slash. */
     while (path.n > 1 && path.p[0] == '/' && path.p[1] == '/')
         path = bytes_of(path.p + 1, path.n - 1);

@@ -38,6 +38,7 @@ struct http_head {
     struct bytes target; /* as sent */
     struct bytes path;   /* raw, up to '?', never empty, one slash at its front; absolute-form is reduced to its path, "*"
                             (OPTIONS only) stays */
+    struct bytes raw_path; /* the same with all its leading slashes, for a server whose paths are keys */
     struct bytes query;  /* raw, behind '?', may be empty */
     /* response */
     int status;
@@ -93,6 +94,7 @@ int http_write_refusal(const struct http_head *h, const char **why);
 struct http_chunked {
     uint64_t left; /* of the current chunk */
     uint32_t line_bytes; /* of the current size line, or of all trailers so far */
+    char *trailers;      /* NULL, or HTTP_TRAILERS_MAX bytes that receive the first line_bytes of the trailer section */
     uint8_t state;
     bool digits;
 };
@@ -102,7 +104,7 @@ struct http_chunked {
 /* Ready for the first size line. */
 void http_chunked_init(struct http_chunked *c);
 /* Looks at `in`: *data is the next run of body bytes (may be empty), *consumed how many bytes of `in` were used, framing and
- * data together.  Call until consumed == in.n or done.  0: go on.  1: the body is complete (trailers read and dropped).
+ * data together.  Call until consumed == in.n or done.  0: go on.  1: the body is complete (trailers are read).
  * DFS_EPROTO. */
 int http_chunked_feed(struct http_chunked *c, struct bytes in, struct bytes *data, size_t *consumed);
 

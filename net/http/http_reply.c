@@ -12,7 +12,7 @@
 #include "net/text/jsonw.h"
 
 #define MESSAGE_BYTES_MAX 1024u
-#define CANNED_BYTES_MAX 2048u
+#define CANNED_BYTES_MAX (HTTP_ERROR_BODY_MAX + 1024u)
 /* As SeaweedFS has it; browsers let pages see other headers than a few only when they are exposed. */
 #define CORS_LINES \
     "Access-Control-Allow-Origin: *\r\nAccess-Control-Allow-Credentials: true\r\nAccess-Control-Expose-Headers: *\r\n"
@@ -322,8 +322,15 @@ static struct bytes error_json(struct jsonw *w, struct bytes message)
 
 void http_reply_error_body(struct http_req *r, int status, struct bytes message)
 {
+    const struct http_server_options *o = &r->server->opts;
+    char body[HTTP_ERROR_BODY_MAX];
     struct jsonw w;
     add_retry_after(r, status);
+    if (o->format_error != NULL) {
+        http_reply_header(r, "Content-Type", bytes_str(o->error_type));
+        http_reply_bytes(r, bytes_of(body, o->format_error(status, message, http_req_id(r), body)));
+        return;
+    }
     http_reply_json_type(r);
     http_reply_bytes(r, error_json(&w, message));
     jsonw_release(&w);
@@ -356,17 +363,20 @@ void http_reply_any_header(struct http_req *r)
 
 void reply_canned(struct http_conn *c, int status, const char *text)
 {
-    char out[CANNED_BYTES_MAX];
+    const struct http_server_options *o = &c->lane->server->opts;
+    char out[CANNED_BYTES_MAX], formatted[HTTP_ERROR_BODY_MAX];
     struct jsonw w;
     struct bytes body = error_json(&w, bytes_str(text));
     struct bytes date = lane_date(c->lane);
     char id_text[HTTP_OWN_ID_BYTES];
     struct bytes id = c->x != NULL ? http_req_id(&c->x->req) : lane_id(c->lane, id_text);
+    if (o->format_error != NULL)
+        body = bytes_of(formatted, o->format_error(status, bytes_str(text), id, formatted));
     int n = snprintf(out, sizeof out,
-                     "HTTP/1.1 %d %s\r\n%.*sX-Amz-Request-Id: %.*s\r\n%sContent-Type: application/json\r\nContent-Length: %zu\r\n"
+                     "HTTP/1.1 %d %s\r\n%.*sX-Amz-Request-Id: %.*s\r\n%sContent-Type: %s\r\nContent-Length: %zu\r\n"
                      "X-Content-Type-Options: nosniff\r\n%sConnection: close\r\n\r\n%.*s",
                      status, http_status_text(status), (int)date.n, date.p, (int)id.n, id.p,
-                     c->lane->server->opts.cors ? CORS_LINES : "", body.n,
+                     o->cors ? CORS_LINES : "", o->format_error != NULL ? o->error_type : "application/json", body.n,
                      status == 503 ? "Retry-After: 1\r\n" : "", (int)body.n, body.p);
     jsonw_release(&w);
     if ((size_t)n >= sizeof out)

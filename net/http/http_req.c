@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/http/http_conn.h"
+#include "net/text/ascii.h"
 
 #define ARENA_ALIGN 16u
 
@@ -144,4 +146,26 @@ void http_req_abort(struct http_req *r)
 {
     conn_kill(r->conn, true);
     conn_run(r->conn);
+}
+
+int http_req_keep_trailers(struct http_req *r)
+{
+    struct http_chunked *chunked = &exchange_of(r)->body.chunked;
+    if (r->head.chunked && (chunked->trailers = http_req_alloc(r, HTTP_TRAILERS_MAX)) == NULL)
+        return DFS_ENOMEM;
+    return 0;
+}
+
+struct bytes http_req_trailer(struct http_req *r, const char *name)
+{
+    const struct exchange_body *body = &exchange_of(r)->body;
+    size_t n = strlen(name);
+    struct bytes line;
+    if (body->chunked.trailers == NULL || body->phase == BODY_COMING)
+        return BYTES_NONE;
+    /* Each line ends with CR LF, and the empty line with its CR. */
+    for (struct bytes rest = bytes_of(body->chunked.trailers, body->chunked.line_bytes); bytes_split(&rest, '\n', &line);)
+        if (line.n > n + 1 && line.p[n] == ':' && bytes_ieq(bytes_of(line.p, n), bytes_str(name)))
+            return bytes_trim(bytes_of(line.p + n + 1, line.n - n - 2));
+    return BYTES_NONE;
 }

@@ -75,6 +75,8 @@ struct http_handler {
     void (*on_close)(struct http_req *r);
 };
 
+#define HTTP_ERROR_BODY_MAX 1280u
+
 struct http_server_options {
     struct loop *accept_loop;
     struct loop *const *loops; /* borrowed for the server's life */
@@ -95,6 +97,10 @@ struct http_server_options {
     uint64_t skip_body_max;     /* an unwanted rest of a body up to this is read and dropped */
     bool cors;                  /* pages of any origin may read every answer, also when it comes from a cache that got it for
                                    somebody else: so it always says so */
+    /* The format of error bodies, both of the server's own and of http_reply_error().  NULL: JSON.  Otherwise it writes at most
+     * HTTP_ERROR_BODY_MAX bytes of type error_type and returns their number.  The message needs escaping.  Any loop's thread. */
+    size_t (*format_error)(int status, struct bytes message, struct bytes request_id, char *out);
+    const char *error_type;
 };
 
 /* Sane values for everything but loops, host, port, handler. */
@@ -142,6 +148,10 @@ void *http_req_alloc(struct http_req *r, size_t n);
 /* What the request is called in its answer and in log lines: as its client named it (X-Amz-Request-Id), else by us.  Valid until
  * on_close returns. */
 struct bytes http_req_id(struct http_req *r);
+/* Inside on_request: keeps the trailers of a chunked body, which are dropped otherwise.  DFS_ENOMEM. */
+int http_req_keep_trailers(struct http_req *r);
+/* From on_end on: the value of the first trailer with that name (any case), or BYTES_NONE.  Valid until on_close returns. */
+struct bytes http_req_trailer(struct http_req *r, const char *name);
 /* The connection's socket, to ask for its local address. */
 int http_req_fd(const struct http_req *r);
 /* Peer address as text, without port. */

@@ -428,6 +428,100 @@ static void test_address_in_use(void **state)
     assert_int_equal(http_server_new(&o, &second), DFS_EINVAL);
 }
 
+/* ---- what a server may ask for: trailers, the path as sent, its own error format ---- */
+
+static void keep_trailers(struct http_req *r)
+{
+    if (!bytes_eq(r->head.query, BYTES_LIT("drop")) && http_req_keep_trailers(r) != 0)
+        abort();
+}
+
+static int skip_body(struct http_req *r, struct bytes in, size_t *taken)
+{
+    (void)r;
+    *taken = in.n;
+    return 0;
+}
+
+static void tell_path_and_trailer(struct http_req *r)
+{
+    struct bytes sum = http_req_trailer(r, "x-sum"), shown = sum.p != NULL ? sum : BYTES_LIT("none");
+
+    http_reply_text(r, 200, "%.*s %.*s [%.*s]", BYTES_SHOWN(r->head.path, 99), BYTES_SHOWN(r->head.raw_path, 99), (int)shown.n, shown.p);
+}
+
+static void ignore_close(struct http_req *r)
+{
+    (void)r;
+}
+
+static size_t format_xml(int status, struct bytes message, struct bytes request_id, char *out)
+{
+    return (size_t)snprintf(out, HTTP_ERROR_BODY_MAX, "<e s='%d' id='%d'>%.*s</e>", status, request_id.n > 0, BYTES_SHOWN(message, 99));
+}
+
+static void start_gateway(void)
+{
+    static const struct http_handler handler = {keep_trailers, skip_body, tell_path_and_trailer, ignore_close};
+
+    rig_init(&rig, 1);
+    rig.opts.handler = &handler;
+    rig.opts.format_error = format_xml;
+    rig.opts.error_type = "application/xml";
+    rig_start(&rig);
+}
+
+#define CHUNKED "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n"
+
+static void test_trailers_and_raw_path(void **state)
+{
+    (void)state;
+    start_gateway();
+    int fd = rig_connect(&rig);
+    rig_send(fd, "PUT ///a//b?x" H CHUNKED "X-Summary: no\r\nx-sum\r\nX-S");
+    rig_expect_silence(fd, 20);
+    rig_send(fd, "um:  abc= \r\nX-Sum: second\r\n\r\n");
+    rig_expect(fd, 200, "/a//b ///a//b [abc=]");
+    rig_send(fd, "PUT http://h//a" H CHUNKED "\r\nPUT /a" H CHUNKED "X-Sum:\r\n\r\nPUT /a?drop" H CHUNKED "X-Sum: 1\r\n\r\nGET /" H "\r\n");
+    rig_expect(fd, 200, "/a //a [none]");
+    rig_expect(fd, 200, "/a /a []");
+    rig_expect(fd, 200, "/a /a [none]");
+    rig_expect(fd, 200, "/ / [none]");
+    rig_close(fd);
+    for (int digits = (int)HTTP_TRAILERS_MAX - 7; digits <= (int)HTTP_TRAILERS_MAX - 2; digits++) {
+        char text[HTTP_TRAILERS_MAX + 200];
+
+        fd = rig_connect(&rig);
+        rig_send_bytes(fd, text, (size_t)snprintf(text, sizeof text, "PUT /a" H CHUNKED "a:%0*d\r\n\r\n", digits, 0));
+        rig_expect(fd, digits + 5 <= (int)HTTP_TRAILERS_MAX ? 200 : 400, NULL);
+        rig_close(fd);
+    }
+}
+
+static void test_error_format(void **state)
+{
+    static const struct {
+        const char *request, *body;
+    } cases[] = {
+        {"PUT /a" H "Transfer-Encoding: chunked\r\n\r\nzz\r\n", "<e s='400' id='1'>malformed chunked body</e>"},
+        {"PUT /a" H "Expect: more\r\n\r\n", "<e s='417' id='1'>only 100-continue can be expected</e>"},
+        {"GET /a HTTP/9.9\r\n\r\n", "<e s='505' id='1'>"},
+    };
+    (void)state;
+    start_gateway();
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct rig_answer a;
+        int fd = rig_connect(&rig);
+
+        rig_send(fd, "%s", cases[i].request);
+        rig_read(fd, false, &a);
+        assert_string_equal(rig_header(&a, "Content-Type"), "application/xml");
+        assert_ptr_equal(strstr(a.body, cases[i].body), a.body);
+        rig_answer_free(&a);
+        rig_close(fd);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -448,6 +542,8 @@ int main(void)
         T(test_two_loops_share_evenly),
         T(test_idle_connections_are_cheap),
         T(test_address_in_use),
+        T(test_trailers_and_raw_path),
+        T(test_error_format),
     };
     return cmocka_run_group_tests_name("http_server", tests, NULL, NULL);
 }
