@@ -105,7 +105,7 @@ static int take_row(struct sizes *s, const char *line, const char *path, unsigne
     if (line[strspn(line, " \t\r\n")] == '\0' || line[0] == '#')
         return 0;
     if (sscanf(line, "%" SCNu64 " %lf %n", &bytes, &weight, &end) != 2 || line[end] != '\0' || !(weight >= 0 && weight < 1e15))
-        return fail(error, DFS_EINVAL, "line %u of '%s' is no `BYTES WEIGHT`", number, path);
+        return fail(error, DFS_EINVAL, "line %u of '%s' is not `BYTES WEIGHT`", number, path);
     if (bytes == 0 || bytes > max_bytes)
         return fail(error, DFS_EINVAL, "line %u of '%s': %" PRIu64 " bytes is not between 1 and %" PRIu64, number, path, bytes,
                     max_bytes);

@@ -1,4 +1,4 @@
-/* `dfs upload`, `dfs download`, `dfs cluster` and their like: small clients of a running store.  Used by cli only. */
+/* `dfs upload`, `dfs download`, `dfs cluster` and similar commands: clients of a running cluster.  Used by cli only. */
 #ifndef DFS_CLI_ADMIN_TOOL_H
 #define DFS_CLI_ADMIN_TOOL_H
 
@@ -9,12 +9,12 @@
 int tool_upload(const struct tool_options *o, int argc, char **argv);
 int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
-/* 0 fine, 1 at risk, 2 something cannot be read. */
+/* Returns 0 if the cluster is healthy, 1 if data is at risk, and 2 if some data is unreadable. */
 int tool_status(const struct tool_options *o);
 /* argv: "status", "repair", or "remove", "add" or "transfer" and a master.  The status of a cluster that works but needs an
  * operator is 3. */
 int tool_cluster(const struct tool_options *o, int argc, char **argv);
-/* Orders about copies; they print the leader's words.  argv: a server (drain); a volume and a server (accept). */
+/* Admin requests about replicas; they print the leader's response.  argv: a server (drain); a volume and a server (accept). */
 int tool_balance(const struct tool_options *o);
 int tool_repair(const struct tool_options *o);
 /* dfs cluster scrub SERVER ID, and clear-disk SERVER ID; argv holds those two words.  They return the exit status. */

@@ -1,4 +1,4 @@
-/* `dfs purge`: has every server remove what undo could bring back. */
+/* `dfs purge`: makes every server remove what `dfs undo` could restore. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -14,8 +14,8 @@ struct purging {
     bool at_chunks;
 };
 
-/* Without a whole copy, one that was set aside may be all that is left. */
-static bool is_whole_or_meant_to_go(struct trash_client *a, struct holdings volume)
+/* If a volume has no complete replica, a quarantined one may be all that is left of it. */
+static bool is_complete_or_dropped(struct trash_client *a, struct holdings volume)
 {
     HOLDINGS_EACH(h, volume)
         if (h->member || h->legacy)
@@ -26,7 +26,7 @@ static bool is_whole_or_meant_to_go(struct trash_client *a, struct holdings volu
     return !wanted;
 }
 
-/* files: NULL = all.  The holdings of a server follow one another. */
+/* files: NULL for all.  The holdings of one server are adjacent. */
 static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
     bool done = true;
@@ -47,18 +47,19 @@ static bool purge_everywhere(struct trash_client *a, struct holdings volume, con
 
 static const char *verb(const struct trash_client *a)
 {
-    return a->o->dry_run ? "would be purged" : a->status == 0 ? "purged" : "purged on the servers that answered";
+    return a->o->dry_run ? "would be purged" : a->status == 0 ? "purged" : "purged on the servers that responded";
 }
 
 static void purge_volume(struct trash_client *a, struct holdings volume)
 {
-    if (!is_whole_or_meant_to_go(a, volume))
-        TRASH_FAIL(a, "volume %u has no whole copy at present, and is left as it is", volume.first->volume_id);
+    if (!is_complete_or_dropped(a, volume))
+        TRASH_FAIL(a, "volume %u has no complete replica at present, and is left unchanged", volume.first->volume_id);
     else if (purge_everywhere(a, volume, NULL))
         printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
-static void tell(struct trash_client *a, struct holdings volume, const struct file_version *file, struct version_list versions)
+static void report_file(struct trash_client *a, struct holdings volume, const struct file_version *file,
+                        struct version_list versions)
 {
     uint64_t count = 0, last_ns = UINT64_MAX;
     bool live = false;
@@ -75,9 +76,9 @@ static void tell(struct trash_client *a, struct holdings volume, const struct fi
     bool chunk = CONTAINER_OF(a, struct purging, trash_client)->at_chunks;
     const char *remark = "";
     if (live && chunk)
-        remark = " It is still there, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
+        remark = " It still exists, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
     else if (live)
-        remark = " The file itself is still there: to remove it, `dfs delete` it and purge again.";
+        remark = " The file itself still exists: to remove it, `dfs delete` it and purge again.";
     else if (count == 0 && !chunk)
         remark = " Nothing is kept under this id: it is gone already, or the id is wrong.";
     printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", trash_fid(volume, file).text,
@@ -90,7 +91,7 @@ static void purge_files(struct trash_client *a, struct holdings volume, const st
 
     if (trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
         for (size_t i = 0; i < files->count; i++)
-            tell(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key));
+            report_file(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key));
     free(all.v);
 }
 
@@ -108,12 +109,12 @@ static void find_chunks(struct trash_client *a, struct holdings volume, const st
             continue;
         int rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, p, chunks);
         if (rc != 0 && rc != DFS_ECORRUPT)
-            TRASH_FAIL(a, "cannot tell whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
+            TRASH_FAIL(a, "cannot determine whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
     }
     free(all.v);
 }
 
-/* A manifest stays until its chunks are gone everywhere: the next run finds them by it. */
+/* A manifest is kept until its chunks are purged everywhere, because the next run finds them through it. */
 static void purge_named(struct purging *p)
 {
     struct trash_client *a = &p->trash_client;
@@ -146,6 +147,6 @@ int tool_purge(const struct tool_options *o, int argc, char **argv)
     if (argc > 0)
         purge_named(&p);
     else if (!trash_each_chosen(a, purge_volume))
-        printf("No server that is up has anything of it.\n");
+        printf("No online server has anything to purge.\n");
     return trash_client_close(a);
 }

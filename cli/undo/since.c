@@ -1,4 +1,4 @@
-/* See since.h. */
+/* Parses the argument of -since as an age, a time of day or a date. */
 #include "cli/undo/since.h"
 
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 
 #define AGE_DIGITS_MAX 9u
 
-/* These two return -1 for a text that is none. */
+/* These two return -1 if the text is not of their form. */
 static time_t of_age(const char *text, time_t now)
 {
     static const char units[] = "smhd";

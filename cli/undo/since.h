@@ -1,4 +1,4 @@
-/* The time that an operator names with -since, in the ways that people write one.  Any thread. */
+/* Parses the time that an operator gives with -since.  Any thread. */
 #ifndef DFS_CLI_UNDO_SINCE_H
 #define DFS_CLI_UNDO_SINCE_H
 

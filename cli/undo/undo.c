@@ -1,4 +1,4 @@
-/* `dfs undo`: chooses among the versions that the members have, and has one of them write it anew. */
+/* `dfs undo`: chooses among the versions that the replicas keep, and has one replica write the chosen version again. */
 #include "cli/undo/undo.h"
 
 #include <stdio.h>
@@ -12,19 +12,19 @@
 #include "net/text/reporter.h"
 
 #define NS_PER_S 1000000000ull
-#define SET_LOOKS 300
-#define LOOKS_IN_A_DROP 20
+#define SET_POLLS 300
+#define POLLS_IN_A_DROP 20
 #define SET_PAUSE_MS 100u
-#define REFUSED_S 60u
-#define REFUSED_PAUSE_MS 500u
-#define LEVEL_OF_SETS 2 /* from which on the masters have one for each volume of dfs */
+#define REJECTED_S 60u
+#define REJECTED_PAUSE_MS 500u
+#define VERSION_OF_SETS 2 /* the masters' feature version from which each dfs volume has a replica set */
 
 struct undoing {
     struct trash_client trash_client;
-    uint64_t since_ns; /* 0: the last change of each file */
+    uint64_t since_ns; /* 0: undo the last change of each file */
     uint64_t files, volumes;
     bool waited_in_vain;
-    bool met_drop; /* while one is under way the masters take in no volume of its collection */
+    bool met_drop; /* while a drop is in progress, the masters accept no volume of that collection */
 };
 
 static struct undoing *undoing_of(struct trash_client *a)
@@ -43,8 +43,9 @@ static bool same_content(const struct file_version *a, const struct file_version
     return a != NULL && b != NULL && a->cookie == b->cookie && a->size == b->size && a->checksum == b->checksum;
 }
 
-/* Of the versions of one key: the first that has died since then, or without a time the last that differs from the live one.  Of
- * the rows of one write the first counts, so one member's word that it was refused is enough.  named may be NULL. */
+/* Chooses among the versions of one key: the first that has died since since_ns or, without a time, the last that differs from the
+ * live one.  Only the first entry of each write counts, so one replica's record that the write was rejected is enough.  `named` may
+ * be NULL. */
 static struct choice choose(struct version_list versions, const struct file_version *named, uint64_t since_ns)
 {
     struct choice c = {NULL, NULL};
@@ -64,11 +65,12 @@ static struct choice choose(struct version_list versions, const struct file_vers
     return c;
 }
 
-/* A copy that is silent for a second has writes refused, and whoever runs the same command again would undo what did come back. */
-static int write_anew(struct trash_client *a, struct holdings volume, struct choice c)
+/* A replica that is silent for a second causes writes to be rejected.  This waits for it, because running the command again would
+ * revert the files that were already restored. */
+static int rewrite_version(struct trash_client *a, struct holdings volume, struct choice c)
 {
     DfsPb__AtticRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
-    uint64_t until_ms = clock_mono_ms() + REFUSED_S * 1000;
+    uint64_t until_ms = clock_mono_ms() + REJECTED_S * 1000;
 
     for (bool first = true;; first = false) {
         int rc = trash_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL);
@@ -76,17 +78,17 @@ static int write_anew(struct trash_client *a, struct holdings volume, struct cho
         if (rc != DFS_EBUSY || undoing_of(a)->waited_in_vain)
             return rc;
         if (first)
-            fprintf(stderr, "dfs undo: %s; trying again for %u s\n", a->why, REFUSED_S);
+            fprintf(stderr, "dfs undo: %s; trying again for %u s\n", a->why, REJECTED_S);
         undoing_of(a)->waited_in_vain = clock_mono_ms() >= until_ms;
-        clock_sleep_ms(REFUSED_PAUSE_MS);
+        clock_sleep_ms(REJECTED_PAUSE_MS);
     }
 }
 
 static bool restore(struct trash_client *a, struct holdings volume, struct choice c)
 {
-    if (a->o->dry_run || write_anew(a, volume, c) == 0)
+    if (a->o->dry_run || rewrite_version(a, volume, c) == 0)
         return true;
-    TRASH_FAIL(a, "cannot bring %s back: %s", trash_fid(volume, c.dead).text, a->why);
+    TRASH_FAIL(a, "cannot restore %s: %s", trash_fid(volume, c.dead).text, a->why);
     return false;
 }
 
@@ -99,14 +101,14 @@ static void undo_chunks(struct trash_client *a, struct holdings volume, const st
         struct choice c = choose(version_list_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
 
         if (c.live == NULL && c.dead == NULL)
-            TRASH_FAIL(a, "the chunk %s is not kept", trash_fid(volume, &chunks->v[i]).text);
+            TRASH_FAIL(a, "the chunk %s is no longer kept", trash_fid(volume, &chunks->v[i]).text);
         ok = c.live != NULL || (c.dead != NULL && restore(a, volume, c));
     }
     free(all.v);
 }
 
-/* A manifest comes back after its chunks, or not at all. */
-static bool bring_chunks(struct trash_client *a, struct holdings volume, const struct file_version *dead)
+/* A manifest is restored after its chunks, or not at all. */
+static bool restore_chunks(struct trash_client *a, struct holdings volume, const struct file_version *dead)
 {
     struct fids chunks = {0};
     int before = a->status, rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, dead, &chunks);
@@ -118,21 +120,21 @@ static bool bring_chunks(struct trash_client *a, struct holdings volume, const s
     bool ok = rc == 0 && a->status == 0;
     a->status = before;
     if (!ok)
-        TRASH_FAIL(a, "cannot bring %s back: %s", trash_fid(volume, dead).text, rc != 0 ? a->why : "a chunk of it is missing");
+        TRASH_FAIL(a, "cannot restore %s: %s", trash_fid(volume, dead).text, rc != 0 ? a->why : "a chunk of it is missing");
     return ok;
 }
 
 static void undo_file(struct trash_client *a, struct holdings volume, struct choice c)
 {
-    if (c.dead == NULL || same_content(c.dead, c.live) || !bring_chunks(a, volume, c.dead) || !restore(a, volume, c))
+    if (c.dead == NULL || same_content(c.dead, c.live) || !restore_chunks(a, volume, c.dead) || !restore(a, volume, c))
         return;
     undoing_of(a)->files++;
-    printf("%s %s as written at %s", trash_fid(volume, c.dead).text, a->o->dry_run ? "would come back" : "is back",
+    printf("%s %s as written at %s", trash_fid(volume, c.dead).text, a->o->dry_run ? "would be restored" : "is restored",
            phrase_time(c.dead->written_ns / NS_PER_S).text);
     if (c.live != NULL)
         printf(", in place of the version of %s.\n", phrase_time(c.live->written_ns / NS_PER_S).text);
     else
-        printf("; it went at %s.\n", phrase_time(c.dead->died_ns / NS_PER_S).text);
+        printf("; it was deleted at %s.\n", phrase_time(c.dead->died_ns / NS_PER_S).text);
 }
 
 static void undo_named(struct trash_client *a, struct holdings volume, const struct version_list *files)
@@ -146,14 +148,14 @@ static void undo_named(struct trash_client *a, struct holdings volume, const str
         if (c.dead == NULL)
             TRASH_FAIL(a, "%s: %s", trash_fid(volume, &files->v[i]).text,
                        c.live != NULL && c.live->cookie == files->v[i].cookie
-                           ? "it is there, and no such earlier version is kept"
-                           : "no such version is kept: the id is wrong, or it is too old, was purged, or had to make room");
+                           ? "the file exists, and no such earlier version is kept"
+                           : "no such version is kept: the id is wrong, or it expired, was purged, or was removed to free space");
         undo_file(a, volume, c);
     }
     free(all.v);
 }
 
-/* All ages are asked for: a copy that was away takes a version's death for later than it was, and only its sister knows better. */
+/* Versions of every age are listed: a replica that was offline dates a deletion too late, and only its peer has the right time. */
 static void undo_recent(struct trash_client *a, struct holdings volume)
 {
     struct version_list all = {0};
@@ -170,12 +172,12 @@ static void undo_recent(struct trash_client *a, struct holdings volume)
 
 /* ---- dropped volumes ---- */
 
-/* The masters take its files for a volume again only when all members have given theirs up, or are gone. */
+/* The masters accept the volume again only when every replica has been dropped or its server retired. */
 static bool await_drop(struct trash_client *a, uint32_t volume_id)
 {
     char waited_for[ADDR_TEXT_MAX];
 
-    for (int look = 0; look < (a->status == 0 ? SET_LOOKS : 1); look++) {
+    for (int poll = 0; poll < (a->status == 0 ? SET_POLLS : 1); poll++) {
         json_t *set = trash_replica_set(a, volume_id), *left = json_object_get(set, "Leftover");
 
         waited_for[0] = '\0';
@@ -190,15 +192,15 @@ static bool await_drop(struct trash_client *a, uint32_t volume_id)
             return true;
         clock_sleep_ms(SET_PAUSE_MS);
     }
-    TRASH_FAIL(a, "volume %u waits for %s, which may have its newest copy", volume_id, waited_for);
+    TRASH_FAIL(a, "volume %u waits for %s, which may have its newest replica", volume_id, waited_for);
     return false;
 }
 
-/* From the moment of its drop, which the servers carry out later, until the masters have taken it in again. */
+/* True from the moment of the drop, which the servers carry out later, until the masters have accepted the volume again. */
 static bool lacks_set(struct trash_client *a, uint32_t volume_id)
 {
     json_t *set = trash_replica_set(a, volume_id);
-    bool lacks = json_integer_value(json_object_get(set, "Level")) >= LEVEL_OF_SETS &&
+    bool lacks = json_integer_value(json_object_get(set, "Level")) >= VERSION_OF_SETS &&
                  json_array_size(json_object_get(set, "Sets")) == 0;
 
     json_decref(set);
@@ -207,7 +209,7 @@ static bool lacks_set(struct trash_client *a, uint32_t volume_id)
 
 static void await_set(struct trash_client *a, uint32_t volume_id)
 {
-    for (int look = 0; look < (undoing_of(a)->met_drop ? LOOKS_IN_A_DROP : SET_LOOKS); look++) {
+    for (int poll = 0; poll < (undoing_of(a)->met_drop ? POLLS_IN_A_DROP : SET_POLLS); poll++) {
         if (!lacks_set(a, volume_id))
             return;
         clock_sleep_ms(SET_PAUSE_MS);
@@ -215,11 +217,11 @@ static void await_set(struct trash_client *a, uint32_t volume_id)
     TRASH_FAIL(a, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
 }
 
-/* Copies that were behind stay where they are; repair makes new ones. */
-static uint32_t return_equals(struct trash_client *a, struct holdings volume, const struct holding *best)
+/* Replicas that were stale stay in the trash; repair creates new ones. */
+static uint32_t restore_equal_replicas(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
     const struct trash_server *last = NULL;
-    uint32_t copies = 0;
+    uint32_t replicas = 0;
 
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns == 0 || h->digest != best->digest || h->files != best->files || h->server == last)
@@ -228,31 +230,31 @@ static uint32_t return_equals(struct trash_client *a, struct holdings volume, co
         last = h->server;
         h->member = !a->o->dry_run && trash_call(a, h, ATTIC_SERVICE "Return", q, NULL, NULL, NULL) == 0;
         if (h->member || a->o->dry_run)
-            copies++;
+            replicas++;
         else
-            TRASH_FAIL(a, "cannot bring a copy of volume %u back: %s", h->volume_id, a->why);
+            TRASH_FAIL(a, "cannot restore a replica of volume %u: %s", h->volume_id, a->why);
     }
-    return copies;
+    return replicas;
 }
 
-/* Returns whether it is served now. */
+/* Returns whether the volume is served now. */
 static bool undo_drop(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
     uint32_t id = best->volume_id;
-    uint32_t copies = await_drop(a, id) ? return_equals(a, volume, best) : 0;
+    uint32_t replicas = await_drop(a, id) ? restore_equal_replicas(a, volume, best) : 0;
 
-    if (copies == 0)
+    if (replicas == 0)
         return false;
     undoing_of(a)->volumes++;
-    printf("Volume %u %s with %s in %s; it was dropped at %s.\n", id, a->o->dry_run ? "would come back" : "is back",
-           phrase_count(best->files, "file", "files").text, phrase_count(copies, "copy", "copies").text,
+    printf("Volume %u %s with %s in %s; it was dropped at %s.\n", id, a->o->dry_run ? "would be restored" : "is restored",
+           phrase_count(best->files, "file", "files").text, phrase_count(replicas, "replica", "replicas").text,
            phrase_time(best->dropped_ns / NS_PER_S).text);
     if (!a->o->dry_run)
         await_set(a, id);
     return !a->o->dry_run;
 }
 
-/* A server that was away has given its copy up later than the volume was dropped. */
+/* A server that was offline has dropped its replica later than the volume was dropped. */
 static bool is_better(const struct holding *h, const struct holding *than)
 {
     return h->newest_ns != than->newest_ns ? h->newest_ns > than->newest_ns : h->dropped_ns < than->dropped_ns;
@@ -272,7 +274,7 @@ static void undo_volume(struct trash_client *a, struct holdings volume)
     }
     if (by_dfs && lacks_set(a, volume.first->volume_id)) {
         undoing_of(a)->met_drop = true;
-        TRASH_FAIL(a, "volume %u is still being dropped, or is refused by the masters: run this again", volume.first->volume_id);
+        TRASH_FAIL(a, "volume %u is still being dropped, or is rejected by the masters: run this again", volume.first->volume_id);
         return;
     }
     if (!served && best != NULL && best->dropped_ns >= since_ns)
@@ -288,16 +290,17 @@ static void run(struct undoing *u)
     struct trash_client *a = &u->trash_client;
 
     if (u->since_ns != 0)
-        printf("Looking at what went since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
+        printf("Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
     if (a->named.count > 0)
         trash_each_volume_of(a, a->named, undo_named);
     else if (!trash_each_chosen(a, undo_volume) && a->o->collection[0] != '\0')
-        TRASH_FAIL(a, "no server that is up has anything of the collection '%.100s'", a->o->collection);
+        TRASH_FAIL(a, "no online server has any volume of the collection '%.100s'", a->o->collection);
     else if (u->since_ns == 0 && u->volumes == 0 && a->status == 0)
         TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
     else
         printf("%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
-               phrase_count(u->files, "single file", "single files").text, a->o->dry_run ? "would come back" : "came back");
+               phrase_count(u->files, "single file", "single files").text,
+               a->o->dry_run ? "would be restored" : "were restored");
 }
 
 int tool_undo(const struct tool_options *o, int argc, char **argv)
@@ -306,7 +309,7 @@ int tool_undo(const struct tool_options *o, int argc, char **argv)
     time_t since = 0;
 
     if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
-        return tool_usage("undo", "-since takes a time that is past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d");
+        return tool_usage("undo", "-since takes a time in the past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d");
     if (argc > 0 ? o->collection[0] != '\0' : o->collection[0] == '\0' && since == 0)
         return tool_usage("undo", "name either file ids or a -collection, or a time with -since");
     u.since_ns = (uint64_t)since * NS_PER_S;

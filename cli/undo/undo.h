@@ -4,7 +4,7 @@
 
 #include "cli/admin/tool.h"
 
-/* As those of tool.h.  argv: file ids. */
+/* They behave as the commands of tool.h do.  argv holds file ids. */
 int tool_undo(const struct tool_options *o, int argc, char **argv);
 int tool_purge(const struct tool_options *o, int argc, char **argv);
 

@@ -122,11 +122,11 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         for fid in empty, small, large, late, chunked:
             c.ok('readDeleted has it', everywhere(s, fid + '?readDeleted=true') == [files[fid]] * 2)
         c.equal('but not for another cookie', everywhere(s, small[:-8] + '00000001?readDeleted=true'), [404] * 2)
-        expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would come back', 'in place of')
+        expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would be restored', 'in place of')
         c.equal('and does nothing', everywhere(s, small), [404] * 2)
         for box in pathlib.Path(min(heirs, key=lambda v: v.volume).data).glob('dfs.attic/*.box'):
             box.write_bytes(box.read_bytes().replace(files[small], bytes(100)))
-        expect(c, 'undo, though one box is damaged', dfs(s, 'undo', *files), 0, small + ' is back')
+        expect(c, 'undo, though one box is damaged', dfs(s, 'undo', *files), 0, small + ' is restored')
         c.equal('all is back on both', [f for f, data in files.items() if everywhere(s, f) != [data] * 2], [])
         c.equal('whose files agree', s.differences(volume_of(small)), {})
         headers = {k.lower(): v for k, v in ask(heirs[0].volume, '/' + text)[1].items()}
@@ -154,7 +154,7 @@ def since_a_time_with_keys_and_tls(c):
             node.options = [*node.options, keys]
             node.restart()
         s.wait('a dry run', lambda: '3 single files would' in dfs(s, 'undo', keys, since, '-dry')[1])
-        s.wait('the master says who is away', lambda: 'does not say' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
+        s.wait('the master says who is away', lambda: 'does not report' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
         expect(c, 'not without the keys', dfs(s, 'purge', '-all'), 1, '-security')
         expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file came')
         expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files came')
@@ -217,7 +217,7 @@ def a_sister_is_away_for_a_moment(c):
         tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
         s.wait('a refusal', lambda: tool.output() or tool.p.poll() is not None)
         b.start()
-        expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is back')
+        expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is restored')
         c.equal('on both', everywhere(s, fid), [b'first'] * 2)
 
 
@@ -233,7 +233,7 @@ def a_dropped_collection_comes_back(c):
         drop()
         s.wait('both', lambda: dropped(b))
         expect(c, 'a file of it', dfs(s, 'undo', kept), 1, '-collection')
-        expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 copies')
+        expect(c, 'at once', dfs(s, 'undo', '-collection=pics'), 0, 'with 2 files in 2 replicas')
         c.equal('it is read', everywhere(s, kept) + everywhere(s, single), [noise(100)] * 2 + [b'single'])
         b.end()
         delete(s, gone)
@@ -243,7 +243,7 @@ def a_dropped_collection_comes_back(c):
         b.start()
         s.settled()
         s.wait('its drop', lambda: dropped(b))
-        expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 copy')
+        expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 replica')
         s.wait('the second copy', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
         c.equal('the copy that was behind does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
         write(s, kept, b'new')
@@ -264,7 +264,7 @@ def a_dropped_collection_has_lost_a_server(c, fate):
         else:
             b.wipe().start()
             s.settled()
-        expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 copy')
+        expect(c, 'undo', dfs(s, 'undo', '-collection=pics'), 0, 'in 1 replica')
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
 
@@ -280,7 +280,7 @@ def a_drop_is_under_way(c):
         switch.write_text('for good')
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
-        expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is back')
+        expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is restored')
         switch.unlink()
         s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
@@ -299,7 +299,7 @@ def a_drop_is_as_old_as_its_first_copy(c):
         s.settled()
         s.wait('its drop', lambda: dropped(away))
         expect(c, 'it is older', dfs(s, 'undo', since), 0, '0 volumes')
-        expect(c, 'but kept', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+        expect(c, 'but kept', dfs(s, 'undo', '-since=1h'), 0, 'in 2 replicas')
 
 
 def a_volume_that_opens_slowly_stays(c):
@@ -312,7 +312,7 @@ def a_volume_that_opens_slowly_stays(c):
         s.converge()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and all(map(dropped, s.volume_nodes)))
         switch.touch()
-        expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 copies')
+        expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 replicas')
         switch.unlink()
         c.equal('both have it', everywhere(s, fid), [b'x'] * 2)
         c.equal('none was set aside', [v for v in s.volume_nodes if 'is quarantined' in v.log_text()], [])
@@ -349,11 +349,11 @@ def purge_reaches_every_copy(c):
         s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
         expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
         b.start()
-        expect(c, 'then', dfs(s.converge(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still there',
+        expect(c, 'then', dfs(s.converge(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still exists',
                'The chunk ')
         c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
         expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
-        expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is back')
+        expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is restored')
         c.equal('the others are whole', everywhere(s, spared) + everywhere(s, live), [noise(101)] * 2 + [noise(102)] * 2)
 
 
