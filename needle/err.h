@@ -39,7 +39,8 @@
     X(DFS_EDENIED, -24, "not allowed", false)                                                                                      \
     X(DFS_EUNAVAILABLE, -25, "unavailable", true)                                                                                  \
     X(DFS_ENOFILES, -26, "too many open files", true)                                                                              \
-    X(DFS_ENOTHREAD, -27, "cannot start a thread: check the memory and process limits", true)
+    X(DFS_ENOTHREAD, -27, "cannot start a thread: check the memory and process limits", true)                                      \
+    X(DFS_ECHANGED, -28, "the object has changed", false)
 
 enum dfs_err {
 #define X(name, value, text, retryable) name = value,

@@ -1,7 +1,7 @@
 /* What the load engine's files share.  Nobody else includes this.
  *
  * A slot has an operation under way, or sits in one of: the ready list (done in this step, goes on at the end of it), the queue of
- * those whose time has not come (open loop), the wheel (pausing after a failure, or told to wait), or it has ended.  A slot belongs
+ * those whose time has not come (open loop), the wheel (pausing after a failure), or it has ended.  A slot belongs
  * to its worker's loop thread; workers meet in the phase, under its mutex; counters are written by their worker and read by the
  * main thread. */
 #ifndef DFS_BENCH_LOAD_LOAD_INTERNAL_H
@@ -11,7 +11,7 @@
 
 #include "bench/load/arrivals.h"
 #include "bench/load/load.h"
-#include "net/client/object_client.h"
+#include "net/client/object_form.h"
 #include "net/wheel.h"
 
 #define LOAD_PAUSE_MS 20u /* after a failure, so that a dead server is not asked a million times a second */
@@ -25,8 +25,6 @@ struct load_slot {
     struct load_worker *worker;
     struct load_slot *next; /* in the ready list or in the queue of those that are not due */
     struct wheel_node pause;
-    struct wheel_node again; /* a write that was refused, before it is tried elsewhere */
-    uint64_t again_ms, give_up_ms;
     uint32_t number;
     bool has_due;           /* it took an arrival that has not begun */
     bool was_free;          /* before that was due */
@@ -34,7 +32,6 @@ struct load_slot {
 
     struct load_op op;
     struct object_op object; /* the same, as the store is asked for it */
-    bool elsewhere;          /* the write has had its second id */
     bool corrupt;
     uint32_t retries;        /* of this operation */
     uint64_t content_key;
@@ -44,13 +41,6 @@ struct load_slot {
     char query[LOAD_QUERY_MAX]; /* of the last assign; most sizes are like the one before */
     size_t query_n;
     uint64_t query_size_bytes;
-};
-
-/* Ids that an assign brought beyond the first. */
-struct load_ids {
-    struct fid fid; /* the next one */
-    uint64_t left;
-    const struct addr *addr;
 };
 
 struct load_count {
@@ -101,12 +91,10 @@ struct load_worker {
     struct loop_msg begin_msg;
     struct load_slot *slots;
     uint32_t slot_count, busy; /* busy: slots that have not ended */
-    struct load_ids *ids;      /* at most one for each slot */
-    uint32_t ids_count;
+    struct id_pool ids;
     char assign_query[LOAD_QUERY_MAX - 64];
     char upload_query[64];     /* with its question mark, or empty */
-    char upload_headers[128];
-    char part_head[256], part_tail[80]; /* around the content, when it is sent as a form */
+    struct object_form form;   /* around the content, when it is sent as a form */
 
     uint64_t begin_cpu_ns, cpu_ns; /* CPU of this thread in the phase */
     uint64_t verified_pieces, verified_bytes, timed_bytes, timed_ns; /* compared, and the CPU for some of it */
@@ -143,6 +131,5 @@ void load_phase_error(struct load_phase *p, enum load_kind kind, const char *fmt
 void load_ops_prepare(struct load_worker *w);
 /* Begins s->op; ends in load_slot_ended(), perhaps before it returns. */
 void load_slot_begin(struct load_slot *s);
-void load_slot_again(struct wheel_node *again);
 
 #endif

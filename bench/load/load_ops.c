@@ -1,4 +1,4 @@
-/* The operations: what the store is asked for, contents, and what came of it. */
+/* Turns each operation of the benchmark into a request to the cluster client, and generates and verifies its content. */
 #include "bench/load/load_internal.h"
 
 #include <inttypes.h>
@@ -22,19 +22,6 @@ static uint64_t content_key(uint64_t seed, const struct fid *fid, uint64_t versi
 
 /* ---- texts ---- */
 
-/* Named and typed as `weed benchmark` does it.  The boundary is random, the content as well: they do not meet. */
-static void make_part(struct load_worker *w)
-{
-    char boundary[RAND_TEXT_BYTES + 1];
-
-    rand_text(boundary);
-    snprintf(w->upload_headers, sizeof w->upload_headers, "Content-Type: multipart/form-data; boundary=%s\r\n", boundary);
-    snprintf(w->part_head, sizeof w->part_head,
-             "--%s\r\nContent-Disposition: form-data; name=\"file\"; filename=\".\"\r\nContent-Type: image/bench\r\n\r\n",
-             boundary);
-    snprintf(w->part_tail, sizeof w->part_tail, "\r\n--%s--\r\n", boundary);
-}
-
 /* The values were checked to be names, numbers and times; none needs escaping. */
 void load_ops_prepare(struct load_worker *w)
 {
@@ -48,36 +35,7 @@ void load_ops_prepare(struct load_worker *w)
     object_query_add(w->upload_query + 1, sizeof w->upload_query - 1, "fsync", o->fsync ? "true" : "");
     if (w->upload_query[1] != '\0')
         w->upload_query[0] = '?';
-    snprintf(w->upload_headers, sizeof w->upload_headers, "Content-Type: application/octet-stream\r\n");
-    if (o->weed_writes)
-        make_part(w);
-}
-
-/* ---- ids that an assign brought beyond the first ---- */
-
-static void take_spare_id(struct load_slot *s)
-{
-    struct load_worker *w = s->worker;
-    if (w->ids_count == 0)
-        return;
-    struct load_ids *ids = &w->ids[w->ids_count - 1];
-    s->object.req.fid = ids->fid;
-    s->object.req.addr = ids->addr;
-    ids->fid.key++;
-    if (--ids->left == 0)
-        w->ids_count--;
-}
-
-static void keep_spare_ids(const struct load_slot *s)
-{
-    struct load_worker *w = s->worker;
-    uint64_t count = s->object.id_count; /* 0 but for a write with a new id */
-    if (count > w->o->assign_batch)
-        count = w->o->assign_batch;
-    if (count < 2 || w->ids_count == w->slot_count)
-        return;
-    w->ids[w->ids_count] = (struct load_ids){.fid = s->object.fid, .left = count - 1, .addr = s->object.addr};
-    w->ids[w->ids_count++].fid.key++;
+    object_form_init(&w->form, ".", BYTES_LIT("image/bench")); /* named and typed as by `weed benchmark` */
 }
 
 /* ---- content ---- */
@@ -93,7 +51,6 @@ static int fill(struct object_op *object)
     struct load_slot *s = CONTAINER_OF(object, struct load_slot, object);
     size_t n = upload_bytes(s);
 
-    keep_spare_ids(s);
     if (n > s->body_cap) {
         char *p = realloc(s->body, n);
         if (p == NULL)
@@ -132,31 +89,12 @@ static int compare(struct object_op *object, uint64_t at, struct bytes in)
 
 /* ---- an operation ---- */
 
-static void begin_write(struct load_slot *s);
-
-/* Once it is time, or nobody wants to wait any more. */
-void load_slot_again(struct wheel_node *node)
+/* The end of a phase shortens the pause before a second id, but an operation that has begun still waits for an outage to end. */
+static bool stop_waiting(struct object_op *object, bool for_outage)
 {
-    struct load_slot *s = CONTAINER_OF(node, struct load_slot, again);
-    struct load_worker *w = s->worker;
-    uint64_t now_ms = loop_now_ms(w->client.loop), left_ms = s->again_ms > now_ms ? s->again_ms - now_ms : 0;
+    const struct load_slot *s = CONTAINER_OF(object, struct load_slot, object);
 
-    if (left_ms > 0 && !__atomic_load_n(&w->phase->stopped, __ATOMIC_RELAXED) && !interrupt_came())
-        wheel_set(&w->pauses, &s->again, left_ms < LOAD_LOOK_MS ? left_ms : LOAD_LOOK_MS);
-    else
-        begin_write(s);
-}
-
-/* Another volume may take what this one does not.  Here and not in the client, so that a phase that is stopped does not wait. */
-static bool go_elsewhere(struct load_slot *s)
-{
-    s->again_ms = loop_now_ms(s->worker->client.loop) + s->object.elsewhere_ms;
-    if (s->object.elsewhere_ms == 0 || s->elsewhere || s->again_ms >= s->give_up_ms)
-        return false;
-    s->elsewhere = true;
-    s->retries++;
-    load_slot_again(&s->again);
-    return true;
+    return interrupt_came() || (!for_outage && __atomic_load_n(&s->worker->phase->stopped, __ATOMIC_RELAXED));
 }
 
 static void on_done(struct object_op *object, int rc)
@@ -165,13 +103,11 @@ static void on_done(struct object_op *object, int rc)
     struct load_phase *p = s->worker->phase;
 
     s->op.fid = object->fid;
-    s->retries += object->resends;
-    if (rc != 0 && go_elsewhere(s))
-        return;
+    s->retries = object->resends;
     if (rc == 0 && s->op.kind == LOAD_WRITE)
         s->op.size_bytes = upload_bytes(s);
     if (s->op.foreign)
-        s->op.size_bytes = object->got_bytes; /* as its answer promised */
+        s->op.size_bytes = object->got_bytes; /* as its response announced */
     if (rc == 0 && s->op.kind == LOAD_READ && (s->corrupt || object->got_bytes != expected_bytes(&s->op)))
         rc = DFS_ECORRUPT;
     if (rc == DFS_ECORRUPT) {
@@ -190,7 +126,7 @@ static void start(struct load_slot *s)
     int rc;
 
     s->object.req.done = on_done;
-    s->object.req.is_stopped = interrupt_came;
+    s->object.req.stop_waiting = stop_waiting;
     rc = object_start(&s->worker->client, &s->object);
     if (rc != 0)
         on_done(&s->object, rc);
@@ -201,13 +137,13 @@ static void set_upload(struct load_slot *s, enum object_kind kind)
     struct load_worker *w = s->worker;
     bool is_form = w->o->weed_writes;
 
-    s->parts[0] = bytes_str(w->part_head);
-    s->parts[2] = bytes_str(w->part_tail);
+    s->parts[0] = w->form.pieces[0];
+    s->parts[2] = w->form.pieces[2];
     s->object.req = (struct object_request){
         .kind = kind,
         .fid = s->op.fid,
         .query = bytes_str(w->upload_query),
-        .headers = bytes_str(w->upload_headers),
+        .headers = is_form ? w->form.headers : BYTES_LIT("Content-Type: application/octet-stream\r\n"),
         .body = is_form ? s->parts : s->parts + 1,
         .body_count = is_form ? 3 : 1,
         .form = is_form,
@@ -218,8 +154,7 @@ static void set_upload(struct load_slot *s, enum object_kind kind)
 static void begin_write(struct load_slot *s)
 {
     set_upload(s, OBJECT_WRITE);
-    if (!s->elsewhere)
-        take_spare_id(s);
+    s->object.req.ids = &s->worker->ids;
     if (s->query_n == 0 || s->query_size_bytes != s->op.size_bytes) {
         s->query_n = (size_t)snprintf(s->query, sizeof s->query, "%s&dataSize=%" PRIu64, s->worker->assign_query,
                                       s->op.size_bytes);
@@ -233,9 +168,7 @@ void load_slot_begin(struct load_slot *s)
 {
     const struct load_op *op = &s->op;
 
-    s->corrupt = s->elsewhere = false;
-    s->retries = 0;
-    s->give_up_ms = loop_now_ms(s->worker->client.loop) + s->worker->o->timeout_ms;
+    s->corrupt = false;
     switch (op->kind) {
     case LOAD_WRITE:
         begin_write(s);

@@ -324,21 +324,19 @@ static int make_clients(struct load_worker *w, uint32_t connections, char error[
     ho.max_waiting = w->slot_count * 2 + 16;
     ho.connect_timeout_ms = w->o->timeout_ms < CONNECT_TIMEOUT_MS ? w->o->timeout_ms : CONNECT_TIMEOUT_MS;
     ho.idle_timeout_ms = 15000;
-    w->client = (struct object_client){.loop = w->loop, .timeout_ms = w->o->timeout_ms};
+    w->client = (struct object_client){.loop = w->loop, .timeout_ms = w->o->timeout_ms, .reassigns = true};
     return object_client_open(&w->client, w->o->masters, w->o->use_public_url, &ho, error);
 }
 
 static int make_slots(struct load_worker *w, uint32_t first_slot, uint32_t slots)
 {
     w->slots = calloc(w->slot_count, sizeof *w->slots);
-    w->ids = calloc(w->slot_count, sizeof *w->ids);
-    if (w->slots == NULL || w->ids == NULL)
+    if (w->slots == NULL || id_pool_init(&w->ids, w->slot_count, w->o->assign_batch) != 0)
         return DFS_ENOMEM;
     for (uint32_t i = 0; i < w->slot_count; i++) {
         w->slots[i].worker = w;
         w->slots[i].number = first_slot + (i < slots ? i : i - slots + w->o->slots);
         w->slots[i].pause.fn = on_pause_over;
-        w->slots[i].again.fn = load_slot_again;
     }
     return 0;
 }
@@ -391,7 +389,7 @@ int load_worker_new(const struct load_options *o, uint32_t index, uint32_t first
     return 0;
 
 fail:
-    snprintf(error, LOAD_ERROR_MAX, "cannot make a worker: %s", dfs_err_text(rc));
+    snprintf(error, LOAD_ERROR_MAX, "cannot create a worker: %s", dfs_err_text(rc));
 fail_said:
     load_worker_free(w);
     return rc;
@@ -417,7 +415,7 @@ void load_worker_free(struct load_worker *w)
     for (uint32_t i = 0; w->slots != NULL && i < w->slot_count; i++)
         free(w->slots[i].body);
     free(w->slots);
-    free(w->ids);
+    id_pool_release(&w->ids);
     for (int k = 0; k < LOAD_KINDS; k++)
         latency_release(&w->latency[k]);
     free(w);

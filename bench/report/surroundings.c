@@ -206,18 +206,6 @@ static bool ask(struct sync_client *c, const struct addr *addr, const char *targ
     return false;
 }
 
-static json_t *ask_json(struct sync_client *c, const struct addr *addr, const char *target)
-{
-    struct sync_answer a;
-    json_t *root;
-
-    if (!ask(c, addr, target, &a))
-        return NULL;
-    root = json_loadb(a.body, a.body_n, 0, NULL);
-    sync_answer_release(&a);
-    return root;
-}
-
 static bool is_local(const struct addr *a)
 {
     return strncmp(a->host, "127.", 4) == 0 || strcmp(a->host, "::1") == 0 || strcmp(a->host, "localhost") == 0;
@@ -256,7 +244,7 @@ static int ask_master(struct bytes entry, void *arg)
     if (search->found || addr_parse(entry, &addr) != 0)
         return 0;
     addr.role = ADDR_OF_MASTER;
-    root = ask_json(search->client, &addr, "/dir/status");
+    root = sync_get_json(search->client, &addr, "/dir/status", NULL);
     json_array_foreach(json_object_get(json_object_get(root, "Topology"), "DataCenters"), i, center)
         json_array_foreach(json_object_get(center, "Racks"), j, rack)
             json_array_foreach(json_object_get(rack, "DataNodes"), k, node)
@@ -276,7 +264,7 @@ static void take_text(char out[SURROUNDINGS_TEXT_MAX], const json_t *value, cons
 
 static void ask_server(struct surroundings *s, struct sync_client *c, struct surroundings_server *v)
 {
-    json_t *root = ask_json(c, &v->addr, "/status");
+    json_t *root = sync_get_json(c, &v->addr, "/status", NULL);
 
     if (s->version[0] == '\0')
         take_text(s->version, json_object_get(root, "Version"), NULL);
@@ -416,7 +404,7 @@ void surroundings_end(struct surroundings *s)
     if (any_local(s))
         s->dirty_bytes = dirty_bytes();
     /* Any address will do: the client speaks to servers alone. */
-    if (s->server_count > 0 && sync_client_new("127.0.0.1:1", ASK_TIMEOUT_MS, false, &c, error) != 0)
+    if (s->server_count > 0 && sync_client_new(NULL, ASK_TIMEOUT_MS, false, &c, error) != 0)
         c = NULL;
     take_counters(s, c, &s->disk_read_bytes, &s->sent_bytes);
     sync_client_free(c);

@@ -158,13 +158,10 @@ static void on_changed(void *arg, enum grpc_status status, struct bytes message,
 /* A follower forwards the call to the leader. */
 static int change(struct command *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *answer)
 {
-    struct addr at = o->best->at, own;
+    struct addr at = survey_grpc_address(o->best);
     struct grpc_channel *ch = NULL;
     int rc;
 
-    /* Behind port mapping, the gRPC port from -master is right; otherwise the master's own is. */
-    if (addr_parse(bytes_str(survey_text(o->best->group, "Self")), &own) == 0 && own.port == at.port)
-        at.grpc_port = own.grpc_port;
     rc = grpc_channel_new(o->survey->loop, &at, NULL, NULL, &ch);
     if (rc == 0)
         rc = grpc_unary(ch, path, request, answer, CHANGE_TIMEOUT_MS, on_changed, o);

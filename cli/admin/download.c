@@ -1,8 +1,8 @@
-/* dfs download: each id into a file of the folder, under the name it was stored with, or its id; with -list under the
- * path that upload has printed.
+/* dfs download: saves each id as a file in the directory, under the name it was stored with or else its id; with -list, under the
+ * path that upload printed.
  *
- * The name comes from outside: only its last element counts, control bytes are replaced, and the file is made beside under a
- * name of ours and moved over when it is whole and right, so neither a path nor a link in the folder leads out of it. */
+ * The name is untrusted.  Only its last element is used, and control bytes are replaced.  The file is written under a temporary
+ * name and renamed when it is complete and verified, so neither a path nor a link can lead out of the directory. */
 #include <errno.h>
 #include <fcntl.h>
 #include <jansson.h>
@@ -37,25 +37,29 @@ struct download {
 struct fetch {
     struct object_op op;
     const char *path; /* from a list, or NULL */
-    int dir_fd;       /* of the folder that it goes into */
+    int dir_fd;       /* of the directory that it goes into */
     int fd;
     int write_errno;
-    uint64_t modified_s; /* 0: the server has not said */
+    uint64_t bytes;   /* of the whole file, once it is fetched */
+    bool may_join;    /* a file that consists of chunks is to be joined here */
+    struct chunk_reader chunks;
+    char *manifest;   /* its JSON */
+    uint64_t modified_s; /* 0: the server did not send it */
     char disposition[HEADER_MAX]; /* "" when absent or longer */
 };
 
-static void on_head(struct object_op *op, const struct http_head *head)
+static int on_head(struct object_op *op, const struct http_head *head)
 {
     struct fetch *f = CONTAINER_OF(op, struct fetch, op);
     struct bytes v = http_header_get(head, "Content-Disposition");
     snprintf(f->disposition, sizeof f->disposition, "%.*s", v.n < sizeof f->disposition ? (int)v.n : 0, v.p != NULL ? v.p : "");
     if (http_date_parse(http_header_get(head, "Last-Modified"), &f->modified_s) != 0)
         f->modified_s = 0;
+    return f->may_join && bytes_eq(http_header_get(head, "X-File-Store"), BYTES_LIT("chunked")) ? DFS_EUNSUPPORTED : 0;
 }
 
-static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
+static int write_at(struct fetch *f, uint64_t at, struct bytes in)
 {
-    struct fetch *f = CONTAINER_OF(op, struct fetch, op);
     while (in.n > 0) {
         ssize_t n = pwrite(f->fd, in.p, in.n, (off_t)at);
         if (n == -1 && errno == EINTR)
@@ -68,6 +72,71 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
         at += (uint64_t)n;
     }
     return 0;
+}
+
+static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
+{
+    return write_at(CONTAINER_OF(op, struct fetch, op), at, in);
+}
+
+static int on_chunk_bytes(struct chunk_reader *r, uint64_t at, struct bytes in)
+{
+    return write_at(CONTAINER_OF(r, struct fetch, chunks), at, in);
+}
+
+static int on_manifest_bytes(struct object_op *op, uint64_t at, struct bytes in)
+{
+    struct fetch *f = op->req.arg;
+
+    if (in.n > MANIFEST_JSON_MAX - at)
+        return DFS_ETOOBIG;
+    memcpy(f->manifest + at, in.p, in.n);
+    return 0;
+}
+
+/* Reads the manifest of the version whose headers f->op has seen. */
+static int read_manifest(struct download *d, struct fetch *f, struct manifest *out)
+{
+    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = f->op.fid, .query = BYTES_LIT(MANIFEST_RAW_QUERY), .arg = f,
+                                   .etag = bytes_str(f->op.etag), .allow_stale = f->op.is_stale, .take = on_manifest_bytes}};
+    int rc = (f->manifest = malloc(MANIFEST_JSON_MAX)) != NULL ? sync_object(d->client, &op) : DFS_ENOMEM;
+
+    if (rc == 0)
+        rc = manifest_parse(bytes_of(f->manifest, op.got_bytes), out);
+    free(f->manifest);
+    return rc;
+}
+
+static int join_chunks(struct download *d, struct fetch *f, const struct manifest *m, const char *text)
+{
+    f->bytes = m->size;
+    f->chunks = (struct chunk_reader){.list = m, .length = m->size, .take = on_chunk_bytes,
+                                      .each = {.verb = "fetch chunk", .allow_stale = d->allow_stale, .resume = f->op.req.resume}};
+    if (m->size > 0 && sync_read_chunks(d->client, &f->chunks) != 0)
+        return tool_complain("download", "cannot fetch %s: %s", text, f->chunks.op.error);
+    return 0;
+}
+
+/* A server that joins chunks sends no checksum, and its response cannot be resumed.  So the chunks are read from here, unless the
+ * manifest cannot be read. */
+static int fetch(struct download *d, struct fetch *f, const char *text)
+{
+    struct manifest m;
+
+    if (tool_parse_fid("download", text, &f->op.req.fid) != 0)
+        return 1;
+    f->may_join = true;
+    if (sync_object(d->client, &f->op) == DFS_EUNSUPPORTED) {
+        if (read_manifest(d, f, &m) == 0) {
+            int status = join_chunks(d, f, &m, text);
+            manifest_release(&m);
+            return status;
+        }
+        f->may_join = false;
+        sync_object(d->client, &f->op);
+    }
+    f->bytes = f->op.got_bytes;
+    return f->op.rc != 0 ? tool_object_failed("download", &f->op, text) : 0;
 }
 
 static bool is_written(const struct download *d, const char *name)
@@ -120,7 +189,7 @@ static bool has_same_bytes(const struct fetch *f, const char *name)
     return same;
 }
 
-/* Scripts expect the new file under its name, so the old one makes way.  0, or -1 with errno. */
+/* Scripts expect the new file under its name, so a different old one is renamed.  Returns 0, or -1 with errno. */
 static int keep_old(const struct fetch *f, const char *name)
 {
     char kept[NAME_BYTES_MAX + 1];
@@ -134,7 +203,7 @@ static int keep_old(const struct fetch *f, const char *name)
             continue;
         if (renameat(f->dir_fd, name, f->dir_fd, kept) != 0)
             return -1;
-        tool_complain("download", "another '%s' was there, and is kept as '%s'", f->path != NULL ? f->path : name, kept);
+        tool_complain("download", "a different '%s' already existed, and is kept as '%s'", f->path != NULL ? f->path : name, kept);
         return 0;
     }
     errno = EEXIST;
@@ -146,7 +215,7 @@ static int keep_old(const struct fetch *f, const char *name)
 static void restore_time(const struct download *d, const struct fetch *f, const char *path)
 {
     const json_t *listed = json_object_get(d->entry, "mtime"), *size = json_object_get(d->entry, "size");
-    bool is_listed = json_is_integer(listed) && (uint64_t)json_integer_value(size) == f->op.got_bytes;
+    bool is_listed = json_is_integer(listed) && (uint64_t)json_integer_value(size) == f->bytes;
     time_t modified_s = is_listed ? (time_t)json_integer_value(listed) : (time_t)f->modified_s;
     const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = modified_s}};
 
@@ -161,7 +230,7 @@ static int finish(struct download *d, struct fetch *f, const char *part)
 
     choose_name(d, f, chosen);
     const char *path = f->path != NULL ? f->path : chosen, *name = basename(path);
-    int failed = ftruncate(f->fd, (off_t)f->op.got_bytes); /* an earlier try may have brought more */
+    int failed = ftruncate(f->fd, (off_t)f->bytes); /* an earlier attempt may have written more */
     if (failed == 0)
         restore_time(d, f, path);
     if (failed == 0 && !d->overwrite)
@@ -173,6 +242,8 @@ static int finish(struct download *d, struct fetch *f, const char *part)
     if (f->op.is_stale)
         tool_complain("download", "'%s' is from a stale replica at %s:%u: the file may have been overwritten or deleted since",
                       path, f->op.addr->host, (unsigned)f->op.addr->port);
+    else if (f->chunks.is_stale)
+        tool_complain("download", "a chunk of '%s' is from a stale replica: it may have been overwritten or deleted since", path);
     printf("%s\n", path);
     return f->path != NULL ? 0 : keep_name(d, name);
 }
@@ -180,7 +251,7 @@ static int finish(struct download *d, struct fetch *f, const char *part)
 static int download_one(struct download *d, const char *text, int dir_fd, const char *path)
 {
     struct fetch f = {.op.req = {.kind = OBJECT_READ, .verb = "fetch", .allow_stale = d->allow_stale, .head = on_head,
-                                 .take = on_bytes},
+                                 .resume = OBJECT_RESUME_OR_RESTART, .take = on_bytes},
                       .path = path, .dir_fd = dir_fd};
     char part[64];
     int status;
@@ -188,10 +259,10 @@ static int download_one(struct download *d, const char *text, int dir_fd, const 
     snprintf(part, sizeof part, ".dfs-download-%016llx", (unsigned long long)rand_u64());
     f.fd = openat(dir_fd, part, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0666);
     if (f.fd == -1)
-        return tool_complain("download", "cannot write in folder '%s': %s", d->dir, strerror(errno));
-    status = tool_object("download", d->client, &f.op, text);
+        return tool_complain("download", "cannot write in directory '%s': %s", d->dir, strerror(errno));
+    status = fetch(d, &f, text);
     if (f.write_errno != 0)
-        tool_complain("download", "cannot write in folder '%s': %s", d->dir, strerror(f.write_errno));
+        tool_complain("download", "cannot write in directory '%s': %s", d->dir, strerror(f.write_errno));
     if (status == 0)
         status = finish(d, &f, part);
     if (f.fd != -1)
@@ -203,7 +274,7 @@ static int download_one(struct download *d, const char *text, int dir_fd, const 
 
 /* ---- a list ---- */
 
-/* Makes the folders of `rest`, which is an end of the path, and follows no link. */
+/* Creates the directories of `rest`, which is a suffix of the path, without following links. */
 static int download_below(struct download *d, const char *fid, int dir_fd, const char *path, const char *rest)
 {
     char name[NAME_BYTES_MAX + 1];
@@ -211,13 +282,13 @@ static int download_below(struct download *d, const char *fid, int dir_fd, const
 
     snprintf(name, sizeof name, "%.*s", (int)n, rest);
     if (n == 0 || n > NAME_BYTES_MAX || strcmp(name, "..") == 0 || strlen(path) >= PATH_MAX)
-        return tool_complain("download", "'%.200s' is no path inside the folder", path);
+        return tool_complain("download", "'%.200s' is not a path inside the directory", path);
     if (rest[n] == '\0')
         return download_one(d, fid, dir_fd, path);
     bool there = mkdirat(dir_fd, name, 0777) == 0 || errno == EEXIST;
     int fd = there ? openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
     if (fd == -1)
-        return tool_complain("download", "cannot make the folders of '%s': %s", path, strerror(errno));
+        return tool_complain("download", "cannot create the directories of '%s': %s", path, strerror(errno));
     int status = download_below(d, fid, fd, path, rest + n + 1);
     close(fd);
     return status;
@@ -259,7 +330,7 @@ static int download_list(struct download *d, const char *list)
             status |= download_entry(d, json_array_get(files, i));
         json_decref(files);
         if (!good)
-            status = tool_complain("download", "'%s' is not what `dfs upload` prints, or is cut off", list);
+            status = tool_complain("download", "'%s' is not what `dfs upload` prints, or is truncated", list);
     }
     if (ferror(in) != 0)
         status = tool_complain("download", "cannot read '%s'", list);
@@ -267,8 +338,8 @@ static int download_list(struct download *d, const char *list)
     return status;
 }
 
-/* Makes it if need be, and those above it.  -1 with errno. */
-static int open_folder(const char *dir)
+/* Creates the directory and its parents if needed, and opens it.  Returns -1 with errno. */
+static int open_directory(const char *dir)
 {
     char part[PATH_MAX];
 
@@ -290,9 +361,9 @@ int tool_download(const struct tool_options *o, int argc, char **argv)
 
     if (argc == 0 && o->list[0] == '\0')
         return tool_usage("download", "name the ids to fetch, or a -list");
-    d.dir_fd = open_folder(d.dir);
+    d.dir_fd = open_directory(d.dir);
     if (d.dir_fd == -1)
-        return tool_complain("download", "cannot use folder '%s': %s", d.dir, strerror(errno));
+        return tool_complain("download", "cannot use directory '%s': %s", d.dir, strerror(errno));
     d.done = calloc((size_t)argc + 1, sizeof *d.done);
     d.client = d.done != NULL ? tool_client("download", o) : NULL;
     if (d.client != NULL) {

@@ -51,7 +51,6 @@ static json_t *take_response(const char *tool, const char *server, int rc, struc
  * another cluster may listen.  The certificate there must name the master, not that address. */
 static bool find_admin_port(struct sync_client *c, const struct surveyed *m, const char *cluster_id, struct addr *out)
 {
-    struct sync_answer a;
     json_t *status;
     bool ours;
 
@@ -59,12 +58,9 @@ static bool find_admin_port(struct sync_client *c, const struct surveyed *m, con
         return false;
     snprintf(out->name, sizeof out->name, "%s", addr_name(&m->at));
     out->role = m->at.role;
-    if (sync_call(c, &(struct sync_request){.addr = out, .method = HTTP_GET, .target = "/cluster/status"}, &a) != 0)
-        return false;
-    status = json_loadb(a.body, a.body_n, 0, NULL);
+    status = sync_get_json(c, out, "/cluster/status", NULL);
     ours = cluster_id[0] != '\0' && strcmp(survey_text(status, "TopologyId"), cluster_id) == 0;
     json_decref(status);
-    sync_answer_release(&a);
     return ours;
 }
 

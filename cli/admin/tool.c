@@ -48,17 +48,18 @@ struct sync_client *tool_client(const char *tool, const struct tool_options *o)
     return c;
 }
 
-int tool_object(const char *tool, struct sync_client *c, struct object_op *op, const char *text)
+int tool_parse_fid(const char *tool, const char *text, struct fid *out)
 {
-    if (fid_parse_spelled(bytes_str(text), &op->req.fid) != 0)
-        return tool_complain(tool, "'%.100s' is no file id", text);
-    if (sync_object(c, op) == 0)
-        return 0;
+    return fid_parse_spelled(bytes_str(text), out) != 0 ? tool_complain(tool, "'%.100s' is not a file id", text) : 0;
+}
+
+int tool_object_failed(const char *tool, const struct object_op *op, const char *text)
+{
     if (op->rc == DFS_ENOTFOUND && op->status == 404) /* a GET has no body then, and a DELETE a size of 0 */
         return tool_complain(tool, "cannot %s %s at %s:%u: 404: no such file: deleted, expired, or a wrong id", op->req.verb, text,
                              op->addr->host, (unsigned)op->addr->port);
     if (op->rc == DFS_ESTALE)
-        return tool_complain(tool, "%s; no current replica responds (see `dfs status`); -allowStale saves these bytes anyway",
+        return tool_complain(tool, "%s; no up-to-date replica responds (see `dfs status`); -allowStale saves these bytes anyway",
                              op->error);
     return tool_complain(tool, "%s", op->error);
 }

@@ -17,7 +17,9 @@ const char *tool_last_complaint(void);
 /* A client of the masters, or a line and NULL. */
 struct sync_client *tool_client(const char *tool, const struct tool_options *o);
 
-/* Carries out op->req on the object that `text` names.  0, or 1 after a line. */
-int tool_object(const char *tool, struct sync_client *c, struct object_op *op, const char *text);
+/* Parses a file id from the command line.  Returns 0, or 1 after an error message. */
+int tool_parse_fid(const char *tool, const char *text, struct fid *out);
+/* Prints why the operation on the object that `text` names has failed.  Returns 1. */
+int tool_object_failed(const char *tool, const struct object_op *op, const char *text);
 
 #endif

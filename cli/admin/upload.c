@@ -13,10 +13,12 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/chunk_writer.h"
+#include "net/client/object_form.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
-#include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 
@@ -26,27 +28,34 @@
 #define NAME_BYTES_MAX 255u
 #define MODIFIED_S_MAX ((1ll << 40) - 1) /* what a needle can hold */
 #define FILE_BYTES_MAX (1ull << 31) /* without chunks */
+#define STREAM_BYTES (1u << 20)     /* of a file without chunks that are in memory */
+#define OVERLAP_CHUNK_MAX (64u << 20) /* up to this size, one chunk is read while another is written */
+#define DELETE_WINDOW 8u
 
 struct upload {
     const struct tool_options *o;
     struct sync_client *client;
     char assign_query[512];
-    char upload_query[128];
-    char boundary[RAND_TEXT_BYTES + 1];
-    char *buffer; /* of one piece */
-    size_t buffer_cap;
-    time_t modified_s; /* of the file that is being stored */
+    char upload_query[128]; /* with its question mark */
+    char *buffer;           /* STREAM_BYTES */
+
+    /* The file that is being stored. */
+    const char *path;
+    int fd;
+    uint64_t size;
+    time_t modified_s;
+    bool read_failed;       /* and that was reported */
+    uint64_t buffered_at;
+    size_t buffered_bytes;
+    struct chunk_writer chunks;
+    int chunks_rc;
+    struct delete_batch rollback;
 };
 
 /* Where one needle went. */
 struct stored {
     struct fid fid;
     const struct addr *addr;
-};
-
-struct chunk {
-    struct stored at;
-    uint64_t offset, bytes;
 };
 
 /* ---- texts ---- */
@@ -61,9 +70,9 @@ static void make_texts(struct upload *u)
     object_query_add(u->assign_query, sizeof u->assign_query, "dataCenter", o->data_center);
     object_query_add(u->assign_query, sizeof u->assign_query, "ttl", o->ttl);
     object_query_add(u->assign_query, sizeof u->assign_query, "disk", o->disk);
-    object_query_add(u->upload_query, sizeof u->upload_query, "ttl", o->ttl);
-    object_query_add(u->upload_query, sizeof u->upload_query, "fsync", o->fsync ? "true" : "");
-    rand_text(u->boundary);
+    object_query_add(u->upload_query + 1, sizeof u->upload_query - 1, "ttl", o->ttl);
+    object_query_add(u->upload_query + 1, sizeof u->upload_query - 1, "fsync", o->fsync ? "true" : "");
+    u->upload_query[0] = '?';
 }
 
 static struct bytes mime_of(const char *name)
@@ -72,26 +81,12 @@ static struct bytes mime_of(const char *name)
     return mime.p != NULL ? mime : BYTES_LIT("application/octet-stream");
 }
 
-/* A name between double quotes: these, and what would end the line, are escaped as browsers do. */
-static void quote_name(const char *name, char *out, size_t cap)
+static struct bytes query_or_none(const char *query)
 {
-    size_t n = 0;
-    for (; *name != '\0' && n + 4 < cap; name++) {
-        if (*name == '"' || *name == '\\') {
-            out[n++] = '\\';
-            out[n++] = *name;
-        } else if (ascii_is_control(*name)) {
-            n = (size_t)(ascii_put_percent(out + n, *name) - out);
-        } else {
-            out[n++] = *name;
-        }
-    }
-    out[n] = '\0';
+    return bytes_str(query[1] != '\0' ? query : "");
 }
 
 /* ---- one needle ---- */
-
-enum needle_role { WHOLE_FILE, CHUNK, MANIFEST };
 
 static bool has_ttl(const struct upload *u)
 {
@@ -116,140 +111,147 @@ static void add_file_time(const struct upload *u, char *query, size_t cap)
     object_query_add(query, cap, has_ttl(u) ? "mtime" : "ts", text);
 }
 
-static int store(struct upload *u, const char *name, struct bytes mime, struct bytes content, enum needle_role role,
-                 struct stored *out)
+/* Reads exactly n bytes of the file.  Returns 0, or DFS_EIO after an error message. */
+static int read_file(struct upload *u, uint64_t offset, char *out, size_t n)
 {
-    char query[sizeof u->upload_query + 48], headers[128], head[1280], tail[48], quoted[1024];
-
-    snprintf(query, sizeof query, "?%s", u->upload_query);
-    if (role != CHUNK)
-        add_file_time(u, query + 1, sizeof query - 1);
-    if (role == MANIFEST)
-        object_query_add(query + 1, sizeof query - 1, "cm", "true");
-    snprintf(headers, sizeof headers, "Content-Type: multipart/form-data; boundary=%s\r\n", u->boundary);
-    quote_name(name, quoted, sizeof quoted);
-    snprintf(head, sizeof head,
-             "--%s\r\nContent-Disposition: form-data; name=\"file\"; filename=\"%s\"\r\nContent-Type: %.*s\r\n\r\n",
-             u->boundary, quoted, (int)mime.n, mime.p);
-    snprintf(tail, sizeof tail, "\r\n--%s--\r\n", u->boundary);
-    struct bytes body[3] = {bytes_str(head), content, bytes_str(tail)};
-    struct object_op op = {.req = {
-        .kind = OBJECT_WRITE,
-        .verb = "store",
-        .assign_query = bytes_str(u->assign_query),
-        .query = bytes_str(query[1] != '\0' ? query : ""),
-        .headers = bytes_str(headers),
-        .body = body,
-        .body_count = 3,
-        .form = true,
-    }};
-    int rc = sync_object(u->client, &op);
-    out->fid = op.fid;
-    out->addr = op.addr;
-    return rc != 0 ? tool_complain(TOOL, "%s", op.error) : 0;
-}
-
-static void take_back(struct upload *u, const struct stored *s)
-{
-    struct object_op op = {.req = {.kind = OBJECT_DELETE, .fid = s->fid, .addr = s->addr}};
-    sync_object(u->client, &op);
-}
-
-/* ---- a file ---- */
-
-/* Exactly n bytes at offset into the buffer. */
-static int read_piece(struct upload *u, const char *path, int fd, uint64_t offset, size_t n)
-{
-    size_t got = 0;
-    if (n > u->buffer_cap) {
-        char *p = realloc(u->buffer, n);
-        if (p == NULL)
-            return tool_complain(TOOL, "cannot read '%s': %s", path, dfs_err_text(DFS_ENOMEM));
-        u->buffer = p;
-        u->buffer_cap = n;
-    }
-    while (got < n) {
-        ssize_t r = pread(fd, u->buffer + got, n - got, (off_t)(offset + got));
+    for (size_t got = 0; got < n;) {
+        ssize_t r = pread(u->fd, out + got, n - got, (off_t)(offset + got));
         if (r == -1 && errno == EINTR)
             continue;
-        if (r == -1)
-            return tool_complain(TOOL, "cannot read '%s': %s", path, strerror(errno));
-        if (r == 0)
-            return tool_complain(TOOL, "cannot read '%s': it became shorter meanwhile", path);
+        if (r <= 0) {
+            u->read_failed = true;
+            tool_complain(TOOL, "cannot read '%s': %s", u->path, r == 0 ? "it has become shorter meanwhile" : strerror(errno));
+            return DFS_EIO;
+        }
         got += (size_t)r;
     }
     return 0;
 }
 
-static int store_manifest(struct upload *u, const char *name, uint64_t size, const struct chunk *chunks, size_t count,
-                          struct stored *out)
+static int stream_file(struct object_op *op, uint64_t at, struct bytes *out)
 {
+    struct upload *u = op->req.arg;
+
+    if (at < u->buffered_at || at - u->buffered_at >= u->buffered_bytes) {
+        u->buffered_at = at;
+        u->buffered_bytes = u->size - at < STREAM_BYTES ? (size_t)(u->size - at) : STREAM_BYTES;
+        if (read_file(u, at, u->buffer, u->buffered_bytes) != 0)
+            return DFS_EIO;
+    }
+    *out = bytes_of(u->buffer + (at - u->buffered_at), u->buffered_bytes - (size_t)(at - u->buffered_at));
+    return 0;
+}
+
+/* Stores the manifest, or the file itself if manifest.p is NULL. */
+static int store(struct upload *u, struct bytes manifest, struct stored *out)
+{
+    const char *name = basename(u->path);
+    char query[sizeof u->upload_query + 48];
+    struct object_form form;
+
+    snprintf(query, sizeof query, "%s", u->upload_query);
+    add_file_time(u, query + 1, sizeof query - 1);
+    object_query_add(query + 1, sizeof query - 1, "cm", manifest.p != NULL ? "true" : "");
+    struct object_op op = {.req = {.kind = OBJECT_WRITE, .verb = "store", .assign_query = bytes_str(u->assign_query),
+                                   .query = query_or_none(query), .produce = stream_file, .arg = u}};
+    object_form_init(&form, name, manifest.p != NULL ? BYTES_LIT("application/json") : mime_of(name));
+    object_form_attach(&form, manifest.p != NULL ? manifest : (struct bytes){.n = (size_t)u->size}, &op.req);
+    u->buffered_bytes = 0;
+    int rc = sync_object(u->client, &op);
+    *out = (struct stored){op.fid, op.addr};
+    return rc == 0 ? 0 : u->read_failed ? 1 : tool_complain(TOOL, "%s", op.error);
+}
+
+/* ---- a file in chunks ---- */
+
+static void feed_chunks(struct chunk_writer *w)
+{
+    struct upload *u = CONTAINER_OF(w, struct upload, chunks);
+    char *room;
+
+    for (size_t n; w->list.size < u->size && (n = chunk_writer_room(w, &room)) > 0;) {
+        bool is_last = u->size - w->list.size <= n;
+
+        n = is_last ? (size_t)(u->size - w->list.size) : n;
+        if (read_file(u, w->list.size, room, n) != 0) {
+            chunk_writer_cancel(w);
+            return;
+        }
+        chunk_writer_commit(w, n);
+        if (is_last) {
+            chunk_writer_finish(w);
+            return;
+        }
+    }
+}
+
+static void on_chunks_stored(struct chunk_writer *w, int rc)
+{
+    struct upload *u = CONTAINER_OF(w, struct upload, chunks);
+
+    u->chunks_rc = rc;
+    if (loop_current() != NULL) /* not if the first read fails */
+        loop_stop(loop_current());
+}
+
+/* Includes chunks whose write has failed: they may have arrived nevertheless. */
+static bool prepare_rollback(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+{
+    const struct chunk_writer *w = &CONTAINER_OF(b, struct upload, rollback)->chunks;
+
+    (void)slot;
+    req->fid = w->list.chunks[index].fid;
+    req->addr = w->servers[index];
+    return req->addr != NULL;
+}
+
+static int store_manifest(struct upload *u, struct stored *out)
+{
+    const char *name = basename(u->path);
     struct jsonw w;
     struct bytes json;
-    struct bytes mime = mime_of(name);
-    char fid[FID_TEXT_MAX];
     int status;
 
     jsonw_init(&w, false);
-    jsonw_object(&w);
-    jsonw_put_str(&w, "name", name);
-    jsonw_put_string(&w, "mime", mime);
-    jsonw_put_u64(&w, "size", size);
-    jsonw_put_array(&w, "chunks");
-    for (size_t i = 0; i < count; i++) {
-        fid_format(&chunks[i].at.fid, fid);
-        jsonw_object(&w);
-        jsonw_put_str(&w, "fid", fid);
-        jsonw_put_u64(&w, "offset", chunks[i].offset);
-        jsonw_put_u64(&w, "size", chunks[i].bytes);
-        jsonw_object_end(&w);
-    }
-    jsonw_array_end(&w);
-    jsonw_object_end(&w);
+    manifest_format(&u->chunks.list, name, mime_of(name), &w);
     if (jsonw_done(&w, &json) != 0)
         status = tool_complain(TOOL, "cannot store '%s': %s", name, dfs_err_text(DFS_ENOMEM));
     else
-        status = store(u, name, BYTES_LIT("application/json"), json, MANIFEST, out);
+        status = store(u, json, out);
     jsonw_release(&w);
     return status;
 }
 
-static int store_chunks(struct upload *u, const char *path, int fd, uint64_t size, struct stored *out)
+static int store_chunks(struct upload *u, struct stored *out)
 {
-    size_t count = (size_t)((size + u->o->max_bytes - 1) / u->o->max_bytes), done = 0;
-    struct chunk *chunks = calloc(count, sizeof *chunks);
-    int status = 0;
+    const struct object_client *client = sync_client_objects(u->client);
+    struct chunk_writer *w = &u->chunks;
+    int status;
 
-    if (chunks == NULL)
-        return tool_complain(TOOL, "cannot store '%s': %s", path, dfs_err_text(DFS_ENOMEM));
-    for (; status == 0 && done < count; done += status == 0) {
-        struct chunk *c = &chunks[done];
-        char name[NAME_BYTES_MAX + 32];
-        c->offset = done * u->o->max_bytes;
-        c->bytes = size - c->offset < u->o->max_bytes ? size - c->offset : u->o->max_bytes;
-        snprintf(name, sizeof name, "%.255s-%zu", basename(path), done + 1);
-        status = read_piece(u, path, fd, c->offset, (size_t)c->bytes);
-        if (status == 0)
-            status = store(u, name, BYTES_LIT("application/octet-stream"), bytes_of(u->buffer, (size_t)c->bytes), CHUNK, &c->at);
-    }
-    if (status == 0)
-        status = store_manifest(u, basename(path), size, chunks, count, out);
-    /* The one that failed too: it may have arrived all the same. */
-    for (size_t i = 0; status != 0 && i < count && chunks[i].at.addr != NULL; i++)
-        take_back(u, &chunks[i].at);
-    free(chunks);
+    if ((u->size - 1) / u->o->max_bytes >= MANIFEST_CHUNKS_MAX)
+        return tool_complain(TOOL, "cannot store '%s' in more than %u chunks: raise -maxMB", u->path, MANIFEST_CHUNKS_MAX);
+    *w = (struct chunk_writer){
+        .chunk_bytes = (size_t)u->o->max_bytes,
+        .window = u->o->max_bytes <= OVERLAP_CHUNK_MAX ? 2 : 1,
+        .each = {.verb = "store", .assign_query = bytes_str(u->assign_query), .query = query_or_none(u->upload_query)},
+        .name = basename(u->path),
+        .ready = feed_chunks,
+        .done = on_chunks_stored,
+    };
+    if (chunk_writer_start(client, w) != 0)
+        return tool_complain(TOOL, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
+    feed_chunks(w);
+    if (!u->read_failed)
+        loop_run(client->loop);
+    status = u->chunks_rc == 0 ? store_manifest(u, out) : u->read_failed ? 1 : tool_complain(TOOL, "%s", w->error);
+    u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
+    if (status != 0)
+        sync_delete_batch(u->client, &u->rollback);
+    chunk_writer_release(w);
     return status;
 }
 
-static int store_whole(struct upload *u, const char *path, int fd, uint64_t size, struct stored *out)
-{
-    const char *name = basename(path);
-    if (size >= FILE_BYTES_MAX)
-        return tool_complain(TOOL, "cannot store '%s' in one piece: it is 2 GB or more; set -maxMB", path);
-    if (read_piece(u, path, fd, 0, (size_t)size) != 0)
-        return 1;
-    return store(u, name, mime_of(name), bytes_of(u->buffer, (size_t)size), WHOLE_FILE, out);
-}
+/* ---- a file ---- */
 
 static int store_file(struct upload *u, const char *path, uint64_t *size, struct stored *out)
 {
@@ -261,16 +263,21 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
     if (fd == -1)
         return tool_complain(TOOL, "cannot read '%s': %s", path, strerror(errno));
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        status = tool_complain(TOOL, "cannot read '%s': it is no regular file", path);
+        status = tool_complain(TOOL, "cannot read '%s': it is not a regular file", path);
     } else if (st.st_size == 0 && pread(fd, &byte, 1, 0) != 0) {
-        status = tool_complain(TOOL, "cannot tell the size of '%s', which has bytes but says 0: copy it first", path);
+        status = tool_complain(TOOL, "cannot store '%s', which is not empty but reports size 0: copy it first", path);
     } else {
-        *size = (uint64_t)st.st_size;
+        u->path = path;
+        u->fd = fd;
+        u->size = *size = (uint64_t)st.st_size;
         u->modified_s = st.st_mtime;
-        if (u->o->max_bytes > 0 && *size > u->o->max_bytes)
-            status = store_chunks(u, path, fd, *size, out);
+        u->read_failed = false;
+        if (u->o->max_bytes > 0 && u->size > u->o->max_bytes)
+            status = store_chunks(u, out);
+        else if (u->size >= FILE_BYTES_MAX)
+            status = tool_complain(TOOL, "cannot store '%s' in one piece: it is 2 GiB or larger; set -maxMB", path);
         else
-            status = store_whole(u, path, fd, *size, out);
+            status = store(u, BYTES_NONE, out);
     }
     close(fd);
     return status;
@@ -375,10 +382,10 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
     int status = 0, n;
 
     if (depth > DEPTH_MAX)
-        return tool_complain(TOOL, "folder '%s' is more than %d deep", dir, DEPTH_MAX);
+        return tool_complain(TOOL, "directory '%s' is nested more than %d levels deep", dir, DEPTH_MAX);
     n = scandir(dir, &entries, NULL, alphasort);
     if (n == -1)
-        return tool_complain(TOOL, "cannot read folder '%s': %s", dir, strerror(errno));
+        return tool_complain(TOOL, "cannot read directory '%s': %s", dir, strerror(errno));
     for (int i = 0; i < n && ferror(stdout) == 0; i++) {
         char path[PATH_BYTES_MAX];
         const char *name = entries[i]->d_name;
@@ -396,7 +403,8 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
         else if (S_ISREG(st.st_mode))
             status |= upload_found(u, path);
         else
-            tool_complain(TOOL, "'%s' is left out: it is %s", path, S_ISDIR(st.st_mode) ? "a link to a folder" : "no regular file");
+            tool_complain(TOOL, "'%s' is skipped: it is %s", path,
+                          S_ISDIR(st.st_mode) ? "a link to a directory" : "not a regular file");
     }
     for (int i = 0; i < n; i++)
         free(entries[i]);
@@ -411,10 +419,15 @@ int tool_upload(const struct tool_options *o, int argc, char **argv)
     int status = 0;
 
     if (argc == 0 && !folder)
-        return tool_usage(TOOL, "name files, or a folder with -dir");
+        return tool_usage(TOOL, "name files, or a directory with -dir");
     u.client = tool_client(TOOL, o);
     if (u.client == NULL)
         return 1;
+    u.buffer = malloc(STREAM_BYTES);
+    if (u.buffer == NULL) {
+        sync_client_free(u.client);
+        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+    }
     make_texts(&u);
     if (folder)
         status |= upload_folder(&u, o->dir, 0);

@@ -1,4 +1,4 @@
-/* See attics.h. */
+/* Finds the volume servers through a master, and calls the trash service of each. */
 #include "cli/undo/trash_client.h"
 
 #include <stdio.h>
@@ -7,37 +7,34 @@
 #include "needle/collection.h"
 #include "needle/err.h"
 #include "net/health/findings.h"
-#include "net/pb/master.pb-c.h"
 
-#define ANSWERED 1
-#define TOPOLOGY_BYTES_MAX (1u << 30)
-#define ANSWER_BYTES_MAX (8u << 20)
+#define RESPONSE_BYTES_MAX (8u << 20)
 #define FILES_IN_A_CALL 65536u
 #define WORK_MS (6u * 3600 * 1000) /* a purge waits for a vacuum */
 
 /* ---- calls ---- */
 
-static int call(struct trash_client *a, struct grpc_sync_call ask, int (*take)(void *arg, const ProtobufCMessage *answer),
+static int call(struct trash_client *a, struct grpc_sync_call request, int (*take)(void *arg, const ProtobufCMessage *response),
                 void *arg)
 {
     char url[ADDR_TEXT_MAX];
-    int rc = take != NULL ? grpc_caller_each(a->caller, &ask, take, arg) : grpc_caller_call(a->caller, &ask, NULL);
+    int rc = take != NULL ? grpc_caller_each(a->caller, &request, take, arg) : grpc_caller_call(a->caller, &request, NULL);
 
-    addr_format(ask.to, url);
+    addr_format(request.to, url);
     if (rc != 0)
-        (void)snprintf(a->why, sizeof a->why, "%s: %s", url, ask.why[0] != '\0' ? ask.why : dfs_err_text(rc));
+        (void)snprintf(a->why, sizeof a->why, "%s: %s", url, request.why[0] != '\0' ? request.why : dfs_err_text(rc));
     return rc;
 }
 
 int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
-               const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *answer), void *arg)
+               const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *response), void *arg)
 {
-    struct grpc_sync_call ask = {.to = &h->server->addr,
+    struct grpc_sync_call request = {.to = &h->server->addr,
                                  .path = path,
                                  .request = &q.base,
                                  .silence_ms = WORK_MS,
                                  .response_type = &dfs_pb__attic_answer__descriptor,
-                                 .message_max = ANSWER_BYTES_MAX};
+                                 .message_max = RESPONSE_BYTES_MAX};
     size_t count = rows != NULL ? rows->count : 0;
 
     q.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&dfs_pb__attic_request__descriptor);
@@ -47,14 +44,14 @@ int trash_call(struct trash_client *a, const struct holding *h, const char *path
         return DFS_ENOMEM;
     for (size_t i = 0; i < count; i++)
         file_version_encode(&rows->v[i], q.rows.data + i * VERSION_ENTRY_BYTES);
-    int rc = call(a, ask, take, arg);
+    int rc = call(a, request, take, arg);
     free(q.rows.data);
     return rc;
 }
 
-static int take_rows(void *list, const ProtobufCMessage *answer)
+static int take_rows(void *list, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)answer;
+    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)response;
 
     return file_version_each(bytes_of(m->data.data, m->data.len), version_list_add, list);
 }
@@ -62,12 +59,12 @@ static int take_rows(void *list, const ProtobufCMessage *answer)
 bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct version_list *keys,
                          struct version_list *all)
 {
-    const char *why = "no server that is up has a whole copy of it and knows of undo";
+    const char *why = "no online server has a complete replica of it and supports undo";
     int rc = DFS_ENOVOLUME;
 
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns != 0)
-            why = "its collection was dropped: name that with -collection";
+            why = "its collection was dropped: name the collection with -collection";
         if (!h->member)
             continue;
         h->versions.count = 0;
@@ -81,7 +78,7 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
     }
     version_list_sort(all);
     if (rc != 0)
-        TRASH_FAIL(a, "cannot look into volume %u: %s", volume.first->volume_id, why);
+        TRASH_FAIL(a, "cannot list the versions in volume %u: %s", volume.first->volume_id, why);
     return rc == 0;
 }
 
@@ -98,9 +95,9 @@ static int add_fids(struct fids *f, char *const *texts, size_t count)
     return 0;
 }
 
-static int take_chunks(void *fids, const ProtobufCMessage *answer)
+static int take_chunks(void *fids, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)answer;
+    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)response;
 
     return add_fids(fids, m->chunks, m->n_chunks);
 }
@@ -121,26 +118,12 @@ int trash_call_version(struct trash_client *a, struct holdings volume, const cha
     return rc;
 }
 
-static json_t *get_of_master(struct trash_client *a, const char *target)
-{
-    struct addr master = a->master;
-    struct sync_answer answer;
-
-    master.role = ADDR_OF_MASTER;
-    if (addr_look_up(&master) != 0 ||
-        sync_call(a->client, &(struct sync_request){.addr = &master, .method = HTTP_GET, .target = target}, &answer) != 0)
-        return NULL;
-    json_t *document = answer.status == 200 ? json_loadb(answer.body, answer.body_n, 0, NULL) : NULL;
-    sync_answer_release(&answer);
-    return document;
-}
-
 json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id)
 {
     char target[64];
 
     (void)snprintf(target, sizeof target, "/vol/sets?volumeId=%u", volume_id);
-    return get_of_master(a, target);
+    return sync_get_json(a->client, &a->master.addr, target, NULL);
 }
 
 /* ---- volumes ---- */
@@ -186,7 +169,7 @@ static int by_fid(const void *a, const void *b)
     return x->key != y->key ? (x->key < y->key ? -1 : 1) : (x->cookie > y->cookie) - (x->cookie < y->cookie);
 }
 
-/* fn gets holdings of its own: it may have been called for the chunks of a file in the same volume. */
+/* fn gets a private copy of the holdings, because the calls nest for the chunks of a file in the same volume. */
 static int visit(struct trash_client *a, struct holdings volume, const struct version_list *files,
                  void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files))
 {
@@ -219,10 +202,10 @@ void trash_each_volume_of(struct trash_client *a, struct fids files,
             if (rc == 0 && (i == 0 || by_fid(&files.v[i], &files.v[i - 1]) != 0))
                 rc = version_list_add(
                     &keys, &(struct file_version){.key = files.v[i].key, .cookie = files.v[i].cookie, .kind = VERSION_DEAD});
-        if (rc == 0 && keys.count > 0) /* no keys would mean all */
+        if (rc == 0 && keys.count > 0) /* an empty list would mean all keys */
             rc = visit(a, holdings_of(a, id), &keys, fn);
         if (rc != 0)
-            TRASH_FAIL(a, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no server that is up has it" : dfs_err_text(rc));
+            TRASH_FAIL(a, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no online server has it" : dfs_err_text(rc));
         free(keys.v);
     }
 }
@@ -235,9 +218,9 @@ struct fid_text trash_fid(struct holdings volume, const struct file_version *p)
     return words;
 }
 
-/* ---- finding them ---- */
+/* ---- finding the servers ---- */
 
-/* It is the last server's. */
+/* Adds a holding of the server that was added last. */
 static int add_holding(struct trash_client *a, const char *collection, struct holding h)
 {
     if (a->count == a->cap) {
@@ -254,9 +237,9 @@ static int add_holding(struct trash_client *a, const char *collection, struct ho
     return 0;
 }
 
-static int take_volume(void *a, const ProtobufCMessage *answer)
+static int take_volume(void *a, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticVolume *v = (const DfsPb__AtticVolume *)answer;
+    const DfsPb__AtticVolume *v = (const DfsPb__AtticVolume *)response;
 
     return add_holding(a, v->collection, (struct holding){.volume_id = v->id, .served = v->served, .member = v->member,
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
@@ -276,16 +259,17 @@ static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *nod
     return rc;
 }
 
-static void ask_server(struct trash_client *a, const MasterPb__DataNodeInfo *node)
+static int query_server(void *arg, const MasterPb__DataNodeInfo *node)
 {
+    struct trash_client *a = arg;
     DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
     struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
     if (s == NULL || addr_parse(bytes_str(url), &s->addr) != 0) {
-        TRASH_FAIL(a, "cannot ask the server '%.100s'", url);
+        TRASH_FAIL(a, "cannot query the server '%.100s'", url);
         free(s);
-        return;
+        return 0;
     }
     if (node->grpc_port != 0)
         s->addr.grpc_port = (uint16_t)node->grpc_port;
@@ -302,38 +286,11 @@ static void ask_server(struct trash_client *a, const MasterPb__DataNodeInfo *nod
     if (rc == DFS_EUNSUPPORTED)
         rc = take_legacy(a, node);
     if (rc != 0)
-        TRASH_FAIL(a, "cannot ask %s", a->why);
-}
-
-static int take_topology(void *a, const ProtobufCMessage *answer)
-{
-    const MasterPb__TopologyInfo *t = ((const MasterPb__VolumeListResponse *)answer)->topology_info;
-
-    for (size_t c = 0; t != NULL && c < t->n_data_center_infos; c++)
-        for (size_t r = 0; r < t->data_center_infos[c]->n_rack_infos; r++) {
-            const MasterPb__RackInfo *rack = t->data_center_infos[c]->rack_infos[r];
-
-            for (size_t n = 0; n < rack->n_data_node_infos; n++)
-                ask_server(a, rack->data_node_infos[n]);
-        }
+        TRASH_FAIL(a, "cannot query %s", a->why);
     return 0;
 }
 
-static int ask_master(struct bytes entry, void *arg)
-{
-    MasterPb__VolumeListRequest q = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
-    struct trash_client *a = arg;
-    struct grpc_sync_call ask = {.to = &a->master,
-                                 .path = "/master_pb.Seaweed/VolumeList",
-                                 .request = &q.base,
-                                 .response_type = &master_pb__volume_list_response__descriptor,
-                                 .silence_ms = a->o->timeout_ms,
-                                 .message_max = TOPOLOGY_BYTES_MAX};
-
-    return addr_parse(entry, &a->master) == 0 && (call(a, ask, take_topology, a) == 0 || a->servers != NULL) ? ANSWERED : 0;
-}
-
-static bool is_up(const struct trash_client *a, const char *url)
+static bool is_online(const struct trash_client *a, const char *url)
 {
     const struct trash_server *s = a->servers;
 
@@ -344,7 +301,7 @@ static bool is_up(const struct trash_client *a, const char *url)
 
 bool trash_server_is_retired(const struct trash_client *a, const json_t *set, const char *url)
 {
-    return !is_up(a, url) && json_is_true(json_object_get(json_object_get(set, "Drained"), url));
+    return !is_online(a, url) && json_is_true(json_object_get(json_object_get(set, "Drained"), url));
 }
 
 static void report_offline_servers(struct trash_client *a)
@@ -353,23 +310,24 @@ static void report_offline_servers(struct trash_client *a)
     const char *url;
 
     if (servers == NULL)
-        printf("The master does not say which servers are away: only those that are up are asked.\n");
+        printf("The master does not report which servers are offline, so only online servers are queried.\n");
     json_object_foreach(servers, url, drained) {
         if (trash_server_is_retired(a, set, url))
-            printf("%s was drained and is not up: its disks stay as they are.\n", url);
-        else if (!is_up(a, url))
-            TRASH_FAIL(a, "%s is away: run this again when it is back, or after `dfs volume drain` if it is gone for good", url);
+            printf("%s was drained and is offline: its disks are left unchanged.\n", url);
+        else if (!is_online(a, url))
+            TRASH_FAIL(a, "%s is offline: run this again when it is back, or after `dfs volume drain` if it is permanently lost",
+                       url);
     }
     json_decref(set);
 }
 
-/* A server that has started without its disk knows nothing of what is on it. */
+/* A server that has started without its disk does not know what is on it. */
 static void report_missing_directories(struct trash_client *a)
 {
-    json_t *health = get_of_master(a, "/cluster/health");
+    json_t *health = sync_get_json(a->client, &a->master.addr, "/cluster/health", NULL);
 
     if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_DIRECTORY_MISSING)) != NULL)
-        TRASH_FAIL(a, "a data folder is missing: run this again when `dfs status` no longer says so");
+        TRASH_FAIL(a, "a data directory is missing: run this again when `dfs status` no longer reports that");
     json_decref(health);
 }
 
@@ -383,7 +341,7 @@ static int by_volume(const void *a, const void *b)
 bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs_all)
 {
     if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
-        (void)snprintf(a->why, sizeof a->why, "'%.100s' is no file id", argv[a->named.count]);
+        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id", argv[a->named.count]);
         a->status = tool_usage(a->tool, a->why);
         return false;
     }
@@ -392,8 +350,9 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
     if (a->client == NULL)
         return false;
     if (a->named.v == NULL || grpc_caller_new(TLS_GRPC_CLIENT, &a->caller) != 0 ||
-        addr_list_each(bytes_str(a->o->server), ask_master, a) != ANSWERED) {
-        TRASH_FAIL(a, "no master lists the volume servers (%s): see -master and -security", a->why);
+        survey_find_master(a->o->server, a->o->status_timeout_ms, false, &a->master) != 0 ||
+        survey_each_server(&a->master, a->caller, a->o->timeout_ms, query_server, a) != 0) {
+        TRASH_FAIL(a, "no master lists the volume servers (%s): see -master and -security", a->master.why);
         return false;
     }
     if (a->count > 0)
@@ -403,7 +362,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         report_missing_directories(a);
     }
     if (a->servers == NULL)
-        TRASH_FAIL(a, "no volume server is up");
+        TRASH_FAIL(a, "no volume server is online");
     return a->servers != NULL;
 }
 
@@ -411,8 +370,8 @@ int trash_client_close(struct trash_client *a)
 {
     grpc_caller_stop(a->caller);
     grpc_caller_free(a->caller);
-    if (a->client != NULL)
-        sync_client_free(a->client);
+    sync_client_free(a->client);
+    json_decref(a->master.status);
     for (struct trash_server *s = a->servers, *next; s != NULL; s = next) {
         next = s->next;
         free(s);

@@ -15,7 +15,7 @@
 #include "master/lookup.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/http/http_retry.h"
+#include "net/client/delete_batch.h"
 
 #define ANSWER_BYTES_MAX 65536u
 #define UPLOAD_TIMEOUT_MS 120000u
@@ -26,12 +26,14 @@ struct submit {
     struct body body;
     uint64_t admitted_bytes;
     struct bytes *pieces;
-    char fid[FID_TEXT_MAX];
+    struct object_client client;
+    struct object_op op;
+    int assign_rc;
+    struct addr addr;
     char url[ADDR_TEXT_MAX], public_url[ADDR_TEXT_MAX];
-    char answer[ANSWER_BYTES_MAX + 1];
-    size_t answer_bytes;
-    uint64_t retry_after_ms;
-    bool elsewhere; /* a second id was tried */
+    char query[OBJECT_QUERY_MAX];
+    struct bytes response;
+    char response_text[ANSWER_BYTES_MAX];
 };
 
 /* ---- taking the body ---- */
@@ -46,7 +48,7 @@ static int admit(struct submit *s, uint64_t bytes)
         return DFS_ETOOBIG;
     }
     if (m->submit_bytes + more > limit) {
-        http_reply_error(s->req->http, 503, "other uploads of %" PRIu64 " bytes are under way", m->submit_bytes);
+        http_reply_error(s->req->http, 503, "other uploads of %" PRIu64 " bytes are in progress", m->submit_bytes);
         return DFS_EBUSY;
     }
     s->admitted_bytes += more;
@@ -125,38 +127,25 @@ void submit_close(struct master_req *q)
 
 /* ---- handing it on ---- */
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+/* The master assigns and looks up by itself, so its client has no masters. */
+static struct object_client client_of(const struct master_server *m)
 {
-    struct submit *s = arg;
-
-    (void)call;
-    s->retry_after_ms = http_retry_after_ms(head);
-}
-
-static int on_answer(void *arg, struct http_call *call, struct bytes in)
-{
-    struct submit *s = arg;
-    size_t room = ANSWER_BYTES_MAX - s->answer_bytes;
-
-    (void)call;
-    if (in.n > room)
-        return DFS_ETOOBIG;
-    memcpy(s->answer + s->answer_bytes, in.p, in.n);
-    s->answer_bytes += in.n;
-    return 0;
+    return (struct object_client){.loop = m->loop, .timeout_ms = UPLOAD_TIMEOUT_MS, .reassigns = true, .http = m->client};
 }
 
 static void reply_stored(struct submit *s, const json_t *answer)
 {
     const char *name = json_string_value(json_object_get(answer, "name"));
     const char *etag = json_string_value(json_object_get(answer, "eTag"));
+    char fid[FID_TEXT_MAX];
     struct jsonw w;
 
+    fid_format(&s->op.fid, fid);
     jsonw_init(&w, master_req_pretty(s->req));
     jsonw_object(&w);
-    jsonw_put_str(&w, "fid", s->fid);
+    jsonw_put_str(&w, "fid", fid);
     jsonw_put_str(&w, "fileName", name != NULL ? name : "");
-    jsonw_put_printf(&w, "fileUrl", "%s/%s", s->public_url, s->fid);
+    jsonw_put_printf(&w, "fileUrl", "%s/%s", s->public_url, fid);
     jsonw_put_i64(&w, "size", json_integer_value(json_object_get(answer, "size")));
     if (etag != NULL)
         jsonw_put_str(&w, "eTag", etag);
@@ -164,63 +153,42 @@ static void reply_stored(struct submit *s, const json_t *answer)
     master_reply_json(s->req, 201, &w);
 }
 
-static void assigned(struct master_req *q, int rc);
-
-/* A volume that refuses may have filled up or been marked since its id was given: once, another one is tried. */
-static bool go_elsewhere(struct submit *s, int rc, int status)
+static void on_stored(struct object_op *op, int rc)
 {
-    struct assign *a = &s->req->assign;
-
-    if (rc != 0 || s->elsewhere || !http_write_elsewhere(status, bytes_of(s->answer, s->answer_bytes)) ||
-        s->retry_after_ms > UPLOAD_TIMEOUT_MS)
-        return false;
-    s->elsewhere = true;
-    s->answer_bytes = 0;
-    a->rest_ms = http_elsewhere_after_ms(s->retry_after_ms);
-    rc = assign_start(a);
-    if (rc != DFS_EAGAIN)
-        assigned(s->req, rc);
-    return true;
-}
-
-static void on_stored(void *arg, struct http_call *call, int rc, int status)
-{
-    struct submit *s = arg;
+    struct submit *s = CONTAINER_OF(op, struct submit, op);
     struct master_req *q = s->req;
-    json_t *answer;
-    const char *why;
+    json_t *answer = json_loadb(s->response.p, s->response.n, 0, NULL);
+    const char *why = json_string_value(json_object_get(answer, "error"));
 
-    (void)call;
-    if (go_elsewhere(s, rc, status))
-        return;
-    answer = json_loadb(s->answer, s->answer_bytes, 0, NULL);
-    why = json_string_value(json_object_get(answer, "error"));
-    if (rc != 0)
+    if (s->assign_rc != 0)
+        master_reply_unassigned(q, s->assign_rc);
+    else if (op->addr == NULL)
+        http_reply_error(q->http, http_status_from_err(rc), "%s", dfs_err_text(rc));
+    else if (op->call_rc != 0)
         http_reply_error(q->http, 502, "cannot write to %s: %s", s->url, dfs_err_text(rc));
-    else if (status != 201)
-        http_reply_error(q->http, status >= 400 ? status : 500, "%s answered %d%s%s", s->url, status, why != NULL ? ": " : "",
-                         why != NULL ? why : "");
+    else if (op->status != 201)
+        http_reply_error(q->http, op->status >= 400 ? op->status : 500, "%s responded with %d%s%s", s->url, op->status,
+                         why != NULL ? ": " : "", why != NULL ? why : "");
     else
         reply_stored(s, answer);
     json_decref(answer);
     http_req_drop(q->http);
 }
 
-static const struct http_call_ops upload_ops = {.on_head = on_head, .on_body = on_answer, .on_done = on_stored};
-
 /* Parameters that the volume server understands, in its own spelling. */
-static void upload_target(const struct submit *s, char *out, size_t cap)
+static struct bytes upload_query(struct submit *s)
 {
     static const char *const passed[] = {"ttl", "ts", "cm", "fsync"};
-    size_t n = (size_t)snprintf(out, cap, "/%s", s->fid);
+    size_t n = 0;
 
     for (size_t i = 0; i < ARRAY_LEN(passed); i++) {
         struct bytes v = http_params_get(&s->req->params, passed[i]);
 
         /* No valid value needs escaping.  The volume server would refuse one that does, so it is left out. */
         if (v.n != 0 && v.n < 32 && name_is_safe(v))
-            n += (size_t)snprintf(out + n, cap - n, "%c%s=%.*s", strchr(out, '?') != NULL ? '&' : '?', passed[i], (int)v.n, v.p);
+            n += (size_t)snprintf(s->query + n, sizeof s->query - n, "%c%s=%.*s", n > 0 ? '&' : '?', passed[i], (int)v.n, v.p);
     }
+    return bytes_of(s->query, n);
 }
 
 /* So that a volume server with a white list knows us. */
@@ -250,100 +218,100 @@ static int upload_headers(const struct master_server *m, struct http_req *r, str
     return 0;
 }
 
-static int start_upload(struct submit *s)
+/* Points the write at the id and the server of an assign that has ended with rc. */
+static int use_assign(struct submit *s, int rc)
 {
-    struct master_req *q = s->req;
-    const struct data_node *n = q->assign.volume->replicas[q->assign.at].node;
-    struct http_call_request call = {.addr = &n->reach, .method = HTTP_POST, .deadline_ms = UPLOAD_TIMEOUT_MS,
-                                     .ops = &upload_ops, .arg = s};
-    char target[512];
-    int rc;
+    const struct assign *a = &s->req->assign;
 
-    if (!n->reachable)
-        return DFS_EUNAVAILABLE;
-    fid_format(&q->assign.fid, s->fid);
-    snprintf(s->url, sizeof s->url, "%s", n->url);
-    snprintf(s->public_url, sizeof s->public_url, "%s", n->public_url);
-    upload_target(s, target, sizeof target);
-    call.target = bytes_str(target);
-    rc = upload_headers(q->master, q->http, &call.headers);
+    s->assign_rc = rc;
+    s->op.addr = NULL;
     if (rc != 0)
         return rc;
-    call.body = q->body;
-    call.body_count = q->body_count;
-    return http_call_start(q->master->client, &call, NULL);
-}
-
-static void assigned(struct master_req *q, int rc)
-{
-    if (rc != 0) {
-        master_reply_unassigned(q, rc);
-        http_req_drop(q->http);
-        return;
-    }
-    rc = start_upload(q->submit);
-    if (rc != 0) {
-        http_reply_error(q->http, http_status_from_err(rc), "%s", dfs_err_text(rc));
-        http_req_drop(q->http);
-    }
+    const struct data_node *n = a->volume->replicas[a->at].node;
+    if (!n->reachable)
+        return DFS_EUNAVAILABLE;
+    snprintf(s->url, sizeof s->url, "%s", n->url);
+    snprintf(s->public_url, sizeof s->public_url, "%s", n->public_url);
+    s->addr = n->reach;
+    s->op.addr = &s->addr;
+    s->op.fid = a->fid;
+    return 0;
 }
 
 static void on_assigned(struct assign *a, int rc)
 {
-    struct master_req *q = CONTAINER_OF(a, struct master_req, assign);
+    struct submit *s = CONTAINER_OF(a, struct master_req, assign)->submit;
 
-    assigned(q, rc);
+    object_continue(&s->op, use_assign(s, rc));
+}
+
+static int locate(struct object_op *op)
+{
+    struct submit *s = CONTAINER_OF(op, struct submit, op);
+
+    s->req->assign.rest_ms = op->elsewhere_ms;
+    int rc = assign_start(&s->req->assign);
+    return rc == DFS_EAGAIN ? rc : use_assign(s, rc);
 }
 
 void submit_run(struct master_req *q)
 {
     struct bytes type = http_header_get(&q->http->head, "Content-Type");
+    struct submit *s = q->submit;
     int rc;
 
     if (type.n < 19 || strncasecmp(type.p, "multipart/form-data", 19) != 0) {
         http_reply_error(q->http, 400, "request Content-Type isn't multipart/form-data");
         return;
     }
-    if (q->submit == NULL || refuse_large_body_headers(q->http) || master_req_assign(q) != 0)
+    if (s == NULL || refuse_large_body_headers(q->http) || master_req_assign(q) != 0)
         return;
     q->assign.count = 1;
     q->assign.expected_bytes = q->submit->body.body_bytes;
     q->assign.done = on_assigned;
+    s->client = client_of(q->master);
+    s->response = bytes_of(s->response_text, 0);
+    s->op.req = (struct object_request){.kind = OBJECT_WRITE, .query = upload_query(s), .form = true, .body = q->body,
+                                        .body_count = q->body_count, .response = &s->response,
+                                        .response_cap = sizeof s->response_text, .locate = locate, .done = on_stored};
+    if (upload_headers(q->master, q->http, &s->op.req.headers) != 0) {
+        http_reply_error(q->http, 503, "out of memory");
+        return;
+    }
     http_req_hold(q->http);
-    rc = assign_start(&q->assign);
-    if (rc != DFS_EAGAIN)
-        assigned(q, rc);
+    rc = object_start(&s->client, &s->op);
+    if (rc != 0)
+        on_stored(&s->op, rc);
 }
 
 /* ---- /delete?fid=a&fid=b ---- */
 
 struct batch {
+    struct delete_batch deletes;
+    struct object_client client;
     struct master_req *req;
-    uint32_t count, next, pending;
+    char key[CLUSTER_KEY_LINE_MAX];
+    struct addr addrs[DELETE_PARALLEL];
     struct batch_item {
-        struct batch *batch;
         struct bytes fid;
         int status;
-        bool no_volume; /* not there, or not any more: that says nothing about the file */
         uint64_t size;
         const char *error;
-        char answer[256];
-        size_t answer_bytes;
     } items[];
 };
 
-static void delete_more(struct batch *b);
-
-static void end_batch(struct batch *b)
+static void end_batch(struct delete_batch *deletes, int rc)
 {
+    struct batch *b = CONTAINER_OF(deletes, struct batch, deletes);
     struct jsonw w;
 
+    (void)rc;
     jsonw_init(&w, master_req_pretty(b->req));
     jsonw_object(&w);
     jsonw_key(&w, "Errors");
     jsonw_null(&w);
     jsonw_put_array(&w, "Results");
-    for (uint32_t i = 0; i < b->count; i++) {
+    for (uint32_t i = 0; i < deletes->count; i++) {
         const struct batch_item *it = &b->items[i];
 
         jsonw_object(&w);
@@ -361,84 +329,44 @@ static void end_batch(struct batch *b)
     free(b);
 }
 
-static void on_delete_head(void *arg, struct http_call *call, const struct http_head *head)
+static bool on_deleted(struct delete_batch *deletes, uint32_t index, const struct object_op *op)
 {
-    struct batch_item *it = arg;
-
-    (void)call;
-    it->no_volume = head->status == 404 && bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("volume"));
-}
-
-static int on_delete_body(void *arg, struct http_call *call, struct bytes in)
-{
-    struct batch_item *it = arg;
-    size_t room = sizeof it->answer - 1 - it->answer_bytes, n = in.n < room ? in.n : room;
-
-    (void)call;
-    memcpy(it->answer + it->answer_bytes, in.p, n);
-    it->answer_bytes += n;
-    return 0;
-}
-
-static void on_delete_done(void *arg, struct http_call *call, int rc, int status)
-{
-    struct batch_item *it = arg;
-    json_t *answer = json_loadb(it->answer, it->answer_bytes, 0, NULL);
+    struct batch_item *it = &CONTAINER_OF(deletes, struct batch, deletes)->items[index];
+    json_t *answer = json_loadb(op->reason.text, op->reason.n, 0, NULL);
     json_int_t size = json_integer_value(json_object_get(answer, "size"));
 
-    (void)call;
     json_decref(answer);
-    it->status = rc != 0 ? 500 : it->no_volume ? 503 : status;
+    it->status = op->call_rc != 0 ? 500 : op->lacks_volume ? 503 : op->status; /* a missing volume says nothing about the file */
     it->size = size > 0 ? (uint64_t)size : 0;
-    it->error = rc != 0 ? dfs_err_text(rc) : it->no_volume ? "the volume server does not have the volume: try again" :
-                status >= 400 ? http_status_text(status) : NULL;
-    it->batch->pending--;
-    delete_more(it->batch);
+    it->error = op->call_rc != 0 ? dfs_err_text(op->call_rc) :
+                op->lacks_volume ? "the volume server does not have the volume: try again" :
+                op->status >= 400 ? http_status_text(op->status) : NULL;
+    return true;
 }
 
-static const struct http_call_ops delete_ops = {.on_head = on_delete_head, .on_body = on_delete_body, .on_done = on_delete_done};
-
-static void delete_one(struct batch *b, struct batch_item *it)
+static bool prepare_delete(struct delete_batch *deletes, uint32_t index, uint32_t slot, struct object_request *req)
 {
-    struct http_call_request call = {.method = HTTP_DELETE, .deadline_ms = UPLOAD_TIMEOUT_MS, .patient = true,
-                                     .ops = &delete_ops, .arg = it};
+    struct batch *b = CONTAINER_OF(deletes, struct batch, deletes);
+    struct batch_item *it = &b->items[index];
     struct topo_volume *v = NULL;
-    struct fid fid;
-    char target[FID_TEXT_MAX + 1], key[CLUSTER_KEY_LINE_MAX];
     uint32_t id;
     int rc;
 
-    it->batch = b;
-    if (fid_parse_spelled(it->fid, &fid) != 0) {
+    if (fid_parse_spelled(it->fid, &req->fid) != 0) {
         it->status = 400;
         it->error = "Wrong fid format.";
-        return;
-    }
-    rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &v);
-    if (rc != 0) {
+    } else if ((rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &v)) != 0) {
         it->status = rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
         it->error = rc == DFS_EAGAIN ? LOOKUP_STARTING : rc == DFS_EUNAVAILABLE ? LOOKUP_AWAY : "volume not found";
-        return;
-    }
-    target[0] = '/';
-    call.target = bytes_of(target, 1 + fid_format(&fid, target + 1));
-    call.headers = bytes_of(key, key_line(b->req->master, key));
-    call.addr = &v->replicas[0].node->reach;
-    if (v->replicas[0].node->reachable && http_call_start(b->req->master->client, &call, NULL) == 0) {
-        b->pending++;
-    } else {
+    } else if (!v->replicas[0].node->reachable) {
         it->status = 500;
         it->error = "cannot call the volume server";
+    } else {
+        b->addrs[slot] = v->replicas[0].node->reach;
+        req->addr = &b->addrs[slot];
+        req->headers = bytes_str(b->key);
     }
-}
-
-/* As many at once as may be; the last answer ends the batch. */
-static void delete_more(struct batch *b)
-{
-    while (b->next < b->count && b->pending < DELETE_PARALLEL)
-        delete_one(b, &b->items[b->next++]);
-    if (b->pending == 0)
-        end_batch(b);
+    return it->error == NULL;
 }
 
 void batch_delete(struct master_req *q)
@@ -451,9 +379,20 @@ void batch_delete(struct master_req *q)
         return;
     }
     b->req = q;
+    b->client = client_of(q->master);
+    b->deletes = (struct delete_batch){.window = DELETE_PARALLEL, .prepare = prepare_delete, .result = on_deleted,
+                                       .done = end_batch};
+    key_line(q->master, b->key);
     for (uint32_t i = 0; i < p->count; i++)
         if (bytes_eq(p->v[i].name, BYTES_LIT("fid")))
-            b->items[b->count++].fid = p->v[i].value;
+            b->items[b->deletes.count++].fid = p->v[i].value;
+    int rc = delete_batch_start(&b->client, &b->deletes);
+    if (rc == DFS_ENOMEM) {
+        http_reply_error(q->http, 503, "out of memory");
+        free(b);
+        return;
+    }
     http_req_hold(q->http);
-    delete_more(b);
+    if (rc == 0)
+        end_batch(&b->deletes, 0);
 }

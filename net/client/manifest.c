@@ -2,7 +2,6 @@
 #include "net/client/manifest.h"
 
 #include <jansson.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -121,9 +120,23 @@ void manifest_release(struct manifest *m)
     memset(m, 0, sizeof *m);
 }
 
-size_t manifest_chunk_target(const struct manifest_chunk *c, char out[MANIFEST_TARGET_MAX])
+void manifest_format(const struct manifest *m, const char *name, struct bytes mime, struct jsonw *w)
 {
     char fid[FID_TEXT_MAX];
-    fid_format(&c->fid, fid);
-    return (size_t)snprintf(out, MANIFEST_TARGET_MAX, "/%s?cm=false", fid);
+
+    jsonw_object(w);
+    jsonw_put_str(w, "name", name);
+    jsonw_put_string(w, "mime", mime);
+    jsonw_put_u64(w, "size", m->size);
+    jsonw_put_array(w, "chunks");
+    for (const struct manifest_chunk *c = m->chunks; c < m->chunks + m->count; c++) {
+        fid_format(&c->fid, fid);
+        jsonw_object(w);
+        jsonw_put_str(w, "fid", fid);
+        jsonw_put_u64(w, "offset", c->offset);
+        jsonw_put_u64(w, "size", c->bytes);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+    jsonw_object_end(w);
 }

@@ -7,6 +7,7 @@
 
 #include "needle/bytes.h"
 #include "needle/fid.h"
+#include "net/text/jsonw.h"
 
 /* A file of 256 GB in chunks of 4 MB; and its JSON, inflated. */
 #define MANIFEST_CHUNKS_MAX 65536u
@@ -32,8 +33,10 @@ int manifest_parse(struct bytes json, struct manifest *out);
 int manifest_parse_stored(struct bytes stored, bool compressed, struct manifest *out);
 void manifest_release(struct manifest *m);
 
-/* Where a chunk is asked for, or deleted, at a server that has it: as the bytes that are stored, also when they are a manifest. */
-#define MANIFEST_TARGET_MAX (FID_TEXT_MAX + 40u) /* with room for another parameter */
-size_t manifest_chunk_target(const struct manifest_chunk *c, char out[MANIFEST_TARGET_MAX]);
+/* Writes the JSON of a manifest with m's chunks into w, which is new. */
+void manifest_format(const struct manifest *m, const char *name, struct bytes mime, struct jsonw *w);
+
+/* The query that reads or deletes an object as it is stored, even if it is a manifest. */
+#define MANIFEST_RAW_QUERY "?cm=false"
 
 #endif

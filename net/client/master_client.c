@@ -1,4 +1,4 @@
-/* Questions and their tries; places and addresses that were seen. */
+/* Questions and their tries; places that were seen. */
 #include "net/client/master_client.h"
 
 #include <jansson.h>
@@ -7,19 +7,12 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/resolver.h"
 #include "net/http/http_retry.h"
 #include "net/sys/rand.h"
 
 #define PLACE_BUCKETS 1024u
-#define ADDRESS_BUCKETS 256u
 #define FORGET_MIN_MS 1000u
-
-struct address {
-    struct address *next;
-    struct addr addr;
-    size_t text_n;
-    char text[];
-};
 
 /* What is known of one volume, or being asked. */
 struct places {
@@ -30,7 +23,7 @@ struct places {
     const struct addr *addrs[MASTER_PLACES_MAX];
     uint64_t known_ms; /* when it was learnt; 0 = not known */
     bool asking;
-    struct master_lookup *waiters;
+    struct master_lookup *waiters, *finishing; /* finishing: their response is here, and they are called one by one */
     struct master_question question;
 };
 
@@ -41,70 +34,9 @@ struct master_client {
     uint32_t current;
     uint64_t awaited_until_ms;  /* masters that all fail are asked again until then */
     uint64_t hopeless_until_ms; /* an outage is not waited out until then */
-    uint32_t address_count;
-    const struct address *last_address;
-    struct address *addresses[ADDRESS_BUCKETS];
+    struct resolver *resolver;
     struct places *places[PLACE_BUCKETS];
 };
-
-/* ---- addresses ---- */
-
-static uint32_t text_hash(struct bytes text)
-{
-    uint32_t h = 2166136261u;
-    for (size_t i = 0; i < text.n; i++)
-        h = (h ^ (unsigned char)text.p[i]) * 16777619u;
-    return h;
-}
-
-static bool address_is(const struct address *a, struct bytes text)
-{
-    return a->text_n == text.n && memcmp(a->text, text.p, text.n) == 0;
-}
-
-static int address_add(struct master_client *m, struct bytes text, enum addr_role role, struct address **bucket,
-                       const struct address **out)
-{
-    if (m->address_count == MASTER_ADDRESSES_MAX)
-        return DFS_EBUSY;
-    struct address *a = malloc(sizeof *a + text.n);
-    if (a == NULL)
-        return DFS_ENOMEM;
-    int rc = addr_parse(text, &a->addr);
-    a->addr.role = role;
-    if (rc == 0)
-        rc = http_client_resolve(m->o.http, &a->addr);
-    if (rc != 0) {
-        free(a);
-        return rc;
-    }
-    a->text_n = text.n;
-    memcpy(a->text, text.p, text.n);
-    a->next = *bucket;
-    *bucket = a;
-    m->address_count++;
-    *out = a;
-    return 0;
-}
-
-/* "host:port" -> an address that the HTTP client knows. */
-static int address_get(struct master_client *m, struct bytes text, enum addr_role role, const struct addr **out)
-{
-    const struct address *a = m->last_address;
-    if (a == NULL || !address_is(a, text)) {
-        struct address **bucket = &m->addresses[text_hash(text) % ADDRESS_BUCKETS];
-        for (a = *bucket; a != NULL && !address_is(a, text); a = a->next)
-            ;
-        if (a == NULL) {
-            int rc = address_add(m, text, role, bucket, &a);
-            if (rc != 0)
-                return rc;
-        }
-        m->last_address = a;
-    }
-    *out = &a->addr;
-    return 0;
-}
 
 /* ---- questions ---- */
 
@@ -147,7 +79,7 @@ static bool wait_and_ask_again(struct master_question *q)
 {
     uint64_t ms = MASTER_WAIT_FIRST_MS;
     uint64_t now = loop_now_ms(q->client->o.loop);
-    if (q->waits == MASTER_RETRIES)
+    if (q->no_wait || q->waits == MASTER_RETRIES)
         return false;
     for (uint32_t i = 0; i < q->waits && ms < MASTER_WAIT_MAX_MS; i++)
         ms *= 2;
@@ -171,9 +103,27 @@ static void question_end(struct master_question *q, int rc, int status)
 static void on_again(void *arg)
 {
     struct master_question *q = arg;
-    int rc = question_send(q);
-    if (rc != 0)
-        question_end(q, rc, 0);
+    int status = q->resolving_status, rc = status != 0 ? 0 : question_send(q);
+
+    q->resolving_status = 0;
+    if (rc != 0 || status != 0)
+        question_end(q, rc, status);
+}
+
+/* The address of a volume server that a response names.  DFS_EAGAIN: call wait_for_names(). */
+static int server_address(struct master_question *q, const char *url, struct addr **out)
+{
+    struct master_client *m = q->client;
+    int rc = resolver_get(m->resolver, bytes_str(url), ADDR_OF_VOLUME_SERVER, q->started_ms, out);
+
+    return rc == DFS_EAGAIN && loop_now_ms(m->o.loop) >= q->give_up_ms ? DFS_ETIMEOUT : rc;
+}
+
+/* Has answered() called again with the same response. */
+static void wait_for_names(struct master_question *q, int status)
+{
+    q->resolving_status = status;
+    loop_timer_set(&q->again, RESOLVER_POLL_MS);
 }
 
 static uint32_t try_ms(const struct master_question *q)
@@ -212,6 +162,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct master_client *m = q->client;
     (void)call;
     q->call = NULL;
+    if (q->is_cancelled)
+        return;
     if (rc == 0)
         m->awaited_until_ms = loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS;
     if (rc == DFS_ECANCELLED || rc == DFS_ETOOBIG) {
@@ -246,6 +198,7 @@ static int question_send(struct master_question *q)
     };
     q->answer_n = 0;
     q->sends++;
+    resolver_touch(m->resolver, req.addr);
     return http_call_start(m->o.http, &req, &q->call);
 }
 
@@ -255,7 +208,10 @@ static int question_start(struct master_client *m, struct master_question *q)
     q->master = m->current;
     q->unanswered = q->silent = q->waits = q->sends = 0;
     q->retry_after_ms = 0;
-    q->give_up_ms = loop_now_ms(m->o.loop) + 3ull * m->o.timeout_ms;
+    q->resolving_status = 0;
+    q->is_cancelled = false;
+    q->started_ms = loop_now_ms(m->o.loop);
+    q->give_up_ms = q->started_ms + 3ull * m->o.timeout_ms;
     loop_timer_init(&q->again, m->o.loop, on_again, q);
     return question_send(q);
 }
@@ -269,7 +225,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
 
     a->resends = q->sends - 1;
     if (rc != 0) {
-        snprintf(a->reply.error, sizeof a->reply.error, "no answer from a master (%.150s): %s", m->o.masters, dfs_err_text(rc));
+        snprintf(a->reply.error, sizeof a->reply.error, "no response from a master (%.150s): %s", m->o.masters, dfs_err_text(rc));
         a->done(a, rc);
         return;
     }
@@ -280,7 +236,14 @@ static void on_assigned(struct master_question *q, int rc, int status)
         rc = DFS_EPROTO;
     if (rc == 0) {
         const char *url = m->o.use_public_url ? a->reply.public_url : a->reply.url;
-        rc = address_get(m, bytes_str(url), ADDR_OF_VOLUME_SERVER, &a->addr);
+        struct addr *addr = NULL;
+
+        rc = server_address(q, url, &addr);
+        if (rc == DFS_EAGAIN) {
+            wait_for_names(q, status);
+            return;
+        }
+        a->addr = addr;
         if (rc != 0)
             snprintf(a->reply.error, sizeof a->reply.error, "cannot use the server's address '%.100s': %s", url,
                      dfs_err_text(rc));
@@ -296,6 +259,7 @@ int master_assign_start(struct master_client *m, struct master_assign *a)
     q->answer = a->answer;
     q->answer_cap = sizeof a->answer;
     q->answered = on_assigned;
+    q->no_wait = false;
     if (a->query.n + 13 < sizeof q->target) {
         memcpy(q->target, "/dir/assign?", 12);
         if (a->query.n > 0)
@@ -306,6 +270,14 @@ int master_assign_start(struct master_client *m, struct master_assign *a)
     if (rc != 0)
         snprintf(a->reply.error, sizeof a->reply.error, "cannot ask the master: %s", dfs_err_text(rc));
     return rc;
+}
+
+void master_assign_cancel(struct master_assign *a)
+{
+    a->question.is_cancelled = true;
+    loop_timer_release(&a->question.again);
+    if (a->question.call != NULL)
+        http_call_cancel(a->question.call);
 }
 
 /* ---- lookup ---- */
@@ -323,12 +295,8 @@ static bool places_fresh(const struct master_client *m, const struct places *p)
     return p != NULL && p->known_ms != 0 && loop_now_ms(m->o.loop) - p->known_ms < MASTER_CACHE_MS;
 }
 
-uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
+static uint32_t shuffle_places(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
-    const struct places *p = places_find(m, volume_id);
-
-    if (!places_fresh(m, p))
-        return 0;
     memcpy(out, p->addrs, p->count * sizeof *out);
     for (uint32_t n = p->count; n > 1; n--) {
         uint32_t i = rand_below(n);
@@ -339,6 +307,13 @@ uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const
     return p->count;
 }
 
+uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
+{
+    const struct places *p = places_find(m, volume_id);
+
+    return places_fresh(m, p) ? shuffle_places(p, out) : 0;
+}
+
 void master_client_forget(struct master_client *m, uint32_t volume_id)
 {
     struct places *p = places_find(m, volume_id);
@@ -346,47 +321,62 @@ void master_client_forget(struct master_client *m, uint32_t volume_id)
         p->known_ms = 0;
 }
 
-static int take_places(struct places *p, struct bytes body, char error[ASSIGN_ERROR_MAX])
+/* DFS_EAGAIN: a name is being resolved. */
+static int take_places(struct places *p, struct bytes body, bool *is_unknown, char error[ASSIGN_ERROR_MAX])
 {
-    struct master_client *m = p->client;
     json_t *root = json_loadb(body.p, body.n, 0, NULL), *place;
+    bool is_resolving = false;
     const char *text;
     size_t i;
 
     p->count = 0;
+    p->known_ms = 0;
     json_array_foreach(json_object_get(root, "locations"), i, place) {
-        text = json_string_value(json_object_get(place, m->o.use_public_url ? "publicUrl" : "url"));
-        if (text != NULL && p->count < MASTER_PLACES_MAX &&
-            address_get(m, bytes_str(text), ADDR_OF_VOLUME_SERVER, &p->addrs[p->count]) == 0)
-            p->count++;
+        json_int_t grpc_port = json_integer_value(json_object_get(place, "grpcPort"));
+        struct addr *addr;
+
+        text = json_string_value(json_object_get(place, p->client->o.use_public_url ? "publicUrl" : "url"));
+        int rc = text != NULL && p->count < MASTER_PLACES_MAX ? server_address(&p->question, text, &addr) : DFS_EINVAL;
+        is_resolving |= rc == DFS_EAGAIN;
+        if (rc != 0)
+            continue;
+        if (grpc_port > 0 && grpc_port <= UINT16_MAX)
+            addr->grpc_port = (uint16_t)grpc_port;
+        p->addrs[p->count++] = addr;
     }
     if (p->count == 0) {
         text = json_string_value(json_object_get(root, "error"));
-        snprintf(error, ASSIGN_ERROR_MAX, "volume %u: %.200s", p->volume_id, text != NULL ? text : "the master names no place");
+        *is_unknown = text != NULL && strstr(text, "not found") != NULL;
+        snprintf(error, ASSIGN_ERROR_MAX, "volume %u: %.200s", p->volume_id,
+                 text != NULL ? text : "the master names no usable location");
     }
     json_decref(root);
-    return p->count > 0 ? 0 : DFS_ENOTFOUND;
+    return is_resolving ? DFS_EAGAIN : p->count > 0 ? 0 : DFS_ENOTFOUND;
 }
 
 static void on_looked_up(struct master_question *q, int rc, int status)
 {
     struct places *p = CONTAINER_OF(q, struct places, question);
-    struct master_lookup *waiters = p->waiters;
     char error[ASSIGN_ERROR_MAX] = "";
+    bool is_unknown = false;
 
-    (void)status;
-    if (rc != 0)
-        snprintf(error, sizeof error, "no answer from a master (%.150s): %s", p->client->o.masters, dfs_err_text(rc));
-    else
-        rc = take_places(p, bytes_of(q->answer, q->answer_n), error);
+    if (rc != 0) {
+        snprintf(error, sizeof error, "no response from a master (%.150s): %s", p->client->o.masters, dfs_err_text(rc));
+    } else if ((rc = take_places(p, bytes_of(q->answer, q->answer_n), &is_unknown, error)) == DFS_EAGAIN) {
+        wait_for_names(q, status);
+        return;
+    }
     free(q->answer);
     q->answer = NULL;
     p->asking = false;
+    p->finishing = p->waiters;
     p->waiters = NULL;
     p->known_ms = rc == 0 ? loop_now_ms(p->client->o.loop) : 0;
-    while (waiters != NULL) {
-        struct master_lookup *l = waiters;
-        waiters = l->next;
+    while (p->finishing != NULL) {
+        struct master_lookup *l = p->finishing;
+        p->finishing = l->next;
+        l->count = rc == 0 ? shuffle_places(p, l->places) : 0;
+        l->is_unknown = is_unknown;
         if (rc != 0)
             memcpy(l->error, error, sizeof error);
         l->done(l, rc);
@@ -429,8 +419,10 @@ int master_lookup_start(struct master_client *m, struct master_lookup *l)
         p->next = m->places[l->volume_id % PLACE_BUCKETS];
         m->places[l->volume_id % PLACE_BUCKETS] = p;
     }
-    if (!p->asking)
+    if (!p->asking) {
+        p->question.no_wait = l->no_wait;
         rc = places_ask(p);
+    }
     if (rc != 0) {
         snprintf(l->error, sizeof l->error, "cannot ask the master: %s", dfs_err_text(rc));
         return rc;
@@ -438,6 +430,22 @@ int master_lookup_start(struct master_client *m, struct master_lookup *l)
     l->next = p->waiters;
     p->waiters = l;
     return 0;
+}
+
+static void unlink_lookup(struct master_lookup **list, const struct master_lookup *l)
+{
+    while (*list != NULL && *list != l)
+        list = &(*list)->next;
+    if (*list != NULL)
+        *list = l->next;
+}
+
+void master_lookup_cancel(struct master_client *m, struct master_lookup *l)
+{
+    struct places *p = places_find(m, l->volume_id);
+
+    unlink_lookup(&p->waiters, l);
+    unlink_lookup(&p->finishing, l);
 }
 
 /* ---- the client ---- */
@@ -466,9 +474,10 @@ static int add_master(struct bytes entry, void *arg)
 {
     struct master_parse *p = arg;
     struct master_client *m = p->client;
-    int rc = m->master_count < MASTERS_MAX ? address_get(m, entry, ADDR_OF_MASTER, &m->masters[m->master_count]) : DFS_ETOOBIG;
+    struct addr *addr;
+    int rc = m->master_count < MASTERS_MAX ? resolver_get(m->resolver, entry, ADDR_OF_MASTER, RESOLVER_BLOCK, &addr) : DFS_ETOOBIG;
     if (rc == 0)
-        m->master_count++;
+        m->masters[m->master_count++] = addr;
     else
         p->bad = entry;
     return rc;
@@ -486,7 +495,9 @@ int master_client_new(const struct master_client_options *o, struct master_clien
     }
     m->o = *o;
     parse.client = m;
-    rc = addr_list_each(bytes_str(o->masters), add_master, &parse);
+    rc = resolver_new(o->loop, o->http, &m->resolver);
+    if (rc == 0)
+        rc = addr_list_each(bytes_str(o->masters), add_master, &parse);
     if (rc == 0 && m->master_count == 0)
         rc = DFS_EINVAL;
     if (rc == 0) {
@@ -506,16 +517,11 @@ void master_client_free(struct master_client *m)
         while (m->places[i] != NULL) {
             struct places *p = m->places[i];
             m->places[i] = p->next;
+            loop_timer_release(&p->question.again);
             free(p->question.answer);
             free(p);
         }
     }
-    for (uint32_t i = 0; i < ADDRESS_BUCKETS; i++) {
-        while (m->addresses[i] != NULL) {
-            struct address *a = m->addresses[i];
-            m->addresses[i] = a->next;
-            free(a);
-        }
-    }
+    resolver_free(m->resolver);
     free(m);
 }

@@ -2,7 +2,7 @@
  *
  * One per loop, on that loop's thread, over the loop's HTTP client.  A master that does not answer costs one try, then the
  * next of the list is asked; 503 and 429 (a leader that warms up, volumes that grow) are waited out, a bounded number of
- * times.  A refusal is final and its text is kept.  Names of hosts are resolved once, when first seen, and that blocks.
+ * times.  A refusal is final and its text is kept.  The names of volume servers are resolved off the loop (resolver.h).
  *
  * Several masters are taken for a store that is meant to outlive a machine.  One that is silent is left after a moment, and
  * when all fail that have just answered, they are waited for. */
@@ -28,7 +28,6 @@
 #define MASTER_LOOKUP_MAX 65536u   /* of a lookup */
 #define MASTER_PLACES_MAX 16u      /* of one volume; more are not remembered */
 #define MASTER_CACHE_MS 600000u
-#define MASTER_ADDRESSES_MAX 65536u
 /* The next of several masters is asked after this part of timeout_ms, and no sooner than MASTER_SILENT_MS.  The time doubles with
  * each round, for an answer may rightly take long. */
 #define MASTER_SILENT_PARTS 60u
@@ -44,9 +43,9 @@ struct master_client_options {
     bool use_public_url;
 };
 
-/* Parses and resolves the masters.  DFS_EINVAL, DFS_ENOTFOUND, DFS_ENOMEM with one line in error. */
+/* Parses and resolves the masters, which blocks.  DFS_EINVAL, DFS_ENOTFOUND, DFS_ENOMEM with one line in error. */
 int master_client_new(const struct master_client_options *o, struct master_client **out, char error[ASSIGN_ERROR_MAX]);
-/* Nothing may be under way. */
+/* After the HTTP client is freed.  Every assign and lookup must have ended or been cancelled. */
 void master_client_free(struct master_client *m);
 
 /* Whether there are several masters. */
@@ -67,7 +66,9 @@ struct master_question {
     uint32_t unanswered;  /* masters that failed since one answered */
     uint32_t silent;      /* tries that were cut short */
     uint32_t waits;
-    uint64_t give_up_ms;
+    uint64_t started_ms, give_up_ms;
+    int resolving_status; /* of a response that waits for a name to be resolved; else 0 */
+    bool no_wait, is_cancelled;
     uint64_t retry_after_ms;
     char *answer;
     size_t answer_n, answer_cap;
@@ -91,10 +92,17 @@ struct master_assign {
 /* done is called once, never inside: 0, or a code with the reason in reply.error (DFS_ENOSPC: the master refused;
  * DFS_EUNAVAILABLE, DFS_ETIMEOUT, ...).  Negative: not started, reply.error says why. */
 int master_assign_start(struct master_client *m, struct master_assign *a);
+/* Ends an assign that is under way, without calling done. */
+void master_assign_cancel(struct master_assign *a);
 
 struct master_lookup {
     uint32_t volume_id;
     void (*done)(struct master_lookup *l, int rc);
+    bool no_wait;    /* a master that says "later" is not waited for */
+    /* for done */
+    const struct addr *places[MASTER_PLACES_MAX]; /* in random order; valid as long as the client */
+    uint32_t count;
+    bool is_unknown; /* with DFS_ENOTFOUND: the master denies that the volume exists; else its servers may only be offline */
     char error[ASSIGN_ERROR_MAX];
     struct master_lookup *next; /* private */
 };
@@ -104,6 +112,8 @@ uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const
 /* done is called once, never inside: 0 (the places are known then), DFS_ENOTFOUND (nobody has the volume), or as above.  Negative:
  * not started. */
 int master_lookup_start(struct master_client *m, struct master_lookup *l);
+/* Ends a lookup that is under way, without calling done.  The response still fills the cache. */
+void master_lookup_cancel(struct master_client *m, struct master_lookup *l);
 /* What was known is doubtful: ask again next time.  At most once a second for each volume. */
 void master_client_forget(struct master_client *m, uint32_t volume_id);
 

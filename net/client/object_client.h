@@ -1,38 +1,31 @@
-/* Objects of a store: upload, overwrite, read and delete them, with the retries that this takes.  Start here when a program is to
- * use a store.
+/* The cluster client: writes, reads and deletes objects, with failover and retries.  Start here when a program is to use a cluster.
  *
- * A client belongs to a loop and its thread:
+ * A client belongs to one loop.  Every function here is called on that loop's thread, and every callback runs there.
  *
  *   client = (struct object_client){.loop = loop, .timeout_ms = 10000, .retries = 1};
  *   object_client_open(&client, "10.0.0.1:9333,10.0.0.2:9333", false, NULL, error);
  *
- * An operation is a struct as well, zeroed at first and then used for one after the other:
+ * The caller owns each operation, zeroes it once, and may reuse it:
  *
  *   op->req = (struct object_request){.kind = OBJECT_WRITE, .body = &content, .body_count = 1, .done = on_written};
- *   object_start(&client, op);      on_written(op, 0): it is stored, under op->fid
+ *   object_start(&client, op);      on_written(op, 0): the object is stored under op->fid
  *   op->req = (struct object_request){.kind = OBJECT_READ, .fid = op->fid, .take = on_bytes, .done = on_read};
  *   object_start(&client, op);      on_bytes(op, 0, ...) for each piece, then on_read(op, 0)
- *   op->req = (struct object_request){.kind = OBJECT_DELETE, .fid = op->fid, .done = on_deleted};
- *   object_start(&client, op);      on_deleted(op, 0)
  *
- *   object_client_close(&client);
+ * A program that may block needs no loop: see sync_client.h.
  *
- * Whoever may wait needs no loop: sync_object() of sync_client.h takes the same struct.
+ * A write succeeds when a server responds with 2xx.  A read succeeds when all bytes have arrived and match the announced checksum.
  *
- * A write is done when a server has answered it with 2xx; a read when all bytes came that were promised, with the checksum that was
- * promised for them.
- *
- * What is tried again:
- * - A write that is refused (5xx, 429) or gets no answer goes to another volume, under another id; one for which the master has no
- *   volume asks for an id again.  When only the answer was lost, the content stays under the id that was given up, and nothing
- *   refers to it.
- * - The others ask each place of the volume, in an order by chance; the last one again when it says so (Retry-After).  When none
- *   of them did it, the masters are asked where the volume is, unless they were just now, and all is tried again.
- * - A response that is marked as stale is not the object.  The other replicas are asked, whatever `retries` says; if none has a
- *   current one, the read fails, unless the request has `allow_stale`.
- * - With several masters, what looks like the loss of a server (no response, a missing or stale replica) is tried at the other
- *   replicas and then again for up to MASTER_OUTAGE_MS, whatever `retries` says.
- * - What is wrong with the request itself is final: other 4xx, and a checksum that did not match what was sent. */
+ * Retries:
+ * - A write that is rejected (5xx, 429) or gets no response goes to another volume, under a new id.  If the master has no writable
+ *   volume, the assign is repeated.  If only the response was lost, the content stays under the abandoned id, unreferenced.
+ * - Other operations try each replica in random order, and wait for a Retry-After of the last one.  If all fail, the volume is
+ *   looked up again, unless that has just been done, and the next round begins.
+ * - A response that is marked as stale is not accepted.  The other replicas are tried, whatever `retries` says; if none is up to
+ *   date, the read fails unless the request has `allow_stale`.
+ * - With several masters, a failure that looks like the loss of a server (no response, a missing or stale replica) is retried for
+ *   up to MASTER_OUTAGE_MS, whatever `retries` says.
+ * - An error in the request itself is final: any other 4xx, or a checksum that does not match what was sent. */
 #ifndef DFS_NET_CLIENT_OBJECT_CLIENT_H
 #define DFS_NET_CLIENT_OBJECT_CLIENT_H
 
@@ -44,129 +37,185 @@
 #include "needle/fid.h"
 #include "net/addr.h"
 #include "net/client/call_reason.h"
+#include "net/client/id_pool.h"
 #include "net/client/master_client.h"
 #include "net/http/http_client.h"
 #include "net/sys/loop.h"
 
 #define OBJECT_ERROR_MAX 640u
-#define OBJECT_QUERY_MAX 96u
+#define OBJECT_QUERY_MAX 192u
+#define OBJECT_ETAG_MAX 48u
+#define OBJECT_SIZE_UNKNOWN UINT64_MAX
 #define OBJECT_PAUSE_FIRST_MS 100u /* before a retry; doubled each time */
 #define OBJECT_PAUSE_MAX_MS 2000u
 #define OBJECT_OUTAGE_PAUSE_MS 200u
 
-/* Nothing in it changes.  It outlives its operations. */
+/* It must outlive its operations. */
 struct object_client {
     struct loop *loop;
-    uint32_t timeout_ms; /* of one request to a server */
-    /* How many more ids a write may have, and how many more times all places of an object are asked.  0: one server is asked, once,
-     * as suits a measurement; but where it says Retry-After, all except a write wait for it. */
+    uint32_t timeout_ms; /* of one request to a server; for a read it starts again after each pause */
+    /* The number of further ids for a write, and of further rounds over all replicas.  With 0, which suits a benchmark, one server
+     * is asked once; operations other than writes still wait for a Retry-After. */
     uint32_t retries;
-    /* Made by object_client_open(). */
+    bool reassigns; /* with retries 0: a write that a server rejects still gets a second id */
+    /* Set by object_client_open().  A server that knows the topology instead sets `http` to a client of its own, leaves `masters`
+     * NULL, and gives every request a `locate` hook, or an `addr` and no retries. */
     struct http_client *http;
     struct master_client *masters;
 };
 
-/* masters: comma list of host:port, borrowed until the end.  connections: NULL for what http_client_options_init() says; its loop
- * is set here.  Names are looked up, which blocks.  0, or a code with one line in error and nothing to close. */
+/* masters: a comma-separated list of host:port, borrowed until the client is closed; NULL for none.  connections: NULL for the
+ * defaults of http_client_options_init(); its loop is set here.  Blocks while it resolves the masters' names; all later name
+ * resolution is done off the loop.  Returns 0, or a code with one line in `error` and nothing to close. */
 int object_client_open(struct object_client *c, const char *masters, bool use_public_url,
                        const struct http_client_options *connections, char error[OBJECT_ERROR_MAX]);
-/* On the loop's thread or after it has ended; no operation may be under way.  Nothing happens to a client that was not opened. */
+/* Also allowed after the loop has ended, and for a client that was never opened.  Cancel all operations first. */
 void object_client_close(struct object_client *c);
 
 enum object_kind {
     OBJECT_WRITE,     /* under a new id */
-    OBJECT_OVERWRITE, /* under an id that is known */
+    OBJECT_OVERWRITE, /* under a given id, and never under another */
     OBJECT_READ,
     OBJECT_DELETE,
+    OBJECT_HEAD,      /* a read of size, ETag and headers only */
+};
+
+/* What a read does when a response breaks off. */
+enum object_resume {
+    OBJECT_RESTART,           /* it starts again at its first byte */
+    OBJECT_RESUME_OR_RESTART, /* it asks for the rest, and starts again if the object has changed */
+    OBJECT_RESUME_ONLY,       /* take() sees no byte twice; the read fails if no replica has the same version */
 };
 
 struct object_op;
 
-/* What is to be done.  What it points to stays until done(). */
+/* Everything that a request points to is borrowed until done() is called.  All callbacks but done() are optional. */
 struct object_request {
     enum object_kind kind;
     struct fid fid;           /* of all but a write */
-    /* Who is asked first, when the caller knows; else NULL.  With a write, `fid` is then an id that an earlier one brought. */
-    const struct addr *addr;
-    const char *verb;         /* for error lines, "store": "cannot store 3,01..."; NULL: by its kind */
-    /* Once, last, never inside object_start(): op->rc is 0, or why not.  May start *op again, or free it. */
-    void (*done)(struct object_op *op, int rc);
-    /* Whether nobody wants to wait for the end of an outage any more.  May be NULL. */
-    bool (*is_stopped)(void);
-
-    /* Of a write. */
-    struct bytes assign_query; /* what the masters are to know: "collection=x&ttl=3d" */
-
-    /* Of a write or overwrite. */
+    const struct addr *addr;  /* the server to try first, or NULL.  For a write, `fid` is then an id that is already assigned */
     struct bytes query;       /* with its question mark: "?fsync=true"; at most OBJECT_QUERY_MAX bytes */
-    struct bytes headers;     /* "Content-Type: text/plain\r\n" */
-    const struct bytes *body; /* pieces */
-    uint32_t body_count;
-    bool form;                /* the body is multipart/form-data */
-    /* Where the content depends on the id: sets op->req.body, for op->fid, before each try.  Negative: the operation ends with
-     * that.  May be NULL. */
-    int (*fill)(struct object_op *op);
+    struct bytes headers;     /* "Content-Type: text/plain\r\n"; not for reads */
+    bool once;                /* a volume server gets one request at most; after a failure its outcome is unknown */
+    const char *verb;         /* for error messages: "store" gives "cannot store 3,01..."; NULL: derived from the kind */
+    void *arg;                /* the caller's */
+    /* Called exactly once, last, and never inside object_start().  May free or restart *op. */
+    void (*done)(struct object_op *op, int rc);
+    /* Polled while the operation waits.  True ends the current pause; with for_outage it also ends the wait for the outage.
+     * for_outage is false for the pause of a rejected write. */
+    bool (*stop_waiting)(struct object_op *op, bool for_outage);
 
-    /* Of a read. */
-    uint64_t offset, length;  /* a range within the object; length 0: all of it */
-    bool unchecked;           /* no checksum: the caller knows the content */
-    bool allow_stale;         /* if no replica has a current response, accept a stale one and set op->is_stale */
-    /* The head of an answer that has the object, once in each try.  May be NULL. */
-    void (*head)(struct object_op *op, const struct http_head *head);
-    /* The next bytes, `at` from the first that was asked for; never more than `length` in all.  At 0 again: another try has begun,
-     * and what came before is void.  None of it is known to be right before done().  DFS_EAGAIN: all was taken, but no more is to
-     * come until http_call_resume(op->call).  Other negative: the operation ends with that.  May be NULL. */
+    /* Writes. */
+    struct bytes assign_query; /* parameters of the assign: "collection=x&ttl=3d" */
+    struct id_pool *ids;       /* supplies the first id if it has one, and receives the spare ids of an assign */
+
+    /* Writes and overwrites. */
+    const struct bytes *body; /* pieces; at most one may be streamed, which has p == NULL and its length in n */
+    uint32_t body_count;
+    bool form;                /* the body is multipart/form-data: see object_form.h */
+    struct bytes *response;   /* receives the body of the last response: p is a buffer of response_cap bytes, the rest is dropped */
+    size_t response_cap;
+    /* For content that depends on the id: sets op->req.body for op->fid before each attempt.  A negative code is final. */
+    int (*fill)(struct object_op *op);
+    /* Sets *out to bytes of the streamed piece from offset `at` on, valid until the next call; it may run inside object_start().
+     * Bytes that the socket did not take are asked for again, and a retry starts at 0.  DFS_EAGAIN: nothing yet; the caller calls
+     * object_resume() later.  Any other negative code is final.  It must not call this client. */
+    int (*produce)(struct object_op *op, uint64_t at, struct bytes *out);
+
+    /* Reads; `allow_stale`, `etag` and head() also apply to OBJECT_HEAD. */
+    uint64_t offset, length;  /* a range within the object; length 0: to the end */
+    struct bytes etag;        /* accept only this version: op->etag of an earlier operation, copied by the caller */
+    enum object_resume resume;
+    bool unchecked;           /* skip the checksum */
+    bool allow_stale;         /* if no replica is up to date, accept a stale response and set op->is_stale */
+    /* The headers of a response that starts at the first requested byte.  DFS_ECORRUPT rejects this replica; any other negative
+     * code is final. */
+    int (*head)(struct object_op *op, const struct http_head *head);
+    /* The next bytes, `at` bytes after the first requested one; never more than `length` in all.  If `at` is 0 again, the read has
+     * restarted and the earlier bytes are void.  No byte is verified before done().  DFS_EAGAIN: all of `in` was taken, and the
+     * read pauses until object_resume().  Any other negative code is final. */
     int (*take)(struct object_op *op, uint64_t at, struct bytes in);
+
+    /* For a client without masters.  Each hook returns its result, or DFS_EAGAIN and passes the result to object_continue() later.
+     * locate() runs before each attempt and sets op->addr, and for a write op->fid; a negative result is final.  The client does
+     * not pause between attempts then: op->retries counts the failed ones, and op->elsewhere_ms is how long a write should wait.
+     * A stale response is accepted at once under `allow_stale`. */
+    int (*locate)(struct object_op *op);
+    /* SeaweedFS responds with the same 404 for a missing object and a missing volume.  Result 0: op->addr has the volume. */
+    int (*has_volume)(struct object_op *op);
 };
 
-/* Zeroed before its first use; embedded in what wants the operation done. */
+enum object_state { OBJECT_IDLE, OBJECT_ASSIGNING, OBJECT_LOOKING_UP, OBJECT_LOCATING, OBJECT_CHECKING_VOLUME, OBJECT_CALLING,
+                    OBJECT_WAITING };
+
+/* Zero it before its first use. */
 struct object_op {
     struct object_request req;
 
-    /* What came of it, from done() until the next start. */
-    int rc;                   /* DFS_ENOTFOUND: there is no such object; DFS_ENOVOLUME: no server has its volume just now;
-                                 DFS_ESTALE: only a replica that may have missed writes has responded */
+    /* The outcome, valid from done() until the next start.  Codes with a meaning of their own:
+     *   DFS_ENOTFOUND   every replica responded with 404      DFS_ENOVOLUME   no server has the volume at present
+     *   DFS_ESTALE      only a stale replica responded        DFS_ECHANGED    the object is not the version that was being read
+     *   DFS_ECORRUPT    wrong length or checksum              DFS_EPROTO      a server rejected the request: see `status`
+     *   DFS_ENOSPC      the master assigned no id             DFS_ECANCELLED  object_cancel() */
+    int rc;
     char error[OBJECT_ERROR_MAX]; /* one line, when rc is not 0 */
     struct fid fid;
-    const struct addr *addr;  /* who was asked last; NULL: nobody.  Valid as long as the masters' client */
-    int status;               /* of the last answer; 0: none came */
-    uint64_t id_count;        /* how many ids the last assign brought, `fid` and those behind it */
-    uint64_t got_bytes;       /* of a read */
+    const struct addr *addr;  /* the server that was tried last, or NULL; one that a master named is valid as long as the client */
+    int status;               /* of the last response; 0: none arrived */
+    int call_rc;              /* why the last response is missing or incomplete; 0: it is complete */
+    struct call_reason reason; /* the start of its body, unless that is the object or acknowledges a write */
+    bool is_gone;             /* an up-to-date replica confirmed that the object does not exist */
+    bool lacks_volume;        /* the last server said that it does not have the volume */
     bool is_stale;            /* the last response was marked as stale */
-    uint32_t resends;         /* how often a request was sent again, to the same server or to another; assigns included */
-    uint64_t elsewhere_ms;    /* a write was refused that another id may take after so long; 0: it was not */
-
-    struct http_call *call;   /* for http_call_resume() */
+    uint64_t got_bytes;       /* of a read */
+    uint64_t size_bytes;      /* of the whole object, or OBJECT_SIZE_UNKNOWN; valid from head() on */
+    char etag[OBJECT_ETAG_MAX]; /* with its quotes; "" if the response has no strong ETag; valid from head() on */
+    uint32_t retries;         /* rounds after the first */
+    uint32_t resends;         /* how often a request was sent again, to any server; includes assigns */
+    uint64_t elsewhere_ms;    /* a write was rejected, and another id may be tried after this time; 0: it was not */
 
     /* private */
     const struct object_client *client;
-    const struct addr *places[MASTER_PLACES_MAX]; /* that this round has not asked yet */
-    uint32_t place_count;
-    uint32_t retries;         /* rounds after the first */
-    uint64_t outage_ms;       /* when it first met one; 0 = it has not */
-    const struct addr *stale_at; /* who has sent a stale response in this round; NULL: nobody */
-    bool takes_stale;         /* this try is the last resort of allow_stale */
-    bool is_gone;             /* a current replica has said that there is no such object */
-    bool is_looked_up;        /* the masters were asked for the places */
-    bool is_answer;           /* what comes is what was asked for, and no refusal */
-    bool is_given_up;         /* by take() */
-    bool has_crc;
+    enum object_state state;
+    struct http_call *call;
+    const struct addr *replicas[MASTER_PLACES_MAX]; /* that this round has not tried yet */
+    uint32_t replica_count;
+    uint64_t started_ms, wake_ms;
+    uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
+    const struct addr *stale_at; /* the server that sent a stale response in this round, or NULL */
+    bool takes_stale;         /* this attempt accepts a stale response */
+    bool is_looked_up;        /* the masters were asked for the replicas */
+    bool is_wanted;           /* the response is the requested one, not an error */
+    bool has_reason;          /* the response has X-Dfs-Reason */
+    bool is_resumable, is_paused, has_crc;
+    int rejected_rc;          /* why this response is not used although its status is right */
+    int abort_rc;             /* the caller has ended the operation with this code */
+    bool *ended;              /* while a callback runs that may cancel and free the operation: set if it does */
     uint32_t promised_crc, crc;
     uint64_t retry_after_ms;
-    char range[48];           /* "0-4095" */
-    struct call_reason reason;
-    struct loop_timer again;
+    struct loop_timer timer;
     union {
         struct master_assign assign;
         struct master_lookup lookup;
     } ask;
 };
 
-/* Adds "key=value" to an assign_query, or to a query behind its question mark; nothing when value is NULL or empty.  Nothing is
- * escaped, and what does not fit is cut. */
-void object_query_add(char *query, size_t cap, const char *key, const char *value);
-
-/* 0: done() will be called.  Negative: not started, op->error says why. */
+/* Returns 0 if done() will be called.  A negative code means that nothing was started, and op->error says why. */
 int object_start(const struct object_client *c, struct object_op *op);
+/* Ends the operation: done() is called with DFS_ECANCELLED before this returns, and no callback follows it.  Afterwards the client
+ * holds no reference to the operation or its buffers, and object_continue() must not be called.  A write or delete that was sent
+ * completely may still take effect; op->fid names it if op->addr is set.  Allowed inside head() and take(), and in callbacks of
+ * other operations.  Does nothing if the operation is not running. */
+void object_cancel(struct object_op *op);
+/* Continues after take() or produce() has returned DFS_EAGAIN.  Allowed inside take(), and harmless at any other time. */
+void object_resume(struct object_op *op);
+/* Limits the current request to `ms` from now, unless it is paused. */
+void object_set_deadline(struct object_op *op, uint32_t ms);
+/* Delivers the result of locate() or has_volume().  May call done(). */
+void object_continue(struct object_op *op, int rc);
+
+/* Appends "key=value" to an assign_query, or to a query after its question mark, unless value is NULL or empty.  Nothing is
+ * escaped, and what does not fit is truncated.  Any thread. */
+void object_query_add(char *query, size_t cap, const char *key, const char *value);
 
 #endif

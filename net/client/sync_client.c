@@ -28,7 +28,7 @@ int sync_client_new(const char *masters, uint32_t timeout_ms, bool use_public_ur
     int rc = c != NULL ? loop_new("client", &c->objects.loop) : DFS_ENOMEM;
 
     if (rc != 0) {
-        snprintf(error, SYNC_ERROR_MAX, "cannot make a client: %s", dfs_err_text(rc));
+        snprintf(error, SYNC_ERROR_MAX, "cannot create a client: %s", dfs_err_text(rc));
     } else {
         c->objects.timeout_ms = timeout_ms;
         c->objects.retries = SYNC_RETRIES;
@@ -63,21 +63,35 @@ static void on_looked_up(struct master_lookup *l, int rc)
     wait_over(CONTAINER_OF(l, struct wait, lookup), rc);
 }
 
+int sync_lookup(struct sync_client *c, struct master_lookup *l)
+{
+    struct wait w = {.client = c, .lookup = *l};
+
+    w.lookup.done = on_looked_up;
+    w.rc = master_lookup_start(c->objects.masters, &w.lookup);
+    if (w.rc == 0)
+        loop_run(c->objects.loop);
+    *l = w.lookup;
+    return w.rc;
+}
+
 int sync_reach_master(struct sync_client *c, char error[SYNC_ERROR_MAX])
 {
-    struct wait w = {.client = c, .lookup = {.volume_id = 0, .done = on_looked_up}}; /* volume 0 cannot exist */
-    int rc = master_lookup_start(c->objects.masters, &w.lookup);
-    if (rc == 0) {
-        loop_run(c->objects.loop);
-        rc = w.rc;
-    }
+    struct master_lookup l = {.volume_id = 0}; /* volume 0 cannot exist */
+    int rc = sync_lookup(c, &l);
+
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return 0;
-    snprintf(error, SYNC_ERROR_MAX, "cannot look up: %s", w.lookup.error);
+    snprintf(error, SYNC_ERROR_MAX, "cannot look up: %s", l.error);
     return rc;
 }
 
 /* ---- objects ---- */
+
+const struct object_client *sync_client_objects(struct sync_client *c)
+{
+    return &c->objects;
+}
 
 static void on_object_done(struct object_op *op, int rc)
 {
@@ -91,6 +105,35 @@ int sync_object(struct sync_client *c, struct object_op *op)
     if (object_start(&c->objects, op) == 0)
         loop_run(c->objects.loop);
     return op->rc;
+}
+
+static void on_batch_done(struct delete_batch *b, int rc)
+{
+    (void)rc;
+    loop_stop(b->client->loop);
+}
+
+int sync_delete_batch(struct sync_client *c, struct delete_batch *b)
+{
+    b->done = on_batch_done;
+    int rc = delete_batch_start(&c->objects, b);
+    if (rc != DFS_EAGAIN)
+        return rc;
+    loop_run(c->objects.loop);
+    return 0;
+}
+
+static void on_chunks_read(struct chunk_reader *r, int rc)
+{
+    on_object_done(&r->op, rc);
+}
+
+int sync_read_chunks(struct sync_client *c, struct chunk_reader *r)
+{
+    r->done = on_chunks_read;
+    if (chunk_reader_start(&c->objects, r) == 0)
+        loop_run(c->objects.loop);
+    return r->op.rc;
 }
 
 /* ---- a call ---- */
@@ -172,4 +215,29 @@ void sync_answer_text(const struct sync_answer *a, char out[CALL_REASON_TEXT_MAX
     struct call_reason reason = {0};
     call_reason_add(&reason, bytes_of(a->body, a->body_n));
     call_reason_text(&reason, 0, a->status, out);
+}
+
+json_t *sync_get_json(struct sync_client *c, const struct addr *addr, const char *target, char why[CALL_REASON_TEXT_MAX])
+{
+    struct addr numeric = *addr;
+    struct sync_answer a;
+    json_t *document;
+    int rc = addr_look_up(&numeric);
+
+    if (rc == 0)
+        rc = sync_call(c, &(struct sync_request){.addr = &numeric, .method = HTTP_GET, .target = target}, &a);
+    if (rc != 0) {
+        if (why != NULL)
+            snprintf(why, CALL_REASON_TEXT_MAX, "%s", dfs_err_text(rc));
+        return NULL;
+    }
+    document = a.status == 200 ? json_loadb(a.body, a.body_n, 0, NULL) : NULL;
+    if (json_object_get(document, "error") != NULL) { /* the minimal response for probes */
+        json_decref(document);
+        document = NULL;
+    }
+    if (why != NULL)
+        sync_answer_text(&a, why);
+    sync_answer_release(&a);
+    return document;
 }

@@ -10,11 +10,14 @@
 #ifndef DFS_NET_CLIENT_SYNC_CLIENT_H
 #define DFS_NET_CLIENT_SYNC_CLIENT_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
 #include "net/addr.h"
+#include "net/client/chunk_reader.h"
+#include "net/client/delete_batch.h"
 #include "net/client/object_client.h"
 #include "net/http/http_parse.h"
 
@@ -24,13 +27,20 @@
 
 struct sync_client;
 
-/* 0, or a code with one line in error. */
+/* masters: NULL for a client that only makes sync_call()s.  0, or a code with one line in error. */
 int sync_client_new(const char *masters, uint32_t timeout_ms, bool use_public_url, struct sync_client **out,
                     char error[SYNC_ERROR_MAX]);
 void sync_client_free(struct sync_client *c);
 
 /* As object_start(), and returns what came of it.  op->req.done is set here. */
 int sync_object(struct sync_client *c, struct object_op *op);
+/* The same for a batch and for a list of chunks; their `done` is set here. */
+int sync_delete_batch(struct sync_client *c, struct delete_batch *b);
+int sync_read_chunks(struct sync_client *c, struct chunk_reader *r);
+/* The client underneath, as for a chunk_writer: the caller runs its loop, and stops it in a callback. */
+const struct object_client *sync_client_objects(struct sync_client *c);
+/* As master_lookup_start(), and returns the result.  l->done is set here. */
+int sync_lookup(struct sync_client *c, struct master_lookup *l);
 /* 0: a master answers, whatever it knows; or a code with one line in error. */
 int sync_reach_master(struct sync_client *c, char error[SYNC_ERROR_MAX]);
 
@@ -60,5 +70,9 @@ void sync_answer_release(struct sync_answer *a);
 
 /* "404 Not here" on one line: the status and the front of the body. */
 void sync_answer_text(const struct sync_answer *a, char out[CALL_REASON_TEXT_MAX]);
+
+/* GETs a JSON document, which the caller owns; a name in `addr` is resolved first.  Returns NULL for a status other than 200 or a
+ * document that only reports an error, with the cause in `why` unless that is NULL. */
+json_t *sync_get_json(struct sync_client *c, const struct addr *addr, const char *target, char why[CALL_REASON_TEXT_MAX]);
 
 #endif

@@ -292,6 +292,7 @@ enum grpc_status grpc_status_from_err(int rc)
     case DFS_EREADONLY:
     case DFS_EVERSION:
     case DFS_ESTALE:
+    case DFS_ECHANGED:
         return GRPC_FAILED_PRECONDITION;
     case DFS_ECOOKIE:
     case DFS_EDENIED:

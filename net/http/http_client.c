@@ -365,13 +365,12 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
     return 0;
 }
 
-int http_client_resolve(struct http_client *c, const struct addr *addr)
+int http_client_set_address(struct http_client *c, const struct addr *name, const struct addr *numeric)
 {
-    struct addr numeric = *addr;
     struct addr_sockets to;
     struct client_peer *peer;
-    int rc = addr->port != 0 ? addr_look_up(&numeric) : DFS_EINVAL;
-    if (rc != 0 || (rc = addr_sockets(&numeric, false, &to)) != 0 || (rc = peer_get(c, addr, &peer)) != 0)
+    int rc = addr_sockets(numeric, false, &to);
+    if (rc != 0 || (rc = peer_get(c, name, &peer)) != 0)
         return rc;
     peer->to = to;
     return 0;

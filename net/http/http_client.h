@@ -55,7 +55,7 @@ struct http_call_ops {
 };
 
 struct http_call_request {
-    const struct addr *addr;        /* copied; numeric, or resolved before: addr_look_up(), http_client_resolve() */
+    const struct addr *addr;        /* copied; numeric, or resolved before: addr_look_up(), http_client_set_address() */
     enum http_method method;
     struct bytes target;            /* path and query, already encoded; copied */
     struct bytes headers;           /* raw "Name: value\r\n" lines; copied.  Host and Content-Length are set by the client */
@@ -94,8 +94,8 @@ void http_call_set_deadline(struct http_call *call, uint32_t ms);
  * on_body. */
 void http_call_cancel(struct http_call *call);
 
-/* Resolve a host once, blocking (start-up and tools only), and remember its addresses for this client.  As addr_look_up(), and
- * DFS_EINVAL: the port is 0. */
-int http_client_resolve(struct http_client *c, const struct addr *addr);
+/* Makes new connections to `name` go to the addresses in `numeric`, a copy of it after addr_look_up().  DFS_EINVAL: `numeric` is
+ * not numeric, or its port is 0; DFS_EBUSY; DFS_ENOMEM. */
+int http_client_set_address(struct http_client *c, const struct addr *name, const struct addr *numeric);
 
 #endif

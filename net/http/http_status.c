@@ -68,6 +68,7 @@ int http_status_from_err(int rc)
         return 404;
     case DFS_EEXIST:
     case DFS_ESTALE:
+    case DFS_ECHANGED:
         return 409;
     case DFS_ETOOBIG:
         return 413;

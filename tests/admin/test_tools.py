@@ -114,7 +114,7 @@ with open('/dev/full', 'wb') as full:
     ended = subprocess.run(UPLOAD, stdout=full, stderr=subprocess.PIPE)
 c.equal('no more is stored once ids are lost', (ended.returncode, ended.stderr.count(b'cannot print')), (1, 1))
 ended = subprocess.run(UPLOAD, capture_output=True)
-c.ok('what is left out is named', ended.returncode == 0 and b'a link to a folder' in ended.stderr, ended)
+c.ok('what is left out is named', ended.returncode == 0 and b'a link to a directory' in ended.stderr, ended)
 (work / 'list').write_bytes(ended.stdout)
 dfs('names in Latin-1', 0, '', 'download', master, '-list=list', '-dir=odd2', '-overwrite')
 c.ok('come back as they were', tree(work / 'odd2') == ODD)

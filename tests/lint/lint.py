@@ -72,7 +72,7 @@ FOLDER_MAY_INCLUDE = {
     'conf': {'conf/parsers', 'conf/security'},
     'net': {'net/sys', 'net/text'},
     'net/auth': {'net', 'net/grpc/grpc.h', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
-    'net/client': {'net', 'net/auth/tokens.h', 'net/http', 'net/sys'},
+    'net/client': {'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/http', 'net/pb', 'net/sys', 'net/text'},
     'net/cluster': {'net/pb', 'net/sys', 'net/text'},
     'net/grpc': {'net', 'net/auth/proof.h', 'net/cluster', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
     'net/health': {'net', 'net/auth/gate.h', 'net/auth/security_notes.h', 'net/sys/log.h', 'net/sys/process.h', 'net/text',

@@ -15,6 +15,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/chunk_reader.h"
 #include "net/sys/rand.h"
 #include "volume/http/manifest_load.h"
 #include "volume/read/answer_share.h"
@@ -29,35 +30,42 @@ struct manifest_read {
     struct manifest_load load;
     bool parsing;       /* the work pool has it */
     struct manifest m;
-    struct relay relay;
+    struct object_client client;
+    struct chunk_reader reader;
     struct volume_lookup_wait wait;
-    bool open;          /* relay brings the chunk that is current */
+    struct addr addr;
+    bool reading;       /* the reader runs */
     bool watches;       /* the request's client_ended; a chunk was asked for, so the request outlives this */
     bool asked;         /* a look-up is on its way: the op is pending until it is answered */
-    uint32_t chunk;     /* the current one */
     uint64_t pos;       /* of the next byte wanted */
-    uint64_t end;       /* of the current fetch: chunk end, or range end */
-    uint32_t tries;
     uint32_t replica;   /* begins at random and counts up, so that each try asks another one */
-    bool wrong;         /* what is stored is not as long as the manifest says */
-    bool gone;          /* who should have the chunk does not */
     char why[96];       /* what the client is told */
-    struct bytes piece; /* what the relay brought and is not handed out */
+    char *buffer;       /* holds what one recv() brought: our socket may take it later, or in part */
+    size_t buffer_cap;
+    struct bytes piece; /* in the buffer, and not handed out yet */
     int rc;
 };
 
-static int open_chunk(struct manifest_read *g);
-
 static void on_client_ended(struct http_req *r)
 {
-    relay_hurry(&((struct manifest_read *)r->client_ended_arg)->relay);
+    struct manifest_read *g = r->client_ended_arg;
+    g->client.timeout_ms = RELAY_HURRY_MS;
+    object_set_deadline(&g->reader.op, RELAY_HURRY_MS);
+}
+
+static void stop_reader(struct manifest_read *g)
+{
+    g->reading = false;
+    g->piece = BYTES_NONE;
+    object_cancel(&g->reader.op);
 }
 
 void manifest_read_free(struct manifest_read *g)
 {
     if (g->watches)
         g->op->r->client_ended = NULL;
-    relay_release(&g->relay);
+    stop_reader(g);
+    free(g->buffer);
     manifest_release(&g->load.m); /* of a request that ended meanwhile */
     manifest_release(&g->m);
     answer_share_give(&g->share);
@@ -66,22 +74,8 @@ void manifest_read_free(struct manifest_read *g)
 
 bool manifest_read_stop(struct manifest_read *g)
 {
-    relay_release(&g->relay);
-    g->open = false;
+    stop_reader(g);
     return !g->asked && !g->parsing;
-}
-
-static uint32_t chunk_at(const struct manifest *m, uint64_t off)
-{
-    uint32_t lo = 0, hi = m->count;
-    while (lo + 1 < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-        if (m->chunks[mid].offset <= off)
-            lo = mid;
-        else
-            hi = mid;
-    }
-    return lo;
 }
 
 static void arrived(struct manifest_read *g, int rc)
@@ -91,166 +85,119 @@ static void arrived(struct manifest_read *g, int rc)
     read_op_arrived(g->op, rc, NULL);
 }
 
-static void on_head(struct relay *y, const struct http_head *head)
-{
-    struct manifest_read *g = CONTAINER_OF(y, struct manifest_read, relay);
-    const struct manifest_chunk *c = &g->m.chunks[g->chunk];
-    bool whole = g->pos == c->offset && g->end == c->offset + c->bytes;
-    bool fits = head->status == (whole ? 200 : 206) && (!head->has_length || head->content_length == g->end - g->pos);
-    if (!g->op->stale && http_header_get(head, STALE_HEADER).n > 0) {
-        relay_reject(y); /* it is too late to mark the answer */
-    } else if (!fits) {
-        g->wrong = head->status < 300 || head->status == 416;
-        g->gone = head->status == 404 && !bytes_eq(http_header_get(head, "X-Dfs-Reason"), BYTES_LIT("volume"));
-        relay_reject(y);
-    }
-}
-
-/* The current chunk cannot be had: which, and whether waiting helps. */
+/* The current chunk cannot be read: says which one, and whether waiting helps. */
 static int give_up(struct manifest_read *g, int rc)
 {
+    const struct object_op *o = &g->reader.op;
+    bool gone = o->status == 404 && rc == DFS_ENOTFOUND && !o->lacks_volume, wrong = rc == DFS_ECORRUPT;
     char fid[FID_TEXT_MAX];
-    fid_format(&g->m.chunks[g->chunk].fid, fid);
-    if (g->wrong || g->gone)
-        rc = DFS_ECORRUPT;
-    else if (rc == DFS_ENOTFOUND || rc == DFS_ENOVOLUME) /* no server that the master knows has its volume: one may come back */
-        rc = DFS_EUNAVAILABLE;
-    snprintf(g->why, sizeof g->why, "chunk %s %s", fid, g->gone ? "is gone" : g->wrong ? "has another length than its manifest says"
-                                                                                       : "cannot be reached now");
+    if (o->status != 0 || o->retries > 0)
+        volume_lookup_forget(g->op->l->lookup, o->fid.volume_id);
+    fid_format(&o->fid, fid);
+    snprintf(g->why, sizeof g->why, "chunk %s %s", fid,
+             gone ? "is gone" : wrong ? "differs in length from its manifest" : "cannot be reached now");
     g->op->src.why = g->why;
-    return rc;
+    return gone || wrong ? DFS_ECORRUPT : rc == DFS_ENOMEM ? rc : DFS_EUNAVAILABLE;
 }
 
-static void on_failed(struct relay *y, int rc)
-{
-    struct manifest_read *g = CONTAINER_OF(y, struct manifest_read, relay);
-    g->open = false;
-    volume_lookup_forget(g->op->l->lookup, g->m.chunks[g->chunk].fid.volume_id);
-    rc = g->tries < CHUNK_TRIES ? open_chunk(g) : DFS_EUNAVAILABLE;
-    if (rc != 0 && rc != DFS_EAGAIN)
-        rc = give_up(g, rc);
-    if (rc != DFS_EAGAIN)
-        arrived(g, rc);
-}
-
-static void on_ready(struct relay *y)
-{
-    struct manifest_read *g = CONTAINER_OF(y, struct manifest_read, relay);
-    arrived(g, 0);
-}
-
-static int start_fetch(struct manifest_read *g, const struct addr *addr)
-{
-    const struct manifest_chunk *c = &g->m.chunks[g->chunk];
-    char target[MANIFEST_TARGET_MAX], range[96];
-    size_t n = manifest_chunk_target(c, target);
-    int len = 0;
-    if (g->op->nr.read_deleted) /* the chunks went with their manifest */
-        n += (size_t)snprintf(target + n, sizeof target - n, "&readDeleted=true");
-    if (g->pos != c->offset || g->end != c->offset + c->bytes)
-        len = snprintf(range, sizeof range, "Range: bytes=%" PRIu64 "-%" PRIu64 "\r\n", g->pos - c->offset,
-                       g->end - c->offset - 1);
-    g->relay.on_head = on_head;
-    g->relay.on_failed = on_failed;
-    g->relay.on_ready = on_ready;
-    int rc = relay_start(&g->relay, g->op->l->relays, addr, bytes_of(target, n), bytes_of(range, (size_t)len));
-    g->open = rc == 0;
-    return rc;
-}
-
-static int fetch_from(struct manifest_read *g, const struct volume_locations *at)
+static int choose_replica(struct manifest_read *g, const struct volume_locations *at)
 {
     struct data_path *s = g->op->l->data;
     if (at->count == 0)
         return DFS_EUNAVAILABLE;
     const struct volume_location *v = &at->v[g->replica++ % at->count];
-    return start_fetch(g, strcmp(v->url, s->node->self_url) == 0 ? &s->node->self_addr : &v->addr);
+    g->addr = strcmp(v->url, s->node->self_url) == 0 ? s->node->self_addr : v->addr;
+    return 0;
 }
 
 static void on_locations(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
 {
     struct manifest_read *g = w->arg;
     g->asked = false;
-    if (rc == 0 && !g->op->orphan)
-        rc = fetch_from(g, at);
-    if (rc != 0)
-        rc = give_up(g, rc);
-    if (rc != 0 || g->op->orphan)
-        arrived(g, rc != 0 ? rc : DFS_ECANCELLED);
+    if (g->reading)
+        object_continue(&g->reader.op, rc != 0 ? rc : choose_replica(g, at));
     else
-        arrived(g, 0);
+        arrived(g, DFS_ECANCELLED);
 }
 
-/* Starts a fetch at g->pos.  0: it runs.  DFS_EAGAIN: when the look-up is answered. */
-static int open_chunk(struct manifest_read *g)
+static int locate(struct object_op *o)
 {
-    struct data_path *s = g->op->l->data;
-    uint32_t vid = g->m.chunks[g->chunk].fid.volume_id;
+    struct manifest_read *g = o->req.arg;
+    struct vs_loop *l = g->op->l;
+    uint32_t vid = o->fid.volume_id;
     const struct volume_locations *at;
-    if (!g->watches) {
-        g->watches = true;
-        g->op->r->client_ended = on_client_ended;
-        g->op->r->client_ended_arg = g;
-    }
-    g->tries++;
-    g->wrong = g->gone = false; /* of the server before: another may have it whole */
-    if (g->tries == 1 && store_volume_facts(s->store, vid, NULL))
-        return start_fetch(g, &s->node->self_addr);
-    if (sets_may_move(s->sets))
-        volume_lookup_keep_fresh(g->op->l->lookup, vid);
-    g->wait.done = on_locations;
-    g->wait.arg = g;
-    int rc = volume_lookup_get(s->loops[loop_index(g->op->l->loop)].lookup, vid, &g->wait, &at);
+    o->addr = &g->addr;
+    g->addr = l->data->node->self_addr;
+    if (o->retries > 0)
+        volume_lookup_forget(l->lookup, vid);
+    else if (store_volume_facts(l->data->store, vid, NULL))
+        return 0;
+    if (sets_may_move(l->data->sets))
+        volume_lookup_keep_fresh(l->lookup, vid);
+    g->wait = (struct volume_lookup_wait){.done = on_locations, .arg = g};
+    int rc = volume_lookup_get(l->lookup, vid, &g->wait, &at);
     g->asked = rc == DFS_EAGAIN;
-    return rc == 0 ? fetch_from(g, at) : rc;
+    return rc != 0 ? rc : choose_replica(g, at);
 }
 
-static int wait_more(struct manifest_read *g)
+/* The reader pauses after each piece, until the next one is wanted. */
+static int on_piece(struct chunk_reader *r, uint64_t at, struct bytes in)
 {
-    g->op->pending = true;
+    struct manifest_read *g = CONTAINER_OF(r, struct manifest_read, reader);
+    CHECK(at == g->pos);
+    if (in.n > g->buffer_cap) {
+        free(g->buffer);
+        g->buffer = malloc(in.n);
+        g->buffer_cap = g->buffer != NULL ? in.n : 0;
+        if (g->buffer == NULL)
+            return DFS_ENOMEM;
+    }
+    g->piece = bytes_of(memcpy(g->buffer, in.p, in.n), in.n);
+    g->client.timeout_ms = RELAY_STALL_MS; /* our socket will tell whether the client is still there */
+    arrived(g, 0);
     return DFS_EAGAIN;
+}
+
+static void on_read(struct chunk_reader *r, int rc)
+{
+    struct manifest_read *g = CONTAINER_OF(r, struct manifest_read, reader);
+    if (!g->reading)
+        return;
+    g->reading = false;
+    arrived(g, rc != 0 ? give_up(g, rc) : 0);
+}
+
+static int start_reader(struct manifest_read *g, uint64_t off, uint64_t want)
+{
+    struct read_op *op = g->op;
+    stop_reader(g);
+    g->watches = true;
+    op->r->client_ended = on_client_ended;
+    op->r->client_ended_arg = g;
+    g->pos = off;
+    g->reader = (struct chunk_reader){.list = &g->m, .offset = off, .length = want, .take = on_piece, .done = on_read};
+    /* Unless our response is marked as stale already, it is too late for that.  Deleted chunks went with their manifest. */
+    g->reader.each = (struct object_request){.query = bytes_str(op->nr.read_deleted ? "&readDeleted=true" : ""),
+                                             .unchecked = true, .allow_stale = op->stale, .locate = locate, .arg = g};
+    int rc = chunk_reader_start(&g->client, &g->reader);
+    g->reading = rc == 0;
+    return rc != 0 ? give_up(g, rc) : 0;
 }
 
 static int next_bytes(struct manifest_read *g, uint64_t off, uint64_t want, struct http_piece *out)
 {
-    for (;;) {
-        if (g->rc != 0)
-            return g->rc;
-        if (g->open && off == g->pos && g->piece.n > 0) {
-            size_t n = g->piece.n < want ? g->piece.n : want;
-            out->mem = bytes_of(g->piece.p, n);
-            g->piece = bytes_of(g->piece.p + n, g->piece.n - n);
-            g->pos += n;
-            return 0;
-        }
-        /* A fetch that is let end leaves its connection for the next one. */
-        if (g->open && off == g->pos && g->pos == g->end && relay_take(&g->relay, &g->piece) == DFS_EAGAIN)
-            return wait_more(g);
-        if (!g->open || off != g->pos || g->pos == g->end) {
-            relay_release(&g->relay);
-            g->open = false;
-            g->piece = BYTES_NONE;
-            g->chunk = chunk_at(&g->m, off);
-            const struct manifest_chunk *c = &g->m.chunks[g->chunk];
-            g->pos = off;
-            g->end = c->offset + c->bytes - off < want ? c->offset + c->bytes : off + want;
-            g->tries = 0;
-            int rc = open_chunk(g);
-            if (rc == DFS_EAGAIN)
-                return wait_more(g);
-            if (rc != 0)
-                return give_up(g, rc);
-        }
-        int rc = relay_take(&g->relay, &g->piece);
-        if (rc == DFS_EAGAIN)
-            return wait_more(g);
-        if (rc == 1)
-            return DFS_ESHORT; /* less than the chunk's size */
-        if (rc != 0)
-            return rc;
-        if (g->piece.n > g->end - g->pos)
-            return DFS_EPROTO;
+    int rc = g->rc == 0 && (!g->reading || off != g->pos) ? start_reader(g, off, want) : g->rc;
+    if (rc != 0)
+        return rc;
+    if (g->piece.n == 0) {
+        object_resume(&g->reader.op);
+        g->op->pending = true;
+        return DFS_EAGAIN;
     }
+    out->mem = bytes_of(g->piece.p, g->piece.n < want ? g->piece.n : want);
+    g->piece = bytes_of(g->piece.p + out->mem.n, g->piece.n - out->mem.n);
+    g->pos += out->mem.n;
+    return 0;
 }
 
 static int fetch_chunks(struct read_op *op, uint64_t off, uint64_t want, struct http_piece *out)
@@ -267,7 +214,7 @@ static void refuse(struct read_op *op, int rc)
         vs_reply_refused(r, 503, "manifest", "no memory for a chunk manifest");
     else
         vs_reply_refused(r, 500, "manifest", "this file is a chunk manifest of %" PRIu32 " bytes that cannot be used (%s); "
-                         "cm=false gives it as it is", bytes, dfs_err_text(rc));
+                         "cm=false returns it as stored", bytes, dfs_err_text(rc));
 }
 
 static void parsed(struct read_op *op, int rc)
@@ -314,6 +261,8 @@ void manifest_answer(struct read_op *op)
         return;
     }
     g->op = op;
+    g->client = (struct object_client){
+        .loop = op->l->loop, .timeout_ms = RELAY_STALL_MS, .retries = CHUNK_TRIES - 1, .http = op->l->relays};
     g->replica = (uint32_t)rand_u64();
     op->mf = g;
     bool compressed = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0;

@@ -1,165 +1,127 @@
-/* See chunk_delete.h. */
+/* Connects a delete batch of the cluster client to the volume server's lookup cache. */
 #include "volume/write/chunk_delete.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/delete_batch.h"
 #include "net/sys/rand.h"
 #include "volume/replica/replica_query.h"
 
 struct chunk_slot {
-    struct chunk_delete *owner;
+    struct vs_loop *l;
+    struct object_op *op;
     struct volume_lookup_wait wait;
-    const struct manifest_chunk *chunk; /* NULL = free */
-    uint32_t tries;
-    bool gone, told; /* the answer says that the chunk is not there; it gives a reason at all */
     struct addr addr;
-    struct replica_query question;
+    struct replica_query query;
 };
 struct chunk_delete {
+    struct delete_batch batch;
+    struct object_client client;
     struct vs_loop *l;
     struct manifest m;
     void (*done)(void *arg, int rc, const char *error);
     void *arg;
     struct loop_msg msg;
-    uint32_t next, running;
     int rc;
-    char error[256];
+    char error[256], key[CLUSTER_KEY_LINE_MAX];
     struct chunk_slot slot[CHUNK_DELETE_PARALLEL];
 };
 
-static void slot_try(struct chunk_slot *s);
-
-static void run_more(struct chunk_delete *d)
+static int choose_replica(struct chunk_slot *s, const struct volume_locations *at)
 {
-    d->running++; /* this function, so that nothing ends under it */
-    for (uint32_t i = 0; i < CHUNK_DELETE_PARALLEL && d->rc == 0; i++) {
-        struct chunk_slot *s = &d->slot[i];
-        if (s->chunk != NULL || d->next == d->m.count)
-            continue;
-        s->owner = d;
-        s->chunk = &d->m.chunks[d->next++];
-        s->tries = 0;
-        d->running++;
-        slot_try(s);
-    }
-    if (--d->running > 0)
-        return;
-    if (d->rc == 0 && d->next < d->m.count) {
-        run_more(d);
-        return;
-    }
-    d->done(d->arg, d->rc, d->error);
-    manifest_release(&d->m);
-    free(d);
-}
-
-static void slot_done(struct chunk_slot *s, int rc, int status)
-{
-    struct chunk_delete *d = s->owner;
-    if (rc != 0 && d->rc == 0) {
-        char fid[FID_TEXT_MAX];
-        fid_format(&s->chunk->fid, fid);
-        snprintf(d->error, sizeof d->error, "%s: %s (%d)", fid, dfs_err_text(rc), status);
-        d->rc = rc;
-    }
-    s->chunk = NULL;
-    d->running--;
-    run_more(d);
-}
-
-static void slot_judged(struct chunk_slot *s, bool fine, int rc, int status)
-{
-    if (!fine) {
-        volume_lookup_forget(s->owner->l->lookup, s->chunk->fid.volume_id);
-        if (s->tries < CHUNK_DELETE_TRIES) {
-            slot_try(s);
-            return;
-        }
-    }
-    slot_done(s, fine ? 0 : rc != 0 ? rc : DFS_EIO, status);
-}
-
-static void on_call_head(void *arg, struct http_call *call, const struct http_head *head)
-{
-    struct chunk_slot *s = arg;
-    struct bytes reason = http_header_get(head, "X-Dfs-Reason");
-    (void)call;
-    s->told = reason.n > 0;
-    s->gone = head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
-}
-
-static void on_volume(struct replica_query *q, int rc)
-{
-    slot_judged(CONTAINER_OF(q, struct chunk_slot, question), rc == 0, rc, 404);
-}
-
-/* A 404 means "deleted" only when it says that the chunk is not there: a server whose disk is away has no chunk either. */
-static void on_call_done(void *arg, struct http_call *call, int rc, int status)
-{
-    struct chunk_slot *s = arg;
-    (void)call;
-    if (rc == 0 && status == 404 && !s->told) {
-        s->question.done = on_volume;
-        rc = replica_ask_volume(&s->question, s->owner->l->deletes, &s->addr, s->chunk->fid.volume_id, CHUNK_DELETE_DEADLINE_MS);
-        if (rc == 0)
-            return;
-    }
-    slot_judged(s, rc == 0 && (status == 200 || status == 202 || s->gone), rc, status);
-}
-
-static const struct http_call_ops call_ops = {on_call_head, NULL, on_call_done};
-
-static int slot_call(struct chunk_slot *s, const struct volume_locations *at)
-{
-    struct data_path *server = s->owner->l->data;
-    char target[MANIFEST_TARGET_MAX];
+    const struct data_path *server = s->l->data;
     if (at->count == 0)
         return DFS_ENOVOLUME;
     const struct volume_location *v = &at->v[rand_below(at->count)];
-    struct http_call *call;
-    char key[CLUSTER_KEY_LINE_MAX];
     s->addr = strcmp(v->url, server->node->self_url) == 0 ? server->node->self_addr : v->addr;
-    s->told = s->gone = false;
-    struct http_call_request req = {
-        .addr = &s->addr,
-        .method = HTTP_DELETE,
-        .target = bytes_of(target, manifest_chunk_target(s->chunk, target)),
-        .headers = bytes_str(cluster_key_line(server->cluster_key, key)),
-        .deadline_ms = CHUNK_DELETE_DEADLINE_MS,
-        .ops = &call_ops,
-        .arg = s,
-    };
-    return http_call_start(s->owner->l->deletes, &req, &call);
+    s->op->addr = &s->addr;
+    return 0;
 }
 
 static void on_locations(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
 {
     struct chunk_slot *s = w->arg;
-    if (rc == 0)
-        rc = slot_call(s, at);
-    if (rc != 0)
-        slot_done(s, rc, 0);
+    object_continue(s->op, rc != 0 ? rc : choose_replica(s, at));
 }
 
-static void slot_try(struct chunk_slot *s)
+static int locate(struct object_op *op)
 {
+    struct chunk_slot *s = op->req.arg;
     const struct volume_locations *at;
-    s->tries++;
-    s->wait.done = on_locations;
-    s->wait.arg = s;
-    int rc = volume_lookup_get(s->owner->l->lookup, s->chunk->fid.volume_id, &s->wait, &at);
-    if (rc != DFS_EAGAIN)
-        on_locations(&s->wait, rc, at);
+    s->op = op;
+    s->wait = (struct volume_lookup_wait){.done = on_locations, .arg = s};
+    if (op->retries > 0)
+        volume_lookup_forget(s->l->lookup, op->fid.volume_id);
+    int rc = volume_lookup_get(s->l->lookup, op->fid.volume_id, &s->wait, &at);
+    return rc != 0 ? rc : choose_replica(s, at);
+}
+
+static void on_volume(struct replica_query *q, int rc)
+{
+    object_continue(CONTAINER_OF(q, struct chunk_slot, query)->op, rc);
+}
+
+static int has_volume(struct object_op *op)
+{
+    struct chunk_slot *s = op->req.arg;
+    s->query.done = on_volume;
+    int rc = replica_ask_volume(&s->query, s->l->deletes, &s->addr, op->fid.volume_id, CHUNK_DELETE_DEADLINE_MS);
+    return rc != 0 ? rc : DFS_EAGAIN;
+}
+
+static bool prepare(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+{
+    struct chunk_delete *d = CONTAINER_OF(b, struct chunk_delete, batch);
+    d->slot[slot].l = d->l;
+    req->fid = d->m.chunks[index].fid;
+    req->query = BYTES_LIT(MANIFEST_RAW_QUERY);
+    req->headers = bytes_str(d->key);
+    req->arg = &d->slot[slot];
+    req->locate = locate;
+    req->has_volume = has_volume;
+    return true;
+}
+
+/* A 404 counts as deleted only if it is confirmed: a server whose disk is offline does not have the chunk either. */
+static bool on_result(struct delete_batch *b, uint32_t index, const struct object_op *op)
+{
+    struct chunk_delete *d = CONTAINER_OF(b, struct chunk_delete, batch);
+    char fid[FID_TEXT_MAX];
+    if (op->rc == 0 || op->is_gone)
+        return true;
+    if (op->addr != NULL)
+        volume_lookup_forget(d->l->lookup, op->fid.volume_id);
+    if (d->rc == 0) {
+        d->rc = op->call_rc != 0 || op->rc == DFS_ENOVOLUME ? op->rc : DFS_EIO;
+        fid_format(&d->m.chunks[index].fid, fid);
+        snprintf(d->error, sizeof d->error, "%s: %s (%d)", fid, dfs_err_text(d->rc), op->status);
+    }
+    return false;
+}
+
+static void on_done(struct delete_batch *b, int rc)
+{
+    struct chunk_delete *d = CONTAINER_OF(b, struct chunk_delete, batch);
+    d->done(d->arg, rc != 0 ? rc : d->rc, rc != 0 ? dfs_err_text(rc) : d->error);
+    manifest_release(&d->m);
+    free(d);
 }
 
 static void on_start(struct loop_msg *msg)
 {
-    run_more(CONTAINER_OF(msg, struct chunk_delete, msg));
+    struct chunk_delete *d = CONTAINER_OF(msg, struct chunk_delete, msg);
+    d->client = (struct object_client){
+        .loop = d->l->loop, .timeout_ms = CHUNK_DELETE_DEADLINE_MS, .retries = CHUNK_DELETE_TRIES - 1, .http = d->l->deletes};
+    d->batch = (struct delete_batch){
+        .count = d->m.count, .window = CHUNK_DELETE_PARALLEL, .prepare = prepare, .result = on_result, .done = on_done};
+    cluster_key_line(d->l->data->cluster_key, d->key);
+    int rc = delete_batch_start(&d->client, &d->batch);
+    if (rc != DFS_EAGAIN)
+        on_done(&d->batch, rc);
 }
 
 int chunk_delete_start(struct vs_loop *l, struct manifest *m, void (*done)(void *arg, int rc, const char *error), void *arg,

@@ -1,5 +1,4 @@
-/* Deleting the chunks of a manifest, wherever they are.
- * On the loop of whoever asks; done is called exactly once, never inside start. */
+/* Deletes the chunks of a manifest, wherever they are.  Runs on the caller's loop. */
 #ifndef DFS_VOLUME_WRITE_CHUNK_DELETE_H
 #define DFS_VOLUME_WRITE_CHUNK_DELETE_H
 
@@ -10,10 +9,11 @@
 #define CHUNK_DELETE_TRIES 3u
 #define CHUNK_DELETE_DEADLINE_MS 10000u
 
-/* ---- chunks: each by a DELETE at a server that has it, which tells its replicas.  A chunk that is a manifest itself goes without
- * the chunks that it names: no program writes such manifests, and it may name the file that is being deleted ---- */
+/* Each chunk gets a DELETE at one server, which forwards it to its peer replicas.  A chunk that is a manifest itself is deleted
+ * without the chunks that it names: no program writes such manifests, and it may name the file that is being deleted. */
 struct chunk_delete;
-/* Takes the manifest's content, whatever it returns.  done: rc and a text that says which chunk; borrowed until return. */
+/* Takes the content of *m in any case.  Returns DFS_ENOMEM, or 0 if done() will be called: exactly once, never inside this call,
+ * and after a failure with a text that names the chunk, borrowed until it returns. */
 int chunk_delete_start(struct vs_loop *l, struct manifest *m, void (*done)(void *arg, int rc, const char *error), void *arg,
                        struct chunk_delete **out);
 

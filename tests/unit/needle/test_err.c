@@ -29,7 +29,7 @@ static void codes_are_dense_and_texts_plain(void **state)
 
 static void unknown_values(void **state)
 {
-    static const int values[] = {1, 2, -28, -29, -1000, INT32_MAX, INT32_MIN};
+    static const int values[] = {1, 2, -29, -30, -1000, INT32_MAX, INT32_MIN};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(values); i++) {

@@ -26,6 +26,7 @@ struct canned_server {
     struct canned_answer answers[CANNED_ANSWERS_MAX];
     uint32_t count;
     uint32_t asked_count;
+    uint32_t received_count; /* atomic */
     char asked[CANNED_ANSWERS_MAX][2048]; /* whole requests */
 };
 
@@ -70,7 +71,9 @@ static void *canned_main(void *arg)
         int fd = accept(s->fd, NULL, NULL);
         if (fd == -1)
             break;
-        if (canned_receive(fd, s->asked[s->asked_count]))
+        bool is_whole = canned_receive(fd, s->asked[s->asked_count]);
+        __atomic_add_fetch(&s->received_count, 1, __ATOMIC_RELEASE);
+        if (is_whole)
             canned_reply(s, fd, &s->answers[s->asked_count]);
         close(fd);
     }
@@ -94,12 +97,17 @@ static void canned_start(struct canned_server *s, const struct canned_answer *an
     assert_int_equal(pthread_create(&s->thread, NULL, canned_main, s), 0);
 }
 
-/* Once the client is done: every answer must have been asked for. */
-static void canned_stop(struct canned_server *s)
+static void canned_abandon(struct canned_server *s)
 {
     shutdown(s->fd, SHUT_RDWR); /* ends accept() */
     pthread_join(s->thread, NULL);
     close(s->fd);
+}
+
+/* Once the client is done: every answer must have been asked for. */
+static void canned_stop(struct canned_server *s)
+{
+    canned_abandon(s);
     assert_int_equal(s->asked_count, s->count);
 }
 

@@ -165,7 +165,7 @@ static void test_no_master(void **state)
     (void)state;
     client_start(master_text(dead_port(), dead_port()), false);
     assert_int_equal(ask_assign(), DFS_EUNAVAILABLE);
-    assert_non_null(strstr(assign.reply.error, "no answer from a master"));
+    assert_non_null(strstr(assign.reply.error, "no response from a master"));
     client_end();
 }
 

@@ -2,8 +2,15 @@
  * master and every volume server, so each test reads as the conversation it is. */
 #include "tests/unit/bench/unit.h"
 
+#include <dlfcn.h>
+#include <netdb.h>
+
+#include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/client/chunk_reader.h"
+#include "net/client/chunk_writer.h"
+#include "net/client/delete_batch.h"
 #include "net/client/object_client.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -290,7 +297,7 @@ static void test_read_wrong_everywhere(void **state)
     (void)state;
     START(1, 5000, {200, "", ONE_PLACE}, {200, OTHER_CRC, "hello"}, {200, OTHER_CRC, "hello"});
     assert_int_equal(run_read(0, 0), DFS_ECORRUPT);
-    assert_non_null(strstr(op.error, "what came has CRC 9a71bb4c, its ETag is \"9a71bb4d\""));
+    assert_non_null(strstr(op.error, "the received bytes have CRC 9a71bb4c, its ETag is \"9a71bb4d\""));
     END(LOOKUP, GET, GET);
 }
 
@@ -386,6 +393,657 @@ static void test_what_is_no_outage(void **state)
     END(LOOKUP, GET, ASSIGN, PUT("5"));
 }
 
+/* ---- stale replicas ---- */
+
+#define STALE "X-Dfs-Stale: 1\r\n"
+
+static void test_stale(void **state)
+{
+    (void)state;
+    START(0, 5000, {200, "", TWO_PLACES}, {200, STALE, "older"}, {200, "", "hello"}, {200, STALE, "older"}, {200, STALE, "older"},
+          {200, STALE, "older"}, {200, STALE, "older"}, {200, STALE, "older"});
+    assert_int_equal(run_read(0, 0), 0);
+    assert_string_equal(got, "hello");
+    assert_false(op.is_stale);
+    assert_int_equal(run_read(0, 0), DFS_ESTALE);
+    assert_string_equal(got, "hello");
+    assert_int_equal(run((struct object_request){.kind = OBJECT_READ, .fid = fid, .allow_stale = true, .take = take}), 0);
+    assert_string_equal(got, "older");
+    assert_true(op.is_stale);
+    END(LOOKUP, GET, GET, GET, GET, GET, GET, GET);
+}
+
+/* ---- HEAD, and a given id ---- */
+
+static void test_head(void **state)
+{
+    (void)state;
+    START(1, 5000, {200, "", TWO_PLACES}, {200, STALE, ""}, {200, CRC_OF_HELLO "Content-Length: 5\r\n", ""}, {404, "", ""},
+          {404, "", ""});
+    assert_int_equal(run((struct object_request){.kind = OBJECT_HEAD, .fid = fid}), 0);
+    assert_int_equal(op.size_bytes, 5);
+    assert_string_equal(op.etag, "\"9a71bb4c\"");
+    assert_int_equal(run((struct object_request){.kind = OBJECT_HEAD, .fid = fid}), DFS_ENOTFOUND);
+#define HEAD "HEAD /5,011ab639e2 HTTP/1.1"
+    END(LOOKUP, HEAD, HEAD, HEAD, HEAD);
+}
+
+/* Nothing makes it send a second request: not retries, a second replica, several masters, or Retry-After. */
+static void test_write_once(void **state)
+{
+    static const struct canned_answer failures[] = {{0, "", ""}, {500, "", ""}, {503, "Retry-After: 1\r\n", ""}};
+    struct bytes body = BYTES_LIT("hello");
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(failures); i++) {
+        has_group = true;
+        START(3, 5000, {200, "", i == 2 ? ONE_PLACE : TWO_PLACES}, failures[i]);
+        assert_int_not_equal(
+            run((struct object_request){.kind = OBJECT_OVERWRITE, .fid = fid, .once = true, .body = &body, .body_count = 1}), 0);
+        assert_int_equal(op.resends, 0);
+        END(LOOKUP, "PUT /5,011ab639e2 HTTP/1.1");
+    }
+}
+
+/* ---- spare ids ---- */
+
+#define IDS(volume, count) "{\"fid\":\"" volume ",011ab639e2\",\"url\":\"127.0.0.1:@\",\"count\":" count "}"
+#define ANY_ASSIGN "GET /dir/assign? HTTP/1.1"
+#define PUT_ID(id) "PUT /" id "1ab639e2 HTTP/1.1"
+
+/* The pool takes no more ids than were asked for, and drops those of a volume that rejects a write. */
+static void test_id_pool(void **state)
+{
+    struct id_pool pool;
+    (void)state;
+    START(0, 5000, {200, "", IDS("5", "1000")}, {201, "", ""}, {201, "", ""}, {201, "", ""}, {200, "", IDS("6", "3")}, {507, "", ""},
+          {200, "", IDS("7", "1")}, {201, "", ""}, {200, "", IDS("8", "1")}, {201, "", ""});
+    client.reassigns = true;
+    assert_int_equal(id_pool_init(&pool, 2, 3), 0);
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(run((struct object_request){.kind = OBJECT_WRITE, .ids = &pool}), 0);
+    id_pool_release(&pool);
+    END(ANY_ASSIGN, PUT_ID("5,01"), PUT_ID("5,02"), PUT_ID("5,03"), ANY_ASSIGN, PUT_ID("6,01"), ANY_ASSIGN, PUT_ID("7,01"),
+        ANY_ASSIGN, PUT_ID("8,01"));
+}
+
+static bool stop_at_once(struct object_op *o, bool for_outage)
+{
+    (void)o;
+    return !for_outage;
+}
+
+/* There is one second id, and its pause of ten minutes can be cut short. */
+static void test_reassign(void **state)
+{
+    (void)state;
+    START(0, 900000, {200, "", ID("5")}, {503, "Retry-After: 600\r\n", ""}, {200, "", ID("6")}, {507, "", ""});
+    client.reassigns = true;
+    assert_int_equal(run((struct object_request){.kind = OBJECT_WRITE, .stop_waiting = stop_at_once}), DFS_EPROTO);
+    assert_int_equal(op.resends, 1);
+    END(ANY_ASSIGN, PUT_ID("5,01"), ANY_ASSIGN, PUT_ID("6,01"));
+}
+
+/* ---- streamed writes ---- */
+
+static struct loop_timer later;
+static uint64_t produced;
+static int produce_fails_with;
+
+static void on_more_input(void *arg)
+{
+    (void)arg;
+    produced += 2;
+    object_resume(&op);
+}
+
+/* Has two more bytes each time it is resumed, and offers more than the piece has. */
+static int produce(struct object_op *o, uint64_t at, struct bytes *out)
+{
+    (void)o;
+    if (at > 0 && produce_fails_with != 0)
+        return produce_fails_with;
+    if (at < produced) {
+        *out = bytes_of(&"hello!"[at], produced - at);
+        return 0;
+    }
+    loop_timer_set(&later, 1);
+    return DFS_EAGAIN;
+}
+
+static int run_streamed(int fails_with)
+{
+    static const struct bytes body[] = {{"<", 1}, {NULL, 5}, {">", 1}};
+
+    produced = 0;
+    produce_fails_with = fails_with;
+    loop_timer_init(&later, loop, on_more_input, NULL);
+    return run((struct object_request){.kind = OBJECT_WRITE, .body = body, .body_count = 3, .produce = produce});
+}
+
+static void test_streamed_write(void **state)
+{
+    (void)state;
+    START(1, 5000, {200, "", ID("5")}, {507, "", ""}, {200, "", ID("6")}, {201, "", ""}, {200, "", ID("7")}, {201, "", ""});
+    assert_int_equal(run_streamed(0), 0);
+    assert_int_equal(run_streamed(DFS_EIO), DFS_EIO);
+    END(ANY_ASSIGN, PUT_ID("5,01"), ANY_ASSIGN, PUT_ID("6,01"), ANY_ASSIGN, PUT_ID("7,01"));
+    assert_string_equal(strstr(server.asked[3], "\r\n\r\n"), "\r\n\r\n<hello>");
+    assert_null(strchr(server.asked[5], '>'));
+}
+
+/* ---- resuming ---- */
+
+#define BROKEN {200, CRC_OF_HELLO "Content-Length: 5\r\n", "he"}
+#define REST "Content-Range: bytes 2-4/5\r\n"
+
+static int take_forward(struct object_op *o, uint64_t at, struct bytes in)
+{
+    assert_int_equal(at, strlen(got));
+    return take(o, at, in);
+}
+
+static int run_resumed(enum object_resume resume)
+{
+    return run((struct object_request){
+        .kind = OBJECT_READ, .fid = fid, .resume = resume, .take = resume == OBJECT_RESUME_ONLY ? take_forward : take});
+}
+
+static void test_read_resumes(void **state)
+{
+    (void)state;
+    START(1, 5000, {200, "", TWO_PLACES}, BROKEN, {503, "", ""}, {206, CRC_OF_HELLO REST, "llo"});
+    assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), 0);
+    assert_string_equal(got, "hello");
+    END(LOOKUP, GET, GET, GET);
+    assert_non_null(strstr(server.asked[3], "\r\nRange: bytes=2-\r\n"));
+    /* The checksum covers both parts. */
+    START(1, 5000, {200, "", TWO_PLACES}, BROKEN, {206, CRC_OF_HELLO REST, "LLO"});
+    assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), DFS_ECORRUPT);
+    END(LOOKUP, GET, GET);
+}
+
+static void test_resume_never_splices(void **state)
+{
+    static const struct canned_answer others[] = {
+        {206, OTHER_CRC REST, "LLO"},
+        {206, REST, "LLO"},
+        {206, CRC_OF_HELLO "Content-Range: bytes 2-5/6\r\n", "LLO!"},
+        {206, CRC_OF_HELLO "Content-Range: bytes 1-4/5\r\n", "ELLO"},
+        {206, CRC_OF_HELLO "Content-Range: bytes 2-4/*\r\n", "LLO"},
+        {206, CRC_OF_HELLO "Content-Range: bytes 2-4/99999999999999999999999\r\n", "LLO"},
+        {416, "", ""},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(others); i++) {
+        START(1, 5000, {200, "", ONE_PLACE}, BROKEN, others[i]);
+        assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), i < 3 ? DFS_ECHANGED : DFS_EPROTO);
+        assert_string_equal(got, "he");
+        END(LOOKUP, GET, GET);
+        START(1, 5000, {200, "", TWO_PLACES}, BROKEN, others[i], {200, "", "other"});
+        assert_int_equal(run_resumed(OBJECT_RESUME_OR_RESTART), 0);
+        assert_string_equal(got, "other");
+        END(LOOKUP, GET, GET, GET);
+        assert_null(strstr(server.asked[3], "Range:"));
+    }
+    /* A server follows If-Range and sends the new version. */
+    START(1, 5000, {200, "", TWO_PLACES}, BROKEN, {200, "", "other"});
+    assert_int_equal(run_resumed(OBJECT_RESUME_OR_RESTART), 0);
+    assert_string_equal(got, "other");
+    END(LOOKUP, GET, GET);
+    /* Without a strong ETag there is no way to tell. */
+    START(1, 5000, {200, "", TWO_PLACES}, {200, "ETag: W/\"1\"\r\nContent-Length: 5\r\n", "he"});
+    assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), DFS_ECLOSED);
+    END(LOOKUP, GET);
+}
+
+static void test_read_from_offset(void **state)
+{
+    struct object_request rest = {.kind = OBJECT_READ, .fid = fid, .offset = 2, .etag = BYTES_LIT("\"9a71bb4c\""), .take = take};
+    (void)state;
+    START(0, 5000, {200, "", ONE_PLACE}, {206, OTHER_CRC REST, "LLO"}, {206, CRC_OF_HELLO REST, "llo"});
+    assert_int_equal(run(rest), DFS_ECHANGED);
+    assert_string_equal(got, "");
+    assert_int_equal(run(rest), 0);
+    assert_string_equal(got, "llo");
+    assert_int_equal(op.size_bytes, 5);
+    END(LOOKUP, GET, GET);
+}
+
+static void on_pause_over(void *arg)
+{
+    (void)arg;
+    object_resume(&op);
+}
+
+static int take_slowly(struct object_op *o, uint64_t at, struct bytes in)
+{
+    take(o, at, in);
+    loop_timer_init(&later, loop, on_pause_over, NULL);
+    loop_timer_set(&later, 2 * client.timeout_ms);
+    return DFS_EAGAIN;
+}
+
+static void test_pause_is_no_timeout(void **state)
+{
+    (void)state;
+    START(0, 500, {200, "", ONE_PLACE}, {200, "", "hello"});
+    assert_int_equal(run((struct object_request){.kind = OBJECT_READ, .fid = fid, .take = take_slowly}), 0);
+    END(LOOKUP, GET);
+}
+
+/* ---- cancel ---- */
+
+static struct object_op *victim; /* on the heap and freed in done(), so that a sanitizer sees any later use */
+static bool (*is_time_to_cancel)(void);
+static uint32_t done_count;
+
+static void on_victim_done(struct object_op *o, int rc)
+{
+    assert_int_equal(rc, DFS_ECANCELLED);
+    assert_string_not_equal(o->error, "");
+    object_cancel(o); /* it has ended: nothing happens */
+    free(o);
+    victim = NULL;
+    done_count++;
+    loop_stop(loop);
+}
+
+static void on_look(void *arg)
+{
+    (void)arg;
+    if (!is_time_to_cancel()) {
+        loop_timer_set(&later, 1);
+        return;
+    }
+    object_cancel(victim);
+    assert_null(victim);
+}
+
+static void stop_loop(void *arg)
+{
+    (void)arg;
+    loop_stop(loop);
+}
+
+/* Cancels when `when` holds, or leaves that to a callback; then runs on beyond the first pause of a retry. */
+static void run_and_cancel(struct object_request req, bool (*when)(void))
+{
+    victim = calloc(1, sizeof *victim);
+    victim->req = req;
+    victim->req.fid = fid;
+    victim->req.done = on_victim_done;
+    done_count = 0;
+    is_time_to_cancel = when;
+    assert_int_equal(object_start(&client, victim), 0);
+    loop_timer_init(&later, loop, on_look, NULL);
+    if (when != NULL)
+        loop_timer_set(&later, 0);
+    loop_run(loop);
+    loop_timer_init(&later, loop, stop_loop, NULL);
+    loop_timer_set(&later, OBJECT_PAUSE_FIRST_MS + 20);
+    loop_run(loop);
+    assert_int_equal(done_count, 1);
+}
+
+static bool server_has_last_request(void)
+{
+    return __atomic_load_n(&server.received_count, __ATOMIC_ACQUIRE) == server.count;
+}
+
+static bool waits_for_master(void)
+{
+    return loop_timer_pending(&victim->ask.assign.question.again);
+}
+
+static bool waits_for_round(void)
+{
+    return victim->state == OBJECT_WAITING;
+}
+
+static bool is_paused(void)
+{
+    return victim->is_paused;
+}
+
+static int cancel_in_head(struct object_op *o, const struct http_head *head)
+{
+    (void)head;
+    object_cancel(o);
+    return 0;
+}
+
+static int cancel_in_take(struct object_op *o, uint64_t at, struct bytes in)
+{
+    (void)at;
+    (void)in;
+    object_cancel(o);
+    return DFS_EAGAIN;
+}
+
+static int take_and_pause(struct object_op *o, uint64_t at, struct bytes in)
+{
+    (void)o;
+    (void)at;
+    (void)in;
+    return DFS_EAGAIN;
+}
+
+static void test_cancel_write(void **state)
+{
+    const struct object_request write = {.kind = OBJECT_WRITE};
+    (void)state;
+    START(3, 5000, {-1, "", ""});
+    run_and_cancel(write, server_has_last_request);
+    END(ANY_ASSIGN);
+    START(3, 5000, {503, "Retry-After: 1\r\n", ""});
+    run_and_cancel(write, waits_for_master);
+    END(ANY_ASSIGN);
+    START(3, 5000, {200, "", ID("5")}, {-1, "", ""});
+    run_and_cancel(write, server_has_last_request);
+    END(ANY_ASSIGN, PUT_ID("5,01"));
+    START(3, 5000, {200, "", ID("5")}, {503, "Retry-After: 1\r\n", ""});
+    run_and_cancel(write, waits_for_round);
+    END(ANY_ASSIGN, PUT_ID("5,01"));
+}
+
+static void test_cancel_read(void **state)
+{
+    (void)state;
+    START(3, 5000, {-1, "", ""});
+    run_and_cancel((struct object_request){.kind = OBJECT_READ}, server_has_last_request);
+    END(LOOKUP);
+    START(3, 5000, {200, "", TWO_PLACES}, {200, "", "hello"}, {200, "", "hello"}, {200, "", "hello"}, {200, "", "hello"});
+    run_and_cancel((struct object_request){.kind = OBJECT_READ, .head = cancel_in_head, .take = take}, NULL);
+    run_and_cancel((struct object_request){.kind = OBJECT_READ, .take = cancel_in_take}, NULL);
+    run_and_cancel((struct object_request){.kind = OBJECT_READ, .take = take_and_pause}, is_paused);
+    assert_int_equal(run_read(0, 0), 0);
+    END(LOOKUP, GET, GET, GET, GET);
+}
+
+static void cancel_victim(struct master_lookup *l, int rc)
+{
+    (void)l;
+    (void)rc;
+    object_cancel(victim);
+}
+
+/* Two wait for one lookup, and the first one that is called cancels the other. */
+static void test_cancel_in_shared_lookup(void **state)
+{
+    struct master_lookup other = {.volume_id = 5, .done = cancel_victim};
+    (void)state;
+    START(3, 5000, {200, "", ONE_PLACE});
+    victim = calloc(1, sizeof *victim);
+    victim->req = (struct object_request){.kind = OBJECT_READ, .fid = fid, .done = on_victim_done};
+    assert_int_equal(object_start(&client, victim), 0);
+    assert_int_equal(master_lookup_start(client.masters, &other), 0);
+    loop_run(loop);
+    assert_null(victim);
+    END(LOOKUP);
+}
+
+/* ---- a server that knows the topology ---- */
+
+static struct addr own_addr;
+static uint32_t volume_checks;
+
+static void on_located(void *arg)
+{
+    object_continue(arg, 0);
+}
+
+static int locate_later(struct object_op *o)
+{
+    o->addr = &own_addr;
+    loop_timer_init(&later, loop, on_located, o);
+    loop_timer_set(&later, 0);
+    return DFS_EAGAIN;
+}
+
+static int locate_never(struct object_op *o)
+{
+    (void)o;
+    return DFS_EAGAIN;
+}
+
+static int has_volume_at_second_check(struct object_op *o)
+{
+    (void)o;
+    return volume_checks++ == 0 ? DFS_ENOVOLUME : 0;
+}
+
+static void test_locate(void **state)
+{
+    (void)state;
+    START(5, 5000, {500, "", ""}, {404, "X-Dfs-Reason: volume\r\n", ""}, {404, "", ""}, {404, "", ""});
+    master_client_free(client.masters);
+    client.masters = NULL;
+    own_addr = (struct addr){.host = "127.0.0.1", .port = server.port};
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid, .locate = locate_later,
+                                                 .has_volume = has_volume_at_second_check}), DFS_ENOTFOUND);
+    assert_true(op.is_gone);
+    assert_int_equal(volume_checks, 2);
+    run_and_cancel((struct object_request){.kind = OBJECT_READ, .locate = locate_never}, server_has_last_request);
+    END(DELETE, DELETE, DELETE, DELETE);
+}
+
+/* ---- batches ---- */
+
+static int results[4], end_rc;
+
+static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+{
+    assert_true(slot < b->window);
+    req->fid = fid;
+    return index != 1;
+}
+
+static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *o)
+{
+    (void)b;
+    results[index] = o->rc != 0 ? o->rc : o->status;
+    return o->rc != DFS_EPROTO;
+}
+
+static void on_batch_done(struct delete_batch *b, int rc)
+{
+    (void)b;
+    end_rc = rc;
+    done_count++;
+    if (rc == 0)
+        loop_stop(loop);
+}
+
+static void start_batch(struct delete_batch *b, uint32_t window)
+{
+    *b = (struct delete_batch){.count = 4, .window = window, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
+    memset(results, 0, sizeof results);
+    done_count = 0;
+    assert_int_equal(delete_batch_start(&client, b), DFS_EAGAIN);
+}
+
+static void test_delete_batch(void **state)
+{
+    struct delete_batch b;
+    (void)state;
+    START(0, 5000, {200, "", ONE_PLACE}, {202, "", ""}, {202, "", ""}, {202, "", ""}, {404, "", ""}, {401, "", ""});
+    start_batch(&b, 2);
+    delete_batch_cancel(&b);
+    assert_memory_equal(results, ((int[]){DFS_ECANCELLED, 0, DFS_ECANCELLED, 0}), sizeof results);
+    assert_true(done_count == 1 && end_rc == DFS_ECANCELLED);
+    start_batch(&b, 2);
+    loop_run(loop);
+    assert_memory_equal(results, ((int[]){202, 0, 202, 202}), sizeof results);
+    start_batch(&b, 1);
+    loop_run(loop);
+    assert_memory_equal(results, ((int[]){DFS_ENOTFOUND, 0, DFS_EPROTO, 0}), sizeof results);
+    assert_true(done_count == 1 && end_rc == 0);
+    b.count = 0;
+    assert_int_equal(delete_batch_start(&client, &b), 0);
+    END(LOOKUP, DELETE, DELETE, DELETE, DELETE, DELETE);
+}
+
+/* ---- chunks ---- */
+
+static struct bytes unwritten;
+
+/* Commits a byte at a time. */
+static void feed(struct chunk_writer *w)
+{
+    char *room;
+
+    while (unwritten.n > 0 && chunk_writer_room(w, &room) > 0) {
+        *room = *unwritten.p;
+        unwritten = bytes_of(unwritten.p + 1, unwritten.n - 1);
+        chunk_writer_commit(w, 1);
+    }
+    if (unwritten.n == 0)
+        chunk_writer_finish(w);
+}
+
+static void on_chunks_written(struct chunk_writer *w, int rc)
+{
+    (void)w;
+    end_rc = rc;
+    done_count++;
+    loop_stop(loop);
+}
+
+static void write_chunks(struct chunk_writer *w, const char *text, uint32_t window, void (*ready)(struct chunk_writer *w))
+{
+    *w = (struct chunk_writer){.chunk_bytes = 3, .window = window, .ready = ready, .done = on_chunks_written};
+    unwritten = bytes_str(text);
+    done_count = 0;
+    assert_int_equal(chunk_writer_start(&client, w), 0);
+    feed(w);
+    assert_int_equal(unwritten.n, strlen(text) > 3 * window ? strlen(text) - 3 * window : 0); /* it holds no more than its window */
+    loop_run(loop);
+    assert_int_equal(done_count, 1);
+}
+
+static void test_chunk_writer(void **state)
+{
+    struct chunk_writer w;
+    (void)state;
+    START(1, 5000, {200, "", ID("5")}, {201, "", ""}, {200, "", ID("6")}, {0, "", ""}, {200, "", ID("7")}, {201, "", ""});
+    write_chunks(&w, "hello", 1, feed);
+    assert_true(end_rc == 0 && w.list.count == 2 && w.list.size == 5);
+    assert_true(w.list.chunks[1].fid.volume_id == 7 && w.list.chunks[1].offset == 3 && w.list.chunks[1].bytes == 2);
+    chunk_writer_release(&w);
+    write_chunks(&w, "", 1, feed);
+    assert_true(end_rc == 0 && w.list.count == 0);
+    chunk_writer_release(&w);
+    END(ANY_ASSIGN, PUT_ID("5,01"), ANY_ASSIGN, PUT_ID("6,01"), ANY_ASSIGN, PUT_ID("7,01"));
+    assert_string_equal(strstr(server.asked[1], "\r\n\r\n"), "\r\n\r\nhel");
+    assert_string_equal(strstr(server.asked[5], "\r\n\r\n"), "\r\n\r\nlo");
+}
+
+/* A failure or a cancel ends the other write in flight, and the list names every chunk that may exist. */
+static void test_chunk_writer_ends_early(void **state)
+{
+    struct chunk_writer w;
+    (void)state;
+    for (int cancels = 0; cancels < 2; cancels++) {
+        START(0, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {cancels ? 201 : 400, "", "no"}, {-1, "", ""});
+        write_chunks(&w, "hello, world", 2, chunk_writer_cancel);
+        assert_int_equal(end_rc, cancels ? DFS_ECANCELLED : DFS_EPROTO);
+        assert_true(w.list.count == 2 && (w.servers[0] != NULL || w.servers[1] != NULL));
+        assert_non_null(strstr(w.error, cancels ? "cancelled" : "400 no"));
+        chunk_writer_release(&w);
+        object_client_close(&client);
+        loop_free(loop);
+        canned_abandon(&server);
+    }
+}
+
+static int take_chunk(struct chunk_reader *r, uint64_t at, struct bytes in)
+{
+    assert_int_equal(at, r->offset + strlen(got));
+    strncat(got, in.p, in.n);
+    return 0;
+}
+
+static void on_chunks_read(struct chunk_reader *r, int rc)
+{
+    assert_int_equal(rc, r->op.rc);
+    loop_stop(loop);
+}
+
+/* Of "hello", an empty chunk, and "hello". */
+static int read_chunks(uint64_t offset, uint64_t length)
+{
+    struct manifest_chunk chunks[] = {{fid, 0, 0, 5}, {fid, 1, 5, 0}, {fid, 2, 5, 5}};
+    struct manifest list = {.size = 10, .count = 3, .chunks = chunks};
+    struct chunk_reader r = {.list = &list, .offset = offset, .length = length, .take = take_chunk, .done = on_chunks_read};
+
+    got[0] = '\0';
+    assert_int_equal(chunk_reader_start(&client, &r), 0);
+    loop_run(loop);
+    return r.op.rc;
+}
+
+#define GET_RAW "GET /5,011ab639e2?cm=false HTTP/1.1"
+
+static void test_chunk_reader(void **state)
+{
+    (void)state;
+    START(1, 5000, {200, "", TWO_PLACES}, {206, REST, "llo"}, BROKEN, {206, CRC_OF_HELLO REST, "llo"}, {200, "", "longer"},
+          {200, "", "hello"}, {206, "Content-Range: bytes 0-0/5\r\n", "h"}, {200, OTHER_CRC, "hello"});
+    assert_int_equal(read_chunks(2, 8), 0);
+    assert_string_equal(got, "llohello");
+    assert_int_equal(read_chunks(0, 6), 0);
+    assert_string_equal(got, "helloh");
+    assert_int_equal(read_chunks(0, 10), DFS_ECORRUPT);
+    END(LOOKUP, GET_RAW, GET_RAW, GET_RAW, GET_RAW, GET_RAW, GET_RAW, GET_RAW);
+    START(0, 5000, {200, "", ONE_PLACE}, {200, "", "hell"}, {416, "", ""});
+    assert_int_equal(read_chunks(0, 10), DFS_ECORRUPT);
+    assert_int_equal(read_chunks(2, 8), DFS_ECORRUPT);
+    assert_string_equal(got, "");
+    END(LOOKUP, GET_RAW, GET_RAW);
+}
+
+/* ---- names ---- */
+
+static bool name_server_hangs;
+static uint32_t names_resolved;
+
+/* Stands in for the name server, which knows only localhost.  A call from a running loop fails the test. */
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **out)
+{
+    int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+
+    *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+    if (hints != NULL && (hints->ai_flags & AI_NUMERICHOST) != 0)
+        return real(name, service, hints, out);
+    CHECK(loop_current() == NULL);
+    __atomic_add_fetch(&names_resolved, 1, __ATOMIC_RELAXED);
+    while (__atomic_load_n(&name_server_hangs, __ATOMIC_RELAXED))
+        usleep(1000);
+    return strcmp(name, "localhost") == 0 ? real("127.0.0.1", service, hints, out) : EAI_NONAME;
+}
+
+#define ID_AT(host) "{\"fid\":\"5,011ab639e2\",\"url\":\"" host ":@\",\"count\":1}"
+
+static void test_names(void **state)
+{
+    const struct object_request write = {.kind = OBJECT_WRITE};
+    (void)state;
+    START(0, 5000, {200, "", ID_AT("localhost")}, {200, "", ID("5")}, {201, "", ""}, {200, "", ID_AT("localhost")}, {201, "", ""},
+          {200, "", ID_AT("gone.invalid")}, {200, "", "{\"locations\":[{\"url\":\"gone.invalid:@\"},{\"url\":\"localhost:@\"}]}"},
+          {202, "", ""});
+    names_resolved = 0;
+    __atomic_store_n(&name_server_hangs, true, __ATOMIC_RELAXED);
+    run_and_cancel(write, waits_for_master);
+    assert_int_equal(run(write), 0); /* the loop goes on meanwhile */
+    __atomic_store_n(&name_server_hangs, false, __ATOMIC_RELAXED);
+    assert_int_equal(run(write), 0);
+    assert_int_equal(__atomic_load_n(&names_resolved, __ATOMIC_RELAXED), 1);
+    assert_int_equal(run(write), DFS_ENOTFOUND);
+    assert_non_null(strstr(op.error, "gone.invalid"));
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), 0);
+    END(ANY_ASSIGN, ANY_ASSIGN, PUT_ID("5,01"), ANY_ASSIGN, PUT_ID("5,01"), ANY_ASSIGN, LOOKUP, DELETE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -409,6 +1067,25 @@ int main(void)
         cmocka_unit_test(test_time_is_bounded),
         cmocka_unit_test(test_take_says_no),
         cmocka_unit_test(test_single_tries),
+        cmocka_unit_test(test_stale),
+        cmocka_unit_test(test_head),
+        cmocka_unit_test(test_write_once),
+        cmocka_unit_test(test_id_pool),
+        cmocka_unit_test(test_reassign),
+        cmocka_unit_test(test_streamed_write),
+        cmocka_unit_test(test_read_resumes),
+        cmocka_unit_test(test_resume_never_splices),
+        cmocka_unit_test(test_read_from_offset),
+        cmocka_unit_test(test_pause_is_no_timeout),
+        cmocka_unit_test(test_cancel_write),
+        cmocka_unit_test(test_cancel_read),
+        cmocka_unit_test(test_cancel_in_shared_lookup),
+        cmocka_unit_test(test_locate),
+        cmocka_unit_test(test_delete_batch),
+        cmocka_unit_test(test_chunk_writer),
+        cmocka_unit_test(test_chunk_writer_ends_early),
+        cmocka_unit_test(test_chunk_reader),
+        cmocka_unit_test(test_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,7 @@ static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT
     bool corrupt = false;
     int rc = catalog_locate(&b->catalog, m->volume.id, replicas, &count);
 
-    addr_format(&b->catalog.leader, asked);
+    addr_format(&b->catalog.leader.addr, asked);
     snprintf(m->why, sizeof m->why, "%.200s", b->catalog.why);
     for (size_t i = 0; i < count; i++) {
         addr_format(&replicas[i], asked);

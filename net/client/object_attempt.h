@@ -1,0 +1,31 @@
+/* One attempt of an operation: a request to one volume server, and the checks on its response.  Private to object_client.c. */
+#ifndef DFS_NET_CLIENT_OBJECT_ATTEMPT_H
+#define DFS_NET_CLIENT_OBJECT_ATTEMPT_H
+
+#include "net/client/object_client.h"
+
+/* Sends the request to op->addr.  Returns 0 if on_done will be called with op as its argument, or a code that is recorded in op. */
+int object_attempt_start(struct object_op *op, const struct http_call_ops *ops);
+/* The first two members of those ops. */
+void object_attempt_on_head(void *op, struct http_call *call, const struct http_head *head);
+int object_attempt_on_body(void *op, struct http_call *call, struct bytes in);
+/* Evaluates the finished call.  Returns true for a success; otherwise the failure is recorded in op. */
+bool object_attempt_finish(struct object_op *op, int call_rc, int status);
+
+/* Records a failure in op->rc and op->error.  A 404 does not replace an earlier failure of the same round: if one replica could not
+ * be asked, the caller must not be told that the object is gone. */
+void object_record_error(struct object_op *op, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* The same as "cannot write 3,01637037d6 at 127.0.0.1:8080: WHY". */
+void object_record_failure(struct object_op *op, int rc, const char *why);
+
+static inline bool object_has_content(const struct object_op *op)
+{
+    return op->req.kind == OBJECT_WRITE || op->req.kind == OBJECT_OVERWRITE;
+}
+
+static inline bool object_is_read(const struct object_op *op)
+{
+    return op->req.kind == OBJECT_READ || op->req.kind == OBJECT_HEAD;
+}
+
+#endif
