@@ -185,7 +185,7 @@ def a_balance_goes_by_bytes(c):
         s.wait('one move, to the server with more volumes', lambda: moves() == [(heavy.volume, light.volume)])
         before = set(heavy.dats())
         c.ok('a dry run moves nothing', s.holds(lambda: not before & set(light.dats()), 0.5))
-        s.wait('the balance', lambda: 'Begun' in dfs(s, 'balance', '-apply')[1])
+        s.wait('the balance', lambda: 'Started: ' in dfs(s, 'balance', '-apply')[1])
         check_files(c, s, files, 1)
         c.equal('volumes moved', len(before - set(heavy.dats())), 1)
         s.wait('nothing more to move', lambda: not moves())

@@ -156,7 +156,7 @@ def a_twin_and_a_wrong_clock(c):
         twin = s.converge().add_server()
         shutil.copy(pathlib.Path(first.data, 'vol_dir.uuid'), twin.data)
         twin.start()
-        is_told_once(c, s, f'{first.volume} has the uuid')
+        is_told_once(c, s, f'{first.volume} also has the uuid')
         twin.kill()
         clock = pathlib.Path(second.folder, 'clock')
         clock.write_bytes(struct.pack('q', 3600))
