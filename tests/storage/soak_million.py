@@ -44,7 +44,7 @@ for title in ('after a clean stop', 'after kill -9'):
     show(f'{title}: the port answers after {time.monotonic() - began:.2f} s')
     s.wait_loaded(600)
     show(f'{title}: all volumes are served after {time.monotonic() - began:.2f} s')
-    show(re.search(r'data directory .* index rows applied', s.log_text()).group(0))
+    show(re.search(r'data directory .* index entries applied', s.log_text()).group(0))
     s.wait_ready()
 
 status, text = benchmark(o.dfs, s.full, '-readOnly', '-readSequentially', '-n', str(count), '-c', '64', '-list', 'list',

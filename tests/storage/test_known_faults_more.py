@@ -39,8 +39,8 @@ def start(options=(), folder=None, ports=None, name='server', **more):
 
 def loaded(s):
     """Once it has said what it found; the numbers of that line."""
-    assert s.wait_loaded().says('index rows applied')
-    m = re.findall(r"(\d+) volumes? in (\d+) ms, (\d+) index rows? applied", s.log_text())
+    assert s.wait_loaded().says('index entries applied')
+    m = re.findall(r"(\d+) volumes? in (\d+) ms, (\d+) index entries applied", s.log_text())
     return [tuple(map(int, x)) for x in m]
 
 

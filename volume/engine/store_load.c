@@ -58,7 +58,7 @@ static void load_all(struct disk_location *loc)
         rows += atomic_load_explicit(&list[i]->idx_rows_replayed, memory_order_relaxed);
         atomic_fetch_add(&loc->loaded, 1);
     }
-    log_info("data directory '%s': %" PRIu32 " volumes in %" PRIu64 " ms, %" PRIu64 " index rows applied, %" PRIu32
+    log_info("data directory '%s': %" PRIu32 " volumes in %" PRIu64 " ms, %" PRIu64 " index entries applied, %" PRIu32
              " volumes cannot be opened; %" PRIu32 " of %" PRIu32 " slots free",
              loc->dir_as_given, count, clock_mono_ms() - started_ms, rows, broken, disk_location_free_slots(loc),
              disk_location_max_volumes(loc));
