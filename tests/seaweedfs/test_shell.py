@@ -324,7 +324,8 @@ def only_listed_sources(c):
         named = f'{a.host}:{port}.{port}'
         c.ok('no copy from a stranger', 'lists no replica' in refusal(b, 'VolumeCopy', {1: 1, 5: named}))
         c.ok('no tail', 'lists no replica' in refusal(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
-        c.ok('no fetch', 'does not connect to addresses' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
+        c.ok('no fetch',
+             'does not connect to addresses' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
         c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
         c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
         c.ok('the source stays listed', a in s.listed(1))

@@ -869,7 +869,8 @@ def gzip_uploads(s):
                     form = (b'--q\r\nContent-Disposition: form-data; name="file"; filename="f.txt"\r\nContent-Encoding: gzip\r\n\r\n' + body +
                             b'\r\n--q--\r\n')
                     status, _, answer = ask(s.volume, p, 'POST', form, {'Content-Type': 'multipart/form-data; boundary=q'})
-                c.ok(f'G118 {kind} gzip with {name}, {how}: 400 that says so', status == 400 and b'truncated or corrupt' in answer, (status, answer[:200]))
+                c.ok(f'G118 {kind} gzip with {name}, {how}: 400 that says so', status == 400 and b'truncated or corrupt' in answer,
+                     (status, answer[:200]))
             c.equal(f'G118 {kind} gzip with {name}: nothing is stored', ask(s.volume, p)[0], 404)
     bomb = gz.compress(bytes(300 << 20), 6, mtime=0) + gz.compress(b'x', mtime=0)
     p = '/' + s.assign()['fid']
