@@ -16,7 +16,7 @@ o = arguments(__doc__)
 FIRST_ID = "grep -o '[0-9]*,[0-9a-f]\\{9,\\}' | head -1"
 SUBSTITUTIONS = {
     '10.0.0.1:9333,10.0.0.2:9333,10.0.0.3:9333': '127.0.0.1:9331,127.0.0.1:9332,127.0.0.1:9333',
-    '10.0.0.7:8080': '127.0.0.1:8085',
+    '10.0.0.7:8080': '$HOLDER',
     '10.0.0.': '127.0.0.',
     '/backup/': '$TOP/backup/',
     '/srv/': '$TOP/srv/',
@@ -70,7 +70,8 @@ def cluster(c):
         ('undelete', 'curl -sS -d fid=$FID 127.0.0.1:9333/delete; if dfs download $FID; then exit 1; fi\n' +
          commands('docs/backup.md', 'Undelete') + download, '^hello$'),
         ('balance', commands('docs/replication.md', 'Add a server', 1)),
-        ('drain', commands('docs/replication.md', 'Remove a server'), 'is drained and may be stopped'),
+        ('drain', 'HOLDER=$(grep -o "127.0.0.1:808." upload.json | head -1)\n' + commands('docs/replication.md', 'Remove a server') +
+         download, 'gets no new data, and its replicas are being moved', 'is drained and may be stopped', '^hello$'),
         ('back up', commands('docs/backup.md', 'Back up')),
         ('purge', commands('docs/backup.md', 'Purge') + 'dfs undo $FID || true; dfs download $FID || echo erased', '^erased$'),
         ('benchmark', commands('docs/benchmarks.md', 'Measure your cluster'), r'Complete requests: +100$'),
