@@ -145,7 +145,8 @@ int node_disk_trouble(const struct node *n, char why[RAFT_TEXT_MAX])
         return disk_rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EIO;
     }
     snprintf(why, RAFT_TEXT_MAX,
-             "%u of %u masters cannot write their state (disk full or failed), and the rest are not a majority: `dfs cluster "
+             "%u of %u masters cannot write their state (no space left, or a failed disk), and the rest are not a majority: `dfs "
+             "cluster "
              "status` lists them",
              up - writing, voters);
     return DFS_ENOSPC;

@@ -476,7 +476,7 @@ static bool needs_all_members(const struct set_view *s, const struct replica_vie
 
 bool rules_defer_out(const struct set_view *s, const struct replica_view *c)
 {
-    bool is_returning = c->fenced && c->node != NULL && !c->settled; /* its heartbeats come before it attends */
+    bool is_returning = c->fenced && c->node != NULL && !c->settled; /* its heartbeats precede its Attend call */
     uint32_t staying;
 
     if (c->role != ROLE_FULL || !(c->stopped || is_returning) || c->draining || c->dir_gone || has_stepped_down(s, c) ||
