@@ -1,4 +1,4 @@
-/* The volume server's HTTP routes: what each needs, at which ports it is, and who answers it. */
+/* The HTTP routes of the volume server, with the permission, ports, methods and handler of each. */
 #include "volume/routes.h"
 
 #include "needle/check.h"
@@ -61,7 +61,7 @@ static void delete_batch(struct http_req *r, const struct health_sources *s)
     vs_batch_delete_request(r);
 }
 
-/* What others of this kind of server have and this one does not. */
+/* Routes that other implementations have, and this server does not. */
 static void reply_no_admin(struct http_req *r, struct bytes path)
 {
     vs_reply_error(r, 501, "'%.*s' is not implemented: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
@@ -80,18 +80,18 @@ enum {
     READS = 1 << HTTP_GET | 1 << HTTP_HEAD,
     WRITES = 1 << HTTP_POST | 1 << HTTP_PUT,
     DELETES = 1 << HTTP_DELETE,
-    ANY = READS | WRITES | DELETES | 1 << HTTP_OTHER, /* SeaweedFS looks at no method there, and there are probes that POST */
+    ANY = READS | WRITES | DELETES | 1 << HTTP_OTHER, /* SeaweedFS ignores the method there, and some probes use POST */
 };
 
 struct route {
     const char *path;
     enum permission permission;
     unsigned ports, methods;
-    void (*run)(struct http_req *r, const struct health_sources *s); /* for that very path, or */
-    void (*run_below)(struct http_req *r, struct bytes path); /* for all that begin so */
+    void (*run)(struct http_req *r, const struct health_sources *s); /* for exactly that path, or */
+    void (*run_below)(struct http_req *r, struct bytes path);        /* for all paths with that prefix */
 };
 
-/* The first row that fits is taken.  Those for files come last. */
+/* The first matching route is used. The routes for files come last. */
 static const struct route routes[] = {
     {"/healthz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_health, NULL},
     {"/readyz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
@@ -146,26 +146,26 @@ static void reply_no_route(struct http_req *r)
 
 /* ---- steps of a request ---- */
 
-/* A token may do for what SeaweedFS asks of a replica.  Servers of dfs ask for more, and show a key with it.  Without a key file
- * they have one only from a master of dfs, so there it is demanded just for what happens under no other master: a delete without
- * its cookie. */
+/* A token may be enough for SeaweedFS's replicated writes. dfs servers send more parameters, and a key with them. Without a key
+ * file they get a key only from a dfs master, so it is then required only for a delete without a cookie, which happens under no
+ * other master. */
 static void ask_as_replica(const struct http_params *params, struct gate_request *q)
 {
     struct replica_params t;
 
-    (void)replica_params_parse(params, true, &t); /* the handler refuses what is wrong */
+    (void)replica_params_parse(params, true, &t); /* the handler rejects invalid parameters */
     q->has_dfs_terms = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
     q->permission = t.any_cookie ? PERM_SERVER : PERM_REPLICA;
 }
 
-/* False: the request has been answered. */
+/* Returns false after responding with an error. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct data_path *s = vs_of(r);
     struct gate_request q = {.permission = route->permission, .port = vs_port_of(r)->kind, .file = path};
     struct http_params *params = NULL;
     bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
-    /* Parsed as the handlers do, so no spelling slips by. */
+    /* The query is parsed as in the handlers, so that no other spelling bypasses the check. */
     if (q.permission == PERM_WRITE && query_counts && vs_params(r, &params) != 0)
         return false;
     if (params != NULL) {

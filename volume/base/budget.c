@@ -1,4 +1,4 @@
-/* See budget.h. */
+/* A rate limiter with priorities for each disk, whose rate can adapt to the load from clients. */
 #include "volume/base/budget.h"
 
 #include <pthread.h>
@@ -13,13 +13,13 @@
 
 #define NS_PER_MS 1000000ull
 #define NS_PER_S 1000000000ull
-/* Booked at a time, so that a large amount neither shuts others out nor outlasts a change of the rate. */
+/* The most that is charged at once, so that a large amount neither starves others nor ignores a change of the rate. */
 #define SLICE_BYTES (1u << 20)
-/* Time that was not used counts so far back: the work itself is done between two calls. */
+/* Unused time is credited up to this limit, because the work itself happens between two calls. */
 #define CREDIT_NS (250 * NS_PER_MS)
-/* So long a slice gives way to more urgent work.  Hours of copying must not stop a vacuum that has to make room. */
+/* A slice yields to more urgent work for at most this long. Hours of backfill must not block a vacuum that frees space. */
 #define GIVE_WAY_NS (250 * NS_PER_MS)
-/* After such a pause, what was learnt about the clients is out of date. */
+/* After a pause this long, the measured load from clients is out of date. */
 #define IDLE_NS (10 * NS_PER_S)
 #define NAP_MS 20u
 
@@ -27,7 +27,7 @@ struct disk_budget {
     uint64_t bytes_per_s;
     uint64_t booked_until_ns;
     uint32_t waiting[BUDGET_SCRUB + 1];
-    uint64_t judged_ns, hold_ups; /* when the rate was last set, and store_disk_contention() then */
+    uint64_t judged_ns, hold_ups; /* when the rate was last set, and store_disk_contention() at that time */
     uint64_t spent_bytes;         /* since then */
 };
 
@@ -75,7 +75,7 @@ void budget_free(struct budget *b)
     free(b);
 }
 
-/* A rate that was not used up does not grow: halving it would not help the clients for many seconds. */
+/* A rate that was not fully used does not grow, or halving it would not help the clients for many seconds. */
 static uint64_t next_rate(const struct disk_budget *d, uint64_t passed_ns, bool held_up)
 {
     uint64_t rate = d->bytes_per_s, used = d->spent_bytes * 1000 / (passed_ns / NS_PER_MS);
@@ -101,7 +101,7 @@ static void judge_locked(struct budget *b, uint32_t disk, uint64_t now_ns)
     d->spent_bytes = 0;
 }
 
-/* Returns when the bytes are due. */
+/* Returns the time until which the caller must sleep. */
 static uint64_t book_locked(struct budget *b, uint32_t disk, uint64_t bytes)
 {
     struct disk_budget *d = &b->disks[disk];
@@ -123,7 +123,7 @@ static bool others_go_first(const struct disk_budget *d, enum budget_use use)
     return false;
 }
 
-/* Sleeps a part of the time, without the lock.  False: there is nothing to wait for any more. */
+/* Sleeps for part of the time, without the lock. Returns false if the wait is over. */
 static bool nap_locked(struct budget *b, uint64_t until_ns)
 {
     uint64_t now_ns = clock_mono_ns(), ms;

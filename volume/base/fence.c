@@ -1,4 +1,4 @@
-/* Cluster and term, in memory and in the folders: see fence.h. */
+/* Keeps the cluster id and the term in memory and in the data directories, and checks fencing tokens against them. */
 #include "volume/base/fence.h"
 
 #include <inttypes.h>
@@ -13,11 +13,11 @@
 
 struct fence {
     struct store *store;
-    pthread_mutex_t writing; /* taken before `lock`, and held while the disks work */
-    pthread_mutex_t lock;    /* of all below */
+    pthread_mutex_t writing; /* taken before `lock`, and held during disk writes */
+    pthread_mutex_t lock;    /* protects the fields below */
     struct cluster_mark mark, kept;
-    bool belongs; /* to mark.id; else that is only the last one heard of */
-    bool joined;  /* folders that name no cluster are to keep it, too */
+    bool belongs; /* the server belongs to mark.id; otherwise that is only the last cluster seen */
+    bool joined;  /* directories without a cluster id are to record it too */
     bool news;
     struct log_gate rejections;
 };
@@ -30,7 +30,7 @@ int fence_new(struct store *store, struct fence **out)
     f->store = store;
     pthread_mutex_init(&f->writing, NULL);
     pthread_mutex_init(&f->lock, NULL);
-    /* A crash may have come between two folders. */
+    /* A crash may have left only some directories updated. */
     for (uint32_t i = 0; i < store_location_count(store); i++) {
         struct cluster_mark m;
         store_cluster(store, i, &m);
@@ -56,7 +56,7 @@ void fence_free(struct fence *f)
     free(f);
 }
 
-/* Whether it is ours, or has just become so. */
+/* Returns whether this is the server's cluster, or has just become it. */
 static bool take_cluster_locked(struct fence *f, const char *id)
 {
     if (strcmp(id, f->mark.id) == 0)
@@ -93,7 +93,7 @@ int fence_admit(struct fence *f, const struct fencing_token *m, const char *what
     uint64_t more;
     pthread_mutex_lock(&f->lock);
     bool holds = hear_locked(f, m);
-    if (holds) { /* under the lock, so that the lines stand in the order of the decisions */
+    if (holds) { /* under the lock, so that the log shows the decisions in order */
         log_info("executing %s of term %" PRIu64 ", cluster %s", what, m->term, m->cluster_id);
     } else {
         snprintf(why, cap, "rejected %s of term %" PRIu64 ", cluster %s: this server follows term %" PRIu64 " of cluster %s", what,

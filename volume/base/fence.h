@@ -1,13 +1,13 @@
-/* Whose calls this server carries out: those of its cluster's newest leader.
+/* Fencing: this server executes only the calls of the newest leader of its cluster.
  *
- *   A MANDATE NAMES                         THEN
- *   our cluster, our term or a later one    it holds, and its term is ours
- *   our cluster, an older term              refused
- *   a cluster that was recovered from ours  it holds; that cluster and its term are ours from now on
- *   another cluster                         refused; but it holds, with its term, while we belong to none
+ *   THE FENCING TOKEN NAMES                 THE TOKEN IS
+ *   our cluster, our term or a later one    valid, and the server adopts its term
+ *   our cluster, an older term              rejected
+ *   a cluster that was recovered from ours  valid, and the server adopts that cluster and its term
+ *   another cluster                         rejected; but valid, with its term, while the server belongs to no cluster
  *
- * Cluster and term are kept in each folder that belongs to the cluster.  Where they cannot be written they hold until the server
- * ends: a full disk must not stop the deletions that would make room.  Any thread. */
+ * The cluster id and term are stored in each directory that belongs to the cluster.  If they cannot be written they still apply
+ * until the server exits, because a full disk must not block the deletions that would free space.  Any thread. */
 #ifndef DFS_VOLUME_BASE_FENCE_H
 #define DFS_VOLUME_BASE_FENCE_H
 
@@ -20,25 +20,25 @@
 struct fence;
 struct store;
 
-/* Begins with what the folders say.  The store is borrowed for the fence's life.  DFS_ENOMEM. */
+/* Starts from the state stored in the directories. The store is borrowed until fence_free(). DFS_ENOMEM. */
 int fence_new(struct store *store, struct fence **out);
-/* NULL is fine. */
+/* NULL is allowed. */
 void fence_free(struct fence *f);
 
-/* A master shows its mandate.  Returns whether it holds. */
+/* Processes a master's fencing token, and returns whether it is valid. */
 bool fence_hear(struct fence *f, const struct fencing_token *m);
-/* The same for the call `what`, which is carried out next; the log names it with its term.  DFS_ESTALE, with a sentence. */
+/* The same for the call `what`, which is about to be executed, and is logged with its term. DFS_ESTALE, with a message in why. */
 int fence_admit(struct fence *f, const struct fencing_token *m, const char *what, char *why, size_t cap);
-/* A master tells all folders to keep its cluster's id and its greatest volume id.  Ignored when we belong to another cluster. */
+/* Makes all directories record a master's cluster id and greatest volume id. Ignored if the server belongs to another cluster. */
 void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id);
-/* Our cluster, "" while we belong to none, and our term. */
+/* Returns the server's cluster id ("" if it belongs to none) and term. */
 struct fencing_token fence_known(struct fence *f);
 
-/* Whether there is something for fence_keep() to write. */
+/* Whether fence_keep() has anything to write. */
 bool fence_has_news(struct fence *f);
-/* Writes it durably into the folders; failures are logged.  Blocks. */
+/* Writes the state durably to the directories, and logs failures. Blocks. */
 void fence_keep(struct fence *f);
-/* The same, but only if the cluster or the term is new: a volume id is not worth waiting for. */
+/* The same, but only if the cluster or the term has changed. A new volume id is not worth waiting for. */
 void fence_keep_term(struct fence *f);
 
 #endif

@@ -1,4 +1,4 @@
-/* The identity and the mode of this volume server.  It holds values only, so it leads to no other part of the server.
+/* The identity and the mode of this volume server.  It holds only values, and no pointers to other parts of the server.
  *
  * Any thread may read it.  Apart from the atomic fields and o.slow_ms, it is constant after volume_server_new(). */
 #ifndef DFS_VOLUME_BASE_NODE_H

@@ -37,8 +37,8 @@ enum volume_compress {
 
 /* Every option of the daemon.  Strings are borrowed for the server's life and never NULL after volume_options_init(). */
 struct volume_options {
-    /* who and where we are */
-    const char *ip;         /* -ip: what others are told; "127.0.0.1" */
+    /* identity and addresses */
+    const char *ip;         /* -ip: the advertised address; "127.0.0.1" */
     const char *ip_bind;    /* -ip.bind: where we listen; "" = ip */
     uint16_t port;          /* -port */
     uint16_t port_public;   /* -port.public: a second, read-only listener; 0 or equal to port = none */
@@ -54,7 +54,7 @@ struct volume_options {
     const char *masters;    /* -master, -mserver: comma list of host:port[.grpcPort] */
     uint32_t pulse_s;       /* -pulseSeconds: heartbeat period */
 
-    /* folders and index */
+    /* directories and index */
     const char *dirs[STORE_LOCATIONS_MAX];     /* -dir, in order, as given */
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* -max, one each; 0 = automatic */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
@@ -80,24 +80,24 @@ struct volume_options {
     bool read_check_always;      /* -readCheck always */
 
     /* maintenance */
-    uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no bound of its own */
+    uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no separate limit */
     uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = automatic */
     double scrub_days;               /* -scrubDays; 0 = never */
     double undo_days;                /* -undoDays; 0 = nothing is kept */
-    double aside_hours;              /* -asideHours: how long a copy that is not needed any more is kept */
+    double aside_hours;              /* -asideHours: how long a retired replica stays in quarantine */
 
-    uint32_t slow_ms; /* -slowMs: a request that takes so long is logged; 0 = none is */
+    uint32_t slow_ms; /* -slowMs: requests that take this long are logged; 0 = none */
 
     /* limits */
     const char *white_list;      /* -whiteList: comma list of addresses and networks for writes and deletes; "" = all */
     const char *ip_bind_cluster; /* -ip.bind.cluster: of the gRPC port; "" = ip_bind */
     uint32_t loops;              /* -loops; 0 = min(cores, 8) */
     uint32_t max_connections;    /* -maxConnections */
-    uint32_t connections_per_ip; /* -clientConnections: of one address, before it is a crowd (net/ip_quota.h) */
+    uint32_t connections_per_ip; /* -clientConnections: the per-IP quota (net/ip_quota.h) */
     uint32_t idle_timeout_s;     /* -idleTimeout: of a connection without progress */
     uint64_t upload_limit_bytes;   /* -concurrentUploadLimitMB: bodies in flight; 0 = unbounded */
     uint64_t download_limit_bytes; /* -concurrentDownloadLimitMB */
-    uint32_t upload_wait_ms;       /* -inflightUploadDataTimeout: how long one beyond the limit waits for its turn */
+    uint32_t upload_wait_ms;       /* -inflightUploadDataTimeout: how long an upload over the limit may wait */
     uint32_t download_wait_ms;     /* -inflightDownloadDataTimeout */
     uint32_t pre_stop_s;         /* -preStopSeconds: how long a stop waits for requests in flight */
 };

@@ -1,5 +1,5 @@
-/* A job goes from the gRPC loop to the place of its method, and from there over the control loop back.  So what a method has
- * changed is on its way to the master before the caller hears of it.  Only the gRPC loop touches the call and frees the job. */
+/* Dispatches gRPC calls. A job goes from the gRPC loop to its method's executor, and returns through the control loop, so that a
+ * change is sent to the master before the caller learns of it. Only the gRPC loop touches the call and frees the job. */
 #include "volume/base/rpc.h"
 
 #include <stdarg.h>
@@ -18,7 +18,7 @@
 #include "volume/base/node.h"
 
 #define METHODS_MAX 96u
-#define UNSENT_BYTES_MAX (1u << 20) /* in the job, and as much in the call: from there on it promises on_writable */
+#define UNSENT_BYTES_MAX (1u << 20) /* in the job, and again in the call, which guarantees on_writable from this amount on */
 #define UNREAD_MS_MAX 600000u
 
 struct rpc_server {
@@ -45,7 +45,7 @@ struct job {
     struct loop_msg step, flush;
     pthread_t thread;
     bool has_thread;
-    bool fenced; /* it changes something, and its caller shows this: */
+    bool fenced; /* the call changes something, and its caller sent this token: */
     struct fencing_token fencing_token;
     int rc;
 
@@ -66,7 +66,7 @@ static void job_post(struct job *j, struct loop *loop, void (*run)(struct loop_m
     loop_post(loop, &j->step);
 }
 
-/* ---- the answer, on the gRPC loop ---- */
+/* ---- the response, on the gRPC loop ---- */
 
 static void flush(struct job *j, size_t pending_max)
 {
@@ -74,7 +74,7 @@ static void flush(struct job *j, size_t pending_max)
     while (j->call != NULL && j->unsent.first != NULL && grpc_call_pending_bytes(j->call) <= pending_max) {
         struct grpc_packed *p = grpc_packed_pop(&j->unsent);
         if (grpc_call_send_raw(j->call, bytes_of(p->p, p->n)) != 0)
-            grpc_call_cancel(j->call); /* a stream with a hole must not end well */
+            grpc_call_cancel(j->call); /* a stream that lost a message must not end successfully */
         free(p);
     }
     pthread_cond_broadcast(&j->news);
@@ -100,7 +100,7 @@ static void stop_when_idle(struct rpc_server *g)
         loop_stop(g->loop);
 }
 
-/* The last message of a job: its flushes were posted before. */
+/* This is the last message of a job, so all its flushes have already run. */
 static void on_ended(struct loop_msg *msg)
 {
     struct job *j = CONTAINER_OF(msg, struct job, step);
@@ -221,9 +221,9 @@ int rpc_sleep(struct rpc *c, uint32_t ms)
     return rpc_gone(c) ? DFS_ECANCELLED : 0;
 }
 
-/* ---- at the method's place ---- */
+/* ---- on the method's executor ---- */
 
-/* A new term is on the disk before anything is done in it.  The call is judged last: it may have waited for long. */
+/* A new term is stored before any call of that term runs. The token is checked last, because the call may have waited long. */
 static int pass_fence(struct job *j)
 {
     struct rpc *c = &j->rpc;
@@ -306,7 +306,7 @@ static int job_start(struct job *j)
     return 0;
 }
 
-/* One at a time: the caller is held back until the method has taken it. */
+/* Passes one message at a time: the stream is paused until the method has received it. */
 static void hand_on(struct job *j, struct bytes message)
 {
     struct grpc_packed *p = grpc_packed_copy(message);
@@ -384,7 +384,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     announce(j, &j->gone);
 }
 
-/* Older servers show no told key, and are believed only while a dfs master knows of one.  SeaweedFS's masters tell no key. */
+/* Older servers send no issued key, and are trusted only while a dfs master knows of one. SeaweedFS's masters issue no key. */
 static bool is_from_server(struct cluster_key *cluster_key, const struct grpc_call *call)
 {
     char key[CLUSTER_KEY_BYTES + 1];
@@ -398,7 +398,7 @@ static bool admits(struct grpc_call *call)
     return gate_admits_call(g->deps.gate, call, is_from_server(g->deps.cluster_key, call));
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static uint32_t list_methods(struct rpc_server *g, const struct rpc_service *services)
 {

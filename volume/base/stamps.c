@@ -1,4 +1,4 @@
-/* See stamps.h. */
+/* Issues strictly increasing timestamps, and tracks those of large writes in flight. */
 #include "volume/base/stamps.h"
 
 #include "needle/bytes.h"
@@ -26,7 +26,7 @@ static uint64_t raise_to(_Atomic uint64_t *v, uint64_t least, uint64_t step)
     return next;
 }
 
-/* Sets the clock to ns unless it is further, and reads it. */
+/* Advances the clock to ns unless it is already later, and returns its time. */
 static uint64_t run_from(struct stamps *s, uint64_t ns)
 {
     uint64_t slowed = clock_mono_ns() / 16 * 15;

@@ -1,7 +1,7 @@
-/* The times of versions: the clock that gives them, and the long writes that are still on their way with one.  Any thread.
+/* The clock that gives versions their timestamps, and the list of large writes that are in flight with one. Any thread.
  *
- * The clock is the wall clock, but never behind a time that it has given or seen.  From such a time it runs on a sixteenth too slow
- * until the wall clock has caught up: cuts must keep coming when a sister's clock is an hour ahead. */
+ * The clock follows the wall clock, but never falls behind a timestamp that it has issued or seen. From there it runs 1/16 slow
+ * until the wall clock catches up, because watermarks must keep advancing when a peer's clock is an hour ahead. */
 #ifndef DFS_VOLUME_BASE_STAMPS_H
 #define DFS_VOLUME_BASE_STAMPS_H
 
@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Later times are none: SeaweedFS reads them as signed, and nothing could be written behind them. */
+/* Later timestamps are invalid: SeaweedFS reads them as signed, and no write could follow them. */
 #define STAMP_MAX_NS ((uint64_t)INT64_MAX / 2)
-/* A smaller write is simply sent again when a cut has overtaken it. */
+/* A smaller write is simply retried if a watermark overtakes it. */
 #define STAMP_HOLD_BYTES (1u << 20)
 
 /* Embedded in its write, zeroed before use. */
@@ -24,24 +24,24 @@ struct stamp_hold {
 
 struct stamps {
     _Atomic uint64_t last_ns;
-    _Atomic uint64_t base_ns; /* the time less the slowed monotonic clock */
-    pthread_mutex_t lock;     /* holds */
+    _Atomic uint64_t base_ns; /* the time minus the slowed monotonic clock */
+    pthread_mutex_t lock;     /* protects `holds` */
     struct stamp_hold *holds;
 };
 void stamps_init(struct stamps *s);
 void stamps_release(struct stamps *s);
 
-/* Whether a time from a sister, a request or a record can be one: at most a year ahead of the wall clock.  A later one would pass
+/* Whether a timestamp from a peer, a request or a record is at most a year ahead of the wall clock. A later one would spread
  * from server to server with the writes, and stay in the volumes. */
 bool stamp_is_credible(uint64_t ns);
-/* A time above all that were given, and all credible ones that were seen. */
+/* Returns a timestamp later than all that were issued, and than all credible ones that were seen. */
 uint64_t stamps_next(struct stamps *s);
 void stamps_seen(struct stamps *s, uint64_t ns);
 
-/* A write of so many bytes is on its way, in or out, until it lets go; it may do so without holding. */
+/* Registers an incoming or outgoing write of that size until stamps_let_go(), which also accepts an unregistered write. */
 void stamps_hold(struct stamps *s, struct stamp_hold *h, uint32_t volume_id, uint64_t stamp_ns, uint64_t bytes);
 void stamps_let_go(struct stamps *s, struct stamp_hold *h);
-/* The earliest time that is held; UINT64_MAX = none.  A cut from there on would refuse that write at its end, each time. */
+/* Returns the earliest registered timestamp, or UINT64_MAX. A watermark from there on would reject that write at every attempt. */
 uint64_t stamps_oldest(struct stamps *s, uint32_t volume_id);
 
 #endif

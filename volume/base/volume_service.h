@@ -9,11 +9,11 @@
 #define REQUEST(name) &volume_server_pb__##name##_request__descriptor
 #define RESPONSE(name) &volume_server_pb__##name##_response__descriptor
 
-/* The largest needle that goes in one message, and that message: below GRPC_SEND_BUFFER_MAX with what may wait in front. */
+/* The largest record in one message, and that message's size. With earlier unsent data it fits into GRPC_SEND_BUFFER_MAX. */
 #define RECORD_BODY_MAX (60u << 20)
 #define RECORD_MESSAGE_MAX (RECORD_BODY_MAX + 4096u)
 
-/* A field of bytes that borrows b, and back. */
+/* Convert between struct bytes and a protobuf field, without copying. */
 static inline ProtobufCBinaryData binary_of(struct bytes b)
 {
     return (ProtobufCBinaryData){b.n, (uint8_t *)(uintptr_t)b.p};

@@ -1,4 +1,4 @@
-/* Roles and look-ups are polled: these calls are rare, and have a thread to wait on. */
+/* Checks the access of gRPC calls to replicas and servers. It polls, because these calls are rare and have their own thread. */
 #include "volume/grpc/access.h"
 
 #include <semaphore.h>
@@ -10,8 +10,8 @@
 #include "volume/sets/sets.h"
 
 #define POLL_MS 100u
-#define WHOLE_WAIT_MS 5000u  /* an election, or the check after a mount */
-#define SOURCE_WAIT_MS 2000u /* the heartbeat that tells of a new volume */
+#define WHOLE_WAIT_MS  5000u /* covers an election, or the verification after a mount */
+#define SOURCE_WAIT_MS 2000u /* covers the heartbeat that reports a new volume */
 #define MERGE_TRIES 4
 
 int access_failed(struct rpc *c, uint32_t volume_id, int rc)
@@ -23,7 +23,7 @@ int access_failed(struct rpc *c, uint32_t volume_id, int rc)
     return rpc_fail(c, rc, "volume %u: %s", volume_id, dfs_err_text(rc));
 }
 
-/* ---- the copy here ---- */
+/* ---- the local replica ---- */
 
 bool access_is_legacy(const struct set_view *set)
 {
@@ -152,7 +152,7 @@ static int url_of(const char *server, char url[ADDR_TEXT_MAX])
     return rc;
 }
 
-/* Blocks until the first loop has the master's answer. */
+/* Blocks until the first loop has the master's response. */
 static void ask(struct rpc *c, struct question *q)
 {
     const struct vs_loop *l = &deps_of(c)->data->loops[0];

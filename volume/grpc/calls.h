@@ -1,4 +1,4 @@
-/* SeaweedFS's service volume_server_pb: what masters, shells, filers and other volume servers ask.  One table a file. */
+/* The method tables of SeaweedFS's service volume_server_pb, which masters, shells, filers and volume servers call. */
 #ifndef DFS_VOLUME_GRPC_CALLS_H
 #define DFS_VOLUME_GRPC_CALLS_H
 

@@ -1,4 +1,4 @@
-/* VolumeCopy: this server fetches the files of a volume from another one, of dfs or of SeaweedFS. */
+/* Serves VolumeCopy, in which this server fetches the files of a volume from another dfs or SeaweedFS server. */
 #include <inttypes.h>
 
 #include "needle/err.h"
@@ -14,7 +14,7 @@
 #define PROGRESS_BYTES (128u << 20)
 #define VIF_BYTES_MAX (1u << 20)
 #define LISTED_STEP_MS 1000u
-/* Before a set takes the copy in, its digest is computed. */
+/* The replica's digest is computed before a set accepts it. */
 #define LISTED_WAIT_MS 20000u
 #define LISTED_BYTES_PER_MS (BUDGET_LEAST_BYTES_PER_S / 1000)
 
@@ -25,10 +25,10 @@ struct copy {
     const VolumeServerPb__ReadVolumeFileStatusResponse *status;
     char disk_type[DISK_TYPE_NAME_MAX + 1];
     struct arrival arrival;
-    enum arrival_file file; /* that is coming */
+    enum arrival_file file; /* the file being received */
     uint64_t file_bytes_max;
     uint64_t began_ms, bytes;
-    bool replaces_member; /* of a loose set, from the beginning */
+    bool replaces_member; /* a member of an unmanaged set was here when the copy began */
 };
 
 static int failed(struct copy *k, int rc, const char *why)
@@ -79,7 +79,7 @@ static int fetch_file(struct copy *k, enum arrival_file file, const char *suffix
     return failed(k, rc, ask.why);
 }
 
-/* The set keeps its members equal, and may count on this one for writes that the files of the source do not have yet. */
+/* A managed member is not replaced: the set may rely on it for writes that the source's files do not have yet. */
 static int check_no_member(struct copy *k)
 {
     struct volume_info info;
@@ -115,12 +115,12 @@ static int receive(struct copy *k)
     return rc != 0 ? rc : arrival_verify(&k->arrival);
 }
 
-/* An old copy is served until the new one is whole, and is then set aside. */
+/* An existing replica is served until the new one is complete, and is then quarantined. */
 static int install(struct copy *k)
 {
     const struct call_deps *s = deps_of(k->call);
     int rc = check_no_member(k);
-    if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* with it the volume may have taken writes again */
+    if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* it may have accepted writes since its return */
         rc = failed(k, DFS_EEXIST, "the replica on this server came back during the copy");
     if (rc == 0)
         rc = store_quarantine(s->store, k->q->volume_id);
@@ -135,7 +135,7 @@ static int install(struct copy *k)
     return 0;
 }
 
-/* With 0 no corrupt record passes: an old copy here may have it sound. */
+/* With a count of 0 no corrupt record is accepted, because an existing local replica may have it intact. */
 static uint32_t replicas_elsewhere(struct copy *k)
 {
     struct volume_info info;
@@ -169,7 +169,7 @@ static int bring(struct copy *k)
     return failed(k, rc, k->arrival.why);
 }
 
-/* The caller may delete the source next, so the copy has to count by then.  In a loose set a surplus one is not listed before. */
+/* The caller may delete the source next, so the replica must count by then. An unmanaged set lists an extra one only later. */
 static int wait_until_it_counts(struct copy *k)
 {
     struct rpc *c = k->call;

@@ -1,4 +1,4 @@
-/* BatchDelete: how a filer deletes files. */
+/* Serves BatchDelete, with which a filer deletes files. */
 #include <stdlib.h>
 
 #include "needle/err.h"

@@ -1,4 +1,4 @@
-/* Calls about the files of a volume: how long they are, and their bytes. */
+/* Serves the calls that report the sizes of a volume's files, and that send or receive their contents. */
 #include <inttypes.h>
 
 #include "needle/err.h"
@@ -62,7 +62,7 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     return rpc_send(c, &m.base);
 }
 
-/* A move deletes its source when the target has answered this, so only a whole copy does. */
+/* A move deletes its source once the target has responded to this call, so only a complete replica responds. */
 static int file_status(struct rpc *c)
 {
     const VolumeServerPb__ReadVolumeFileStatusRequest *q = c->request;

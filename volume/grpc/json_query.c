@@ -1,4 +1,4 @@
-/* Values are stepped over, not parsed: a file of any depth takes no memory, and numbers keep their spelling. */
+/* Evaluates JSON queries. Values are skipped, not parsed, so nesting needs no memory and numbers keep their spelling. */
 #include "volume/grpc/json_query.h"
 
 #include <fnmatch.h>
@@ -14,7 +14,7 @@ static bool is_between_values(char c)
     return (unsigned char)c <= ' ' || c == ',' || c == ':';
 }
 
-/* Takes the next value, or name, off the front; empty at a closing bracket and at the end. */
+/* Consumes the next value or name. The result is empty at a closing bracket and at the end. */
 static struct bytes next_value(struct bytes *text)
 {
     size_t n = 0, depth = 0;

@@ -1,7 +1,7 @@
-/* SeaweedFS's query of a file of JSON documents: those that pass a filter, cut down to some fields.
+/* SeaweedFS's query on a file of JSON documents, which returns selected fields of the documents that pass a filter.
  *
- * A path is names and array indexes with dots between them.  The result has "{path:value,...}" for each document, with values as
- * they are written in the file, nothing for null, and paths without quotes.  Text that is no JSON is no error.  Any thread. */
+ * A path consists of names and array indexes, separated by dots. The result has "{path:value,...}" for each document, with paths
+ * unquoted, values spelled as in the file, and nothing for null. Invalid JSON is not an error. Any thread. */
 #ifndef DFS_VOLUME_GRPC_JSON_QUERY_H
 #define DFS_VOLUME_GRPC_JSON_QUERY_H
 
@@ -12,7 +12,7 @@
 
 struct json_filter {
     const char *path;    /* NULL: all pass */
-    const char *operand; /* "" (it is there), =, !=, <, <=, >, >=; for texts also % and !% (a pattern with * and ?) */
+    const char *operand; /* "" (exists), =, !=, <, <=, >, >=; for strings also % and !% (a pattern with * and ?) */
     const char *value;
 };
 
@@ -23,7 +23,7 @@ struct json_query {
     size_t bytes_max; /* of the result */
 };
 
-/* *out is for free(), and NULL when nothing passes.  DFS_ETOOBIG, DFS_ENOMEM. */
+/* The caller frees *out, which is NULL if no document passes. DFS_ETOOBIG, DFS_ENOMEM. */
 int json_query_run(const struct json_query *q, struct bytes text, char **out, size_t *n);
 
 #endif

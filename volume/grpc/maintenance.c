@@ -1,4 +1,4 @@
-/* The file holds the message VolumeServerState. */
+/* Loads and stores the maintenance mode, as a VolumeServerState message. */
 #include "volume/grpc/maintenance.h"
 
 #include <limits.h>
@@ -51,7 +51,7 @@ VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *no
     return m;
 }
 
-/* A disk that fails is a reason for maintenance, so the mode holds without the file. */
+/* A failing disk is a reason for maintenance, so the mode applies even if the file cannot be written. */
 static void save(struct volume_node *node, struct store *store)
 {
     VolumeServerPb__VolumeServerState m = maintenance_state(node);

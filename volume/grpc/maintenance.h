@@ -1,4 +1,4 @@
-/* Maintenance mode, which outlasts a restart: it is kept as SeaweedFS keeps it, in state.pb of the first data folder. */
+/* Maintenance mode. It survives a restart, because it is stored as in SeaweedFS: in state.pb of the first data directory. */
 #ifndef DFS_VOLUME_GRPC_MAINTENANCE_H
 #define DFS_VOLUME_GRPC_MAINTENANCE_H
 
@@ -7,11 +7,11 @@
 struct store;
 struct volume_node;
 
-/* At the start.  A file that cannot be read is logged, and means no maintenance. */
+/* Call it at startup. If the file cannot be read, that is logged and maintenance mode is off. */
 void maintenance_load(struct volume_node *node, struct store *store);
 /* Any thread. */
 VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *node);
-/* DFS_ESTALE: `wanted` names a version, and not the present one.  Blocks. */
+/* Sets and stores the mode. DFS_ESTALE: `wanted` names a version other than the current one. Blocks. */
 int maintenance_set(struct volume_node *node, struct store *store, const VolumeServerPb__VolumeServerState *wanted);
 
 #endif

@@ -1,4 +1,4 @@
-/* Calls that read and write records as they stand in the .dat. */
+/* Serves the calls that read and write raw records of the .dat. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -49,7 +49,7 @@ static int read_live(struct rpc *c, struct raw_volume *r, uint64_t key, struct n
     return rc;
 }
 
-/* These calls tell a checksum in its masked form, whichever is stored. */
+/* These calls report a checksum in its masked form, whichever form is stored. */
 static uint32_t told_crc(const struct raw_volume *r, const struct needle *n)
 {
     return r->info.version == NEEDLE_V3 ? crc32c_mask(n->checksum) : n->checksum;
@@ -57,7 +57,7 @@ static uint32_t told_crc(const struct raw_volume *r, const struct needle *n)
 
 /* ---- one record ---- */
 
-/* What is read here is written to other copies, so nothing goes out that does not verify. */
+/* The caller writes this record to other replicas, so it is sent only if its checksum matches. */
 static int send_blob(struct rpc *c, struct raw_volume *r, void *arg)
 {
     const VolumeServerPb__ReadNeedleBlobRequest *q = c->request;
@@ -149,8 +149,8 @@ static bool is_here(struct raw_volume *r, uint64_t key, struct bytes record, uin
            bytes_eq(here, bytes_of(record.p, n));
 }
 
-/* SeaweedFS stamps the record anew.  In a strict set it keeps its time: the comparison would carry a new one to all members, over
- * whatever a client has written or deleted since the record was read. */
+/* SeaweedFS gives the record a new timestamp. In a managed set it keeps the old one, or repair would spread it to all members,
+ * over whatever a client has written or deleted since the record was read. */
 static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
 {
     const VolumeServerPb__WriteNeedleBlobRequest *q = c->request;
@@ -186,7 +186,7 @@ static int write_blob(struct rpc *c)
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
 
-/* Its bytes would come from an endpoint that the request names, and go on to replicas that it names. */
+/* Not supported, because both the source of the data and the target replicas would be addresses from the request. */
 static int fetch_and_write(struct rpc *c)
 {
     const VolumeServerPb__FetchAndWriteNeedleRequest *q = c->request;
@@ -203,7 +203,7 @@ struct walk {
     struct raw_volume *volume;
 };
 
-/* A needle that is overwritten during the walk has its new row behind the end.  It is sent for each old one, rather than never. */
+/* A file overwritten during the walk has its new entry past the end. It is sent once for each old entry, rather than never. */
 static int send_if_live(void *arg, const struct idx_row *row)
 {
     VolumeServerPb__ReadAllNeedlesResponse m = VOLUME_SERVER_PB__READ_ALL_NEEDLES_RESPONSE__INIT;

@@ -1,4 +1,4 @@
-/* ScrubVolume: the server's own scrub, at once and with a report. */
+/* Serves ScrubVolume, which runs the server's own scrub at once and returns a report. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +23,7 @@ static void add_detail(void *arg, const char *what)
         return;
     for (char *p = text; *p != '\0'; p++)
         if ((unsigned char)*p > 127)
-            *p = '?'; /* a path may be no UTF-8, and the caller would refuse the whole answer */
+            *p = '?'; /* a path may not be valid UTF-8, and the caller would reject the whole response */
     r->details[r->m.n_details++] = text;
 }
 

@@ -1,4 +1,4 @@
-/* Calls about the server as a whole. */
+/* Serves the calls about the server as a whole: status, maintenance mode, ping and leave. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -68,7 +68,7 @@ static int set_state(struct rpc *c)
     if (q->state != NULL && maintenance_set(deps_of(c)->node, deps_of(c)->store, q->state) != 0)
         return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&deps_of(c)->node->state_version),
                         q->state->version);
-    return get_state(c); /* the two answers have the same field */
+    return get_state(c); /* the two responses have the same field */
 }
 
 struct ping {
@@ -92,7 +92,7 @@ static void on_pinged(void *arg, int rc, int64_t remote_ns)
     free(p);
 }
 
-/* Nobody is dialled for being named in a request: the master is asked over the channel that there is. */
+/* The server never connects to an address from a request, so a master is pinged over the existing channel. */
 static int ping(struct rpc *c)
 {
     const VolumeServerPb__PingRequest *q = c->request;

@@ -1,6 +1,6 @@
-/* What a volume has got since some time: for `weed backup`, and for the end of a move.
+/* Sends and receives the records appended since a given time, for `weed backup` and for the end of a move.
  *
- * Both senders go by the rows of the index, so bytes that no row points at stay behind. */
+ * Both senders follow the index, so bytes that no index entry points to are not sent. */
 #include <stdlib.h>
 
 #include "needle/err.h"
@@ -20,7 +20,7 @@ struct sender {
     struct raw_volume *volume;
     uint64_t since_ns;
 
-    uint64_t run_pos, run_end; /* incremental copy: records that follow each other and are not sent yet */
+    uint64_t run_pos, run_end; /* incremental copy: consecutive records that are not sent yet */
 
     bool begun; /* tail: `row` is the next to send, as long as the volume has that revision */
     uint16_t revision;
@@ -39,7 +39,7 @@ static uint64_t record_bytes(const struct sender *s, const struct idx_row *row)
     return needle_record_bytes(s->volume->info.version, idx_row_deletes(row) ? 0 : row->size);
 }
 
-/* Some writers note a delete in the index alone.  The reader gets a tombstone for it; empty for any other row. */
+/* Some writers record a delete only in the index. Returns a tombstone for such an entry, and nothing for any other. */
 static struct bytes missing_tombstone(struct sender *s, const struct idx_row *row, uint8_t out[NEEDLE_TOMBSTONE_MAX])
 {
     struct needle_header h = {.cookie = NEEDLE_COOKIE_BATCH_DELETE, .key = row->key};
@@ -168,7 +168,7 @@ struct receiver {
     struct rpc *call;
     uint32_t volume_id;
     uint8_t version;
-    char *record; /* NULL between two */
+    char *record; /* NULL between records */
     size_t n, record_bytes;
 };
 
@@ -189,7 +189,7 @@ static int begin_record(struct receiver *t, struct bytes header)
     return 0;
 }
 
-/* The record keeps its time, so that it does not take the place of what a client has written here since. */
+/* The record keeps its timestamp, so that it does not replace what a client has written here since. */
 static int store_record(struct rpc *c, struct raw_volume *r, void *arg)
 {
     struct receiver *t = arg;
@@ -216,7 +216,7 @@ static int take_chunk(void *arg, const ProtobufCMessage *message)
     if (rpc_gone(t->call))
         return DFS_ECANCELLED;
     if (t->record == NULL && m->needle_header.len == 0)
-        return 0; /* a sign of life */
+        return 0; /* a keep-alive message */
     if (m->version != 0 && m->version != t->version)
         return DFS_EVERSION;
     int rc = t->record == NULL ? begin_record(t, bytes_in(m->needle_header)) : 0;
@@ -264,7 +264,7 @@ static int tail_receiver(struct rpc *c)
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
     sets_view(deps_of(c)->sets, q->volume_id, &set);
-    if (rc == 0 && access_is_legacy(&set)) /* a full member of a strict set has all that the source has */
+    if (rc == 0 && access_is_legacy(&set)) /* an in-sync managed member already has everything that the source has */
         rc = follow(c, &source, info.version);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }

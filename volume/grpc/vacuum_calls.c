@@ -1,4 +1,4 @@
-/* The four steps of a vacuum that a master drives. */
+/* Serves the four steps of a vacuum that a master drives. */
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
@@ -38,8 +38,8 @@ static int vacuum_compact(struct rpc *c)
 {
     const VolumeServerPb__VacuumVolumeCompactRequest *q = c->request;
     struct progress p = {c, VOLUME_SERVER_PB__VACUUM_VOLUME_COMPACT_RESPONSE__INIT};
-    /* What it says of preallocation is not asked: the copy is sized to what is live, and a whole volume's room asked for and not
-     * had would fail again and again. */
+    /* The requested preallocation is ignored. The new file is sized for the live data, because reserving a whole volume's space
+     * on a nearly full disk would fail every time. */
     struct vacuum_outcome out;
     int rc = auto_vacuum_compact(deps_of(c)->auto_vacuum, q->volume_id, q->run_token, on_progress, &p, &out);
     if (rc != 0)

@@ -1,4 +1,4 @@
-/* Calls about one volume: to make, mount, mark and delete it, and its numbers. */
+/* Serves the calls that create, mount, mark, configure and delete a volume, and that report its status. */
 #include <string.h>
 
 #include "needle/err.h"
@@ -41,7 +41,7 @@ static int delete_collection(struct rpc *c)
         return rpc_fail(c, DFS_EINVAL, "the default collection cannot be deleted");
     int rc = store_delete_collection(deps_of(c)->store, bytes_str(q->collection), &n);
     if (rc == DFS_ENOTFOUND)
-        rc = 0; /* nothing of it here */
+        rc = 0; /* this server has no volume of the collection */
     log_info("deleted collection '%s': %u volumes", q->collection, n);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }
@@ -112,7 +112,7 @@ static int configure(struct rpc *c)
         rc = store_configure(deps_of(c)->store, q->volume_id, rp);
     if (rc == 0)
         sets_report_local_change(deps_of(c)->sets, q->volume_id);
-    else /* told in the answer, as SeaweedFS does */
+    else /* reported in the response, as SeaweedFS does */
         rpc_fail(c, rc, "cannot set replication '%.32s' of volume %u: %s", q->replication, q->volume_id, text_of(rc));
     VolumeServerPb__VolumeConfigureResponse m = VOLUME_SERVER_PB__VOLUME_CONFIGURE_RESPONSE__INIT;
     m.error = c->error;
@@ -133,7 +133,7 @@ static int volume_status(struct rpc *c)
     return rpc_send(c, &m.base);
 }
 
-/* It moves an index from the data folder to -dir.idx, and ours always lie beside the data. */
+/* In SeaweedFS this moves an index to -dir.idx. dfs always keeps the index beside the data, so there is nothing to do. */
 static int consolidate(struct rpc *c)
 {
     const VolumeServerPb__VolumeConsolidateIndexRequest *q = c->request;

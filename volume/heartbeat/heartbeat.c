@@ -1,4 +1,4 @@
-/* Which masters get a stream, what they are sent, and which of them is followed: see heartbeat.h. */
+/* Decides which masters get a heartbeat stream, what they are sent, and which of them is the leader. */
 #include "volume/heartbeat/heartbeat.h"
 
 #include <inttypes.h>
@@ -23,48 +23,48 @@
 struct master {
     struct master_link link;
     struct heartbeat *h;
-    bool given, named;        /* by the option; by another master */
-    char name[ADDR_TEXT_MAX]; /* that it calls itself, as far as known */
+    bool given, named;        /* listed in -master; named by another master */
+    char name[ADDR_TEXT_MAX]; /* the name that it calls itself, if known */
     uint32_t backoff_ms;
     struct master_stream {
         bool needs_full;
         bool has_health_check;
-        bool takes_updates;   /* it needs no full list each pulse */
+        bool takes_updates;   /* it does not need the full list in every heartbeat */
         bool taken;           /* it has accepted this server */
-        bool member;          /* of a cluster: its answers to look-ups mean something */
-        bool keeps_sets;      /* it can tell a half-filled copy from a whole one */
+        bool member;          /* it belongs to a cluster, so its lookup responses are meaningful */
+        bool keeps_sets;      /* it can distinguish a partial replica from a complete one */
         bool other_name;      /* it calls itself by another name than the one that was dialled */
         bool legacy_proofs;   /* it needs them, or knows a volume server that does */
-        bool names_other;     /* as the leader */
-        bool leads;           /* so it says, with this mandate: */
+        bool names_other;     /* it names another master as the leader */
+        bool leads;           /* it claims to be the leader, with this token: */
         struct fencing_token fencing_token;
     } stream;
     struct {
-        char address[ADDR_TEXT_MAX]; /* "" = left out */
+        char address[ADDR_TEXT_MAX]; /* "" = not shown */
         bool connected, leader;
     } shown; /* under h->lock */
 };
 
 struct heartbeat {
     struct heartbeat_deps deps;
-    pthread_mutex_t lock; /* for heartbeat_status(): of `shown`, and of changes to `count` */
-    struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those of the option first */
+    pthread_mutex_t lock; /* protects `shown`, and changes to `count`, for heartbeat_status() */
+    struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those from -master first */
     uint32_t count, given_count;
 
-    bool to_all;         /* else there is one stream, and these say where it goes next: */
+    bool to_all; /* false: there is a single stream, and these fields say where it goes next: */
     uint32_t next_turn, untried, backoff_ms;
     struct master *leader;
-    struct heartbeat_leadership leadership; /* as the masters were told */
+    struct heartbeat_leadership leadership; /* as last sent to the masters */
     struct heartbeat_duplicate duplicate;
-    bool sets_known; /* the master that greeted last keeps sets */
-    bool legacy_proofs; /* what the masters said when there last were any */
+    bool sets_known;    /* the master that accepted this server last keeps replica sets */
+    bool legacy_proofs; /* what the masters said when any was last connected */
     bool stopped;
     atomic_bool connected;
 
     struct loop_timer pulse_timer;
-    struct heartbeat_report *last; /* what the masters were told */
+    struct heartbeat_report *last; /* the report that was last sent */
     struct log_gate uuid_gate;
-    struct work keeping; /* writing cluster and term into the folders */
+    struct work keeping; /* writes the cluster id and term to the directories */
     bool keep_busy;
 };
 
@@ -89,7 +89,7 @@ static struct master *find_master(const struct heartbeat *h, const struct addr *
     return NULL;
 }
 
-/* In the place of one that has gone, if there is one; NULL without room. */
+/* Reuses the entry of a master that is gone, if there is one. Returns NULL if there is no room. */
 static struct master *add_master(struct heartbeat *h, const struct addr *a)
 {
     struct master *m = NULL;
@@ -133,7 +133,7 @@ static int add_given(struct bytes entry, void *arg)
     return 0;
 }
 
-/* NULL when it is no address, or there is no room. */
+/* Returns NULL if the name is not an address, or if there is no room. */
 static struct master *add_named(struct heartbeat *h, const char *name)
 {
     struct addr a;
@@ -153,7 +153,7 @@ static void forget_named(struct heartbeat *h)
         h->masters[i]->named = false;
 }
 
-/* The same master under another address, if that one has the stream: a master ends a server's first stream when a second comes. */
+/* Finds a stream to the same master under another address. A master ends a server's first stream when a second one arrives. */
 static struct master *alias_of(const struct master *m)
 {
     const struct addr *at = &m->link.resolved;
@@ -169,8 +169,8 @@ static struct master *alias_of(const struct master *m)
     return NULL;
 }
 
-/* ---- beats ---- */
-/* False when only the full list will do. */
+/* ---- heartbeats ---- */
+/* Sends only the changes. Returns false if the full list is needed. */
 static bool send_less(struct master *m, const struct heartbeat_report *now, bool pulse)
 {
     if (m->stream.takes_updates && heartbeat_send_update(m->link.call, m->h->last, now, pulse))
@@ -178,7 +178,7 @@ static bool send_less(struct master *m, const struct heartbeat_report *now, bool
     return !pulse && heartbeat_send_changes(m->link.call, m->h->last, now);
 }
 
-/* Not before a master has said that it keeps sets, and not while one listens that does not. */
+/* Partial replicas are reported only after a master has said that it keeps sets, and while none is connected that does not. */
 static bool may_name_partial_replicas(const struct heartbeat *h)
 {
     for (uint32_t i = 0; i < h->count; i++)
@@ -195,7 +195,7 @@ static void send_heartbeats(struct heartbeat *h, bool pulse)
         if (m->link.state != LINK_UP)
             continue;
         if (now == NULL && heartbeat_report_new(&h->deps, may_name_partial_replicas(h), &now) != 0)
-            return; /* next pulse */
+            return; /* retried at the next interval */
         now->leadership = &h->leadership;
         now->duplicate = &h->duplicate;
         if (m->stream.needs_full || !send_less(m, now, pulse))
@@ -217,7 +217,7 @@ static void on_store_change(void *arg)
     send_heartbeats(arg, false);
 }
 
-/* ---- whom we follow ---- */
+/* ---- following the leader ---- */
 static void keep_news(struct heartbeat *h)
 {
     if (h->keep_busy || h->stopped || atomic_load(&h->deps.node->stopping) || !fence_has_news(h->deps.fence))
@@ -238,7 +238,7 @@ static void done_keep(struct work *w)
     keep_news(h);
 }
 
-/* url "": this server is no duplicate. */
+/* An empty url means that this server is not a duplicate. */
 static void set_duplicate(struct heartbeat *h, const char *url, const char *uuid)
 {
     snprintf(h->duplicate.url, sizeof h->duplicate.url, "%s", url);
@@ -251,7 +251,7 @@ static bool may_lead(const struct master *m)
     return m->stream.taken && (!m->h->to_all || (m->stream.leads && fence_hear(m->h->deps.fence, &m->stream.fencing_token)));
 }
 
-/* The one that we follow stays while its mandate holds. */
+/* The current leader is kept while its fencing token is valid. */
 static void choose_leader(struct heartbeat *h)
 {
     if (h->leader != NULL && may_lead(h->leader))
@@ -301,7 +301,7 @@ static void show(struct heartbeat *h)
     atomic_store(&h->connected, connected);
 }
 
-/* While nobody leads, a member that knows of no sets shows that the log has none. */
+/* While there is no leader, a member that keeps no sets proves that the Raft log has none. */
 static void tell_sets(struct heartbeat *h)
 {
     const struct master *m = h->leader;
@@ -327,7 +327,7 @@ static void check_legacy_proofs(struct heartbeat *h)
         proof_legacy_decided();
 }
 
-/* After anything that may have changed who leads, or what we know. */
+/* Runs after any event that may have changed the leader or this server's state. */
 static void take_stock(struct heartbeat *h)
 {
     check_legacy_proofs(h);
@@ -357,7 +357,7 @@ static void on_pulse(void *arg)
     loop_timer_set(&h->pulse_timer, 1000ull * h->deps.node->o.pulse_s);
 }
 
-/* ---- who is dialled ---- */
+/* ---- dialling ---- */
 static uint32_t back_off(uint32_t *ms, uint32_t max_ms)
 {
     *ms = *ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * *ms;
@@ -383,7 +383,7 @@ static void dial_next_in_turn(struct heartbeat *h)
         master_link_dial(&m->link, 0, --h->untried > 0 ? HEARTBEAT_FIRST_RESPONSE_MS : HEARTBEAT_RESPONSE_MS);
 }
 
-/* Only the leader takes a master off the list.  Others may be behind: they add to it, and only while we follow nobody. */
+/* Only the leader removes masters from the list. The others may be stale, so they only add, and only while there is no leader. */
 static void dial_group(struct master *from, const MasterPb__MasterGroup *group)
 {
     struct heartbeat *h = from->h;
@@ -414,7 +414,7 @@ static void follow(struct master *from, const char *leader)
     master_link_dial(&m->link, 0, HEARTBEAT_RESPONSE_MS);
 }
 
-/* A master that knows of no groups has answered.  False: we have a leader, and leave that master alone. */
+/* Switches to a single stream after a master without Raft has responded. Returns false, and hangs up, if there is a leader. */
 static bool keep_one_stream(struct master *m)
 {
     struct heartbeat *h = m->h;
@@ -430,7 +430,7 @@ static bool keep_one_stream(struct master *m)
     return true;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatResponse *m)
 {
     uint64_t more;
@@ -476,11 +476,11 @@ static void take_settings(struct heartbeat *h, const MasterPb__HeartbeatResponse
     store_set_size_limit(h->deps.store, r->volume_size_limit);
     store_set_preallocates(h->deps.store, r->preallocate);
     cluster_key_set(h->deps.cluster_key, r->cluster_key);
-    if (other_limit) /* the slots that were told were reckoned by another one */
+    if (other_limit) /* the reported slots were computed with the old limit */
         send_heartbeats(h, true);
 }
 
-/* The master has taken this server, and says what it is itself. */
+/* Handles the response in which the master accepts this server and describes itself. */
 static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
     struct heartbeat *h = m->h;
@@ -493,7 +493,7 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
     choose_leader(h);
     if (may_lead(m))
         fence_join(h->deps.fence, r->cluster_id, r->known_volume_id);
-    choose_leader(h); /* of two clusters, the first that says so is ours */
+    choose_leader(h);   /* of two clusters, the server joins the one that responds first */
     send_leadership(h); /* also to masters that are about to leave the list */
     if (m == h->leader || !atomic_load(&h->connected))
         take_settings(h, r);
@@ -506,7 +506,7 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
     struct master *m = CONTAINER_OF(l, struct master, link);
     struct heartbeat *h = m->h;
     bool greets = r->volume_size_limit != 0;
-    if (greets || !r->takes_updates) /* else it has only put us in line, and may yet refuse us */
+    if (greets || !r->takes_updates) /* otherwise it has only queued us, and may still reject us */
         h->untried = h->backoff_ms = 0;
     if (h->to_all && !m->stream.taken && r->group == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
         return;
@@ -555,7 +555,7 @@ static void on_down(struct master_link *l, bool rejected)
 static const struct master_link_ops link_ops = {
     .may_dial = may_dial, .on_up = on_up, .on_response = on_response, .on_down = on_down};
 
-/* ---- for others ---- */
+/* ---- functions for other parts ---- */
 bool heartbeat_connected(const struct heartbeat *h)
 {
     return h != NULL && atomic_load(&h->connected);
@@ -601,7 +601,7 @@ void heartbeat_status(struct heartbeat *h, struct jsonw *w)
     jsonw_array_end(w);
 }
 
-/* Who is asked first; 0 = not at all.  A master that has not taken us may be another cluster's. */
+/* Returns the master's priority for queries, or 0 to skip it. One that has not accepted us may belong to another cluster. */
 static unsigned rank(const struct master *m)
 {
     if (m->link.channel == NULL)
@@ -680,7 +680,7 @@ int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *
     return rc;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out)
 {
     struct heartbeat *h = calloc(1, sizeof *h);
@@ -713,7 +713,7 @@ void heartbeat_start(struct heartbeat *h)
     dial_next_in_turn(h);
 }
 
-/* What the masters were to us stays: requests that are still served look volumes up. */
+/* The rest of the masters' state is kept, because requests in progress still look up volumes. */
 void heartbeat_stop(struct heartbeat *h)
 {
     h->stopped = true;
@@ -731,7 +731,7 @@ void heartbeat_free(struct heartbeat *h)
     if (h == NULL)
         return;
     uint32_t count = h->count;
-    h->count = 0; /* a look-up that is cancelled asks for the next channel */
+    h->count = 0; /* a lookup that is cancelled asks for the next channel */
     for (uint32_t i = 0; i < count; i++) {
         master_link_release(&h->masters[i]->link);
         free(h->masters[i]);

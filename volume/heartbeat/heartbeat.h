@@ -1,13 +1,13 @@
-/* The volume server's streams to the masters: what it has, at connect, at every change, at every pulse.
+/* The heartbeat streams, which report the server's state to the masters on connecting, on every change, and at every interval.
  *
- * It dials the masters in turn until one answers.  The answer decides how it goes on:
+ * The server dials the masters in turn until one responds, and that response selects the mode:
  *
- *   - A master that tells of its group gets a stream, and so does every other one: those of the option, and those that the group
- *     names.  So the next leader knows the volumes.  The leader is the one whose mandate holds (fence.h).
- *   - Other masters (SeaweedFS, dfs without a log) get one stream between them.  It follows the leader that an answer names, and
- *     the turns begin again when it breaks.
+ * - If the master reports a Raft cluster, every master gets a stream, whether -master or the cluster names it. The next leader
+ * therefore knows the volumes. The leader is the master whose fencing token is valid (fence.h).
+ * - Other masters (SeaweedFS, dfs without a Raft log) share a single stream. It follows the leader that a response names, and
+ * the dialling starts over when it breaks.
  *
- * Everything runs on the control loop, which carries no client's load. */
+ * Everything runs on the control loop, which carries no client traffic. */
 #ifndef DFS_VOLUME_HEARTBEAT_HEARTBEAT_H
 #define DFS_VOLUME_HEARTBEAT_HEARTBEAT_H
 
@@ -17,13 +17,13 @@
 #include "net/sys/loop.h"
 #include "net/text/jsonw.h"
 
-#define HEARTBEAT_MASTERS_MAX 64u /* of the option */
-#define HEARTBEAT_NAMED_MAX 32u   /* further ones that masters name */
-/* Between two dials; it doubles.  The master of a group is dialled sooner, unless it has refused us: it may lead in a moment. */
+#define HEARTBEAT_MASTERS_MAX       64u /* masters in -master */
+#define HEARTBEAT_NAMED_MAX         32u /* further masters that other masters name */
+/* Backoff between dials. A Raft master, which may become the leader any moment, has a lower maximum unless it has rejected us. */
 #define HEARTBEAT_BACKOFF_MIN_MS 100u
 #define HEARTBEAT_BACKOFF_GROUP_MS 400u
 #define HEARTBEAT_BACKOFF_MAX_MS 2000u
-/* Without an answer to the first beat for so long, a stream is given up; sooner at the start, while masters are left to try. */
+/* The timeout for the response to the first heartbeat. It is shorter at startup, while untried masters remain. */
 #define HEARTBEAT_RESPONSE_MS       5000u
 #define HEARTBEAT_FIRST_RESPONSE_MS 1000u
 
@@ -47,7 +47,7 @@ struct heartbeat_deps {
     void *arg;
 };
 
-/* Parses the list of masters: DFS_EINVAL (said in one log line), DFS_ENOMEM.  Before the loop runs. */
+/* Parses the list of masters. DFS_EINVAL (which is logged), DFS_ENOMEM. Call it before the loop runs. */
 int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out);
 /* Control loop. */
 void heartbeat_start(struct heartbeat *h);
@@ -56,21 +56,21 @@ void heartbeat_stop(struct heartbeat *h);
 /* After the loop has ended. */
 void heartbeat_free(struct heartbeat *h);
 
-/* Whether clients can learn of this server: a master of the cluster has taken it, with a leader or without.  Any thread. */
+/* Whether clients can find this server: a master of the cluster has accepted it, with or without a leader. Any thread. */
 bool heartbeat_connected(const struct heartbeat *h);
-/* Whether one of them leads.  Control loop. */
+/* Whether one of the masters is the leader. Control loop. */
 bool heartbeat_has_leader(const struct heartbeat *h);
-/* Sends the server's findings to the masters of dfs that have none yet; `again`: to all of those.  peer_list: the list of
- * peers whose probes they cover.  Control loop. */
+/* Sends the server's findings to the dfs masters that have none yet, or to all dfs masters if `again`. peer_list identifies the
+ * list of peers whose probes the findings cover. Control loop. */
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);
 /* Puts "Masters", "ClusterId" and "Term" into an open object.  Any thread. */
 void heartbeat_status(struct heartbeat *h, struct jsonw *w);
-/* The channel to the best master that has not been tried, the leader first; NULL when none is left.  *tried begins as 0.  Good
- * until control returns to the loop.  Control loop. */
+/* Returns the channel to the best untried master, the leader first, or NULL if none is left. *tried must start as 0. The channel
+ * is valid until control returns to the loop. Control loop. */
 struct grpc_channel *heartbeat_channel(struct heartbeat *h, uint64_t *tried);
-/* Asks the master at `host:port` for its time; with one stream, the master that it goes to.  Once this has returned 0, `done` is
- * called, never inside, with 0 and the time, or an error.  DFS_ENOTFOUND: it is no master of ours; DFS_EUNAVAILABLE: there is no
- * stream; DFS_ENOMEM.  Control loop. */
+/* Asks the master at `host:port` for its time; in single-stream mode, the connected master is asked. If this returns 0, `done`
+ * is called asynchronously with 0 and the time, or with an error. DFS_ENOTFOUND: the address is not one of our masters.
+ * DFS_EUNAVAILABLE: there is no stream. DFS_ENOMEM. Control loop. */
 int heartbeat_ping(struct heartbeat *h, const char *address, void (*done)(void *arg, int rc, int64_t remote_ns), void *arg);
 
 #endif

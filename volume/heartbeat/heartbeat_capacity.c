@@ -1,3 +1,4 @@
+/* Computes the capacity fields of a heartbeat. */
 #include "volume/heartbeat/heartbeat_capacity.h"
 
 #include <inttypes.h>
@@ -58,7 +59,7 @@ void heartbeat_unnamed_release(struct heartbeat_unnamed *u)
     *u = (struct heartbeat_unnamed){0};
 }
 
-/* ---- folders ---- */
+/* ---- directories ---- */
 
 void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
 {
@@ -78,7 +79,7 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
     }
 }
 
-/* Why this one takes no new volumes though it has slots; "" when it does. */
+/* Says why this directory accepts no new volumes although it has slots, or "" if it does accept them. */
 static void why_not(const struct location_info *loc, char *out, size_t cap)
 {
     out[0] = '\0';

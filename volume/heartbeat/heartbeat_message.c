@@ -1,4 +1,4 @@
-/* Building heartbeats. */
+/* Builds and sends heartbeat messages. */
 #include "volume/heartbeat/heartbeat_message.h"
 
 #include <stdlib.h>
@@ -13,8 +13,8 @@
 #include "volume/base/node.h"
 #include "volume/sets/sets_lifecycle.h"
 
-/* A volume whose superblock has not been read yet cannot be told: the master would file it under the wrong replication and ttl, and
- * a master of SeaweedFS never moves it again.  It is told when it is loaded; until then only its collection is. */
+/* A volume is not reported before its superblock is read: the master would file it under the wrong replication and TTL, and a
+ * SeaweedFS master never corrects that. Until the volume is loaded, only its collection is reported. */
 static int drop_unknown(struct heartbeat_report *r)
 {
     uint32_t kept = 0, all = r->n;
@@ -39,8 +39,8 @@ static void count_partial(struct heartbeat_report *r, bool keep)
     r->n = kept;
 }
 
-/* A volume at its limit takes what ids were given out for, but gets no new ones.  So it is told as read-only, which every master
- * heeds at once, while those of SeaweedFS look at sizes only every ten seconds or so. */
+/* A volume at its size limit accepts the ids already assigned, but must get no new ones. It is reported as read-only, which
+ * every master obeys at once, whereas SeaweedFS's masters check sizes only about every ten seconds. */
 static bool is_full(const struct volume_info *v, uint64_t limit_bytes)
 {
     return limit_bytes != 0 && v->dat_bytes >= limit_bytes;
@@ -87,7 +87,7 @@ int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, s
         return DFS_ENOMEM;
     r->deps = deps;
     r->limit_bytes = store_size_limit(deps->store);
-    r->loading = store_loading(deps->store); /* before the list: what is opened meanwhile is told twice, not never */
+    r->loading = store_loading(deps->store); /* before the list, so that a volume opened meanwhile is not missed */
     int rc = store_snapshot(deps->store, &r->v, &r->n);
     count_partial(r, with_partial);
     if (rc == 0)
@@ -157,7 +157,7 @@ void heartbeat_send_leadership(struct grpc_call *call, const struct heartbeat_le
     grpc_call_send(call, &m.base);
 }
 
-/* One array for all repeated fields of a message: rows of structs and the pointers to them. */
+/* Storage for a repeated field of a message: an array of structs, and the pointers to them. */
 struct rows {
     void *structs;
     void **pointers;
@@ -193,7 +193,7 @@ static MasterPb__DiskBytes *fill_bytes(MasterPb__DiskBytes *m, const char *disk_
     return m;
 }
 
-/* With slots in every message: each volume that comes or goes may change how many there are. */
+/* Every message has the slot counts, because each added or removed volume may change them. */
 static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now, struct disk_maps *maps)
 {
     for (uint32_t i = 0; i < now->disks.count; i++) {
@@ -225,7 +225,7 @@ static void find_newest_writes(const struct heartbeat_report *now, uint64_t out_
         out_ns[v->location_index] = max_u64(out_ns[v->location_index], v->last_append_ns);
 }
 
-/* Adds all that there is to say of the server itself. */
+/* Adds the fields that describe the server itself, and sends the message. */
 static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, const struct heartbeat_report *now)
 {
     const struct heartbeat_deps *deps = now->deps;
@@ -247,7 +247,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
         store_location_info(deps->store, i, &loc);
-        loc.free_bytes += loc.trash_bytes; /* no volume or repair is to be refused for them */
+        loc.free_bytes += loc.trash_bytes; /* trash must not prevent a new volume or a repair */
         if (loc.uuid != NULL) {
             newest_ns[m.n_location_uuids] = newest_ns[i];
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);
@@ -278,7 +278,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         log_warning("cannot send a heartbeat: %s", dfs_err_text(rc));
 }
 
-/* Who can name none of its volumes yet must not pass for empty.  Broken ones are never named: the master would wait for ever. */
+/* Until it can list a volume, a loading server must not look empty. Broken ones do not count, or the master would wait forever. */
 static bool has_list(const struct heartbeat_report *r)
 {
     return r->n > 0 || r->unknown == 0 || !r->loading;
@@ -355,7 +355,7 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
             i++;
         } else if (b == NULL || a->id < b->id) {
             if (a->no_write != 0 || is_full(a, limit))
-                goto out; /* not to be taken for writable */
+                goto out; /* the master would assume that it is writable */
             fill_short(came.pointers[n_came++], now, a);
             j++;
         } else {

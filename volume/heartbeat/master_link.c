@@ -1,4 +1,4 @@
-/* One stream to one master: see master_link.h. */
+/* Opens, monitors and closes one heartbeat stream to one master. */
 #include "volume/heartbeat/master_link.h"
 
 #include <string.h>
@@ -44,7 +44,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&m->base, NULL);
 }
 
-/* The master is asked again all the time, in case the cause is gone: the same refusal is logged once. */
+/* The master is redialled constantly in case the cause is gone, so each distinct rejection is logged only once. */
 static void logged_rejection(struct master_link *l, struct bytes why)
 {
     size_t n = why.n < sizeof l->rejection - 1 ? why.n : sizeof l->rejection - 1;
@@ -62,7 +62,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     uint64_t more;
     if (l->call != call)
         return;
-    if (status == GRPC_UNAUTHENTICATED) /* an older master has seen no proof: the next attempt has both forms */
+    if (status == GRPC_UNAUTHENTICATED) /* an older master found no proof, so the next attempt sends both forms */
         proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     if (rejected)
         logged_rejection(l, message);
@@ -72,7 +72,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     go_down(l, rejected);
 }
 
-/* Only now is a beat worth building: a master that is down is dialled often. */
+/* The heartbeat is built only now, because a master that is down is dialled often. */
 static void on_connected(void *arg, struct grpc_channel *ch)
 {
     struct master_link *l = arg;
@@ -154,16 +154,16 @@ static void resolve(struct master_link *l)
         open_stream(l);
         return;
     }
-    l->working = true; /* a name server may take its time: not on this loop */
+    l->working = true; /* DNS may be slow, so it must not block this loop */
     work_submit(l->pool, &l->work);
 }
 
 static void on_timer(void *arg)
 {
     struct master_link *l = arg;
-    if (l->call != NULL) /* no answer */
+    if (l->call != NULL) /* no response */
         grpc_call_cancel(l->call);
-    else if (l->working) /* for a dial that was given up */
+    else if (l->working) /* the worker is still resolving for an abandoned dial */
         loop_timer_set(&l->timer, WORKER_BUSY_MS);
     else
         resolve(l);

@@ -1,5 +1,5 @@
-/* A heartbeat stream to one address: looking its name up, dialling, waiting for the first answer, saying why it broke.  When it is
- * dialled and what is sent is the matter of heartbeat.c, which alone uses it.  Control loop. */
+/* A heartbeat stream to one address: resolves the name, dials, waits for the first response, and logs why the stream broke.
+ * heartbeat.c, its only user, decides when to dial and what to send. Control loop. */
 #ifndef DFS_VOLUME_HEARTBEAT_MASTER_LINK_H
 #define DFS_VOLUME_HEARTBEAT_MASTER_LINK_H
 
@@ -15,14 +15,14 @@
 
 struct master_link;
 
-/* None is called inside a function of this header. */
+/* These are never called synchronously from a function of this header. */
 struct master_link_ops {
-    /* `resolved` is known.  False: it is not dialled, and on_down follows. */
+    /* Called once `resolved` is known. If it returns false, the address is not dialled, and on_down follows. */
     bool (*may_dial)(struct master_link *l);
-    /* The first beat is due. */
+    /* The first heartbeat is due. */
     void (*on_up)(struct master_link *l);
     void (*on_response)(struct master_link *l, const MasterPb__HeartbeatResponse *m);
-    /* The stream has ended, or there was none; why has been logged.  refused: the master does not take this server. */
+    /* The stream has ended or could not be opened, and the reason has been logged. rejected: the master rejects this server. */
     void (*on_down)(struct master_link *l, bool rejected);
 };
 
@@ -31,9 +31,9 @@ enum master_link_state { LINK_IDLE, LINK_WAITING, LINK_RESOLVING, LINK_DIALLING,
 /* Embedded. */
 struct master_link {
     struct addr addr;     /* may be changed while it is idle */
-    struct addr resolved; /* in numbers, from LINK_DIALLING on */
+    struct addr resolved; /* numeric, from LINK_DIALLING on */
     enum master_link_state state;
-    struct grpc_channel *channel; /* of the last dial, for other calls too; may be NULL */
+    struct grpc_channel *channel; /* from the last dial, and shared with other calls; may be NULL */
     struct grpc_call *call;
 
     /* private */
@@ -43,7 +43,7 @@ struct master_link {
     uint32_t response_ms;
     struct work work;
     bool working;
-    struct addr looked_up; /* the worker's, with resolve_rc */
+    struct addr looked_up; /* belongs to the worker, as does resolve_rc */
     int resolve_rc;
     struct log_gate down_gate;
     char rejection[MASTER_LINK_REJECTION_MAX];
@@ -51,9 +51,9 @@ struct master_link {
 
 /* Zeroed memory becomes an idle link.  Names are looked up in the pool. */
 void master_link_init(struct master_link *l, struct loop *loop, struct work_pool *pool, const struct master_link_ops *ops);
-/* Dials an idle link after delay_ms.  It goes down when the master has not answered within response_ms. */
+/* Dials an idle link after delay_ms.  It goes down when the master has not responded within response_ms. */
 void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t response_ms);
-/* For a link that is up: looks its name up again, and ends the stream (with on_down) if the name has other addresses now. */
+/* Resolves the name of a connected link again, and ends the stream (with on_down) if its addresses have changed. */
 void master_link_check_address(struct master_link *l);
 /* Makes it idle, without on_down.  What was sent still arrives. */
 void master_link_hang_up(struct master_link *l);

@@ -1,4 +1,4 @@
-/* Turns by a count of bytes: see in_flight.h. */
+/* A limit on bytes in flight, with a FIFO queue of waiting requests. */
 #include "volume/http/in_flight.h"
 
 #include "needle/check.h"
@@ -26,7 +26,7 @@ static bool fits(const struct in_flight *f, uint64_t bytes)
     return bytes == 0 || now == 0 || (now < f->limit_bytes && bytes <= f->limit_bytes - now);
 }
 
-/* ---- the line; all under the lock ---- */
+/* ---- the queue, under the lock ---- */
 
 static void send_on(struct in_flight_waiter *p, int rc)
 {
@@ -56,7 +56,7 @@ void in_flight_close(struct in_flight *f)
     pthread_mutex_unlock(&f->lock);
 }
 
-/* ---- a place ---- */
+/* ---- a waiter ---- */
 
 static void on_turn(struct loop_msg *msg)
 {
@@ -139,7 +139,7 @@ int in_flight_wait(struct in_flight *f, struct in_flight_waiter *p, struct http_
         p->r = r;
         p->bytes = bytes;
         join_line(p);
-        serve_first(f); /* room may have come since it was looked for, and nobody else will look again */
+        serve_first(f); /* bytes may have been released since in_flight_try(), and nothing else would check again */
     }
     pthread_mutex_unlock(&f->lock);
     return rc;

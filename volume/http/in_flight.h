@@ -1,11 +1,11 @@
-/* The bytes that requests move at a time, and the line of those that wait for their turn (-concurrentUploadLimitMB,
- * -concurrentDownloadLimitMB).  What else is done by few at a time is counted in ones: image_answer.h.
+/* Limits the bytes that requests transfer at once, and queues the requests over the limit (-concurrentUploadLimitMB,
+ * -concurrentDownloadLimitMB). image_response.h also uses it, to count jobs.
  *
- * First come, first served: a request that is too large for the room that is left holds up those behind it, or its turn would never
- * come.  One that is larger than the limit has its turn alone.  A request that waits holds its connection, but no memory for its
- * bytes.  Its client is looked at twice a second, and leaves the line when it has gone.
+ * The queue is FIFO: a request that does not fit blocks those behind it, or it would starve. A request larger than the limit
+ * runs alone. A waiting request holds its connection, but no memory for its bytes. It is checked twice a second, and leaves the
+ * queue if its client has disconnected.
  *
- * Any loop; a place belongs to the loop of its request. */
+ * Any loop may call this. A waiter belongs to the loop of its request. */
 #ifndef DFS_VOLUME_HTTP_IN_FLIGHT_H
 #define DFS_VOLUME_HTTP_IN_FLIGHT_H
 
@@ -22,10 +22,10 @@
 
 struct in_flight;
 
-/* One that waits.  In zeroed memory that lives as long as the request. */
+/* A waiting request. It must be in zeroed memory that lives as long as the request. */
 struct in_flight_waiter {
-    /* Called once, on the request's loop; the request is held until then.  0: its bytes are counted, go on.  DFS_ETIMEOUT: it
-     * waited in vain.  DFS_ECANCELLED: the client has gone, or the server stops. */
+    /* Called once, on the request's loop; the request is held until then. 0: its bytes are counted, and it may proceed.
+     * DFS_ETIMEOUT: it waited too long. DFS_ECANCELLED: the client has disconnected, or the server stops. */
     void (*turn)(struct in_flight_waiter *p, int rc);
 
     /* private */
@@ -49,19 +49,19 @@ struct in_flight {
     bool closed;
 };
 
-/* limit_bytes 0: no limit.  wait_ms: how long a request may stand in line. */
+/* A limit_bytes of 0 means no limit. wait_ms is how long a request may stay in the queue. */
 void in_flight_init(struct in_flight *f, uint64_t limit_bytes, uint32_t wait_ms);
-/* Nobody waits any more: all get their turn with DFS_ECANCELLED, and later requests are refused.  Any thread, more than once. */
+/* Ends all waits with DFS_ECANCELLED, and rejects later ones. Any thread; idempotent. */
 void in_flight_close(struct in_flight *f);
 void in_flight_release(struct in_flight *f);
 
-/* Counts bytes, unless they are over the limit or others wait for it: false. */
+/* Counts the bytes, or returns false if they exceed the limit or other requests are waiting. */
 bool in_flight_try(struct in_flight *f, uint64_t bytes);
-/* Counts them whatever the limit says: for a request that others wait for, and for one that turned out to be larger. */
+/* Counts them regardless of the limit: for a request that others wait for, or that turned out to be larger. */
 void in_flight_add(struct in_flight *f, uint64_t bytes);
-/* Gives back what was counted. */
+/* Releases bytes that were counted. */
 void in_flight_give(struct in_flight *f, uint64_t bytes);
-/* After in_flight_try() said no.  0: p->turn will be called.  DFS_EBUSY: the line is full, or there is no waiting. */
+/* Queues a request after in_flight_try() failed. 0: p->turn will be called. DFS_EBUSY: the queue is full, closed or disabled. */
 int in_flight_wait(struct in_flight *f, struct in_flight_waiter *p, struct http_req *r, uint64_t bytes);
 
 #endif

@@ -20,7 +20,7 @@ struct phases {
 
 /* ---- a request ---- */
 
-/* NULL without memory. */
+/* Returns NULL if memory is exhausted. */
 static struct phases *phases_of(struct http_req *r)
 {
     if (r->notes == NULL)
@@ -120,7 +120,7 @@ void phases_report_slow(struct http_req *r, uint64_t took_ns)
         log_slow(r, &p, took_ns, more);
 }
 
-/* ---- all of them ---- */
+/* ---- status and metrics ---- */
 
 static void put_times(struct jsonw *w, const char *key, const struct metric_histogram *h)
 {

@@ -23,14 +23,14 @@ enum phase {
 
 /* Zeroed at first. */
 struct slow_requests {
-    _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by directory + 1 (0: no disk was asked) and longest phase */
+    _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by directory + 1 (0: no disk was used) and longest phase */
     struct log_gate gates[PHASES];
 };
 
 /* On the request's loop.  phases_add_disk() clears *waits. */
 void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);
-/* Its body is ready to be stored. */
+/* Records that the request's body is ready to be stored. */
 void phases_received(struct http_req *r, uint64_t now_ns);
 /* Counts a slow request that has ended, and logs it; at most ten per second for each longest phase. */
 void phases_report_slow(struct http_req *r, uint64_t took_ns);

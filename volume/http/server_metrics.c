@@ -1,4 +1,4 @@
-/* The daemon's counters, and the text that /metrics makes of them. */
+/* Updates the request counters of the volume server, and formats them for /metrics. */
 #include "volume/http/server_metrics.h"
 
 #include "needle/check.h"
@@ -154,7 +154,7 @@ void server_metrics_file_begun(struct server_metrics *m, enum http_method method
     metric_add(&m->files_begun[method_slot(method)], 1);
 }
 
-/* As in SeaweedFS, a request that the access rules turn away is no failure, and neither is a delete of what is not there. */
+/* As in SeaweedFS, neither a request that access control rejects nor the delete of a missing file counts as a failure. */
 void server_metrics_file_ended(struct server_metrics *m, enum http_method method, int status)
 {
     bool reads = method == HTTP_GET || method == HTTP_HEAD;

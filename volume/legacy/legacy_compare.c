@@ -1,5 +1,5 @@
-/* All members are compared at once, this server's copy through the same calls as the others.  Two at a time would not do: SeaweedFS
- * gives a mended needle a new time, with which an old version would win against the third member. */
+/* Compares all members at once, and accesses the local replica through the same calls as the others. Comparing pairs would be
+ * wrong: SeaweedFS gives a repaired file a new timestamp, with which an old version would win against the third member. */
 #include "volume/legacy/legacy_compare.h"
 
 #include <inttypes.h>
@@ -20,8 +20,8 @@
 struct member {
     const struct peer *peer; /* NULL: this server */
     struct legacy_replica replica;
-    size_t next;                   /* of its rows */
-    const struct legacy_row *row;  /* of the key at hand; NULL: it has none */
+    size_t next;                  /* index of its next entry */
+    const struct legacy_row *row; /* its entry for the current key, or NULL */
     struct legacy_meta meta;
 };
 
@@ -29,12 +29,12 @@ struct comparison {
     const struct legacy_deps *deps;
     struct volume_info info;
     struct addr self;
-    uint64_t quiet_ns; /* versions from here on may still be on their way to some member */
+    uint64_t quiet_ns; /* later versions may still be in flight to some member */
     uint64_t key;
     struct legacy_outcome *out;
     struct legacy_memory *before, after;
     uint32_t next_recheck;
-    bool may_pass; /* something has failed that may work the next time */
+    bool may_pass; /* a failure occurred that may be transient */
     struct member members[SET_MEMBERS_MAX + 1], *end;
 };
 
@@ -56,7 +56,7 @@ static void leave(struct comparison *k, const struct member *m, const char *why)
         snprintf(k->out->why, sizeof k->out->why, "needle %" PRIx64 " on %.100s: %.256s", k->key, url_of(k, m), why);
 }
 
-/* A refusal is about one needle; a server that does not answer ends the comparison, and so does a vacuum. */
+/* A rejection affects only one file, but an unresponsive server or a vacuum ends the comparison. */
 static int call_failed(struct comparison *k, struct member *m, int rc)
 {
     struct legacy_status now;
@@ -74,7 +74,7 @@ static int call_failed(struct comparison *k, struct member *m, int rc)
 
 /* ---- which version wins ---- */
 
-/* SeaweedFS forgets an empty file when it opens a volume, and stores a delete that comes by a tail as one. */
+/* SeaweedFS forgets an empty file when it opens a volume, and stores a delete that arrives through a tail as an empty file. */
 static bool is_live(const struct member *m)
 {
     return m->row != NULL && m->row->size > 0;
@@ -85,7 +85,7 @@ static bool same_content(const struct legacy_meta *a, const struct legacy_meta *
     return a->crc == b->crc && a->cookie == b->cookie;
 }
 
-/* Two servers may store one upload in other bytes: SeaweedFS compresses texts.  So sizes alone do not tell of a miss. */
+/* Different sizes alone do not prove a missed write: SeaweedFS compresses text, so one upload may be stored in two ways. */
 static bool rows_agree(const struct member *a, const struct member *b)
 {
     if (!is_live(a) || !is_live(b))
@@ -115,14 +115,14 @@ static bool remembers_deletes_since(const struct member *m, uint64_t time_ns)
                                             : m->replica.status.forgot_ns + CLOCKS_APART_NS_MAX < time_ns;
 }
 
-/* Why the latest version may not take the place of what m has, or NULL. */
+/* Returns why the latest version must not replace that of m, or NULL. */
 static const char *objection(const struct member *latest, const struct member *m)
 {
     if (m->row != NULL && latest->meta.time_ns == m->meta.time_ns)
         return "the versions have the same timestamp, so the later one is unknown";
     if (!is_live(latest))
         return latest->row->size == 0 ? "another replica has an empty file under this key" : NULL;
-    if (m->row == NULL) /* the time in the file's own metadata is the one that no mend has changed */
+    if (m->row == NULL) /* the modification time is the one that no repair has changed */
         return remembers_deletes_since(m, min_u64(latest->meta.time_ns, latest->meta.modified_s * 1000000000))
                    ? NULL : "it is missing, and may have been deleted before a vacuum";
     if (!is_live(m))
@@ -144,7 +144,7 @@ static bool is_undisputed(struct comparison *k, const struct member *latest)
     return true;
 }
 
-/* ---- mending ---- */
+/* ---- repair ---- */
 
 /* DFS_ESTALE when the needle was written or deleted since the index was read, or a vacuum has moved the records. */
 static int check_unchanged(const struct comparison *k, struct member *m)
@@ -165,7 +165,7 @@ static int check_unchanged(const struct comparison *k, struct member *m)
 struct repairing {
     struct comparison *k;
     struct member *source, *target;
-    struct member *asked; /* last */
+    struct member *asked; /* the member that was called last */
 };
 
 /* An empty record deletes. */
@@ -209,9 +209,9 @@ static int spread(struct comparison *k, struct member *source)
     return 0;
 }
 
-/* ---- one needle ---- */
+/* ---- one file ---- */
 
-/* The member that the last comparison mended this needle from, or NULL. */
+/* Returns the member from which the last comparison repaired this file, or NULL. */
 static struct member *take_recheck(struct comparison *k)
 {
     while (k->next_recheck < k->before->recheck_count && k->before->rechecks[k->next_recheck].key <= k->key) {
@@ -235,7 +235,7 @@ static int settle_needle(struct comparison *k, struct member *trusted)
         if (m->row != NULL && (latest == NULL || m->meta.time_ns > latest->meta.time_ns))
             latest = m;
     }
-    if (latest == NULL || all_agree(k, versions_agree) || latest->meta.has_ttl) /* a new time would lengthen its life */
+    if (latest == NULL || all_agree(k, versions_agree) || latest->meta.has_ttl) /* a new timestamp would extend its life */
         return 0;
     if (latest->meta.time_ns >= k->quiet_ns) {
         k->out->young++;
@@ -264,7 +264,7 @@ static int compare_needle(struct comparison *k)
 
 /* ---- one volume ---- */
 
-/* Steps to the smallest key that any member has left. */
+/* Advances to the smallest remaining key of any member. */
 static bool next_key(struct comparison *k)
 {
     bool found = false;

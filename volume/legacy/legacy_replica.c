@@ -1,4 +1,4 @@
-/* One function for each call. */
+/* A blocking client for SeaweedFS's volume server calls, with one function per call. */
 #include "volume/legacy/legacy_replica.h"
 
 #include <stdio.h>
@@ -17,7 +17,7 @@ static int failed(struct legacy_replica *f, int rc, const char *why)
     return rc;
 }
 
-/* The answer, for done(); NULL with an error in *rc. */
+/* Returns the response, which done() frees, or NULL with the error in *rc. */
 static void *ask(struct legacy_replica *f, const char *path, const ProtobufCMessage *q, const ProtobufCMessageDescriptor *type,
                  int *rc)
 {
@@ -95,7 +95,7 @@ static int by_key(const void *a, const void *b)
     return (x->key > y->key) - (x->key < y->key);
 }
 
-/* Until the rows are folded, `count` is the place in the file. */
+/* Until fold_rows() has run, `count` is the entry's position in the file. */
 static int by_key_and_pos(const void *a, const void *b)
 {
     const struct legacy_row *x = a, *y = b;
@@ -191,7 +191,7 @@ int legacy_replica_live(struct legacy_replica *f, uint64_t key, struct legacy_me
     if (m != NULL)
         *out = (struct legacy_meta){0, m->last_modified, m->cookie, m->crc, m->ttl[0] != '\0'};
     else if (strstr(f->why, "not found") != NULL || strstr(f->why, "deleted") != NULL)
-        rc = DFS_ENOTFOUND; /* SeaweedFS says it in words alone */
+        rc = DFS_ENOTFOUND; /* SeaweedFS reports this only in the error text */
     return done(m, rc);
 }
 
@@ -240,7 +240,7 @@ int legacy_replica_delete(struct legacy_replica *f, uint64_t key, uint32_t cooki
     fid_format(&(struct fid){f->volume_id, cookie, key}, fid);
     q.file_ids = fids;
     q.n_file_ids = 1;
-    q.skip_cookie_check = true; /* else SeaweedFS refuses a manifest */
+    q.skip_cookie_check = true; /* else SeaweedFS rejects a manifest */
     VolumeServerPb__BatchDeleteResponse *m = ask(f, SERVICE "BatchDelete", &q.base, RESPONSE(batch_delete), &rc);
     if (m != NULL && (m->n_results != 1 || m->results[0]->status != 202))
         rc = failed(f, DFS_EDENIED, m->n_results == 1 ? m->results[0]->error : "no result");

@@ -1,23 +1,23 @@
-/* A copy on some server, read and changed by SeaweedFS's calls alone, so that the server may be one of SeaweedFS.
+/* Reads and changes a replica on any server using only SeaweedFS's gRPC calls, so the server may run SeaweedFS.
  *
- * Calls block, and bring the errors of grpc_caller.h; dfs from before sets answers DFS_EUNSUPPORTED. */
+ * The calls block, and return the errors of grpc_caller.h. A dfs release without replica sets causes DFS_EUNSUPPORTED. */
 #ifndef DFS_VOLUME_LEGACY_LEGACY_REPLICA_H
 #define DFS_VOLUME_LEGACY_LEGACY_REPLICA_H
 
 #include "needle/idx.h"
 #include "net/grpc/grpc_caller.h"
 
-/* 24 bytes of memory each. */
+/* Each index entry needs 24 bytes of memory. */
 #define LEGACY_ROWS_MAX (16u << 20)
 
-/* The last row of a key. */
+/* The last index entry of a key. */
 struct legacy_row {
     uint64_t key, pos;
-    int32_t size;   /* negative: it deletes */
-    uint32_t count; /* of rows that the key has */
+    int32_t size;   /* negative for a delete */
+    uint32_t count; /* the number of entries for this key */
 };
 
-/* Zeroed but for the first three. */
+/* Set the first three fields, and zero the rest. */
 struct legacy_replica {
     struct grpc_caller *caller;
     const struct addr *at; /* from a master, never from a request */
@@ -26,7 +26,7 @@ struct legacy_replica {
 
     struct legacy_status {
         uint64_t idx_bytes, dat_bytes;
-        uint64_t forgot_ns; /* only dfs tells it */
+        uint64_t forgot_ns; /* only dfs reports it */
         uint32_t revision, version, offset_width;
     } status;
     struct legacy_row *rows; /* by key */
@@ -39,26 +39,26 @@ struct legacy_meta {
     bool has_ttl;
 };
 
-/* How long its files are now. */
+/* Fetches the current sizes of its files. */
 int legacy_replica_status(struct legacy_replica *f, struct legacy_status *out);
-/* Fetches status and rows, in the place of those that it had.  DFS_ETOOBIG, DFS_ECORRUPT. */
+/* Fetches the status and the index, and replaces those fetched before. DFS_ETOOBIG, DFS_ECORRUPT. */
 int legacy_replica_load(struct legacy_replica *f);
 void legacy_replica_release(struct legacy_replica *f);
-/* Among the rows that were fetched; NULL when there is none. */
+/* Searches the fetched index, and returns NULL if the key is not in it. */
 const struct legacy_row *legacy_replica_find(const struct legacy_replica *f, uint64_t key);
 
-/* Of the record or tombstone that a row points at. */
+/* Fetches the metadata of the record or tombstone that an entry points to. */
 int legacy_replica_meta(struct legacy_replica *f, const struct legacy_row *row, struct legacy_meta *out);
-/* Of the key's live record as it is now, without its time.  DFS_ENOTFOUND. */
+/* Fetches the current metadata of the key's live record, without its timestamp. DFS_ENOTFOUND. */
 int legacy_replica_live(struct legacy_replica *f, uint64_t key, struct legacy_meta *out);
-/* Shows the record of a live row to use(), and returns what that does.  DFS_ECORRUPT: it does not verify, or is another's. */
+/* Passes the record of a live entry to use(), and returns its result. DFS_ECORRUPT: it is corrupt, or has another key. */
 int legacy_replica_read(struct legacy_replica *f, const struct legacy_row *row, int (*use)(void *arg, struct bytes record),
                         void *arg);
-/* Stores a record that was read so.  dfs keeps its time, and a later version: DFS_EEXIST.  SeaweedFS stamps it anew. */
+/* Stores such a record. dfs keeps its timestamp, and returns DFS_EEXIST if it has a later version. SeaweedFS sets a new one. */
 int legacy_replica_write(struct legacy_replica *f, struct bytes record);
-/* On that server alone.  DFS_EDENIED: it has refused. */
+/* Deletes the file on that server only. DFS_EDENIED: the server rejected the delete. */
 int legacy_replica_delete(struct legacy_replica *f, uint64_t key, uint32_t cookie);
-/* What the server's clock says. */
+/* Fetches the time of the server's clock. */
 int legacy_replica_clock(struct legacy_replica *f, uint64_t *now_ns);
 
 #endif

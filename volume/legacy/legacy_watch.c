@@ -1,4 +1,4 @@
-/* Of the dfs members of a set, the one with the smallest address compares. */
+/* Schedules the comparisons of those sets with a legacy replica in which this server is the dfs member with the lowest address. */
 #include "volume/legacy/legacy_watch.h"
 
 #include <stdlib.h>
@@ -15,14 +15,14 @@
 #define ASK_EVERY_MS 10000u
 #define ASK_AGAIN_MS 2000u
 #define REST_MS_MAX 3600000u
-#define REST_ROWS_PER_MS 2u /* a volume that is being written costs so many index rows on average */
+#define REST_ROWS_PER_MS 2u /* the average rate of index entries fetched for a volume that is being written */
 #define LOG_EVERY_MS 600000u
 
 struct watched {
-    uint32_t id; /* first: it is searched by this */
+    uint32_t id; /* must be first: it is the search key */
     uint32_t generation;
     uint32_t left;
-    uint32_t hurry; /* so many more times it does not rest while needles are young */
+    uint32_t hurry; /* remaining comparisons that are repeated soon if recently written files differ */
     uint64_t due_ms;
     struct legacy_memory memory;
 };
@@ -57,7 +57,7 @@ static void forget_all(struct legacy_watch *w)
     free(w->volumes);
 }
 
-/* Makes the list that of these ids, and keeps what is known of them. */
+/* Replaces the list with these ids, and keeps the state of those already in it. */
 static void watch_only(struct legacy_watch *w, uint32_t *ids, uint32_t count)
 {
     struct watched *list = calloc((size_t)count + 1, sizeof *list);
@@ -130,7 +130,7 @@ static uint64_t compare(struct legacy_watch *w, struct watched *v, const struct 
     return ASK_EVERY_MS;
 }
 
-/* A member that is away may be the only one that knows of a delete, so a set is compared only when it is complete. */
+/* An offline member may be the only one that knows of a delete, so a set is compared only when it is complete. */
 static void visit(struct legacy_watch *w, struct watched *v)
 {
     struct volume_info info;

@@ -1,5 +1,5 @@
-/* Decides when the sets with a foreign member are compared, and does it on one thread: when a set has changed, when a member
- * answers again, and now and then. */
+/* Schedules and runs the comparisons of sets with a legacy replica, on one thread: when a set has changed, when a member
+ * responds again, and periodically. */
 #ifndef DFS_VOLUME_LEGACY_LEGACY_WATCH_H
 #define DFS_VOLUME_LEGACY_LEGACY_WATCH_H
 
@@ -7,7 +7,7 @@
 
 struct legacy_watch;
 
-/* When the server runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Starts the thread, once the server is running. DFS_ENOMEM, DFS_ENOTHREAD. */
 int legacy_watch_new(const struct legacy_deps *deps, struct legacy_watch **out);
 /* After the server's caller and budget were stopped.  Blocks.  NULL is allowed. */
 void legacy_watch_free(struct legacy_watch *w);

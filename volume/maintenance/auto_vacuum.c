@@ -1,4 +1,4 @@
-/* See sweeper.h. */
+/* Schedules and paces automatic vacuums, coordinates them with requested ones, and reports them to the leader. */
 #include "volume/maintenance/auto_vacuum.h"
 
 #include <inttypes.h>
@@ -21,20 +21,20 @@
 #include "volume/sets/sets.h"
 
 #define LOOK_MS 1000u
-/* So long a copy that a master has asked for waits for its commit.  Then that master is taken to be gone. */
+/* How long a compaction that a master requested waits for its commit. After that, the master is assumed to be gone. */
 #define COMMIT_AWAITED_MS 600000u
 #define TOLD_MAX 128u
 
-/* A volume of which there is something to remember. */
+/* The vacuum state of one volume. */
 struct note {
     uint32_t volume_id;
-    bool running;     /* a vacuum of our own */
+    bool running;     /* an automatic vacuum is running */
     uint32_t callers; /* in auto_vacuum_compact() */
     uint64_t awaited_until_ms;
-    uint16_t awaited_revision; /* the volume's, until that commit */
+    uint16_t awaited_revision; /* the volume's revision until that commit */
     struct vacuum_backoff *backoff;
     bool unreported;
-    double garbage; /* these three of the last run */
+    double garbage; /* these three describe the last run */
     uint64_t before_bytes, after_bytes;
     LIST_ENTRY(note) entry;
 };
@@ -42,7 +42,7 @@ struct note {
 struct auto_vacuum {
     struct auto_vacuum_deps deps;
     struct disk_threads *disk_threads;
-    uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last one began; each disk's thread has its own */
+    uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's thread uses its own element */
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -57,7 +57,7 @@ struct auto_vacuum {
 
 /* ---- notes ---- */
 
-/* Makes one if need be; NULL without memory. */
+/* Finds or creates the note. Returns NULL if memory is exhausted. */
 static struct note *note_locked(struct auto_vacuum *w, uint32_t volume_id)
 {
     struct note *n;
@@ -104,11 +104,11 @@ struct pace {
     void *arg;
 };
 
-/* What clients append meanwhile is not paced, or a vacuum that is slower than they are would never end. */
+/* Data that clients append meanwhile is not paced, or a vacuum that is slower than the clients would never end. */
 static int keep_pace(void *arg, uint64_t bytes)
 {
     struct pace *p = arg;
-    uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* those are read again, for the attic */
+    uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* deleted bytes are reread for the trash */
     int rc = budget_spend(p->budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
 
     p->paid_bytes = due;
@@ -145,7 +145,7 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
     return rc;
 }
 
-/* ---- a run of our own ---- */
+/* ---- an automatic vacuum ---- */
 
 struct run {
     struct auto_vacuum *auto_vacuum;
@@ -153,7 +153,7 @@ struct run {
     struct note *note;
 };
 
-/* A source keeps its files while a sister fills from them.  Only the leader knows of the other copies of a loose set. */
+/* The source of a backfill is not vacuumed. Only the leader knows the state of the other replicas in an unmanaged set. */
 static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
 {
     struct set_view set;
@@ -209,7 +209,7 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
 
     n->running = false;
     pthread_cond_broadcast(&w->run_ended);
-    if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME || rc == DFS_EBUSY) /* busy: a sister reads it */
+    if (rc == DFS_ECANCELLED || rc == DFS_ENOVOLUME || rc == DFS_EBUSY) /* busy: a peer reads it */
         return;
     n->unreported = true;
     n->garbage = garbage;
@@ -254,7 +254,7 @@ static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
 
 /* ---- a disk's round ---- */
 
-/* The greatest share of garbage gives the most room for the least copying. */
+/* The greatest share of garbage frees the most space for the least copying. */
 static int worst_first(const void *a, const void *b)
 {
     const struct volume_info *x = a, *y = b;
@@ -264,7 +264,7 @@ static int worst_first(const void *a, const void *b)
     return of_x > of_y ? -1 : of_x < of_y;
 }
 
-/* The first one comes an interval after the leader's word: by then it has seen all volumes, and said which are left alone. */
+/* The first round comes one interval after the policy. By then the leader has seen all volumes, and listed those to skip. */
 static bool round_is_due(struct auto_vacuum *w, uint32_t disk)
 {
     uint64_t now_ms = clock_mono_ms(), interval_ms;
@@ -348,7 +348,7 @@ void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream)
     prune_notes_locked(w);
     LIST_FOREACH(n, &w->notes, entry) {
         /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was pruned has left the list */
-        bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for news */
+        bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for new results */
 
         if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->unreported || again))
             continue;
@@ -361,7 +361,7 @@ void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream)
     pthread_mutex_unlock(&w->lock);
 }
 
-/* ---- operators ---- */
+/* ---- status and metrics ---- */
 
 void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out)
 {
@@ -397,7 +397,7 @@ void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out)
     pthread_mutex_unlock(&w->lock);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **out)
 {

@@ -1,5 +1,5 @@
-/* Vacuum by the server itself.  Once in the leader's interval each disk vacuums its volumes that are over the leader's threshold,
- * the worst first.  The last word of a leader holds while there is none.  Any thread. */
+/* Automatic vacuum. Once per interval, each disk vacuums its volumes that exceed the garbage threshold, the worst first. The
+ * leader sets both values, and its last policy stays in effect while there is no leader. Any thread. */
 #ifndef DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 #define DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 
@@ -23,16 +23,16 @@ struct auto_vacuum_deps {
 
 /* Starts its threads, which do nothing before auto_vacuum_follow().  DFS_ENOMEM, DFS_ENOTHREAD. */
 int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **out);
-/* Once the server is stopping: ends the threads.  NULL is fine for both. */
+/* Ends the threads, once the server is stopping. Both functions accept NULL. */
 void auto_vacuum_stop(struct auto_vacuum *w);
 void auto_vacuum_free(struct auto_vacuum *w);
 
 /* The policy is copied.  NULL: there is a new leader, which may be one that drives vacuums itself. */
 void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *policy);
-/* Sends what was done since the last call, and what fails, if there is anything.  On the loop of the leader's heartbeat stream. */
+/* Sends the results since the last call, and the current failures, if any. On the loop of the leader's heartbeat stream. */
 void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream);
 
-/* store_vacuum_compact() for somebody who asks for it, within the disk's budget.  A run of the server's own gives way.  Blocks. */
+/* Runs store_vacuum_compact() on request, within the disk's budget. It cancels an automatic vacuum of that volume. Blocks. */
 int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
                         void *arg, struct vacuum_outcome *out);
 

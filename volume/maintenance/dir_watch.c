@@ -1,4 +1,4 @@
-/* See folder_watch.h. */
+/* Watches the data directories with inotify. */
 #include "volume/maintenance/dir_watch.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Tells when somebody has written to the files of a volume and closed them.  The server keeps its own open, so that is nearly
- * always somebody else, whom the time of a file that the server writes to would not show.  It costs a write nothing. */
+/* Reports when a process has written to a volume's files and closed them. The server keeps its own files open, so this nearly
+ * always reveals an outside change, which the mtime of a file in use would not show. It adds no cost to writes. */
 #ifndef DFS_VOLUME_MAINTENANCE_DIR_WATCH_H
 #define DFS_VOLUME_MAINTENANCE_DIR_WATCH_H
 
@@ -8,11 +8,11 @@
 
 struct store;
 
-/* A descriptor for all folders of the store; -1: the kernel has none to give. */
+/* Returns one descriptor that watches all directories of the store, or -1 if the kernel cannot provide one. */
 int dir_watch_open(struct store *store);
 void dir_watch_close(int fd);
-/* Calls touched() for what has happened since the last call.  Unless `written`, a file was renamed or removed, which the server
- * does too.  Does not block; -1 is fine.  Any thread. */
+/* Calls touched() for each event since the last call. If `written` is false, a file was renamed or removed, which the server
+ * also does itself. Does not block, and accepts -1. Any thread. */
 void dir_watch_take(int fd, void (*touched)(void *arg, uint32_t volume_id, bool written), void *arg);
 
 #endif

@@ -1,4 +1,4 @@
-/* See crew.h. */
+/* Calls a step function repeatedly, on one thread for each disk. */
 #include "volume/maintenance/disk_threads.h"
 
 #include <stdlib.h>
@@ -23,7 +23,7 @@ struct disk_threads {
     } hands[STORE_LOCATIONS_MAX];
 };
 
-/* False: the crew ends. */
+/* Sleeps, and returns false if the threads are to end. */
 static bool rest(struct disk_threads *c, uint32_t ms)
 {
     struct timespec until = thread_deadline(ms);

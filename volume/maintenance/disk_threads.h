@@ -10,9 +10,9 @@ struct store;
 /* Does some work on that disk (store_disk_of()), and returns the milliseconds until it is to be called again. */
 typedef uint32_t disk_threads_step_fn(void *arg, uint32_t disk);
 
-/* name is a constant.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Starts the threads. name must be a constant. DFS_ENOMEM, DFS_ENOTHREAD. */
 int disk_threads_start(struct store *store, const char *name, disk_threads_step_fn *step, void *arg, struct disk_threads **out);
-/* Waits for the steps that are under way, and frees it.  NULL is fine. */
+/* Waits for the steps that are in progress, and frees it.  NULL is allowed. */
 void disk_threads_stop(struct disk_threads *c);
 
 #endif

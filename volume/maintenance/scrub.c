@@ -1,4 +1,4 @@
-/* When each volume is scrubbed, and what is told of it: see scrub.h. */
+/* Schedules the scrub of each volume, and reports the results. */
 #include "volume/maintenance/scrub.h"
 
 #include <inttypes.h>
@@ -24,21 +24,21 @@
 #define PASS_GAP_MS 10u
 #define REVIEW_MS 60000u
 #define SAVE_MS 5000u
-/* Before the first pass over a volume; while it grows by so much from one review to the next, that is put off. */
+/* The delay before a volume's first pass. It restarts while the volume grows by GROWING_BYTES between two reviews. */
 #define NEW_DELAY_MS 180000u
 #define GROWING_BYTES (64u << 20)
-/* Whoever has changed a file may not be done yet. */
+/* The process that changed a file may not have finished yet. */
 #define TOUCHED_DELAY_MS 5000u
-/* Faults are tried again after pauses that double, and take no more than a part of the time. */
+/* Errors are retried with exponential backoff, and the retries use only a fraction of the time. */
 #define RETRY_FIRST_MS 2000ull
 #define RETRY_DOUBLINGS 7u
 #define RETRY_PAUSE_FACTOR 20u
 #define PASS_POLL_MS       50u
 
 struct scrub_dir {
-    struct scrub_state state_table; /* under the lock, as the next two */
+    struct scrub_state state_table; /* protected by the lock, like the next two */
     bool has_file, unsaved;
-    /* its disk's thread alone */
+    /* used only by the disk's thread */
     uint64_t reviewed_ms, saved_ms, suspicions;
     uint32_t volumes;
 };
@@ -47,7 +47,7 @@ struct scrub {
     struct scrub_deps deps;
     struct disk_threads *disk_threads;
     _Atomic double days;
-    _Atomic uint64_t period_ms; /* 0 = only when asked, or when a reader has met a fault */
+    _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
     _Atomic int watch_fd;
     pthread_mutex_t lock;
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
@@ -73,7 +73,7 @@ static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_inf
     return scrub_state_entry(&s->dirs[v->location_index].state_table, v->id);
 }
 
-/* ---- the ledgers' files ---- */
+/* ---- the scrub state files ---- */
 
 static bool state_path(const struct scrub *s, uint32_t dir_index, char path[PATH_MAX])
 {
@@ -97,7 +97,7 @@ static void load(struct scrub *s, uint32_t dir_index)
     free(file);
 }
 
-/* A failure costs only passes after the next start. */
+/* A failure only causes extra passes after the next start. */
 static void save(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_dir *f = &s->dirs[dir_index];
@@ -164,7 +164,7 @@ static void take_suspects(struct scrub *s, uint32_t dir_index)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* A file that has changed and not grown was changed by somebody else; and so may one that has changed since the last stop. */
+/* A file that changed without growing was modified by another process, and so may be one that changed since the last stop. */
 static void judge_file(const struct scrub *s, struct scrub_entry *e, const struct volume_info *v, uint64_t changed_ns)
 {
     uint64_t new_delay_ms = min_u64(NEW_DELAY_MS, s->period_ms);
@@ -181,7 +181,7 @@ static void judge_file(const struct scrub *s, struct scrub_entry *e, const struc
     due_within(&e->all_due_ms, new_delay_ms);
 }
 
-/* own: what has changed since the last look was the server's doing. */
+/* `own` means that the server itself made all changes since the last review. */
 static void review_volume(struct scrub *s, const struct volume_info *v, bool own)
 {
     uint64_t changed_ns = store_volume_changed_ns(s->deps.store, v->id);
@@ -261,11 +261,11 @@ static void tend(struct scrub *s, uint32_t dir_index)
 
 struct pass_state {
     struct scrub_job job;
-    struct scrub_part part; /* that was due */
+    struct scrub_part part; /* the part that was due */
     uint64_t began_ms, began_wall_ms;
 };
 
-/* What comes up from here on is a reason for another pass.  DFS_EBUSY: one is under way. */
+/* Clears the due marks, so that later events cause another pass. DFS_EBUSY: a pass is already running. */
 static int begin_pass(struct scrub *s, struct pass_state *t)
 {
     struct scrub_entry *e;
@@ -309,7 +309,7 @@ static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const st
     if (t->job.pass.part != NULL)
         return;
     if (e->scrubbed_ms == 0 && e->all_due_ms > clock_mono_ms() + TOUCHED_DELAY_MS)
-        e->all_due_ms = 0; /* a review has taken it for new meanwhile */
+        e->all_due_ms = 0; /* a review has meanwhile scheduled it as a new volume */
     e->scrubbed_ms = t->began_wall_ms;
     e->report.scrubbed_s = e->scrubbed_ms / 1000;
     s->dirs[t->job.volume.location_index].has_file = true;
@@ -370,15 +370,15 @@ int scrub_now(struct scrub *s, struct scrub_order *order)
     return run_pass(s, order, !order->index_only);
 }
 
-/* ---- whose turn it is ---- */
+/* ---- choosing the next volume ---- */
 
 struct pick {
     uint64_t now_ms;
-    const struct scrub_entry *part, *all; /* that are due */
+    const struct scrub_entry *part, *all; /* entries that are due */
     struct scrub_schedule schedule;
 };
 
-/* A copy that is being filled, or is about to go, has nothing that anybody relies on. */
+/* Nothing relies on a replica that is being backfilled, or is about to be retired. */
 static bool is_in_use(const struct scrub *s, const struct scrub_entry *e)
 {
     struct set_view set;
@@ -387,7 +387,7 @@ static bool is_in_use(const struct scrub *s, const struct scrub_entry *e)
     return set.role != SET_BACKFILLING && set.role != SET_OUTSIDE;
 }
 
-/* A volume that somebody has changed does not wait until a whole disk of new ones has been read. */
+/* The latest due time wins, so that a modified volume does not wait until a whole disk of new volumes has been read. */
 static void consider(struct pick *p, const struct scrub_entry *e)
 {
     if (e->part_due_ms != 0 && e->part_due_ms <= p->now_ms)
@@ -398,7 +398,7 @@ static void consider(struct pick *p, const struct scrub_entry *e)
         scrub_schedule_see(&p->schedule, e);
 }
 
-/* 0: nobody's. */
+/* Returns the id of the volume to scrub next, or 0. */
 static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
 {
     struct pick p = {.now_ms = clock_mono_ms()};
@@ -436,7 +436,7 @@ static uint32_t step(void *arg, uint32_t disk)
     return rc == 0 ? PASS_GAP_MS : LOOK_MS;
 }
 
-/* ---- operators ---- */
+/* ---- status and metrics ---- */
 
 static void put_entry(struct jsonw *w, const struct scrub_entry *e)
 {
@@ -524,7 +524,7 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void scrub_set_days(struct scrub *s, double days)
 {

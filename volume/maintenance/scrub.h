@@ -1,5 +1,5 @@
-/* Scrub: every record is read back from the disk within -scrubDays, and a corrupt one is replaced from a sister.  One thread for
- * each disk.  volume/maintenance/DESIGN.md says how it is decided which copy is sound. */
+/* Scrub verifies every record on disk within -scrubDays, and replaces corrupt ones from a peer. It has one thread for each disk.
+ * volume/maintenance/DESIGN.md explains how it decides which replica is intact. */
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_H
 
@@ -25,42 +25,42 @@ struct scrub_deps {
     void *fetch_arg;
 };
 
-/* Reads what the folders say of earlier passes.  Blocks.  DFS_ENOMEM. */
+/* Loads the scrub state of the directories. Blocks. DFS_ENOMEM. */
 int scrub_new(const struct scrub_deps *deps, struct scrub **out);
-/* Once the store is loading.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Starts the threads, once the store is loading. DFS_ENOMEM, DFS_ENOTHREAD. */
 int scrub_start(struct scrub *s);
-/* Another -scrubDays.  Thread of scrub_new(). */
+/* Changes -scrubDays. Call it on the thread that called scrub_new(). */
 void scrub_set_days(struct scrub *s, double days);
-/* After budget_stop(): ends the threads.  NULL is fine. */
+/* After budget_stop(): ends the threads.  NULL is allowed. */
 void scrub_stop(struct scrub *s);
-/* Between store_stop() and store_free(): writes down how far it has come.  NULL is fine. */
+/* Saves the progress, and frees s. Call it between store_stop() and store_free(). NULL is allowed. */
 void scrub_free(struct scrub *s);
 
-/* Puts the volume in line.  False: it is not here.  Any thread; does not block. */
+/* Queues the volume for a scrub. Returns false if it is not on this server. Any thread; does not block. */
 bool scrub_soon(struct scrub *s, uint32_t volume_id);
 /* Adds "Scrub" to an object, and samples to /metrics.  Any thread. */
 void scrub_status(struct scrub *s, struct jsonw *w);
 void scrub_metrics(struct scrub *s, struct text_buffer *out);
 
-/* Faults that could not be mended so far, and one of them; key 0: it is not that of one file.  Any thread. */
+/* The number of errors that are not repaired yet, and one example; its key is 0 if it affects no single file. Any thread. */
 struct scrub_faults {
     uint64_t count, key;
     uint32_t volume_id;
 };
 struct scrub_faults scrub_faults(struct scrub *s);
-/* Whether that volume has one of them.  Any thread. */
+/* Whether that volume has such an error. Any thread. */
 bool scrub_has_faults(struct scrub *s, const struct volume_info *v);
 
 struct scrub_order {
     uint32_t volume_id;
-    bool index_only;                            /* the rows are checked, and no record is read */
-    void (*found)(void *arg, const char *what); /* a sentence for each fault that is left; may be NULL */
-    bool (*cancelled)(void *arg);               /* asked now and then; may be NULL */
+    bool index_only;                            /* check only the index entries, and read no record */
+    void (*found)(void *arg, const char *what); /* gets a message for each unrepaired error; may be NULL */
+    bool (*cancelled)(void *arg);               /* polled during the scrub; may be NULL */
     void *arg;
 
     /* out */
-    uint64_t rows;    /* of the index, dead ones and tombstones included */
-    uint32_t corrupt; /* faults that are left */
+    uint64_t rows;    /* index entries, including dead ones and tombstones */
+    uint32_t corrupt; /* errors that were not repaired */
     uint32_t repaired;
 };
 /* Scrubs one volume on the calling thread, within the disk's budget.  Blocks.  DFS_ENOVOLUME, DFS_ELOADING, DFS_ECANCELLED,

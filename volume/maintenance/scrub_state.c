@@ -1,4 +1,4 @@
-/* See scrub_state.h. */
+/* Keeps, encodes and decodes the scrub state, and computes the scrub schedule. */
 #include "volume/maintenance/scrub_state.h"
 
 #include <stdlib.h>
@@ -9,13 +9,13 @@
 
 #define ROW_BYTES 24u
 #define CRC_BYTES 4u
-/* A round is planned for this part of the period, and no volume waits for longer than that one: the rest is for delays. */
+/* Fractions of the period: a round is planned for the first, and no volume waits beyond the second. The rest absorbs delays. */
 #define ROUND_SHARE 0.8
 #define WAIT_SHARE 0.9
 
 static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 
-/* Where it is, or would go. */
+/* Returns the index of the entry, or where it would be inserted. */
 static uint32_t place_of(const struct scrub_state *l, uint32_t volume_id)
 {
     uint32_t at = 0;

@@ -1,4 +1,4 @@
-/* See scrub_volume.h. */
+/* Scrubs one volume, and fetches replacements for corrupt records from managed or legacy peers. */
 #include "volume/maintenance/scrub_volume.h"
 
 #include <inttypes.h>
@@ -8,14 +8,14 @@
 #include "volume/base/budget.h"
 #include "volume/legacy/legacy_replica.h"
 
-/* Faults of a pass, of each outcome, that get a line of their own. */
+/* A pass logs this many repaired errors individually, and as many unrepaired ones. */
 #define LOGGED_MAX 20u
 
 struct visit {
     struct scrub_job *job;
     struct set_view set;
     struct legacy_peer {
-        struct legacy_replica replica; /* its rows are fetched when the first record is needed */
+        struct legacy_replica replica; /* its index is fetched when the first record is needed */
         int rc;
     } legacy[SET_MEMBERS_MAX];
 };
@@ -82,7 +82,7 @@ static void found(void *arg, uint64_t key, bool repaired, const char *what)
         j->order->found(j->order->arg, what);
 }
 
-/* The digest is the only witness of a changed field, so it gives way only after all else was found sound. */
+/* The digest is the only evidence of a changed field, so it is recomputed only after everything else was found intact. */
 static int recompute_sum(struct visit *v)
 {
     struct scrub_job *j = v->job;

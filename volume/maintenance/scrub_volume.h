@@ -1,4 +1,4 @@
-/* One pass of scrub with all that the server adds to it: the budget, the sisters, the log.  Internal to scrub.c. */
+/* Runs one scrub pass of the engine, and adds the I/O budget, repair from peers, and logging. Internal to scrub.c. */
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_VOLUME_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_VOLUME_H
 
@@ -11,7 +11,7 @@ struct scrub_job {
     const struct scrub_deps *deps;
     struct volume_info volume;
     struct scrub_order *order;
-    bool quiet;             /* faults that are left have been logged before */
+    bool quiet;             /* the unrepaired errors have already been logged */
     struct scrub_pass pass; /* the caller sets `part`, and finds the outcome there */
 
     /* out */

@@ -1,5 +1,4 @@
-/* GET and HEAD of a needle.  The common case, a small needle in the page cache, is answered within one call and without
- * allocation. */
+/* Serves GET and HEAD of a file. The common case, a small file in the page cache, completes in one call without allocation. */
 #include "volume/read/handlers_read.h"
 
 #include <inttypes.h>
@@ -20,7 +19,7 @@ static void on_read(struct needle_read *nr, int rc);
 static void finish(struct read_op *op, int rc);
 static void not_here(struct read_op *op);
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 static struct read_op *op_new(struct vs_loop *l)
 {
     struct read_op *op = l->spare_reads;
@@ -118,8 +117,8 @@ static void start(struct read_op *op)
         finish(op, rc);
 }
 
-/* A HEAD reads no data, and a large record is read a piece at a time.  When the answer turns out to depend on all of the data, the
- * read begins again, this time with them. */
+/* A HEAD reads no data, and a large record is read in pieces. If the response turns out to depend on all the data, the read
+ * restarts and loads it. */
 static void restart_with_data(struct read_op *op, uint32_t whole_bytes)
 {
     struct fid fid = op->nr.fid;
@@ -173,7 +172,7 @@ static void ask_for_right(struct read_op *op)
     read_eligibility_ask(x, op->l->loop, op->nr.fid.volume_id);
 }
 
-/* NULL: the request has been answered. */
+/* Returns NULL after responding with an error. */
 static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 {
     struct fid_path fp;
@@ -289,7 +288,7 @@ static void broken(struct read_op *op, int rc)
     if (proxy_to_replica(op, PROXY_BROKEN))
         return;
     read_op_release(op);
-    /* A volume that is just being closed, or whose file is away: that passes, as it does for a write. */
+    /* The volume is closing, or its file is unavailable. As for a write, that is a temporary error. */
     if (rc == DFS_EUNAVAILABLE || rc == DFS_ECANCELLED || rc == DFS_EAGAIN)
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " cannot be read now: it is closing, or its file is unavailable",
                          volume_id);
@@ -297,7 +296,7 @@ static void broken(struct read_op *op, int rc)
         vs_reply_refused(r, 500, rc == DFS_ECORRUPT ? "corrupt" : "io", "cannot read this file: %s", dfs_err_text(rc));
 }
 
-/* How many replicas it has is not known before it is open: the master says. */
+/* The number of replicas is not known until the volume is open, so the master is asked. */
 static void loading(struct read_op *op)
 {
     struct http_req *r = op->r;
@@ -341,12 +340,12 @@ static void finish(struct read_op *op, int rc)
     const struct needle *n = &op->nr.needle;
     bool manifest = (n->flags & NEEDLE_CHUNK_MANIFEST) != 0 && !op->raw_manifest;
     bool inflate = !manifest && read_form(op) == READ_INFLATED;
-    if (manifest && !token_covers_chunks(TOKEN_READ, &r->head)) { /* a token for writes, where both keys are the same */
+    if (manifest && !token_covers_chunks(TOKEN_READ, &r->head)) { /* a write token, if both keys are the same */
         read_op_release(op);
         vs_reply_refused(r, 401, "token", "wrong jwt: the token does not cover the chunks of a manifest");
         return;
     }
-    if (inflate && read_settled(op, false)) /* before all that work */
+    if (inflate && read_settled(op, false)) /* check the preconditions before decompressing */
         return;
     if ((op->nr.meta_only && inflate) || (manifest && op->nr.whole_bytes == 0 && (op->nr.meta_only || !op->nr.in_memory))) {
         restart_with_data(op, manifest ? MANIFEST_RECORD_MAX : 0);

@@ -1,3 +1,4 @@
+/* Queues an image request, fetches the stored image, reserves memory for the worker, and responds with its result. */
 #include "volume/read/image_response.h"
 
 #include <inttypes.h>
@@ -16,29 +17,29 @@
 struct image_read {
     struct read_op *op;
     struct in_flight_waiter place;
-    bool counted; /* it has its turn */
+    bool counted; /* it holds one of the image slots */
     struct answer_share share;
     struct in_flight_waiter memory_place;
     uint64_t grant_bytes;       /* memory for the worker */
-    bool granted;               /* it is counted in volume_server.image_memory */
-    struct answer_share excess; /* what of it is over IMAGE_WORKERS_BYTES */
+    bool granted;               /* it is counted in data_path.image_memory */
+    struct answer_share excess; /* the part of the grant above IMAGE_WORKERS_BYTES */
     struct relay relay;
     struct image_wish wish;
     enum image_format as;
-    uint64_t length;    /* read_response()'s, for a picture that stays as it is */
+    uint64_t length;    /* for read_response(), if the image is served unchanged */
     bool gzip_encoding; /* the same */
-    int fd;             /* what has come of the picture; -1: none */
-    uint64_t want, got; /* its bytes, inflated */
+    int fd;             /* the bytes of the image received so far; -1: none */
+    uint64_t want, got; /* expected and received bytes, after decompression */
     int refused;        /* why it is not fetched: DFS_ETOOBIG, DFS_EBUSY */
-    bool busy;          /* it stands in line, or the pool has it */
+    bool busy;          /* it is waiting in a queue, or running on the pool */
     struct work work;
     enum image_verdict verdict;
-    const char *unscaled; /* why it is answered as it is stored; NULL: it should be, or is not */
-    char *data;         /* the new one */
+    const char *unscaled; /* why it is served as stored although it needs scaling, or NULL */
+    char *data;           /* the scaled image */
     size_t data_n;
 };
 
-/* ---- the wish ---- */
+/* ---- the request parameters ---- */
 static uint32_t number_of(const struct http_params *p, const char *name)
 {
     uint64_t v;
@@ -71,7 +72,7 @@ bool image_is_wanted(const struct read_op *op, struct bytes name)
     return w.width != 0 || w.height != 0 || w.crop[2] != 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 static void end_grant(struct image_read *g)
 {
     answer_share_give(&g->excess);
@@ -105,7 +106,7 @@ bool image_read_stop(struct image_read *g)
     return !g->busy;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 static int fetch_scaled(struct read_op *op, uint64_t off, uint64_t want, struct http_piece *out)
 {
     out->mem = bytes_of(op->image->data + off, want);
@@ -127,7 +128,7 @@ static void reject_unread(struct read_op *op, int rc)
         refuse(op, 503, "unavailable", "this image cannot be read now");
 }
 
-/* A picture that cannot be scaled, now or at all, is answered as it is stored, as SeaweedFS does: a page can show that, too. */
+/* An image that cannot be scaled is served as stored, as in SeaweedFS, because a web page can still display it. */
 static void respond_stored(struct read_op *op, const char *why)
 {
     struct image_read *g = op->image;
@@ -151,13 +152,13 @@ static void tell_of_library(void)
 static void respond_scaled(struct read_op *op)
 {
     struct image_read *g = op->image;
-    answer_share_give(&g->share); /* that of the stored one */
+    answer_share_give(&g->share); /* the share of the stored image */
     if (answer_share_take(&g->share, op->l, op->r, g->data_n) != 0) {
         reject_unread(op, DFS_EBUSY);
         return;
     }
     op->nr.needle.flags &= (uint8_t)~NEEDLE_COMPRESSED;
-    op->nr.needle.mime = BYTES_NONE; /* the ending has decided what it has become */
+    op->nr.needle.mime = BYTES_NONE; /* the extension has determined the new format */
     op->fetch = fetch_scaled;
     read_response(op, g->data_n, false);
 }
@@ -206,7 +207,7 @@ static void submit(struct image_read *g, void (*run)(struct work *w), void (*don
         return;
     }
     await(g);
-    /* Privileged, as is all that this pool gets: otherwise it would keep a thread free. */
+    /* All work on this pool is privileged, or the pool would keep one thread in reserve. */
     g->work = (struct work){.loop = op->l->loop, .privileged = true, .run = run, .done = done};
     work_submit(op->l->data->images, &g->work);
 }
@@ -247,7 +248,7 @@ static void done_scale(struct work *w)
 static void start_worker(struct read_op *op, int rc)
 {
     struct image_read *g = op->image;
-    if (rc == 0 && g->busy && http_req_is_lost(op->r)) /* it had to wait, and so have others */
+    if (rc == 0 && g->busy && http_req_is_lost(op->r)) /* the client left while the request was queued */
         rc = DFS_ECANCELLED;
     g->busy = false;
     if (rc == 0 && g->grant_bytes > IMAGE_WORKERS_BYTES)
@@ -306,7 +307,7 @@ static void done_estimate(struct work *w)
     read_op_arrived(g->op, g->refused, estimated);
 }
 
-/* ---- the stored picture ---- */
+/* ---- the stored image ---- */
 static void collected(struct read_op *op, int rc)
 {
     struct image_read *g = op->image;
@@ -362,7 +363,7 @@ static void on_failed(struct relay *y, int rc)
     read_op_arrived(CONTAINER_OF(y, struct image_read, relay)->op, rc != 0 ? rc : DFS_EUNAVAILABLE, collected);
 }
 
-/* DFS_EAGAIN: it comes. */
+/* Returns DFS_EAGAIN while the image is being fetched. */
 static int ask(struct image_read *g)
 {
     struct read_op *op = g->op;
@@ -391,11 +392,11 @@ static void fetch(struct image_read *g)
     read_op_hold(op);
 }
 
-/* ---- its turn ---- */
+/* ---- waiting for a slot ---- */
 static void begin(struct read_op *op, int rc)
 {
     struct image_read *g = op->image;
-    if (rc == 0 && g->busy && http_req_is_lost(op->r)) /* it had to wait, and so have others */
+    if (rc == 0 && g->busy && http_req_is_lost(op->r)) /* the client left while the request was queued */
         rc = DFS_ECANCELLED;
     g->busy = false;
     if (rc == DFS_ETIMEOUT) {
@@ -417,7 +418,7 @@ static void on_turn(struct in_flight_waiter *p, int rc)
     read_op_arrived(g->op, rc, begin);
 }
 
-/* The stored file may turn out to be the answer: its bytes in memory are kept, and counted. */
+/* The stored file may end up being the response, so its bytes in memory are kept and counted. */
 static int keep(struct image_read *g)
 {
     struct read_op *op = g->op;

@@ -1,10 +1,10 @@
-/* A picture in the size that was asked for (?width=, ?height=, ?mode=fit|fill, ?crop_x1=, crop_y1, crop_x2, crop_y2).
+/* Responds with an image in the requested size (?width=, ?height=, ?mode=fit|fill, ?crop_x1=, crop_y1, crop_x2, crop_y2).
  *
- * The whole picture is fetched over our own address like any file, so it does not matter whether it is large, compressed, in chunks
- * or damaged here and sound elsewhere.  What it takes in memory is a share of what answers may (answer_share.h).  Loop thread; the
- * waiting is done by a pool (data_path.images), whose threads bound how many pictures are worked on at once.
+ * The server fetches the whole image from its own address like any file, so the image may be large, compressed, chunked, or
+ * corrupt here and intact on a peer. Its memory counts against the limit for responses (answer_share.h). Loop thread; a pool
+ * (data_path.images) waits for the workers, and its size limits how many images are processed at once.
  *
- * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted.  One that
+ * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted. One that
  * needs more than all of that runs alone, and takes the rest from the memory for responses. */
 #ifndef DFS_VOLUME_READ_IMAGE_RESPONSE_H
 #define DFS_VOLUME_READ_IMAGE_RESPONSE_H
@@ -13,22 +13,22 @@
 
 #define IMAGE_THREADS_MAX 4u
 #define IMAGE_WORKERS_BYTES (160u << 20)
-/* For each thread one picture is worked on and one is fetched; all others wait in line, which needs no memory for them. */
+/* Per thread, one image is processed and one is fetched. All others wait in a queue, without memory for their data. */
 #define IMAGE_SLOTS_PER_THREAD 2u
 #define IMAGE_QUEUE_MS          (5u * 60u * 1000u)
 
-/* Whether the request asks for another size of it.  name: what the answer would call the file. */
+/* Whether the request asks for a different size. `name` is the file name that the response would have. */
 bool image_is_wanted(const struct read_op *op, struct bytes name);
 
-/* Takes op, which comes back to read_response(): with the new picture, or as it was when there is nothing to scale.  length and
- * gzip_encoding are read_response()'s. */
+/* Takes over op, and later passes it to read_response() with the scaled image, or unchanged if there is nothing to scale. length
+ * and gzip_encoding are the arguments of read_response(). */
 void image_response(struct read_op *op, struct bytes name, uint64_t length, bool gzip_encoding);
 
-/* The X-Dfs-Reason of a picture that could not be scaled and is answered as it is stored; NULL: none. */
+/* Returns the X-Dfs-Reason if the image could not be scaled and is served as stored, or NULL. */
 const char *image_unscaled(const struct image_read *g);
 
 void image_read_free(struct image_read *g);
-/* The client is gone.  True when nothing is in flight any more. */
+/* Call it when the client is gone. Returns true if no work is in flight any more. */
 bool image_read_stop(struct image_read *g);
 
 #endif

@@ -1,4 +1,4 @@
-/* Confines the process that decodes an image.  For that process alone, which has one thread; nothing here can be undone. */
+/* Confines the process that decodes an image. Only that single-threaded process may call this, and it cannot be reversed. */
 #ifndef DFS_VOLUME_READ_IMAGE_SANDBOX_H
 #define DFS_VOLUME_READ_IMAGE_SANDBOX_H
 
@@ -9,7 +9,7 @@
 void image_sandbox_raise_oom_score(void);
 
 /* From now on the process can map heap_bytes more, write a file of file_bytes, use IMAGE_SECONDS_MAX of processor time, and make
- * only the system calls that computing needs.  False if the last cannot be enforced: the kernel or the container refuses
+ * only the system calls that computing needs.  False if the last cannot be enforced: the kernel or the container rejects
  * seccomp, or there is no filter for this architecture. */
 bool image_sandbox_enter(uint64_t heap_bytes, uint64_t file_bytes);
 

@@ -1,3 +1,4 @@
+/* Spawns the image worker, and exchanges the images with it through in-memory files. */
 #include "volume/read/image_scale.h"
 
 #include <errno.h>
@@ -96,7 +97,7 @@ static enum image_verdict verdict_of(int status)
     return (enum image_verdict)verdict;
 }
 
-/* Waits on a pipe, because pidfd_open() needs Linux 5.3 and some containers refuse it.  The process is gone afterwards, whatever it
+/* Waits on a pipe, because pidfd_open() needs Linux 5.3 and some containers reject it.  The process is gone afterwards, whatever it
  * did: the signal does not change the status of one that is exiting already. */
 static enum image_verdict wait_for(pid_t pid, int alive)
 {

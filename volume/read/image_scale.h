@@ -1,4 +1,4 @@
-/* Scales a picture: starts the process that does it, and waits.  For a thread that may wait. */
+/* Scales an image by starting a worker process and waiting for it. The calling thread must be allowed to block. */
 #ifndef DFS_VOLUME_READ_IMAGE_SCALE_H
 #define DFS_VOLUME_READ_IMAGE_SCALE_H
 
@@ -9,7 +9,7 @@
 #include "volume/read/image_size.h"
 #include "volume/read/image_worker.h"
 
-/* A file in memory, of which the process gets a copy of the descriptor. */
+/* An in-memory file, whose descriptor the worker inherits. */
 int image_file_new(int *fd);
 int image_file_add(int fd, struct bytes more);
 void image_file_close(int fd);

@@ -1,3 +1,4 @@
+/* Parses image headers, plans the scaling, and estimates the memory that it needs. */
 #include "volume/read/image_size.h"
 
 #include <string.h>
@@ -20,7 +21,7 @@ enum image_format image_format_by_ext(struct bytes ext)
     return IMAGE_NONE;
 }
 
-/* ---- what a picture's head says ---- */
+/* ---- image headers ---- */
 static uint32_t le16(const uint8_t *p)
 {
     return p[0] | (uint32_t)p[1] << 8;
@@ -31,19 +32,19 @@ static uint32_t le24(const uint8_t *p)
     return le16(p) | (uint32_t)p[2] << 16;
 }
 
-/* A frame header has the size; SOF4, 8 and 12 are other things. */
+/* A frame header contains the size. The markers in the place of SOF4, 8 and 12 have other meanings. */
 static bool is_frame_header(uint8_t marker)
 {
     return marker >= 0xc0 && marker <= 0xcf && marker != 0xc4 && marker != 0xc8 && marker != 0xcc;
 }
 
-/* At least 9 bytes of it are there; NULL: there is none. */
+/* Returns a frame header of which at least 9 bytes are present, or NULL. */
 static const uint8_t *find_frame_header(const uint8_t *p, size_t n)
 {
     size_t at = 2;
     while (at + 9 <= n && p[at] == 0xff) {
         uint8_t marker = p[at + 1];
-        if (marker == 0xff) { /* filling */
+        if (marker == 0xff) { /* a fill byte */
             at++;
             continue;
         }
@@ -64,7 +65,7 @@ static bool probe_jpeg(const uint8_t *p, size_t n, uint32_t *width, uint32_t *he
     return true;
 }
 
-/* Lossy, lossless, or extended: each has the size in bits of its own. */
+/* The lossy, lossless and extended formats each store the size differently. */
 static bool probe_webp(const uint8_t *p, size_t n, uint32_t *width, uint32_t *height)
 {
     if (n < 30)
@@ -111,7 +112,7 @@ enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *heig
 #define EXIF_ORIENTATION 0x0112u
 #define ICC_HEAD_BYTES 14u /* its name, number and count of parts */
 
-/* Exif is a little TIFF file: numbers in the order that it begins with, a table of entries of 12 bytes. */
+/* Exif is a small TIFF file: a header that gives the byte order, and a table of 12-byte entries. */
 static uint32_t exif_orientation(const uint8_t *p, size_t n)
 {
     if (n < 8 || (memcmp(p, "II*\0", 4) != 0 && memcmp(p, "MM\0*", 4) != 0))
@@ -138,9 +139,9 @@ struct image_marks image_marks_of(struct bytes data)
         return m;
     for (; at + 10 <= data.n && p[at] == 0xff; at += size) {
         uint8_t marker = p[at + 1];
-        size = marker == 0xff ? 1 : 2u + be16_get(p + at + 2); /* filling, or a segment */
+        size = marker == 0xff ? 1 : 2u + be16_get(p + at + 2); /* a fill byte, or a segment */
         if (is_frame_header(marker)) {
-            if (p[at + 9] != 3) /* grey and CMYK pictures become RGB, for which their profile is wrong */
+            if (p[at + 9] != 3) /* grey and CMYK images become RGB, for which their profile is wrong */
                 m.colours = BYTES_NONE;
             return m;
         }
@@ -151,19 +152,19 @@ struct image_marks image_marks_of(struct bytes data)
         else if (marker == 0xe2 && size > 4 + ICC_HEAD_BYTES && memcmp(p + at + 4, "ICC_PROFILE\0\1\1", ICC_HEAD_BYTES) == 0)
             m.colours = bytes_of(data.p + at, size);
     }
-    m.colours = BYTES_NONE; /* it has no picture */
+    m.colours = BYTES_NONE; /* there is no frame */
     return m;
 }
 
-/* ---- what it should become ---- */
-/* a * b / c, to the nearest; at least 1. */
+/* ---- the target size ---- */
+/* Returns a * b / c, rounded to the nearest integer unless `down`, and at least 1. */
 static uint32_t in_proportion(uint32_t a, uint32_t b, uint32_t c, bool down)
 {
     uint64_t v = ((uint64_t)a * b + (down ? 0 : c / 2)) / c;
     return v == 0 ? 1 : (uint32_t)v;
 }
 
-/* The largest part in the middle of r that has the shape width : height. */
+/* Reduces r to its largest centered part with the aspect ratio width : height. */
 static void crop_to_shape(struct image_rect *r, uint32_t width, uint32_t height)
 {
     struct image_rect was = *r;
@@ -223,7 +224,7 @@ bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height
     return true;
 }
 
-/* ---- what that takes ---- */
+/* ---- memory estimates ---- */
 #define TRUE_COLOR_BYTES 4u       /* of a pixel in libgd */
 #define ROW_OVERHEAD_BYTES 64u    /* libgd allocates each row by itself */
 #define COLUMN_BYTES 128u         /* the codecs' buffers of a few rows */
@@ -295,7 +296,7 @@ uint64_t image_memory_estimate(struct bytes data, enum image_format as, const st
     uint64_t fixed = IMAGE_PROCESS_BYTES + CODEC_BYTES + image_result_bytes_max(as, &plan);
     uint64_t source = bitmap_bytes(width, height), result = bitmap_bytes(plan.width, plan.height);
     uint64_t certain = fixed + source + max_u64(decoder_bytes(is, data, pixels), result);
-    /* The encoder's cost is that of noise, so an image is worth a try even if that is over the limit. */
+    /* The encoder's cost assumes random noise, so an image is worth trying even if that cost exceeds the limit. */
     uint64_t encoding = fixed + result + result_pixels * result_costs[as].encoder;
     return certain > limit_bytes ? UINT64_MAX : min_u64(max_u64(certain, encoding), limit_bytes);
 }

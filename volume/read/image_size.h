@@ -1,6 +1,6 @@
-/* How large a picture is, and how large it should become: pure functions over memory.
+/* Pure functions that read the dimensions of an image and compute its target size.
  *
- * The rules are those of SeaweedFS's ?width=, ?height= and ?mode=, so that a page made for it looks the same. */
+ * The rules are those of SeaweedFS's ?width=, ?height= and ?mode=, so that pages made for SeaweedFS look the same. */
 #ifndef DFS_VOLUME_READ_IMAGE_SIZE_H
 #define DFS_VOLUME_READ_IMAGE_SIZE_H
 
@@ -15,49 +15,49 @@
 
 enum image_format { IMAGE_NONE, IMAGE_JPEG, IMAGE_PNG, IMAGE_GIF, IMAGE_WEBP };
 
-/* ".jpg", in any case; IMAGE_NONE for all that is never scaled. */
+/* Maps an extension such as ".jpg", ignoring case. Returns IMAGE_NONE for formats that are never scaled. */
 enum image_format image_format_by_ext(struct bytes ext);
 
-/* What the first bytes say: format, width and height in pixels.  IMAGE_NONE when they are of none of the four, or cut. */
+/* Reads the format and the size in pixels from the first bytes. Returns IMAGE_NONE if they are unknown or truncated. */
 enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *height);
 
-/* What a JPEG says of how its pixels are to be shown, and what a smaller one must say, too. */
+/* The display metadata of a JPEG, which the scaled image must keep. */
 struct image_marks {
-    uint32_t orientation; /* which side is up, as Exif numbers it: 1 to 8, 1 = as they are */
-    struct bytes colours; /* the segment with its colour profile; empty: none, one in several parts, or none for RGB */
+    uint32_t orientation; /* the Exif orientation, from 1 to 8; 1 = not rotated or mirrored */
+    struct bytes colours; /* the segment with the color profile; empty if that is absent, has several parts, or is not for RGB */
 };
-/* Of data that is no JPEG: none. */
+/* Returns the defaults if the data is not a JPEG. */
 struct image_marks image_marks_of(struct bytes data);
 
 enum image_mode { IMAGE_MODE_DEFAULT, IMAGE_MODE_FIT, IMAGE_MODE_FILL };
 
-/* What a request asks for.  0 pixels: that side follows the other. */
+/* The size that a request asks for. A side of 0 pixels is scaled in proportion to the other. */
 struct image_wish {
     uint32_t width, height;
     enum image_mode mode;
-    uint32_t crop[4]; /* x1, y1, x2, y2: cut out first; x2 = 0: nothing */
+    uint32_t crop[4]; /* x1, y1, x2, y2: cropped before scaling; x2 = 0: no crop */
 };
 
 struct image_rect {
     uint32_t x, y, width, height;
 };
 
-/* What to take of the source, and what to scale that to. */
+/* The part of the source to use, and the size to scale it to. */
 struct image_plan {
     struct image_rect from;
     uint32_t width, height;
 };
 
-/* False: the picture stays as it is, because it is no larger than wished, and nothing is cut out.  width and height are those of
- * the source, and not 0.  Pictures are never enlarged in both directions. */
+/* Returns false if the image stays unchanged, because it is no larger than requested and is not cropped. width and height are
+ * those of the source, and are not 0. An image is never enlarged in both directions. */
 bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height, struct image_plan *out);
 
 /* The largest file that a worker may write for that plan, in bytes. */
 uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);
 
-/* How much memory to grant a worker for that wish, in bytes, with its result; at most limit_bytes.  0: there is nothing to scale.
- * UINT64_MAX: over IMAGE_PIXELS_MAX, or certain to need more.  Unusual encodings need more than the estimate; the worker's resource
- * limit is what enforces the bound. */
+/* How much memory to grant a worker for that request, in bytes, with its result; at most limit_bytes.  0: there is nothing to
+ * scale. UINT64_MAX: over IMAGE_PIXELS_MAX, or certain to need more.  Unusual encodings need more than the estimate; the worker's
+ * resource limit is what enforces the bound. */
 uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes);
 
 #endif

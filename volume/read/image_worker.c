@@ -1,3 +1,4 @@
+/* Loads libgd, enters the sandbox, and decodes, scales and encodes one image. */
 #include "volume/read/image_worker.h"
 
 #include <dlfcn.h>
@@ -46,8 +47,8 @@ static void be_quiet(int priority, const char *format, va_list args)
     (void)priority, (void)format, (void)args;
 }
 
-/* ---- the picture ---- */
-/* A PNG may declare one colour transparent.  The library keeps that beside the pixels, and the calls that follow ignore it. */
+/* ---- the image ---- */
+/* A PNG may declare one color transparent.  The library keeps that beside the pixels, and the calls that follow ignore it. */
 static void hide_key_colour(gdImagePtr im)
 {
     int key = im->transparent;
@@ -71,8 +72,8 @@ static gdImagePtr decode(enum image_format f, struct bytes in)
     return im;
 }
 
-/* Each new pixel is the mean of what it covers, as far as that can be seen.  The library's filters (gdImageScale) are sharper, but
- * shift the picture by up to half a pixel, and mix in the colour below what is transparent. */
+/* Each new pixel is the mean of the visible pixels that it covers. The library's filters (gdImageScale) are sharper, but shift
+ * the image by up to half a pixel, and mix in the color of transparent pixels. */
 static gdImagePtr transform(gdImagePtr im, const struct image_plan *p)
 {
     gdRect part = {(int)p->from.x, (int)p->from.y, (int)p->from.width, (int)p->from.height};
@@ -100,7 +101,7 @@ static bool has_alpha(gdImagePtr im)
     return false;
 }
 
-/* A GIF has 256 colours, of which one may be transparent. */
+/* A GIF has 256 colors, of which one may be transparent. */
 static void *encode_gif(gdImagePtr im, int *n)
 {
     bool alpha = has_alpha(im);
@@ -147,8 +148,7 @@ static bool write_all(const char *p, size_t n)
     return true;
 }
 
-/* A JPEG of the library begins with a segment that names its format.  The old picture's orientation and colour profile belong
- * behind that. */
+/* The library's JPEG begins with a segment that names its format. The source's orientation and color profile go after that. */
 static bool write_jpeg(const uint8_t *p, size_t n, const struct image_marks *marks)
 {
     char exif[] = "\xff\xe1\0\x22" "Exif\0\0" "MM\0*\0\0\0\x08" "\0\1" "\x01\x12\0\3\0\0\0\1\0\0\0\0" "\0\0\0\0";

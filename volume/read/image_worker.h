@@ -1,15 +1,15 @@
-/* Pictures are decoded by a process of their own, which is started for one picture and ends with it.
+/* The worker process, which is started to scale one image and then exits.
  *
- * Decoders of pictures are where bytes from strangers have broken out of their memory before; here they can open no file and no
- * connection, and take no more memory and time than they were granted (image_sandbox.h).  libgd and what it needs (some fifty
- * libraries) are loaded by this process alone, so a server that scales no pictures pays nothing for them. */
+ * Image decoders have a history of memory errors on untrusted input. In this process they can open no file or connection, and
+ * use no more memory and time than they were granted (image_sandbox.h). Only this process loads libgd and its roughly fifty
+ * dependencies, so a server that scales no images pays nothing for them. */
 #ifndef DFS_VOLUME_READ_IMAGE_WORKER_H
 #define DFS_VOLUME_READ_IMAGE_WORKER_H
 
 #include <stdint.h>
 
-/* dfs image-worker FORMAT WIDTH HEIGHT MODE X1 Y1 X2 Y2 MEMORY: the image is standard input, which must be a file; the new one
- * goes to standard output.  MEMORY, in bytes, covers the process and its result.  The server's own call: no command for people. */
+/* dfs image-worker FORMAT WIDTH HEIGHT MODE X1 Y1 X2 Y2 MEMORY reads the image from standard input, which must be a file, and
+ * writes the result to standard output. MEMORY, in bytes, covers the process and its result. It is for internal use only. */
 #define IMAGE_WORKER_COMMAND "image-worker"
 #define IMAGE_WORKER_ARGS 9
 
@@ -18,17 +18,17 @@
 /* Its exit status. */
 enum image_verdict {
     IMAGE_DONE = 0,
-    IMAGE_KEEP = 10,    /* it is no larger than wished, or no picture: the stored file is the answer */
-    IMAGE_TOO_LARGE,    /* over IMAGE_PIXELS_MAX, or more memory than can be granted */
-    IMAGE_BROKEN,       /* it begins like a picture and cannot be decoded */
-    IMAGE_NO_LIBRARY,   /* libgd is not installed */
-    IMAGE_FAILED,       /* anything else: a crash, a wrong call */
-    IMAGE_NO_MEMORY,    /* MEMORY was not enough */
+    IMAGE_KEEP = 10,  /* no larger than requested, or not an image: serve the stored file */
+    IMAGE_TOO_LARGE,  /* over IMAGE_PIXELS_MAX, or more memory than can be granted */
+    IMAGE_BROKEN,     /* it begins like an image and cannot be decoded */
+    IMAGE_NO_LIBRARY, /* libgd is not installed */
+    IMAGE_FAILED,     /* anything else, such as a crash or wrong arguments */
+    IMAGE_NO_MEMORY,  /* MEMORY was not enough */
 };
 /* Or-ed into the exit status of a process that had to decode without its system call filter. */
 #define IMAGE_UNCONFINED 0x40
 
-/* argv: the IMAGE_WORKER_ARGS words behind the command.  Returns the exit status. */
+/* argv holds the IMAGE_WORKER_ARGS arguments after the command. Returns the exit status. */
 int image_worker_main(int argc, char **argv);
 
 #endif

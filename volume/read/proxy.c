@@ -1,5 +1,5 @@
-/* A read that this server cannot answer itself: fetched from a full member of the set or from a server that the master names, or
- * the client is sent there.  It is sent there as well when slow readers hold all the memory that fetching takes. */
+/* Proxies a read that this server cannot serve to an in-sync member or to a server that the master lists, or redirects the
+ * client there. It also redirects when slow readers hold all the memory that proxying needs. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -33,14 +33,14 @@ struct proxy {
     struct fid fid;
     struct bytes target, headers; /* of the forwarded request, from the first try on */
     enum proxy_reason why;
-    bool redirect, held, unknown; /* unknown: no master says where the volume is */
+    bool redirect, held, unknown; /* unknown: the lookup on the masters failed */
     struct addr *left; /* servers not tried yet */
     uint32_t left_count;
-    uint32_t in_doubt; /* servers that were tried and have not said that the volume is not there */
+    uint32_t in_doubt; /* servers that were tried and did not say that they lack the volume */
     enum proxy_source next_source;
     bool has_share;
-    bool may_exist;          /* volumes move here, and no master has just said that there is no such volume */
-    enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* an answer with that mark is the last choice */
+    bool may_exist; /* volumes can move, and no master has just denied that this one exists */
+    enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale is the last choice */
     struct addr stale_at;
 };
 
@@ -52,7 +52,7 @@ static void on_client_ended(struct http_req *r)
     relay_hurry(&((struct proxy *)r->client_ended_arg)->relay);
 }
 
-/* The request is there still. */
+/* The request must still exist. */
 static void proxy_free(struct proxy *p)
 {
     p->r->client_ended = NULL;
@@ -92,7 +92,7 @@ static void reply_for(struct proxy *p)
     case PROXY_LOADING:
         vs_reply_refused(p->r, 503, "loading", "the volume is still loading");
         return;
-    case PROXY_BUSY: /* these are answered here after all */
+    case PROXY_BUSY: /* these are served locally after all */
     case PROXY_IN_DOUBT:
         return;
     }
@@ -150,24 +150,33 @@ static void on_relay_ready(struct relay *y)
 
 static bool passes(struct bytes name)
 {
-    static const char *const kept_back[] = {"connection", "keep-alive", "transfer-encoding", "content-length", "date", "server",
-                                            "trailer", "upgrade", "x-content-type-options", "x-amz-request-id",
-                                            "access-control-allow-origin", "access-control-allow-credentials",
-                                            "access-control-expose-headers"}; /* our own answer has them */
+    static const char *const kept_back[] = {"connection",
+                                            "keep-alive",
+                                            "transfer-encoding",
+                                            "content-length",
+                                            "date",
+                                            "server",
+                                            "trailer",
+                                            "upgrade",
+                                            "x-content-type-options",
+                                            "x-amz-request-id",
+                                            "access-control-allow-origin",
+                                            "access-control-allow-credentials",
+                                            "access-control-expose-headers"}; /* our own response has these */
     for (size_t i = 0; i < ARRAY_LEN(kept_back); i++)
         if (bytes_ieq(name, bytes_str(kept_back[i])))
             return false;
     return true;
 }
 
-/* Whether to try another server, or to answer ourselves, rather than to pass this answer on. */
+/* Whether to try another server, or to respond locally, instead of forwarding this response. */
 static bool is_of_no_use(const struct proxy *p, const struct http_head *head)
 {
     bool busy = head->status >= 500 || head->status == 429;
     struct bytes reason = http_header_get(head, "X-Dfs-Reason");
     if (p->why == PROXY_IN_DOUBT) /* SeaweedFS has the same 404 for a file and for a volume */
         return busy || (head->status == 404 && !bytes_eq(reason, BYTES_LIT("needle")));
-    if (p->why != PROXY_NOT_HERE) /* the file is here: a replica that knows nothing of it is no proof that it is gone */
+    if (p->why != PROXY_NOT_HERE) /* the file exists here, so a 404 from a peer does not prove that it is gone */
         return busy || head->status == 404;
     return (busy && (p->left_count > 0 || p->stale == STALE_PUT_OFF || bytes_eq(reason, BYTES_LIT("behind")))) ||
            (head->status == 404 && bytes_eq(reason, BYTES_LIT("volume")));
@@ -177,7 +186,7 @@ static bool puts_off_stale(struct proxy *p, const struct http_head *head)
 {
     if (p->stale == STALE_TAKEN || http_header_get(head, STALE_HEADER).n == 0)
         return false;
-    if (p->why == PROXY_BUSY) /* the answer from here is no worse */
+    if (p->why == PROXY_BUSY) /* the local response is no worse */
         return true;
     p->stale = STALE_PUT_OFF;
     p->stale_at = p->left[p->left_count];
@@ -226,18 +235,18 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
 {
     static const char *const names[] = {"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since",
                                         "Accept-Encoding", "Range", "If-Range"};
-    size_t n = h->method == HTTP_HEAD ? 5 : ARRAY_LEN(names); /* ranges are of what a GET transfers, and this will be one */
+    size_t n = h->method == HTTP_HEAD ? 5 : ARRAY_LEN(names); /* Range applies only to GET, and a HEAD is forwarded as a GET */
     for (size_t i = 0; i < n; i++)
         if (bytes_ieq(name, bytes_str(names[i])))
             return true;
     return false;
 }
 
-/* All of them or none: without one of its conditions a request would mean something else.  BYTES_NONE: out of memory. */
+/* Forwards all of them or none, because a missing condition would change the request. Returns BYTES_NONE if out of memory. */
 static struct bytes forward_headers(struct http_req *r)
 {
     const struct http_head *h = &r->head;
-    struct bytes token = token_of_request(h); /* it fits the path as the client has spelled it */
+    struct bytes token = token_of_request(h); /* it is valid for the path as the client spelled it */
     size_t n = 0, cap = h->head_bytes + h->header_count + sizeof TOKEN_LINE_START + min_u64(token.n, PROXY_TOKEN_MAX);
     char *out = http_req_alloc(r, cap);
     if (out == NULL)
@@ -281,8 +290,8 @@ static void try_next(struct proxy *p)
     next_source(p);
 }
 
-/* ---- where to ---- */
-/* With path and query as they came: a name or an extension there decides about type and name. */
+/* ---- choosing a server ---- */
+/* Redirects with the original path and query, because a name or extension in them determines the media type and file name. */
 static void send_away(struct proxy *p, int status, const struct volume_locations *at)
 {
     struct http_req *r = p->r;
@@ -318,7 +327,7 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
     for (uint32_t i = 0; i < at->count; i++) {
         if (strcmp(at->v[i].url, s->node->self_url) == 0 || (p->why == PROXY_IN_DOUBT && sets_is_silent(s->sets, at->v[i].url)))
             continue;
-        uint32_t j = rand_below(p->left_count + 1); /* a shuffle on the way in */
+        uint32_t j = rand_below(p->left_count + 1); /* shuffles while inserting */
         p->left[p->left_count++] = p->left[j];
         p->left[j] = at->v[i].addr;
     }
@@ -350,7 +359,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
         fetch_away(p, at);
 }
 
-/* This needs no master.  One knows better only where this server is no member and may not have heard of changes. */
+/* This needs no master. A master knows better only if this server is not in sync, and may have missed changes of the set. */
 static void try_full_members(struct proxy *p)
 {
     struct set_view v;
@@ -367,7 +376,7 @@ static void try_full_members(struct proxy *p)
     free(at);
 }
 
-/* Where volumes move, the cache neither sends a client away nor has the last word. */
+/* If volumes can move, a cached lookup is neither used for a redirect nor treated as final. */
 static void look_up(struct proxy *p)
 {
     const struct volume_locations *at = NULL;
@@ -412,7 +421,7 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     p->fid = *fid;
     p->why = why;
     p->redirect = redirect;
-    bool held = op->held; /* taken over */
+    bool held = op->held; /* the hold passes to the proxy */
     op->held = false;
     read_op_release(op);
     if (!held)

@@ -1,4 +1,4 @@
-/* From a view, and the answers of sisters, to a verdict: see read_eligibility.h. */
+/* Decides from the set view, and from the responses of peers, whether the local replica may serve a read. */
 #include "volume/read/read_eligibility.h"
 
 #include "needle/check.h"
@@ -34,7 +34,7 @@ bool read_still_eligible(struct sets *sets, uint32_t volume_id)
 
 static void on_waited(struct set_wait *w, int rc)
 {
-    (void)rc; /* the view tells */
+    (void)rc; /* the view has the outcome */
     decide(CONTAINER_OF(w, struct read_eligibility, wait));
 }
 
@@ -53,7 +53,7 @@ static void on_polled(struct set_wait *w, int rc)
     sets_await(x->sets, w);
 }
 
-/* Also before a read is relayed: that brings the newest set, and shows who is silent. */
+/* Also runs before a read is proxied, because it fetches the newest set and reveals unresponsive peers. */
 static void poll_peers(struct read_eligibility *x, uint32_t generation)
 {
     x->polls++;
@@ -70,7 +70,7 @@ static void let_settle(struct read_eligibility *x)
     sets_await_settled(x->sets, &x->wait);
 }
 
-/* Where no other server can help.  A set of one may come from a backup, which only the leader can tell. */
+/* Waits only if no other server can help. A set with one member may come from a backup, which only the leader can detect. */
 static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
 {
     bool is_on_its_own = v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked));
@@ -91,7 +91,7 @@ static void decide(struct read_eligibility *x)
         let_settle(x);
     else if (v.generation != x->asked && x->polls < POLLS_MAX)
         poll_peers(x, v.generation);
-    else if (v.role == SET_LEGACY) /* a foreign sister would answer whether or not it is still a member */
+    else if (v.role == SET_LEGACY) /* a legacy peer would respond whether or not it is still a member */
         x->done(x->arg, READ_SERVE_STALE);
     else if (x->relayed)
         x->done(x->arg, v.role == SET_FULL || v.role == SET_UNKNOWN ? READ_SERVE_STALE : READ_REJECT);

@@ -1,14 +1,13 @@
-/* Whether this server's copy may answer a read.
+/* Decides whether the local replica may serve a read.
  *
- *   THE COPY IS                             A CLIENT'S READ IS              A READ THAT ANOTHER SERVER RELAYS IS
- *   in no set, or alone in a loose one      answered                        answered
- *   in a loose set, or full and checked;
- *   with a lease                            answered                        answered
- *   the same without a lease, and no other
- *   member knows a newer generation         answered                        answered
- *   in a loose set otherwise                answered as stale               answered as stale
- *   full otherwise, or of an unknown set    relayed, else answered as stale answered as stale
- *   filling or outside                      relayed, else answered as stale refused
+ *   THE REPLICA IS                                       A CLIENT'S READ IS             A READ THAT A PEER PROXIES IS
+ *   in no set, or alone in an unmanaged one              served                         served
+ *   unmanaged, or in sync and verified; with a lease     served                         served
+ *   the same without a lease, if no other member
+ *   knows a newer generation                             served                         served
+ *   unmanaged otherwise                                  served as stale                served as stale
+ *   in sync otherwise, or in an unknown set              proxied, else served as stale  served as stale
+ *   being backfilled, or outside the set                 proxied, else served as stale  rejected
  *
  * Loop thread. */
 #ifndef DFS_VOLUME_READ_READ_ELIGIBILITY_H
@@ -19,11 +18,11 @@
 
 enum read_decision { READ_SERVE, READ_SERVE_STALE, READ_FORWARD, READ_REJECT };
 
-/* Begins zeroed but for the first four, and stays until done. */
+/* Set sets, relayed, done and arg, and zero the rest. It must stay valid until done() is called. */
 struct read_eligibility {
     struct sets *sets;
     bool relayed;
-    void (*done)(void *arg, enum read_decision verdict); /* once, never inside */
+    void (*done)(void *arg, enum read_decision verdict); /* called once, asynchronously */
     void *arg;
 
     /* private */
@@ -33,11 +32,11 @@ struct read_eligibility {
     bool settled;
 };
 
-/* The first two rows.  No lock, no system call, no write to shared memory. */
+/* Checks the first two rows of the table, without a lock, a system call or a write to shared memory. */
 bool read_eligible_at_once(struct sets *sets, uint32_t volume_id);
-/* Finds out the rest. */
+/* Decides the remaining cases. */
 void read_eligibility_ask(struct read_eligibility *x, struct loop *loop, uint32_t volume_id);
-/* Whether a copy that was allowed to answer is still no empty one in its place: asked before a 404. */
+/* Checks, before a 404, that an eligible replica has not meanwhile been replaced by an empty one. */
 bool read_still_eligible(struct sets *sets, uint32_t volume_id);
 
 #endif

@@ -1,5 +1,5 @@
-/* A download beyond -concurrentDownloadLimitMB: another server that has the file answers it, or it waits for its turn.  It keeps
- * nothing meanwhile and begins anew then. */
+/* Handles a download over -concurrentDownloadLimitMB, which is served by another replica or waits in a queue. A waiting read
+ * holds no resources, and restarts from the beginning. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -67,7 +67,7 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
 {
     struct http_req *r = op->r;
     struct read_waiter *t = waiter_of(r);
-    /* The chunks of a manifest count where they are read, perhaps here: they must not wait for their own sum. */
+    /* The chunks of a manifest are counted where they are read, possibly here, so the manifest must not block them. */
     if (op->head || op->mf != NULL || (t != NULL && t->in))
         return true;
     if (in_flight_try(&op->l->data->downloads, bytes)) {

@@ -1,4 +1,4 @@
-/* The answer to a GET or HEAD whose file is at hand: status, headers, and which bytes follow. */
+/* Builds the response to a GET or HEAD once the file is found: its status, its headers, and the ranges to send. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -12,9 +12,9 @@
 #include "net/text/ascii.h"
 #include "volume/read/image_response.h"
 
-/* ---- what is said, and by whom ---- */
+/* ---- headers that the request or the file can override ---- */
 
-/* The stored pair of that name; empty: none that could be a header. */
+/* Returns the stored pair with that name, or nothing if there is none that is a valid header value. */
 static struct bytes pair_get(json_t *pairs, const char *name)
 {
     const char *key;
@@ -27,7 +27,7 @@ static struct bytes pair_get(json_t *pairs, const char *name)
     return BYTES_NONE;
 }
 
-/* Each of these headers is there once, as the request wants it, else as it was stored with the file, else as we have it. */
+/* Each of these headers is sent once. A query parameter takes precedence over a stored pair, and that over the default. */
 enum said { SAID_TYPE, SAID_DISPOSITION, SAID_ENCODING, SAID_LANGUAGE, SAID_CACHE, SAID_EXPIRES, SAID_COUNT };
 static const struct {
     const char *name, *param;
@@ -53,7 +53,7 @@ static void add_said(struct read_op *op, json_t *pairs, enum said what)
         http_reply_header(op->r, said[what].name, v);
 }
 
-/* What the answer itself says: a pair of such a name would make two headers of one. */
+/* Whether the server sets this header itself, so that a stored pair with this name would duplicate it. */
 static bool is_responses_own(struct bytes name)
 {
     static const struct bytes own[] = {
@@ -103,7 +103,7 @@ static void add_disposition(struct read_op *op, struct bytes name, json_t *pairs
         http_reply_header(op->r, "Content-Disposition", v);
 }
 
-/* What tells this form of the content from another one, and when it was made. */
+/* Adds the headers that identify this representation of the content, and its modification time. */
 static void add_validators(struct read_op *op, bool gzip)
 {
     struct http_req *r = op->r;
@@ -149,9 +149,9 @@ static json_t *load_pairs(const struct read_op *op)
     return n->pairs.n > 0 ? json_loadb(n->pairs.p, n->pairs.n, 0, NULL) : NULL;
 }
 
-/* ---- the form ---- */
+/* ---- the representation ---- */
 
-/* "/3,01637037d6.gz" of a file that is gzip by its own type is that file, not its content. */
+/* For a file whose media type is gzip, "/3,01637037d6.gz" means the file itself, not its decompressed content. */
 static bool is_asked_as_gzip_file(const struct read_op *op)
 {
     struct bytes mime = op->nr.needle.mime;
@@ -163,13 +163,13 @@ enum read_form read_form(const struct read_op *op)
 {
     bool flagged = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0;
     bool seen = op->nr.in_memory && !op->nr.meta_only;
-    /* In folders of others the flag may lie. */
+    /* In volumes written by other software, the flag may be wrong. */
     if (!flagged || (seen && !gzip_looks_like(op->nr.data)) || is_asked_as_gzip_file(op))
         return READ_AS_STORED;
     return read_takes_gzip(op) ? READ_GZIP : READ_INFLATED;
 }
 
-/* ---- ends ---- */
+/* ---- short responses ---- */
 
 bool read_settled(struct read_op *op, bool gzip)
 {
@@ -209,9 +209,9 @@ static void respond_from_memory(struct read_op *op, struct bytes data)
     read_op_release(op);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* Type and encoding of the content, for its headers or for those of its parts, which are made when this step is over. */
+/* Chooses the media type and encoding. The headers of multipart ranges are built after this loop step, so they need copies. */
 static void choose_labels(struct read_op *op, struct bytes name, bool gzip, json_t *pairs)
 {
     op->type = say(op, pairs, SAID_TYPE);
@@ -226,7 +226,7 @@ static void choose_labels(struct read_op *op, struct bytes name, bool gzip, json
     }
 }
 
-/* What is sent, and the status for it.  False: none of the ranges is there, which is a 416. */
+/* Chooses the ranges to send, and the status. Returns false if no range is satisfiable, which means 416. */
 static bool choose_ranges(struct read_op *op, uint64_t length, bool gzip, int *status)
 {
     enum http_range_verdict verdict = HTTP_RANGE_NONE;

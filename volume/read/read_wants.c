@@ -1,8 +1,8 @@
-/* What a GET or HEAD says about the answer that it wants: its header fields, the form of the content that suits them, and whether
+/* Parses the header fields of a GET or HEAD, chooses the representation (form) of the content that suits them, and checks whether
  * its conditions hold (RFC 9110, 13.2.2, in that order).
  *
- * A file that is stored as gzip has two forms with an entity tag each, or a download that is resumed could put them together:
- *   "0123abcd"        the content itself; what an upload was answered with
+ * A file that is stored as gzip has two forms with an entity tag each, so that a resumed download cannot mix them:
+ *   "0123abcd"        the content itself; the tag that the upload returned
  *   "0123abcd-gzip"   the same as gzip, with Content-Encoding */
 #include "volume/read/read_op.h"
 
@@ -24,7 +24,7 @@ struct bytes read_etag(const struct read_op *op, bool gzip, char out[READ_ETAG_M
 
 /* ---- header fields ---- */
 
-/* A list may go on in another line; any other field that comes twice says nothing that could be relied on. */
+/* A list may continue in another line. Any other field that appears twice is unreliable, and is treated as empty. */
 static void keep_field(struct read_wants *w, struct bytes *slot, struct bytes value)
 {
     if (slot->p == NULL)
@@ -76,13 +76,13 @@ void read_wants_scan(const struct http_head *h, struct read_wants *w)
             keep_field(w, slot, value);
     }
     w->gzip = http_accept_gzip(&accept);
-    if (h->method == HTTP_HEAD) /* ranges are of what a GET transfers */
+    if (h->method == HTTP_HEAD) /* Range applies only to GET */
         w->range = BYTES_NONE;
     if (w->range.p == NULL) /* without it, If-Range says nothing (RFC 9110, 13.1.5) */
         w->if_range = BYTES_NONE;
 }
 
-/* Whether a field of entity tags, whose first line is at hand, names this one. */
+/* Whether a list of entity tags, whose first line is `first`, contains this tag. */
 static bool is_named(const struct read_op *op, struct bytes first, const char *field, struct bytes etag, bool weak_ok)
 {
     const struct http_head *h = &op->r->head;
@@ -96,7 +96,7 @@ static bool is_named(const struct read_op *op, struct bytes first, const char *f
 
 /* ---- the form ---- */
 
-/* The client goes on with, or insists on, the plain form that it has seen: so it gets that, whatever else it takes. */
+/* A client that resumes or requires the uncompressed form gets that form, whatever else it accepts. */
 static bool insists_on_plain(const struct read_op *op)
 {
     const struct read_wants *w = &op->wants;
@@ -115,7 +115,7 @@ bool read_takes_gzip(const struct read_op *op)
     struct bytes named = read_override(op, "response-content-encoding");
     if (named.n > 0)
         return bytes_ieq(named, BYTES_LIT("gzip"));
-    /* Several ranges travel in an envelope, which is not encoded. */
+    /* Several ranges are sent as a multipart body, which is not encoded. */
     bool several = op->wants.range.n > 0 && memchr(op->wants.range.p, ',', op->wants.range.n) != NULL;
     return op->wants.gzip && !several && !insists_on_plain(op);
 }
@@ -128,7 +128,7 @@ uint64_t read_modified_s(const struct read_op *op)
     return t < now_s ? t : now_s;
 }
 
-/* Whether the content changed after the date in that field; one that is no date, or a time that nobody knows, says no. */
+/* Whether the content changed after that date. An invalid date or an unknown modification time gives false. */
 static bool is_modified_since(struct bytes date, uint64_t modified_s)
 {
     uint64_t t;
@@ -149,7 +149,7 @@ enum read_verdict read_conditions(const struct read_op *op, bool *gzip)
     if (w->if_none_match.p != NULL) {
         if (is_named(op, w->if_none_match, "if-none-match", read_etag(op, *gzip, text), true))
             return READ_NOT_MODIFIED;
-        /* Whoever has the other form has the content, too, and is told which it is. */
+        /* A client that has the other form has the content too, and the response names that form. */
         bool other = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0 &&
                      is_named(op, w->if_none_match, "if-none-match", read_etag(op, !*gzip, text), true);
         *gzip ^= other;
@@ -169,7 +169,7 @@ bool read_range_applies(const struct read_op *op, bool gzip)
         return false;
     if (v.p == NULL || bytes_eq(v, read_etag(op, gzip, text)))
         return true;
-    /* A date does not tell the forms of a file apart, and clients that have seen a tag do not send one. */
+    /* A date cannot distinguish the forms of a file, and clients that have seen an entity tag do not send a date. */
     bool one_form = (op->nr.needle.flags & NEEDLE_COMPRESSED) == 0;
     return one_form && op->nr.needle.last_modified_s != 0 && http_date_parse(v, &t) == 0 && t == read_modified_s(op);
 }

@@ -1,4 +1,4 @@
-/* See standing.h. */
+/* Runs the steps of a comparison (look, close, agree, sum) on the local replica. */
 #include "volume/repair/compare_step.h"
 
 #include "needle/err.h"
@@ -62,7 +62,7 @@ static int take_step(const struct repair_deps *s, struct repair_volume *t, const
     stamps_seen(s->stamps, q->cut_ns);
     switch (q->step) {
     case STEP(LOOK):
-        /* It waits for the writer, too: a write of an older generation goes to no filling member, so newest_ns has to cover it. */
+        /* This also waits for the writer: newest_ns must cover writes of older generations, which bypass a backfilling member. */
         return store_replica_inherit(s->store, t->id, q->inherited_ns);
     case STEP(CLOSE):
         return stamps_oldest(s->stamps, t->id) <= q->cut_ns ? DFS_EBUSY
@@ -82,7 +82,7 @@ static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repa
 {
     struct replica_facts facts;
 
-    out->mending = atomic_load(&t->repairing_threads) > 0; /* before the digest is taken */
+    out->mending = atomic_load(&t->repairing_threads) > 0; /* must be read before the digest */
     int rc = take_step(s, t, q, out);
     if (store_replica_facts(s->store, t->id, &facts) != 0 || !describe(s->store, t->id, out))
         return OUTCOME(NOT_OPEN);
@@ -110,7 +110,7 @@ void compare_step_run(struct repairer *m, const char *member, const DfsPb__Compa
 
     struct repair_volume *t = repair_volume_get(m, q->volume_id);
     out->outcome = t != NULL ? outcome_of(&m->deps, t, q, out) : OUTCOME(NOT_OPEN);
-    /* The step may have taken long, and the lease has to hold at its end. */
+    /* The step may have taken a long time, and the lease must still be valid at its end. */
     if (!both_are_members(m, member, q, out))
         out->outcome = OUTCOME(NO_MEMBER);
 }

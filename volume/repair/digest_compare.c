@@ -1,11 +1,11 @@
-/* See meet.h. */
+/* Chooses a watermark, closes it on both replicas of a pair, and compares their digests. */
 #include "volume/repair/digest_compare.h"
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-/* A cut is closed so long after its time: a third member's write may be on its way, and would have to be sent again. */
+/* A watermark must be this old when it is closed, or a third member's write in flight would be rejected and need a retry. */
 #define RIPE_NS               (100 * REPAIR_NS_PER_MS)
 #define WRITING_PAUSE_MS 50u
 #define WRITING_TRIES 200u
@@ -72,7 +72,7 @@ int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t waterm
     return either(p, OUTCOME(NO_MEMBER)) || either(p, OUTCOME(NOT_OPEN)) ? digest_compare_done(p) : pair_holds(p);
 }
 
-/* Nobody closes a cut while a write from before it is on its way from or to this server. */
+/* The watermark is not closed while an earlier write is in flight from or to this server. */
 static int close_both(struct pair *p, uint64_t watermark_ns)
 {
     int rc = 0;
@@ -89,7 +89,7 @@ static int close_both(struct pair *p, uint64_t watermark_ns)
     return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "a write has not finished");
 }
 
-/* A volume under writes knows its digest only as of whole steps. */
+/* A volume that is being written knows its past digests only at multiples of WATERMARK_STEP_NS. */
 static uint64_t await_next_step(uint64_t now_ns)
 {
     uint64_t left_ns = WATERMARK_STEP_NS - now_ns % WATERMARK_STEP_NS;

@@ -1,4 +1,4 @@
-/* See fetch.h. */
+/* Fetches records from a peer in steps of adaptive size, and reassembles records that span several responses. */
 #include "volume/repair/fetch.h"
 
 #include <stdlib.h>
@@ -14,9 +14,9 @@ struct fetch {
     uint32_t count, next;
     fetch_fn *got;
     void *arg;
-    DfsPb__CopyRequest request; /* the last one */
-    struct replica_entry *rows; /* of the last answer */
-    char *large;                /* the pieces of a record so far */
+    DfsPb__CopyRequest request; /* the last request */
+    struct replica_entry *rows; /* the entries of the last response */
+    char *large;                /* the pieces of a large record received so far */
     size_t large_bytes;
     struct replica_entry large_row;
 };
@@ -36,7 +36,7 @@ static int ask_next(struct fetch *f, struct pair_call *call)
     return r->n_keys == 0 ? 0 : pair_call_begin(f->pair, PEER_SERVICE "Fetch", r, PAIR_CALL_MS, call);
 }
 
-/* Memory grows with what has come, not with what the row promises. */
+/* The buffer grows with the bytes received, not with the size that the peer claims. */
 static int add_piece(struct fetch *f, struct bytes piece)
 {
     if (f->large_bytes > 0 && (f->rows[0].hash != f->large_row.hash || f->rows[0].size != f->large_row.size))
@@ -52,7 +52,7 @@ static int add_piece(struct fetch *f, struct bytes piece)
     return 0;
 }
 
-/* *count rows are complete with this answer. */
+/* Sets *count to the number of entries whose records this response completes. */
 static int read_response(struct fetch *f, const DfsPb__CopyAnswer *response, uint32_t *count, struct bytes *records)
 {
     *records = bytes_of(response->records.data, response->records.len);
@@ -76,7 +76,7 @@ static int read_response(struct fetch *f, const DfsPb__CopyAnswer *response, uin
     return 0;
 }
 
-/* Clients wait behind a step, on both servers, so it is small.  It grows where flushes or round trips would cost the rate. */
+/* Steps are small, because they delay clients on both servers. They grow if flushes or round trips would limit the rate. */
 static void adapt_step(struct pair *p)
 {
     if (budget_goes_unused(p->repairer->deps.budget, p->dir_index))
@@ -128,7 +128,7 @@ int fetch_records(struct pair *p, const struct replica_entry *wanted, uint32_t c
     return rc;
 }
 
-/* ---- one sound record ---- */
+/* ---- fetching one intact record ---- */
 
 bool fetch_is_intact(uint8_t version, const struct replica_entry *row, struct bytes record, struct needle *out)
 {

@@ -1,4 +1,4 @@
-/* See sweep.h. */
+/* Compares the index entries of two replicas page by page, and transfers the versions that win. */
 #include "volume/repair/merge_walk.h"
 
 #include <inttypes.h>
@@ -9,13 +9,13 @@
 #include "volume/engine/trash/trash.h"
 #include "volume/repair/pull.h"
 
-/* Of the records of one Take, unless a single one is larger. */
+/* The limit on the records of one Take call, unless a single record is larger. */
 #define TAKE_BYTES (4u << 20)
 #define TAKE_BYTES_PER_MS_MIN 100u
-/* Fewer are what writes leave that were sent twice, and are copied. */
+/* Fewer variants than this come from retried writes, and are simply copied. */
 #define TWINS_MAX 64u
 #define VARIANT_BYTES_MAX     (256u << 20)
-/* How far a file is looked for that both copies have. */
+/* These limit the search for a file that both replicas have. */
 #define PROBE_ROWS 32u
 #define PROBE_PAGES 8u
 
@@ -23,10 +23,10 @@ struct merge_walk {
     struct pair *pair;
     struct verdict_rules *rules;
     struct entry_walk walk;
-    uint32_t count; /* of this page */
+    uint32_t count; /* entries in this page */
     struct replica_entry mine[WIRE_ROWS_MAX], theirs[WIRE_ROWS_MAX], chosen[WIRE_ROWS_MAX];
     uint64_t keys[WIRE_ROWS_MAX];
-    struct version_list past; /* this copy's versions of the keys whose verdicts depend on them */
+    struct version_list past; /* the local history of the keys whose verdicts depend on it */
 };
 
 static int after_reading(struct pair *p, struct entry_page *page, int rc)
@@ -36,7 +36,7 @@ static int after_reading(struct pair *p, struct entry_page *page, int rc)
     return pair_pace(p, repair_count_read(p->repairer, page));
 }
 
-/* ---- a page with the rows of both ---- */
+/* ---- a page with the entries of both replicas ---- */
 
 static enum verdict verdict_if(const struct merge_walk *s, uint32_t i, bool succeeds)
 {
@@ -56,7 +56,7 @@ static enum verdict verdict_at(const struct merge_walk *s, uint32_t i)
     return verdict_if(s, i, succeeds);
 }
 
-/* It reads the whole index, but only where a crash has cost this copy its last agreed cuts and the source was opened since. */
+/* Reads the whole index, but only if a crash has lost the last agreed watermarks here and the source was reopened since. */
 static int recall_past(struct merge_walk *s)
 {
     struct version_list keys = {0};
@@ -75,7 +75,7 @@ static int recall_past(struct merge_walk *s)
     return rc;
 }
 
-/* To make all twins equal would write the volume a second time.  The sister follows at the next meeting. */
+/* Making all variants equal would rewrite the volume, so they are marked as inherited. The peer follows at the next step. */
 static int count_twins(struct merge_walk *s)
 {
     struct pair *p = s->pair;
@@ -93,7 +93,7 @@ static int count_twins(struct merge_walk *s)
     return rc != 0 ? rc : pair_fail(p, DFS_EAGAIN, "the digests are being recomputed");
 }
 
-/* A tombstone is yielded to at once: a look-up by key would not show it, and the record here would pass for a lost one. */
+/* The peer's tombstone wins at once: a later lookup by key would not show it, and the local record would look like a lost one. */
 static int pull_winners(struct merge_walk *s, enum merge_side side)
 {
     struct pair *p = s->pair;
@@ -122,9 +122,9 @@ static int pull_winners(struct merge_walk *s, enum merge_side side)
     return rc == 0 ? pull_versions(p, s->chosen, count) : rc;
 }
 
-/* ---- the sister's rows ---- */
+/* ---- the peer's entries ---- */
 
-/* A walk that does not go forward would never end. */
+/* Rejects a page that does not advance, because the walk would never end. */
 static int take_page(struct merge_walk *s, const DfsPb__CopyAnswer *response)
 {
     struct entry_walk now;
@@ -154,7 +154,8 @@ static int list_theirs(struct merge_walk *s)
     return rc;
 }
 
-/* All that this copy has from before the agreed cut is older than a tombstone from behind it, and the writer knows the rest. */
+/* No local lookup is needed then: tombstones after the agreed watermark beat all earlier records, and the writer judges the
+ * rest. */
 static bool only_missed_deletes(const struct merge_walk *s)
 {
     for (uint32_t i = 0; i < s->count; i++)
@@ -163,7 +164,7 @@ static bool only_missed_deletes(const struct merge_walk *s)
     return s->rules->backfilling;
 }
 
-/* A tombstone in a backup may be older than an acknowledged file here, and only the record's time tells. */
+/* A tombstone from a backup may be older than an acknowledged local file, which only the record's timestamp shows. */
 static bool may_have_outdated_deletes(const struct merge_walk *s)
 {
     uint64_t before_ns = min_u64(s->pair->theirs.opened_ns, s->pair->mine.newest_ns);
@@ -195,7 +196,7 @@ static int their_page(struct merge_walk *s)
     return rc == 0 ? pull_winners(s, MERGE_PEER) : rc;
 }
 
-/* ---- this copy's rows ---- */
+/* ---- the local entries ---- */
 
 static int find_theirs(struct merge_walk *s)
 {
@@ -215,7 +216,7 @@ static int find_theirs(struct merge_walk *s)
     return rc;
 }
 
-/* Of the first `count` chosen rows. */
+/* Accounts for the peer's response to the first `count` chosen entries. */
 static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAnswer *response)
 {
     struct pair *p = s->pair;
@@ -236,7 +237,7 @@ static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAn
                  response->taken);
 }
 
-/* A sister with a full disk must not keep this member from getting what that one has. */
+/* A peer whose disk is full must not prevent this member from fetching that peer's versions. */
 static int await_taken(struct merge_walk *s, uint32_t count, struct pair_call *call)
 {
     const DfsPb__CopyAnswer *response;
@@ -256,7 +257,7 @@ static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
     struct pair_call call = {0};
     uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
-    s->pair->paced_bytes += bytes; /* they are booked when the sister fetches them */
+    s->pair->paced_bytes += bytes; /* they are charged to the budget when the peer fetches them */
     request.cut_ns = s->pair->watermark_ns;
     int rc = pair_pace(s->pair, 0);
     if (rc == 0)
@@ -299,7 +300,7 @@ static int list_mine(struct merge_walk *s, uint32_t most)
     return rc == 0 && s->count > 0 ? find_theirs(s) : rc;
 }
 
-/* Giving comes first: it may show that the source cannot be yielded to. */
+/* Local versions are sent first, because that may reveal that the source has lost data and must not win. */
 static int my_page(struct merge_walk *s)
 {
     int rc = list_mine(s, WIRE_ROWS_MAX);
@@ -335,9 +336,9 @@ int merge_walk(struct pair *p, struct verdict_rules *rules, enum merge_side side
     return rc;
 }
 
-/* ---- whether the two are one volume ---- */
+/* ---- whether both replicas belong to the same volume ---- */
 
-/* Rot may leave any cookie, but hardly a likely time with it. */
+/* Corruption can produce any cookie, but rarely together with a plausible timestamp. */
 static bool is_known_good(const struct replica_entry *row)
 {
     return row->kind == ENTRY_LIVE && repair_time_likely(row->time_ns);

@@ -1,4 +1,4 @@
-/* See pair.h. */
+/* Makes the gRPC calls to the peer of a pair, paces them, and keeps track of peers that respond slowly. */
 #include "volume/repair/pair.h"
 
 #include <stdarg.h>
@@ -12,9 +12,9 @@
 #include "volume/base/node.h"
 
 #define QUICK_QUEUE_BYTES (4u << 20)
-/* While an answer is waited for: between two looks at the set. */
+/* The interval at which the replica set is checked while a response is awaited. */
 #define GLANCE_MS 100u
-/* A task gives a sister so long for its first answer.  After that, one task at a time tries it with more patience. */
+/* The timeout for a peer's first response. After it expires, only one task at a time calls that peer, with COMPARE_MS. */
 #define FIRST_RESPONSE_MS 1000u
 #define COMPARE_MS 15000u
 
@@ -109,7 +109,7 @@ static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_c
     return rc == 0 ? 0 : call_failed(p, call, rc);
 }
 
-/* A sister that stands still goes OUT, which ends the wait long before the deadline. */
+/* A peer that hangs is marked OUT, which ends the wait long before the deadline. */
 static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **response)
 {
     for (;;) {
@@ -206,7 +206,7 @@ static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uin
     return rc;
 }
 
-/* With NULL: a free entry. */
+/* Returns a free entry if peer is NULL. */
 static struct suspect *suspect_locked(struct repairer *m, const struct peer *peer)
 {
     for (uint32_t i = 0; i < REPAIR_SUSPECTS_MAX; i++)
@@ -215,7 +215,7 @@ static struct suspect *suspect_locked(struct repairer *m, const struct peer *pee
     return NULL;
 }
 
-/* False: another task is waiting for this suspect.  *probe is its entry if this task is the one. */
+/* Returns false if another task is already waiting for this slow peer. If this task becomes that one, *probe is the entry. */
 static bool may_call(struct repairer *m, const struct peer *peer, struct suspect **probe)
 {
     pthread_mutex_lock(&m->lock);

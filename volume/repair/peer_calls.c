@@ -1,4 +1,4 @@
-/* See peer_calls.h.  Nothing is kept between two calls, so either end may die at any time. */
+/* Serves the comparison and repair calls of peers. No state is kept between calls, so either end may crash at any time. */
 #include "volume/repair/peer_calls.h"
 
 #include <stdlib.h>
@@ -44,10 +44,10 @@ static int run_compare(struct rpc *c)
 struct visit {
     const DfsPb__CopyRequest *request;
     DfsPb__CopyAnswer response;
-    struct pair pair;     /* with the caller */
-    struct entry_page page; /* the keys of the request, then the rows of the answer */
+    struct pair pair;       /* the local replica and the caller */
+    struct entry_page page; /* the keys of the request, and later the entries of the response */
 
-    /* what the answer points to */
+    /* storage that the response points to */
     struct entry_walk walk;
     DfsPb__RowWalk packed_walk;
     uint64_t buckets[DIGEST_BUCKETS];
@@ -178,7 +178,7 @@ static int run_find(struct rpc *c)
 
 static int run_fetch(struct rpc *c)
 {
-    thread_lower_priority(); /* to clients; the thread ends with this call */
+    thread_lower_priority(); /* clients come first; the thread ends with this call */
     return serve(c, read_records);
 }
 

@@ -1,4 +1,4 @@
-/* See pull.h. */
+/* Verifies fetched records and merges them into the local replica, and handles corrupt and expired ones. */
 #include "volume/repair/pull.h"
 
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 struct pull {
     struct pair *pair;
     struct merge_terms terms;
-    uint64_t now_s; /* what has expired by then is dropped; 0 for a filling copy, which becomes what its source is */
+    uint64_t now_s; /* files expired by then are dropped; 0 in a backfill, which copies its source exactly */
     struct replica_version *versions;
 };
 
@@ -45,12 +45,12 @@ static int merge(struct pull *u, struct replica_version *versions, uint32_t coun
     return 0;
 }
 
-/* ---- a record that the sister has not sound ---- */
+/* ---- a record that is corrupt on the peer ---- */
 
 struct rescue {
     struct pull *pull;
     const struct replica_entry *row;
-    uint32_t checksum; /* these two as they stand in the corrupt record */
+    uint32_t checksum; /* this and time_ns are as found in the corrupt record */
     uint64_t time_ns;
     int rc;
 };
@@ -63,13 +63,13 @@ static void read_ends(uint8_t version, uint32_t size, struct bytes record, uint3
     *time_ns = version == NEEDLE_V3 ? be64_get(at + NEEDLE_CHECKSUM_BYTES) : 0;
 }
 
-/* The damage may be in the checksum or in the time, so one of the two is enough to know the version by. */
+/* Either the checksum or the timestamp may be damaged, so a match of one of them identifies the version. */
 static bool is_that_version(const struct rescue *r, uint32_t size, uint32_t checksum, uint64_t time_ns)
 {
     return size == r->row->size && (checksum == r->checksum || (time_ns != 0 && time_ns == r->time_ns));
 }
 
-/* Where the corrupt one has lost all that it was known by, any of its size is taken, and the digests decide. */
+/* If the corrupt record has no plausible timestamp, any record of the same size is accepted, and the digests decide. */
 static int use_intact(void *arg, struct bytes record)
 {
     struct rescue *r = arg;
@@ -86,7 +86,7 @@ static int use_intact(void *arg, struct bytes record)
     return 0;
 }
 
-/* Key and Size become those of the row, or nobody could find the records behind this one. */
+/* The header gets the key and size of the index entry, or a scan could not find the records that follow. */
 static int merge_as_it_is(struct pull *u, const struct replica_entry *row, struct bytes record)
 {
     struct needle_header header = {.cookie = be32_get(record.p), .key = row->key, .size = row->size};
@@ -110,11 +110,11 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
     int rc = store_entries_find(p->store, false, &page);
 
     if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
-        return rc; /* the one here may be the last sound one */
+        return rc; /* the local record may be the last intact one */
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no peer has it intact; it is copied unchanged", p->id,
               mine.key, pair_url(p));
     rc = merge_as_it_is(r->pull, r->row, record);
-    (void)scrub_soon(p->repairer->deps.scrub, p->id); /* so that the status names it, also when the source has gone */
+    (void)scrub_soon(p->repairer->deps.scrub, p->id); /* so that the status reports it even after the source is gone */
     return rc;
 }
 
@@ -134,9 +134,9 @@ static int rescue(struct pull *u, const struct replica_entry *row, struct bytes 
     return 0;
 }
 
-/* ---- all the others ---- */
+/* ---- all other records ---- */
 
-/* The tombstone goes to the sister with the next pass.  So only the sister says what has expired, by the earlier of both clocks. */
+/* The next pass sends this tombstone to the peer. So only the peer decides what has expired, by the earlier of the two clocks. */
 static struct replica_version end_of_life(struct pair *p, uint64_t key, uint64_t time_ns)
 {
     p->expired++;
@@ -155,7 +155,7 @@ static int store_fetched(void *arg, const struct replica_entry *rows, uint32_t c
         struct bytes record = BYTES_NONE;
         struct needle n;
 
-        if (row->kind == ENTRY_ABSENT) /* deleted meanwhile, here as well */
+        if (row->kind == ENTRY_ABSENT) /* deleted in the meantime, here too */
             continue;
         if (row->kind == ENTRY_LIVE)
             record = bytes_of(records.p + at, needle_record_bytes(p->version, row->size));
@@ -176,7 +176,7 @@ static int pull_on_terms(struct pull *u, struct replica_entry *rows, uint32_t co
 
     for (uint32_t i = 0; i < count; i++) {
         CHECK(rows[i].kind != ENTRY_ABSENT ||
-              u->pair->view.role == SET_BACKFILLING); /* a full member keeps what a sister only lacks */
+              u->pair->view.role == SET_BACKFILLING); /* an in-sync member keeps what a peer merely lacks */
         if (rows[i].kind == ENTRY_ABSENT || rows[i].kind == ENTRY_TOMBSTONE)
             u->versions[dead++] = (struct replica_version){.key = rows[i].key, .time_ns = rows[i].time_ns};
         else

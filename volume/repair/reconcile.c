@@ -1,4 +1,4 @@
-/* See level.h. */
+/* Runs the passes of a reconciliation until the digests match, or until no pass makes progress. */
 #include "volume/repair/reconcile.h"
 
 #include <inttypes.h>
@@ -10,9 +10,9 @@
 #include "volume/repair/merge_walk.h"
 
 #define PASSES_MAX 8u
-/* Passes that may leave the buckets out, as long as the tail has something to mend. */
+/* This many passes may skip the buckets, as long as they find differences in the recent records (the tail). */
 #define TAIL_PASSES 2u
-/* Passes that find nothing before the digests are doubted: a client may have written over the difference. */
+/* The digests are suspect only after this many passes without a repair: a client may have overwritten the difference. */
 #define IDLE_PASSES 3u
 
 static uint64_t repaired(const struct pair *p)
@@ -32,7 +32,7 @@ static void follow_statuses(const struct pair *p, struct verdict_rules *rules)
     rules->inherited_ns = p->mine.inherited_ns;
 }
 
-/* An unchecked copy gives nothing if a vacuum may have come before it has read the sister's tombstones. */
+/* An unverified replica sends nothing if the peer may have vacuumed tombstones before this replica read them. */
 static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_side side, const struct entry_walk *walk)
 {
     if (side == MERGE_LOCAL && !rules->backfilling && !p->view.checked) {
@@ -46,8 +46,8 @@ static int merge_side(struct pair *p, struct verdict_rules *rules, enum merge_si
     return merge_walk(p, rules, side, *walk);
 }
 
-/* A filling copy without an agreed cut takes the keys that it lacks, and looks at no record for that.  What it has too much is left
- * to the buckets. */
+/* A backfilling replica without an agreed watermark fetches the keys that it lacks, without reading local records. The bucket
+ * comparison later removes the keys that it should not have. */
 static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t since_ns)
 {
     struct entry_walk walk = {.since_ns = since_ns, .keys_only = since_ns == 0};
@@ -65,7 +65,7 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
     return rc;
 }
 
-/* Takes the buckets that are equal now out of the walk. */
+/* Removes the buckets that are now equal from the walk. */
 static int drop_equal_buckets(struct pair *p, struct entry_walk *walk)
 {
     DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
@@ -93,14 +93,14 @@ static int merge_buckets(struct pair *p, struct verdict_rules *rules, enum merge
     return rc != 0 || memcmp(walk->buckets, none, sizeof none) == 0 ? rc : merge_side(p, rules, side, walk);
 }
 
-/* A look-up by key shows no tombstone, so the side whose tombstones the writer would not defend is walked first. */
+/* A lookup by key shows no tombstones, so the side whose tombstones the writer would not enforce is walked first. */
 static int reconcile_buckets(struct pair *p, struct verdict_rules *rules)
 {
     bool mine_first = rules->backfilling || (rules->timeless && !rules->peer_first);
     struct entry_walk walk = {0};
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
-    int rc = drop_equal_buckets(p, &walk); /* once more than needed: writes on their way make buckets differ for a moment */
+    int rc = drop_equal_buckets(p, &walk); /* an extra check: writes in flight make buckets differ briefly */
     if (rc == 0)
         rc = digest_compare_step(p, STEP(LOOK), 0); /* a vacuum may have dropped tombstones before the tail was read */
     if (rc != 0)
@@ -110,8 +110,8 @@ static int reconcile_buckets(struct pair *p, struct verdict_rules *rules)
     return rc == 0 ? merge_buckets(p, rules, mine_first ? MERGE_PEER : MERGE_LOCAL, &walk) : rc;
 }
 
-/* A record has changed on a disk since it went into the digest.  A fill does not end at a record that cannot be read:
- * after the scrub it takes what is left of it. */
+/* A record has changed on disk since it was added to the digest, so both replicas are scrubbed. An unreadable record does not
+ * stop a backfill, which copies its remains after the scrub. */
 static int mark_digests_unverified(struct pair *p)
 {
     struct repair_notes *notes = &p->repair_volume->notes;

@@ -1,12 +1,12 @@
-/* Makes the two copies of a pair equal: first by what came since they were, then by the buckets that still differ. */
+/* Makes the two replicas of a pair equal: first by the records written since they last were, then by the buckets that differ. */
 #ifndef DFS_VOLUME_REPAIR_RECONCILE_H
 #define DFS_VOLUME_REPAIR_RECONCILE_H
 
 #include "volume/repair/pair.h"
 
-/* Goes on from a digest_compare_at_watermark() that has closed a cut and said `equal`.  0: their digests are equal as of a cut
- * behind all that was merged.  After two errors they differ, but this copy has all that it can get: DFS_ECORRUPT, no row decides
- * the rest; DFS_EDENIED, the sister does not take it.  Other errors: pair.h. */
+/* Continues from a digest_compare_at_watermark() that closed a watermark and returned `equal`. Returns 0 when the digests are
+ * equal at a watermark after everything merged. Two errors mean that they still differ, but the local replica has all it can
+ * get: DFS_ECORRUPT (the index entries cannot decide the rest) and DFS_EDENIED (the peer rejects it). Others: pair.h. */
 int reconcile_replicas(struct pair *p, bool equal);
 
 #endif

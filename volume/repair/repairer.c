@@ -1,5 +1,5 @@
-/* The life of the threads, and the watcher: it goes over the sets and finds what each volume needs.  It waits for no disk and for
- * no sister. */
+/* Starts and stops the repair threads, and runs the watcher, which scans the replica sets and determines the task that each
+ * volume needs. The watcher never waits for a disk or a peer. */
 #include "volume/repair/repairer.h"
 
 #include <stdlib.h>
@@ -14,12 +14,12 @@
 #include "volume/repair/worker.h"
 
 #define LOADING_PAUSE_MS 100u
-/* Changes come in bursts.  After each survey the watcher rests a ms for so many volumes. */
+/* Changes come in bursts, so after each scan the watcher sleeps 1 ms per this many volumes. */
 #define VOLUMES_PER_REST_MS 64u
 
 struct survey {
     uint64_t now_ms;
-    uint64_t again_ms; /* at the latest */
+    uint64_t again_ms; /* the latest time for the next scan */
     bool rounds;
     bool found;
 };
@@ -29,7 +29,7 @@ static enum task task_for(struct repair_volume *t, const struct set_view *view, 
 {
     bool unchecked = view->role == SET_FULL && !view->checked;
 
-    /* A check needs no digest in a store from before them, so it is tried first. */
+    /* The check comes first, because it needs no digest if the data was written by a release without digests. */
     if (!facts->summed || atomic_load(&t->sum_unverified))
         return unchecked && !t->notes.check_needs_sum ? TASK_CHECK : TASK_SUM;
     if (view->role == SET_BACKFILLING)
@@ -121,7 +121,7 @@ static void *watcher_main(void *arg)
     return NULL;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void start_threads(struct loop_msg *msg)
 {

@@ -1,5 +1,5 @@
-/* Keeps the copies of a strict set equal: the check after an opening, rounds that compare and agree, and the fill of a new, stale
- * or moved copy.  It acts on what sets.h shows, and reports there.  Its threads start with the server's first set. */
+/* Keeps the replicas of managed sets equal: verifies a replica after it is opened, runs the comparison rounds, and backfills
+ * new, stale or moved replicas. It reads from and reports to sets.h. Its threads start with the server's first replica set. */
 #ifndef DFS_VOLUME_REPAIR_REPAIRER_H
 #define DFS_VOLUME_REPAIR_REPAIRER_H
 
@@ -18,7 +18,7 @@ struct repair_deps {
     struct grpc_caller *caller;
 };
 
-/* After the sets, before the loops run.  DFS_ENOMEM. */
+/* Call it after sets_new() and before the loops run. DFS_ENOMEM. */
 int repairer_new(const struct repair_deps *deps, struct repairer **out);
 /* Ends its work and its threads, while the control loop still runs.  Blocks.  NULL is allowed. */
 void repairer_stop(struct repairer *m);

@@ -1,4 +1,4 @@
-/* See round.h. */
+/* Decides when a comparison round is due, and runs it for a batch of volumes. */
 #include "volume/repair/round.h"
 
 #include <stdlib.h>
@@ -6,13 +6,13 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-/* Writes and undos from before a cut have to be sent again, so it lies further back than they take. */
+/* Writes and rollbacks older than a closed watermark must be retried, so the watermark lags by more than they take. */
 #define WATERMARK_LAG_NS   (2000 * REPAIR_NS_PER_MS)
-/* The first member does not know of a write that never reached it.  So another one begins a round when it has waited so long. */
+/* The first member cannot know of a write that never reached it, so another member starts a round after waiting this long. */
 #define OTHERS_WAIT_MS 6000u
 #define UNCHANGED_EVERY_MS (10u * 60u * 1000u)
 
-/* A filling member has not the same as the others, and still needs their tombstones. */
+/* A backfilling member does not have all the data yet, and still needs the tombstones of the others. */
 static bool may_agree(const struct set_view *view)
 {
     return view->leased && view->full == view->count;
@@ -38,9 +38,9 @@ bool round_due(struct repair_notes *notes, const struct set_view *view, const st
 struct entrant {
     struct repair_volume *repair_volume;
     uint64_t digest;
-    bool unknown; /* a member has not told its digest */
-    bool unsure;  /* something forbids to agree */
-    bool news;    /* a member has changed since its agreed cut */
+    bool unknown; /* a member has not reported its digest */
+    bool unsure;  /* the watermark must not become agreed */
+    bool news;    /* a member has changed since its agreed watermark */
 };
 
 struct round {
@@ -96,7 +96,7 @@ static void compare_with(struct round *r, uint32_t peer)
     }
 }
 
-/* Leaves the questions of the volumes that can agree. */
+/* Keeps only the requests for those volumes whose watermark can become agreed. */
 static void conclude(struct round *r)
 {
     uint32_t agreeing = 0;
@@ -118,7 +118,7 @@ static void conclude(struct round *r)
     r->count = agreeing;
 }
 
-/* This member notes it last, so that the round is made again if a sister was not reached. */
+/* The local replica records the agreement last, so that the round is repeated if a peer was not reached. */
 static int agree(struct round *r)
 {
     int rc = 0;

@@ -1,4 +1,4 @@
-/* See state.h. */
+/* Manages the per-volume repair state, the work queues and the charges to the I/O budget. */
 #include "volume/repair/state.h"
 
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "volume/repair/wire.h"
 
 #define ASK_FOR_SET_MS 2000u
-/* Less is gathered first: a thousand small catch-ups would each wait behind a step of a long copy. */
+/* Smaller amounts are accumulated first, or many small catch-ups would each wait behind a step of a long backfill. */
 #define BOOK_BYTES_MIN (64u << 10)
 #define STEPS_PER_S 20u
 #define TIME_LIKELY_FROM_NS (1500000000000 * REPAIR_NS_PER_MS)
@@ -99,7 +99,7 @@ int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes)
     return budget_spend(m->deps.budget, dir_index, BUDGET_REPAIR, atomic_exchange(&m->unbooked_bytes[dir_index], 0));
 }
 
-/* The index is not booked: it is small beside the records, read in order, and mostly in memory. */
+/* The index is not charged: it is small compared with the records, is read sequentially, and is mostly cached. */
 uint64_t repair_count_read(struct repairer *m, struct entry_page *page)
 {
     uint64_t bytes = page->dat_bytes;

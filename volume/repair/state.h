@@ -1,6 +1,5 @@
-/* What the threads of this folder share.  Nothing of it is on a disk: after a start, the sets and the volumes say what is to do.
- *
- * mend->lock is taken last: neither the sets nor the store are called under it. */
+/* The state that the repair threads share. None of it is stored: after a restart, the sets and volumes determine the work.
+ * repairer->lock is the innermost lock, so neither the sets nor the store are called under it. */
 #ifndef DFS_VOLUME_REPAIR_STATE_H
 #define DFS_VOLUME_REPAIR_STATE_H
 
@@ -20,25 +19,25 @@
 
 enum task { TASK_NONE, TASK_SUM, TASK_CHECK, TASK_BACKFILL, TASK_RECONCILE, TASK_ROUND };
 
-/* Each task begins in the quick lane and changes when it has moved some MB.  The others never take all workers together. */
+/* A task starts in the quick queue, and moves after transferring a few MB. The other queues together never occupy all workers. */
 enum work_queue { QUEUE_QUICK, QUEUE_CATCH_UP, QUEUE_FULL_BACKFILL, QUEUE_SUM, QUEUES };
 
-/* What is known of a copy in one generation and one opening. */
+/* What is known about a replica. It is reset when the generation changes or the volume is reopened. */
 struct repair_notes {
     uint32_t generation;
     uint64_t opening;
-    uint32_t waits, failures; /* tasks in a row that ended so */
+    uint32_t waits, failures; /* consecutive tasks that had to wait, or that failed */
     uint64_t retry_ms;
     bool backfilled, differs, check_needs_sum;
-    bool source_lost; /* versions have gone back to the source of the fill */
-    bool scrubbed;    /* both sides were asked to, because their digests differed and their rows did not */
+    bool source_lost; /* versions were copied back to the source of the backfill */
+    bool scrubbed;    /* both sides were asked to scrub, because the digests differed and the index entries did not */
 
-    uint64_t round_ms;               /* of the last round; 0 = none */
-    uint64_t round_ns, round_digest; /* its cut, and the digest as of that */
-    uint64_t lagging_since_ms, lagging_ns; /* since when no round has reached that time */
+    uint64_t round_ms;                     /* time of the last round; 0 = none */
+    uint64_t round_ns, round_digest;       /* its watermark, and the digest at that watermark */
+    uint64_t lagging_since_ms, lagging_ns; /* since when the timestamp lagging_ns has waited for a round */
 };
 
-/* A volume that has or had a strict set; it lives as long as `struct repairer`. */
+/* A volume that is or was in a managed set. It lives as long as `struct repairer`. */
 struct repair_volume {
     uint32_t id;
     atomic_uint repairing_threads; /* threads that may hold fetched versions */
@@ -46,18 +45,18 @@ struct repair_volume {
     atomic_bool asking; /* `wait` is in use */
     struct set_wait wait;
 
-    /* Under the lock; while it is running, `notes` belongs to its worker. */
+    /* Protected by the lock, except that `notes` belongs to the worker while `running` is set. */
     bool running;
     enum task task;
     enum work_queue work_queue;
-    uint64_t peer_group; /* equal for volumes with the same full sisters */
+    uint64_t peer_group; /* equal for volumes with the same in-sync peers */
     struct repair_notes notes;
 };
 
-/* A sister that was slow to answer. */
+/* A peer that was slow to respond. */
 struct suspect {
     const struct peer *peer;
-    bool probed; /* one task waits for it, and no other does */
+    bool probed; /* one task is waiting for it, so no other task calls it */
 };
 
 struct repairer {
@@ -78,23 +77,23 @@ struct repairer {
     struct suspect suspects[REPAIR_SUSPECTS_MAX];
 };
 
-/* Made if need be; NULL when memory is out. */
+/* Finds or creates the entry. Returns NULL if memory is exhausted. */
 struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id);
-/* A sister knows a newer generation: has the sets ask for it.  Does not block. */
+/* Requests a newer generation of the set, which a peer has reported. Does not block. */
 void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t generation);
 
-/* Whether one more task may run in that lane. */
+/* Whether one more task may run in that queue. */
 bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue);
-/* Moves a running task.  False: the lane is full; the task has to end, and begins again there. */
+/* Moves a running task to another queue. Returns false if that is full; the task must then end, and restarts in that queue. */
 bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue);
 
-/* Books bytes with the budget of that folder's disk, and may sleep.  DFS_EUNAVAILABLE: the server stops. */
+/* Charges bytes to the budget of that directory's disk, and may sleep. DFS_EUNAVAILABLE: the server is stopping. */
 int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes);
-/* Counts what was read for the page since the last call; returns how much of it is to be booked. */
+/* Counts the bytes read for the page since the last call, and returns how many of them to charge to the budget. */
 uint64_t repair_count_read(struct repairer *m, struct entry_page *page);
-/* How many bytes of records may move in one step on that folder's disk. */
+/* Returns how many bytes of records one step may transfer on that directory's disk. */
 uint32_t repair_step_bytes(struct repairer *m, uint32_t dir_index);
-/* Whether stamp_is_credible(), and it is not from before 2017, when no program wrote times. */
+/* Whether the timestamp passes stamp_is_credible() and is not before 2017, when no software stored timestamps. */
 bool repair_time_likely(uint64_t time_ns);
 
 #endif

@@ -1,4 +1,4 @@
-/* See tasks.h. */
+/* Implements the sum, check, reconcile and backfill tasks that DESIGN.md describes. */
 #include "volume/repair/tasks.h"
 
 #include <inttypes.h>
@@ -19,12 +19,12 @@ static void report(struct pair *p, DfsPb__CopyState state, const char *why)
     sets_report(p->repairer->deps.sets, p->id, p->view.generation, state, why);
 }
 
-/* This copy is equal to the sister's, and may lack tombstones up to that time.  Without both times it would take what an old copy
- * still has for something that it has lost. */
+/* Adopts the agreed watermark of a peer that this replica now equals, and records that tombstones up to forgot_ns may be
+ * missing. Without both times, it would mistake a deleted file on an old replica for one that it has lost. */
 static int take_over_past(struct pair *p, uint64_t forgot_ns)
 {
     bool lacks = forgot_ns > p->mine.agreed_ns;
-    /* Each forget saves both.  The agreed cut comes between two: alone it would hide the lack from the next attempt. */
+    /* Each forget saves both times. The watermark is set between two of them: saved alone, it would hide the gap from a retry. */
     int rc = lacks ? store_replica_forget(p->store, p->id, forgot_ns - 1) : 0;
 
     if (rc == 0)
@@ -32,7 +32,7 @@ static int take_over_past(struct pair *p, uint64_t forgot_ns)
     return rc == 0 && lacks ? store_replica_forget(p->store, p->id, forgot_ns) : rc;
 }
 
-/* The sentence goes on with "on SISTER". */
+/* The message continues `why` with "on PEER". */
 static int leave_as_broken(struct pair *p, const char *why)
 {
     int rc = pair_fail(p, DFS_EAGAIN, "%s on %s", why, pair_url(p));
@@ -42,7 +42,7 @@ static int leave_as_broken(struct pair *p, const char *why)
     return rc;
 }
 
-/* Somebody may have put the files of another cluster's volume in a member's place.  A sister that is checked is believed. */
+/* An operator may have replaced a member's files with those of another cluster's volume. A verified peer is trusted. */
 static int reject_another_volume(struct pair *p)
 {
     bool unrelated = false;
@@ -58,7 +58,7 @@ static int reject_another_volume(struct pair *p)
     return leave_as_broken(p, "it is not the same volume as the one with this id");
 }
 
-/* After a look.  A clock that was wrong has left a time here that no write passes, and that no sister has taken. */
+/* Follows a STEP_LOOK. A wrong clock has left a local timestamp that no write can exceed, and that no peer has accepted. */
 static int reject_wrong_times(struct pair *p)
 {
     if (stamp_is_credible(compare_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
@@ -68,7 +68,7 @@ static int reject_wrong_times(struct pair *p)
 
 /* ---- the digest ---- */
 
-/* A sum does not depend on the set, and goes on when that changes. */
+/* Computing the digest does not depend on the set, so it continues when the set changes. */
 static int pace_sum(void *arg, uint64_t bytes)
 {
     struct pair *p = arg;
@@ -87,7 +87,7 @@ static bool server_stops(void *arg)
     return atomic_load(&m->stopping);
 }
 
-/* Scrub comes first: it needs the old sums to tell which copy of a record has changed. */
+/* The scrub comes first, because it needs the old digest to determine on which replica a record has changed. */
 int task_sum(struct pair *p)
 {
     struct scrub_order order = {.volume_id = p->id, .cancelled = server_stops, .arg = p->repairer};
@@ -107,7 +107,7 @@ int task_sum(struct pair *p)
     return rc;
 }
 
-/* ---- full members ---- */
+/* ---- in-sync members ---- */
 
 static int reconcile_full(struct pair *p)
 {
@@ -124,8 +124,8 @@ static int reconcile_full(struct pair *p)
     return rc;
 }
 
-/* Of a copy with other content.  An older agreed cut alone proves nothing: a crash loses the last ones.  If the copy has versions
- * from behind the sister's cut, and no tombstone is gone that it needs, it is mended as an equal, by which no byte is lost. */
+/* For replicas that differ. An older agreed watermark alone proves nothing, because a crash loses the latest ones. A replica
+ * that has versions after the peer's watermark, and misses no dropped tombstone, is reconciled as an equal, which loses no data. */
 static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__CopyStanding *peer)
 {
     return max_u64(copy->agreed_ns, copy->newest_ns) < peer->agreed_ns || compare_misses_tombstones(copy, peer);
@@ -154,7 +154,7 @@ static int check_with_peer(struct pair *p)
         rc = reject_wrong_times(p);
     if (rc != 0)
         return rc;
-    /* A store from before digests has to serve while they are computed; the first round compares it. */
+    /* Data from a release without digests must be served while they are computed. The first round compares it. */
     bool unsummed = p->mine.outcome == OUTCOME(NOT_SUMMED) || p->theirs.outcome == OUTCOME(NOT_SUMMED);
     if (unsummed && p->theirs.agreed_ns == 0)
         return 0;
@@ -165,20 +165,20 @@ static int check_with_peer(struct pair *p)
     if (rc != 0)
         return rc;
     bool backup = comes_from_backup(&p->mine, &p->theirs);
-    if (equal) /* but files may have come and gone since the backup */
+    if (equal) /* but files may have been written and deleted since the backup */
         return backup && p->mine.newest_ns < p->theirs.newest_ns ? take_over_past(p, p->theirs.agreed_ns) : 0;
     if (backup)
         return step_down(p);
-    if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is taken from it before its own check */
+    if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is fetched from it until it is verified */
         return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
     rc = reconcile_full(p);
     if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
         return rc;
-    p->repair_volume->notes.differs = true; /* but it has all that can be had */
+    p->repair_volume->notes.differs = true; /* but it has everything that can be obtained */
     return 0;
 }
 
-/* An unchecked sister may come from a backup, and would bring deleted files back. */
+/* An unverified peer may come from a backup, and would resurrect deleted files. */
 static int reconcile_with_peer(struct pair *p)
 {
     bool equal;
@@ -195,7 +195,7 @@ static int reconcile_with_peer(struct pair *p)
     return reconcile_full(p);
 }
 
-/* One that fails does not keep the others from their turn. */
+/* A failure with one peer does not skip the others. */
 static int with_full_peers(struct pair *p, int (*with)(struct pair *p))
 {
     int outcome = 0;
@@ -231,9 +231,9 @@ int task_reconcile(struct pair *p)
     return rc;
 }
 
-/* ---- a filling member ---- */
+/* ---- a backfilling member ---- */
 
-/* Volumes spread over the sources, and each attempt begins with another. */
+/* Different volumes, and successive attempts, start with different sources. */
 static int find_source(struct pair *p)
 {
     const struct repair_notes *notes = &p->repair_volume->notes;
@@ -248,8 +248,8 @@ static int find_source(struct pair *p)
     return rc;
 }
 
-/* A mark is never taken away: it may be meant for this copy alone.  One that is not kept on the disk stays behind: `weed shell`
- * sets such a mark on the source of a move, and takes it off no other copy. */
+/* Copies the source's read-only mark. A local mark is never removed, because it may be meant for this replica alone. A mark that
+ * is not persistent is not copied: `weed shell` sets one on the source of a move, and clears it on no other replica. */
 static int take_over_mark(struct pair *p)
 {
     bool marked = p->theirs.mark == VOLUME_MARK_READONLY || p->theirs.mark == VOLUME_MARK_DELETES_ONLY;
@@ -281,7 +281,7 @@ int task_backfill(struct pair *p)
         rc = reconcile_replicas(p, equal);
     if (rc == 0)
         rc = trash_backfill(p, &inherited);
-    if (rc == 0 && inherited) /* that may have taken long */
+    if (rc == 0 && inherited) /* copying the trash may have taken a long time */
         rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && inherited)
         rc = reconcile_replicas(p, equal);

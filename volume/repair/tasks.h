@@ -1,4 +1,4 @@
-/* What a worker does for a volume.  Each gets an open pair, blocks, and tells the sets its success.  Errors: pair.h. */
+/* The tasks that a worker runs for a volume. Each takes an open pair, blocks, and reports success to sets.h. Errors: pair.h. */
 #ifndef DFS_VOLUME_REPAIR_TASKS_H
 #define DFS_VOLUME_REPAIR_TASKS_H
 
@@ -6,13 +6,13 @@
 
 #define COPY_STATE(name) DFS_PB__COPY_STATE__COPY_##name
 
-/* Computes a digest that is unknown or doubted. */
+/* Computes a digest that is unknown or suspect. */
 int task_sum(struct pair *p);
-/* A full member after its opening: gets what the other full members have, or resigns if it comes from a backup. */
+/* Verifies a newly opened in-sync member: it fetches what its peers have, or steps down if it comes from a backup. */
 int task_check(struct pair *p);
-/* A full member that a round has found to differ: makes it equal with the others. */
+/* Reconciles an in-sync member with its peers after a round has found a difference. */
 int task_reconcile(struct pair *p);
-/* A filling member: becomes what a full one is, and asks for IN. */
+/* Makes a backfilling member equal to an in-sync one, and asks the leader to mark it IN. */
 int task_backfill(struct pair *p);
 
 #endif

@@ -1,4 +1,4 @@
-/* See inherit.h. */
+/* Lists the deleted versions on the source of a backfill, and copies the missing ones into the local trash. */
 #include "volume/repair/trash_backfill.h"
 
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "volume/engine/trash/trash.h"
 
 #define GLANCE_MS 200u
-#define SILENCE_MS 600000u /* a list may take a seek for each version */
+#define SILENCE_MS 600000u /* a listing may need one seek per version */
 
 struct heir {
     struct pair *pair;
@@ -21,7 +21,7 @@ struct heir {
     uint8_t rows[TRASH_SPAN_VERSIONS * VERSION_ENTRY_BYTES];
 };
 
-/* A source that stands still goes OUT, which ends the wait. */
+/* A source that hangs is marked OUT, which ends the wait. */
 static int next_response(struct pair *p, struct grpc_stream *stream, const ProtobufCMessage **response)
 {
     int rc = DFS_ETIMEOUT;
@@ -86,7 +86,7 @@ static int fetch(void *arg, const struct trash_span *span, char *out)
     q.length = (uint32_t)span->n;
     h->out = out;
     h->out_bytes = span->n;
-    p->done_bytes += span->n; /* the leader gives up a fill that shows no progress */
+    p->done_bytes += span->n; /* the leader cancels a backfill that shows no progress */
     p->total_bytes += span->n;
     sets_report_progress(p->repairer->deps.sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
     int rc = pair_pace(p, span->n);

@@ -1,4 +1,4 @@
-/* See verdict.h. */
+/* The rules that decide between the local version of a key and a peer's. */
 #include "volume/repair/verdict.h"
 
 static bool lives(const struct replica_entry *row)
@@ -34,8 +34,9 @@ static bool heartbeats(const struct replica_entry *a, const struct replica_entry
     return lives(a) != lives(b) ? lives(a) : a->checksum > b->checksum;
 }
 
-/* Of a version that is later than the source's.  One from behind the agreed cut was never acknowledged if the source has been open
- * since.  Else nobody knows, and it is kept, unless it would replace what the source may have taken while this copy was out. */
+/* For a local version that is later than the source's. If it is after the agreed watermark and the source has been open since,
+ * it was never acknowledged. Otherwise it is kept, unless it would replace a write that the source may have accepted while this
+ * replica was out of the set. */
 static bool source_may_have_lost(const struct verdict_rules *rules, const struct replica_entry *mine,
                                  const struct replica_entry *theirs)
 {
@@ -48,8 +49,8 @@ static bool source_may_have_lost(const struct verdict_rules *rules, const struct
     return mine->time_ns < rules->theirs.opened_ns && (theirs->time_ns <= agreed_ns || rules->succeeds);
 }
 
-/* Only a power cut tears a header, and only that of a record which nobody had agreed on or acknowledged.  The copy that has been
- * open longer had no such cut; if both had, either cookie will do. */
+/* Only a power cut tears a header, and only in a record that was neither agreed on nor acknowledged. The replica that has been
+ * open longer had no such power cut. If both had one, either cookie is acceptable. */
 static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
 {
     if (time_ns <= rules->mine.agreed_ns || time_ns <= rules->mine.forgot_ns)
@@ -58,7 +59,7 @@ static bool is_torn_here(const struct verdict_rules *rules, uint64_t time_ns)
            (time_ns > rules->theirs.forgot_ns && rules->theirs.opened_ns < rules->mine.opened_ns);
 }
 
-/* Before copies have agreed on anything, a vacuum has kept no tombstone for the other. */
+/* Until the replicas have an agreed watermark, vacuum keeps no tombstones for the other replica. */
 static bool may_be_vacuumed_away(const struct verdict_rules *rules, const struct replica_entry *mine,
                                  const struct replica_entry *theirs)
 {
@@ -87,7 +88,7 @@ enum verdict verdict_of(const struct verdict_rules *rules, const struct replica_
 {
     if (mine->time_ns > rules->watermark_ns || theirs->time_ns > rules->watermark_ns)
         return VERDICT_LEAVE;
-    /* Digests do not show a tombstone, but a third member may still have what it deletes. */
+    /* Tombstones are not part of the digest, but a third member may still have the file that this one deletes. */
     if (!lives(mine) && !lives(theirs))
         return rules->backfilling && theirs->time_ns != 0 ? VERDICT_PULL : VERDICT_LEAVE;
     if (theirs->kind == ENTRY_UNREAD)

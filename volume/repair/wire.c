@@ -1,4 +1,4 @@
-/* See wire.h. */
+/* Packs, unpacks and validates the parts of the repair messages. */
 #include "volume/repair/wire.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* See worker.h. */
+/* Picks scheduled repair tasks, runs them, and retries them with backoff. */
 #include "volume/repair/worker.h"
 
 #include "needle/err.h"
@@ -8,12 +8,12 @@
 #include "volume/repair/round.h"
 #include "volume/repair/tasks.h"
 
-/* Pauses double: after a task that has to wait for somebody, and after one that failed. */
+/* Exponential backoff, after a task that has to wait for another server and after one that failed. */
 #define WAIT_FIRST_MS 16u
 #define WAIT_DOUBLINGS 6u
 #define FAILURE_FIRST_MS 250u
 #define FAILURE_DOUBLINGS 10u
-/* After so many in a row the leader is told why. */
+/* After this many consecutive waits or failures, the reason is reported to the leader. */
 #define WAITS_TOLD 10u
 #define FAILURES_STUCK 4u
 #define LOG_EVERY_MS 5000u
@@ -27,7 +27,7 @@ struct job {
     struct repair_volume *volumes[WIRE_COMPARISONS_MAX];
 };
 
-/* Volumes take turns. */
+/* Volumes are served round-robin. */
 static bool pick_locked(struct repairer *m, struct job *job)
 {
     uint32_t from = m->cursor;
@@ -73,7 +73,7 @@ static void tell_trouble(struct pair *p, enum task task, bool stuck)
         sets_report(sets, p->id, p->view.generation, COPY_STATE(DIFFERS), p->why);
 }
 
-/* Waiting never makes a fill STUCK: this copy may be all that is left when its source does not come back. */
+/* Waiting never makes a backfill STUCK, because this replica may be the only one left if its source does not return. */
 static void note_outcome(struct pair *p, enum task task, struct repair_notes *notes, int rc)
 {
     bool no_room = rc == DFS_ENOSPC || rc == DFS_EFULL;
@@ -87,7 +87,7 @@ static void note_outcome(struct pair *p, enum task task, struct repair_notes *no
         if (notes->waits == WAITS_TOLD)
             tell_trouble(p, task, false);
     } else {
-        uint32_t doublings = rc == DFS_ECORRUPT ? FAILURE_DOUBLINGS : FAILURE_DOUBLINGS / 2; /* rot does not pass by itself */
+        uint32_t doublings = rc == DFS_ECORRUPT ? FAILURE_DOUBLINGS : FAILURE_DOUBLINGS / 2; /* corruption is not transient */
 
         notes->retry_ms = clock_mono_ms() + (FAILURE_FIRST_MS << min_u64(notes->failures++, doublings));
         tell_trouble(p, task, p->view.role == SET_BACKFILLING && (no_room || notes->failures >= FAILURES_STUCK));
@@ -113,7 +113,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* A long fill gives way to clients.  A thread cannot take that back, so each fill gets one of its own. */
+/* A long backfill lowers its thread's priority, which cannot be raised again, so each backfill gets its own thread. */
 static int run_job(struct job *job)
 {
     pthread_t thread;
@@ -153,7 +153,7 @@ void *repair_worker_main(void *arg)
             pthread_cond_wait(&m->work, &m->lock);
             continue;
         }
-        pthread_cond_signal(&m->work); /* there may be more */
+        pthread_cond_signal(&m->work); /* more tasks may be waiting */
         pthread_mutex_unlock(&m->lock);
         int rc = run_job(&job);
         pthread_mutex_lock(&m->lock);

@@ -1,8 +1,8 @@
-/* The threads that run the tasks which the watcher has found due. */
+/* The worker threads, which run the tasks that the watcher has scheduled. */
 #ifndef DFS_VOLUME_REPAIR_WORKER_H
 #define DFS_VOLUME_REPAIR_WORKER_H
 
-/* For thread_start(), with the `struct repairer`; it returns when that stops. */
+/* The function for thread_start(). Its argument is the `struct repairer`, and it returns when that stops. */
 void *repair_worker_main(void *arg);
 
 #endif

@@ -1,3 +1,4 @@
+/* A streaming matcher for one numeric field of a JSON text. */
 #include "volume/replica/number_scan.h"
 
 #include "net/text/ascii.h"

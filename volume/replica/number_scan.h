@@ -1,5 +1,5 @@
-/* Finds "key":123 in JSON that comes in pieces and may be megabytes long, without keeping any of it.  Quotes inside a text are
- * escaped, so no content can pose as the key.  Pure; any thread. */
+/* Finds "key":123 in JSON that arrives in pieces and may be megabytes long, without buffering it. Quotes inside strings are
+ * escaped, so no content can be mistaken for the key. Pure; any thread. */
 #ifndef DFS_VOLUME_REPLICA_NUMBER_SCAN_H
 #define DFS_VOLUME_REPLICA_NUMBER_SCAN_H
 
@@ -20,7 +20,7 @@ struct number_scan {
     uint64_t value;
 };
 
-/* The next piece; numbers count when the byte behind them has come. */
+/* Scans the next piece. A number is recognized once the byte after it has arrived. */
 void number_scan_feed(struct number_scan *s, struct bytes in);
 
 #endif

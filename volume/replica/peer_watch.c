@@ -1,4 +1,4 @@
-/* See peer_watch.h.  One timer looks at all calls, so a write that is answered in time costs two changes of a list. */
+/* Pings peers whose responses are overdue. One timer checks all calls, so a timely write costs only two list operations. */
 #include "volume/replica/peer_watch.h"
 
 #include <stdlib.h>
@@ -44,7 +44,7 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
     if (w == NULL)
         return;
     uint64_t now_ms = loop_now_ms(w->loop);
-    /* A deadline that is noticed late says that this process stood still, not the other. */
+    /* A deadline that is noticed late means that this process stalled, not the peer. */
     bool silent = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS, waited_for = false;
     LIST_FOREACH(c, &w->calls, link)
     waited_for |= c->peer == p->peer && c->heard_ms < p->sent_ms;

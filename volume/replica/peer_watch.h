@@ -1,7 +1,7 @@
-/* Slow or stopped?  A sister that leaves a write unanswered is asked at its gRPC port, which answers however slow the disks are.
- * If that is silent too, all calls to it end with DFS_ETIMEOUT, within a second of the first, and the leader is told.
- *
- * One for each HTTP loop; its thread only. */
+/* Distinguishes a slow peer from a stopped one. A peer that does not respond to a write is pinged at its gRPC port, which does
+ * not depend on its disks. If the ping fails too, all calls to it end with DFS_ETIMEOUT within a second of the first, and the
+ * leader is told.
+ * Each HTTP loop has its own, which only that loop's thread uses. */
 #ifndef DFS_VOLUME_REPLICA_PEER_WATCH_H
 #define DFS_VOLUME_REPLICA_PEER_WATCH_H
 
@@ -25,9 +25,9 @@ struct watched_call {
 };
 
 int peer_watch_new(struct loop *loop, struct sets *sets, struct peer_watch **out); /* DFS_ENOMEM */
-void peer_watch_free(struct peer_watch *w);                                        /* after the loop has ended; NULL is fine */
+void peer_watch_free(struct peer_watch *w);                                        /* after the loop has ended; NULL is allowed */
 
-/* Until peer_watch_remove(), which must come before the call is freed, and may come without this. */
+/* Watches a call until peer_watch_remove(), which must precede freeing the call, and also accepts a call that is not watched. */
 void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call);
 void peer_watch_remove(struct watched_call *c);
 

@@ -1,4 +1,4 @@
-/* See replica_entry.h. */
+/* Admits or rejects replicated writes, and holds those that name a generation which this server does not know yet. */
 #include "volume/replica/replica_admit.h"
 
 #include "needle/check.h"
@@ -23,7 +23,7 @@ bool replica_is_alone(struct data_path *s, uint32_t volume_id)
     return set.role == SET_LEGACY && v.copies == 1;
 }
 
-/* The writer checks the generation again.  Here it saves receiving the body, and covers sets that have become loose. */
+/* The writer checks the generation again. This check avoids receiving the body, and covers sets that have become unmanaged. */
 static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
 {
     struct set_view set;
@@ -35,7 +35,7 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
         return 0;
     if (generation == 0)
         return set.role == SET_LEGACY || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
-    /* One that has resigned is about to go OUT: the sender does best to wait for that generation. */
+    /* A member that has stepped down is about to be marked OUT, so the sender should wait for that generation. */
     return set.generation == generation && (set.role == SET_FULL || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
 }
 

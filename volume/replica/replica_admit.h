@@ -1,23 +1,23 @@
-/* What a write or delete that has come in has to do with the volume's set.  Loop thread. */
+/* Checks an incoming write or delete against the volume's replica set. Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICA_ADMIT_H
 #define DFS_VOLUME_REPLICA_REPLICA_ADMIT_H
 
 #include "volume/http/handlers.h"
 #include "volume/replica/replica_params.h"
 
-/* For a generation that a sister has heard of first. */
+/* How long to wait for a generation that a peer has learned of first. */
 #define REPLICA_SET_WAIT_MS 800u
 
-/* Whether a client's write concerns this server alone: one copy, and no move under way.  If one begins before the writer has it, it
- * fails with DFS_EVERSION. */
+/* Whether a client's write involves only this server: the volume has one replica, and is not being moved. If a move begins
+ * before the write reaches the writer, the write fails with DFS_EVERSION. */
 bool replica_is_alone(struct data_path *s, uint32_t volume_id);
 
-/* A replica write is let in when its time is credible, it is meant for this server, and this server is a member of the very
- * generation that it names.  0: it is.  DFS_EAGAIN: the server has yet to hear of that generation; go_on() is called if the write
- * is let in then.  Else, also later, the request is refused.
+/* Admits a replicated write if its timestamp is credible, it is addressed to this server, and this server is a member of exactly
+ * the generation that it names. Returns 0 if so. DFS_EAGAIN: that generation is not known yet, and go_on() is called if the
+ * write is admitted later. In all other cases, now or later, the request is rejected.
  *
- * One that names neither a generation nor a time comes from a client that sends its bytes to each copy itself, as SeaweedFS's
- * gateways can.  It knows of no member that fills, so a full member takes it as relayed. */
+ * A write with neither a generation nor a timestamp comes from a client that writes to each replica itself, as SeaweedFS's
+ * gateways can. That client knows no backfilling members, so an in-sync member treats the write as forwarded. */
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r));
 
 #endif

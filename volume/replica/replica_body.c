@@ -1,4 +1,4 @@
-/* The texts around a replica: see replica_body.h. */
+/* Builds the headers and the multipart framing of a replicated write, and decodes the headers on the receiving side. */
 #include "volume/replica/replica_body.h"
 
 #include <jansson.h>
@@ -14,8 +14,7 @@
 
 #define ESCAPED_MAX (3 * NEEDLE_NAME_MAX + 1)
 
-/* A quoted text as forms have it: the quote and the backslash are escaped.  Names that others stored may hold what would end a
- * line. */
+/* Escapes quotes and backslashes for a form. Control characters, which names stored by other software may contain, become '_'. */
 static int quote(struct bytes in, char *out)
 {
     int n = 0;
@@ -103,7 +102,7 @@ static const char *escape(struct bytes in, char out[ESCAPED_MAX])
 {
     char *w = out;
     for (size_t i = 0; i < in.n && in.n <= NEEDLE_NAME_MAX; i++) {
-        char c = in.p[i] != '\0' ? in.p[i] : '_'; /* no text over HTTP has one */
+        char c = in.p[i] != '\0' ? in.p[i] : '_'; /* no text received over HTTP contains a NUL */
         if (ascii_is_alnum(c) || c == '.')
             *w++ = c;
         else
@@ -126,7 +125,7 @@ static int make_form(struct replica_body *b)
     return make_headers(b, first, &b->form_headers);
 }
 
-/* Without a Content-Type: a server that knows nothing of this looks for a form, finds none and stores nothing. */
+/* There is no Content-Type, so a server that does not support raw bytes looks for a form, finds none, and stores nothing. */
 static int make_bare(struct replica_body *b)
 {
     char name[ESCAPED_MAX], type[ESCAPED_MAX], first[2 * ESCAPED_MAX + 128];
@@ -179,7 +178,7 @@ void replica_body_release(struct replica_body *b)
     memset(b, 0, sizeof *b);
 }
 
-/* ---- the other end ---- */
+/* ---- the receiving side ---- */
 bool replica_body_is_bare(const struct http_head *head)
 {
     return bytes_eq(http_header_get(head, REPLICA_HEADER), BYTES_LIT("bytes"));

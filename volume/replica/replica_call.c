@@ -1,4 +1,4 @@
-/* Calls to replicas: see replica_call.h. */
+/* Sends writes, deletes and rollbacks to a peer replica over HTTP, and evaluates the responses. */
 #include "volume/replica/replica_call.h"
 
 #include <inttypes.h>
@@ -13,10 +13,10 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 
-/* ---- what program a replica is: learned from its answers to writes, kept for each loop ---- */
+/* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
 enum make { MAKE_UNKNOWN, MAKE_OTHER, MAKE_DFS_FORMS, MAKE_DFS_BARE, MAKES };
 
-/* The place holds the sum of the name and the make. */
+/* Returns the cache slot, which holds the hash of the address (*name) plus the enum value. */
 static uint64_t *make_location(const struct replica_call *s, uint64_t *name)
 {
     uint64_t h = s->addr.port;
@@ -83,10 +83,10 @@ static void end(struct replica_call *s, int rc)
     s->done(s);
 }
 
-/* It did nothing, and says so. */
+/* The peer has responded that it did nothing. */
 static void end_rejected(struct replica_call *s, int status)
 {
-    if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no further round would pass that */
+    if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no retry could exceed that timestamp */
         s->rc = DFS_EIO;
         s->error_len = (size_t)snprintf(s->error, sizeof s->error, "its timestamp is over a year ahead of this server's clock");
     }
@@ -106,7 +106,7 @@ static void end_differs(struct replica_call *s)
     end(s, DFS_ECORRUPT);
 }
 
-/* What a server of SeaweedFS has after all. */
+/* Receives the result of reading the file back from a SeaweedFS server. */
 static void on_content(struct replica_query *q, int rc)
 {
     struct replica_call *s = CONTAINER_OF(q, struct replica_call, query);
@@ -151,7 +151,7 @@ static void judge_write(struct replica_call *s, int status)
         end(s, rc);
 }
 
-/* A 404 without a reason, of a server that may not have the volume at all. */
+/* Handles a 404 without a reason, from a server that may not have the volume at all. */
 static void judge_missing(struct replica_call *s, int status)
 {
     struct fid fid;
@@ -176,8 +176,8 @@ static void judge_delete(struct replica_call *s, int status)
         end_rejected(s, status);
 }
 
-/* Once more: on a new connection, because the kept one had ended; or as a form, because another server is there now that knows
- * nothing of bare bytes. */
+/* Retries once on a new connection if the pooled one was closed, or as a form if the address now belongs to a server that does
+ * not support raw bytes. */
 static bool try_again(struct replica_call *s, int rc)
 {
     bool unknown = rc == 0 && s->bare && !s->takes_bare;
@@ -237,7 +237,7 @@ static void on_piece(struct stage_send *feed, int rc)
     }
 }
 
-/* The deadline begins anew with each piece that the replica takes: its disk may have many uploads to write. */
+/* The deadline restarts with each piece that the peer accepts, because its disk may be busy with many uploads. */
 static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
 {
     struct replica_call *s = arg;
@@ -263,7 +263,7 @@ static int call_now(struct replica_call *s, bool fresh)
         .addr = &s->addr,
         .method = s->method,
         .target = bytes_of(target, (size_t)(target_end - target)),
-        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, key)), /* of a delete; a body has its own */
+        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, key)), /* for a delete; a body has its own */
         .deadline_ms = s->deadline_ms,
         .fresh_connection = fresh,
         .more = more,
@@ -329,16 +329,16 @@ bool replica_call_may_be_seaweedfs(const struct replica_call *s)
     return make == MAKE_OTHER;
 }
 
-/* ---- undos ---- */
+/* ---- rollbacks ---- */
 struct undo {
-    struct replica_call call; /* first: rollback_done() gets the undo from it */
+    struct replica_call call; /* must be first: rollback_done() casts it */
     struct rollback_queue *queue;
     struct undo *next;
     struct loop_timer timer;
     struct replica_body body;
     char *data;
     uint32_t tries;
-    uint32_t confirms; /* said so often more: what is undone may still be on its way */
+    uint32_t confirms; /* remaining repetitions, because the write to roll back may still be in flight */
 };
 struct rollback_queue {
     struct vs_loop *l;
@@ -388,7 +388,7 @@ static void rollback_again(struct undo *u);
 static void rollback_done(struct replica_call *s)
 {
     struct undo *u = (struct undo *)s;
-    if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or something newer is there, which wins */
+    if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or the peer has a newer version, which wins */
         if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
             rollback_remove(u);
         } else {
@@ -404,12 +404,12 @@ static void rollback_try(void *arg)
 {
     struct undo *u = arg;
     u->tries++;
-    bool unsafe = u->call.peer == NULL && known_make(&u->call) == MAKE_OTHER; /* it may have shown its make only now */
+    bool unsafe = u->call.peer == NULL && known_make(&u->call) == MAKE_OTHER; /* the peer may have been identified only now */
     if (unsafe || call_now(&u->call, u->tries > 1) != 0)
         rollback_again(u);
 }
 
-/* How much of "/3,01637037d6?..." a log may show: the cookie would open the file to its readers. */
+/* Returns how much of "/3,01637037d6?..." may be logged. The cookie would give readers of the log access to the file. */
 static int before_cookie(struct bytes target)
 {
     const char *query = memchr(target.p, '?', target.n);
@@ -434,7 +434,7 @@ static void rollback_again(struct undo *u)
     loop_timer_set(&u->timer, 250ull << (u->tries < 9 ? u->tries : 9));
 }
 
-/* The texts around the data at once: meta is gone when the undo is tried again. */
+/* Builds both forms of the request now, because meta is no longer valid when the rollback is retried. */
 static int rollback_body(struct undo *u, const struct needle *meta, struct bytes data)
 {
     struct bytes headers, copy;
@@ -451,7 +451,7 @@ static int rollback_body(struct undo *u, const struct needle *meta, struct bytes
     int rc = replica_body_init(&u->body, meta, cluster_key_line(u->queue->l->data->cluster_key, key), &copy, 1, data.n, crc);
     for (int bare = 0; bare < 2 && rc == 0; bare++)
         rc = replica_body_request(&u->body, bare != 0, &headers, &pieces, &count);
-    u->body.meta = NULL; /* and the key's line: all is made of them */
+    u->body.meta = NULL; /* nor is the key header needed any more */
     u->body.more_headers = NULL;
     return rc;
 }

@@ -1,4 +1,4 @@
-/* See replica_params.h. */
+/* Converts struct replica_params to and from the query string of a replicated write. */
 #include "volume/replica/replica_params.h"
 
 #include <string.h>

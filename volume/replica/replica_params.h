@@ -1,4 +1,4 @@
-/* What a first server says to a replica in the query, beside type=replicate: both ends.  Pure; any thread. */
+/* Formats and parses the query parameters that a primary sends to its peers along with type=replicate. Pure; any thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICA_PARAMS_H
 #define DFS_VOLUME_REPLICA_REPLICA_PARAMS_H
 
@@ -8,14 +8,14 @@
 #define REPLICA_TARGET_MAX 448u
 
 struct replica_params {
-    enum durability durability; /* what the first server promises, its own mode or more */
-    uint64_t stamp_ns;          /* time of the version; 0 from SeaweedFS */
+    enum durability durability; /* what the primary promises: its own mode or a stronger one */
+    uint64_t stamp_ns;          /* the timestamp of the version; 0 from SeaweedFS */
     uint32_t generation;        /* of the set; 0 = none */
     uint32_t recipient;         /* parsed only: replica_recipient() of the server that it is meant for; 0 = any */
-    bool explicit_ts;           /* the time of the last change was asked for */
-    bool relayed;               /* the sender is no full member: the receiver writes it everywhere */
-    bool with_chunks;           /* a relayed delete takes a manifest's chunks, too */
-    bool any_cookie;            /* a delete of a batch that is trusted */
+    bool explicit_ts;           /* the modification time was given explicitly */
+    bool relayed;               /* the sender is not an in-sync member, so the receiver replicates the write */
+    bool with_chunks;           /* a forwarded delete also deletes a manifest's chunks */
+    bool any_cookie;            /* a delete from a trusted batch, without a cookie check */
     struct needle_undo undo;
 };
 
@@ -28,9 +28,9 @@ uint32_t replica_recipient(const char *url);
 #define REPLICA_RECIPIENT_MAX (sizeof "&to=4294967295" - 1)
 /* Appends that parameter at `end`, without a closing zero; returns the new end. */
 char *replica_put_recipient(char *end, const char *url);
-/* Of a request that is no replica write only the durability is taken.  NULL, or what is wrong: a constant. */
+/* Parses only the durability unless `replicate` is set. Returns NULL, or a constant text that describes the error. */
 const char *replica_params_parse(const struct http_params *p, bool replicate, struct replica_params *out);
-/* Puts them into a write for this server's store. */
+/* Copies the parameters into a write to the local store. */
 void replica_params_apply(const struct replica_params *t, struct needle_write *w);
 
 #endif

@@ -1,3 +1,4 @@
+/* Checks over HTTP whether another server has a volume, or a file with a given content. */
 #include "volume/replica/replica_query.h"
 
 #include <stdio.h>

@@ -1,9 +1,8 @@
-/* A second question to a server whose answer to a replica write or a delete leaves open what it has.
+/* A follow-up query to a server whose response to a replicated write or delete was ambiguous.
  *
- * SeaweedFS answers the delete of a missing file and of a missing volume alike (404, {"size":0}): its list of volumes tells them
- * apart.  Many of its versions compress a text that came as it is, and name size and checksum of their own: then the file is read
- * back.  dfs servers say both in their first answer.  Embedded in its owner, zeroed before use; one question at a time.  Loop
- * thread. */
+ * SeaweedFS responds alike (404, {"size":0}) to the delete of a missing file and of a missing volume, so its list of volumes is
+ * checked. Many of its versions compress uncompressed text and report the size and checksum of the result, so the file is read
+ * back. dfs servers need neither query. Embedded in its owner, zeroed before use; one query at a time. Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICA_QUERY_H
 #define DFS_VOLUME_REPLICA_REPLICA_QUERY_H
 
@@ -12,7 +11,7 @@
 #include "volume/replica/number_scan.h"
 
 struct replica_query {
-    void (*done)(struct replica_query *q, int rc); /* once, if started; never inside */
+    void (*done)(struct replica_query *q, int rc); /* called once, asynchronously, if the query started */
 
     /* private */
     struct number_scan volumes;
@@ -21,11 +20,11 @@ struct replica_query {
     uint32_t crc, wanted_crc;
 };
 
-/* Does the server have the volume?  done: 0, DFS_ENOVOLUME, or how the question failed. */
+/* Asks whether the server has the volume. done gets 0, DFS_ENOVOLUME, or the error of the query. */
 int replica_ask_volume(struct replica_query *q, struct http_client *c, const struct addr *at, uint32_t volume_id,
                        uint32_t deadline_ms);
-/* Does it have these bytes under that path ("/3,01637037d6")?  compressed: they are gzip.  done: 0, DFS_ECORRUPT, or how the
- * question failed. */
+/* Asks whether it has these bytes, which are gzip if `compressed`, at that path ("/3,01637037d6"). done gets 0, DFS_ECORRUPT, or
+ * the error of the query. */
 int replica_ask_content(struct replica_query *q, struct http_client *c, const struct addr *at, struct bytes path, uint64_t bytes,
                         uint32_t crc, bool compressed, uint32_t deadline_ms);
 

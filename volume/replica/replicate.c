@@ -1,5 +1,5 @@
-/* The steps of a replicated write: choose the replicas, write everywhere at once, judge the answers, and then answer, try again or
- * go back. */
+/* Runs a replicated write: chooses the replicas, writes to all in parallel, evaluates the responses, and then succeeds, retries
+ * or rolls back. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@
 #include "volume/replica/replica_call.h"
 #include "volume/replica/rollback.h"
 
-/* A delete that waits for a sister to go OUT tries it so often: it may be back before. */
+/* A delete that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
 #define DELETE_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);
@@ -89,7 +89,7 @@ static void on_set(struct set_wait *wait, int rc)
         fail_because(w, "its replica set is changing, and no master has sent the new one yet");
 }
 
-/* A new volume is assigned before it has a set, which takes a flush of the masters' log and several here. */
+/* A new volume is assigned before it has a set, which needs a flush of the Raft log and several local flushes. */
 static uint32_t patience_ms(const struct replicated_write *w)
 {
     uint32_t left_ms = REPLICA_OUT_WAIT_MS - (uint32_t)min_u64(age_ms(w), REPLICA_OUT_WAIT_MS - 1);
@@ -110,7 +110,7 @@ static void await_set(struct replicated_write *w, uint32_t generation)
     sets_await(data_of(w)->sets, &w->set_wait);
 }
 
-/* New data need every copy.  A delete needs the members that are there, so it waits until the missing one is none. */
+/* A put needs every replica. A delete needs only the current members, so it waits until the offline one has left the set. */
 static void replica_is_away(struct replicated_write *w)
 {
     if (w->is_delete && w->generation != 0)
@@ -136,7 +136,7 @@ static void on_local(struct late_write *late, int rc)
     metric_observe_ns(&data_of(w)->metrics.local_write_seconds, w->local_ns);
     stamps_seen(data_of(w)->stamps, local->last_ns);
     if (rc == DFS_ENOTFOUND && w->is_delete && w->local_was_done)
-        rc = 0; /* the round before did it */
+        rc = 0; /* the previous round deleted it */
     if (rc == 0 && !w->local_was_done) {
         w->unchanged = local->unchanged;
         w->old_body_bytes = local->old_body_bytes;
@@ -145,7 +145,7 @@ static void on_local(struct late_write *late, int rc)
         w->local_was_done = true;
     }
     if (rc == 0 || rc == DFS_ENOTFOUND)
-        w->asked.stamp_ns = 0; /* it has come in time */
+        w->asked.stamp_ns = 0; /* the forwarded timestamp was accepted */
     w->local_rc = rc;
     part_done(w);
 }
@@ -170,7 +170,7 @@ static void start_local(struct replicated_write *w, const struct replica_params 
 static void on_replica(struct replica_call *s)
 {
     struct replicated_write *w = s->owner;
-    if (!s->touched) { /* a later round takes the place of what this one has stored */
+    if (!s->touched) { /* a later round only replaces what this one stored */
         s->had_other = s->replaced;
         s->touched = !replica_call_did_nothing(s);
     }
@@ -195,7 +195,7 @@ static int build_body(struct replicated_write *w)
 {
     if (w->is_delete || w->body.pieces != NULL)
         return 0;
-    /* What waits in a file is sent from there. */
+    /* A body in a staging file is sent from that file. */
     bool in_memory = w->stage != NULL && stage_in_memory(w->stage);
     struct bytes whole = bytes_of(NULL, bytes_of_body(w)), *data = &whole;
     uint32_t count = w->stage != NULL ? 1 : 0;
@@ -257,7 +257,7 @@ static void round_start(struct replicated_write *w)
 
 /* ---- judging ---- */
 
-/* The greatest of a round decides.  Another set comes before a failure: it may not have the replica that failed. */
+/* The greatest value in a round decides. OTHER_SET outranks a failure, because the new set may not include the failed replica. */
 enum verdict { STORED, TOO_OLD, LAGS, AWAY, REFUSED, OTHER_SET };
 
 static enum verdict verdict_of(int rc)
@@ -292,7 +292,7 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REFUSED;
 }
 
-/* The full member's answer is the client's. */
+/* The response of the in-sync member becomes the client's. */
 static void finish_relayed(struct replicated_write *w, const struct replica_call *t)
 {
     w->unchanged = false;
@@ -330,7 +330,7 @@ static void judge(struct replicated_write *w)
         server_metrics_event(m, EVENT_STALE_RETRY);
         choose(w);
         return;
-    case LAGS: /* it has waited before it said so */
+    case LAGS: /* the peer has already waited before it responded */
         choose(w);
         return;
     case AWAY:
@@ -346,7 +346,7 @@ static void judge(struct replicated_write *w)
 
 /* ---- before a round ---- */
 
-/* What this server cannot do itself is refused before any replica is asked to do it, and then to undo it. */
+/* A write that would fail locally is rejected before any peer executes it and has to roll it back. */
 static int local_rejection(struct replicated_write *w)
 {
     struct volume_facts v;
@@ -367,7 +367,7 @@ static void on_prepared(struct replicated_write *w, int rc)
         round_start(w);
 }
 
-/* Before anything is written: has a replica just let another write time out? */
+/* Checks, before anything is written, whether a write to one of the peers has just timed out. */
 static bool replica_is_silent(struct replicated_write *w)
 {
     for (uint32_t i = 0; i < w->replica_count; i++) {
@@ -395,7 +395,7 @@ static void replicas_chosen(struct replicated_write *w)
     }
 }
 
-/* Room for so many in the place of those of the round before.  False: the write has been failed. */
+/* Replaces the calls of the previous round with room for `count` new ones. Returns false after failing the write. */
 static bool new_replicas(struct replicated_write *w, uint32_t count)
 {
     forget_replicas(w);
@@ -428,7 +428,7 @@ static void fail_too_few(struct replicated_write *w, uint32_t found)
     fail(w, DFS_EUNAVAILABLE);
 }
 
-/* ---- a loose set: the replicas are those that the master lists ---- */
+/* ---- an unmanaged set: the replicas are those that the master lists ---- */
 static uint32_t count_replicas(struct replicated_write *w, const struct volume_locations *at)
 {
     uint32_t n = 0;
@@ -459,7 +459,7 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
     replicas_chosen(w);
 }
 
-/* A copy that was replaced may be back, and on SeaweedFS it takes writes in the place of the one that counts. */
+/* A replaced replica may have returned, and on SeaweedFS it would accept the writes meant for the current member. */
 static bool names_a_stranger(struct replicated_write *w, const struct volume_locations *at, const struct set_view *set)
 {
     for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
@@ -482,7 +482,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
     w->wait.done = on_locations;
     w->wait.arg = w;
     int rc = copies > 1 ? volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at) : 0;
-    if (rc == 0 && (count_replicas(w, at) + 1 < copies || names_a_stranger(w, at, set))) { /* the answer may be an old one */
+    if (rc == 0 && (count_replicas(w, at) + 1 < copies || names_a_stranger(w, at, set))) { /* the cached lookup may be outdated */
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
         rc = volume_lookup_get(w->l->lookup, w->fid.volume_id, &w->wait, &at);
     }
@@ -490,7 +490,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
         on_locations(&w->wait, rc, at);
 }
 
-/* ---- a strict set ---- */
+/* ---- a managed set ---- */
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
     uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
@@ -513,7 +513,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     replicas_chosen(w);
 }
 
-/* SeaweedFS would take a relayed write for a replica's, and keep it to itself.  NULL: no full member is ours. */
+/* SeaweedFS would treat a forwarded write as a replicated one, and not pass it on. Returns NULL if no in-sync member runs dfs. */
 static const struct peer *relay_target(const struct set_view *set, uint64_t turn)
 {
     for (uint32_t i = 0; i < set->full; i++) {
@@ -524,7 +524,7 @@ static const struct peer *relay_target(const struct set_view *set, uint64_t turn
     return NULL;
 }
 
-/* What this copy has stored of the write meanwhile is of no account: it becomes what a full member has, or is set aside. */
+/* It does not matter what this replica has already stored of the write, because it will be backfilled or quarantined. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
     const struct peer *to = relay_target(set, w->fid.key + w->rounds);
@@ -541,7 +541,7 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
-    /* A process that stood still must not give a new time to a write whose client has long gone on. */
+    /* After a stall, the process must not give a new timestamp to a write that its client abandoned long ago. */
     if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
         fail_because(w, "its replicas did not accept the same version in time");
         return;
@@ -568,7 +568,7 @@ static void on_turn(struct fid_turn *turn)
     choose(w);
 }
 
-/* done() must not be called inside start: what is known at once goes through the mailbox. */
+/* done() must be called asynchronously, so the write starts from the mailbox. */
 static void start_later(struct loop_msg *msg)
 {
     struct replicated_write *w = CONTAINER_OF(msg, struct replicated_write, msg);

@@ -1,4 +1,4 @@
-/* See rollback.h. */
+/* Keeps the previous version of a file during a replicated write, and decides whether and how to roll the write back. */
 #include "volume/replica/rollback.h"
 
 #include <inttypes.h>
@@ -12,7 +12,7 @@
 #include "volume/engine/store_replica.h"
 #include "volume/replica/replica_call.h"
 
-/* ---- the bound on bodies that were read back ---- */
+/* ---- the memory limit for versions that are read back ---- */
 static _Atomic uint64_t spill_bytes;
 
 static bool spill_take(uint64_t n)
@@ -29,12 +29,12 @@ static void spill_give(uint64_t n)
     atomic_fetch_sub(&spill_bytes, n);
 }
 
-/* ---- the version before ---- */
+/* ---- the previous version ---- */
 static int keep_before(struct replicated_write *w)
 {
     struct needle *n = &w->before.needle;
     w->had_before = true;
-    w->fid.cookie = n->cookie; /* for the undo of a delete with any cookie */
+    w->fid.cookie = n->cookie; /* for the rollback of a delete that skipped the cookie check */
     if (!w->before.in_memory)
         return 0;
     w->before_copy = malloc(w->before.data.n + n->name.n + n->mime.n + n->pairs.n + 1);
@@ -60,7 +60,7 @@ static void before_known(struct replicated_write *w, int rc)
     else if (rc == DFS_ECOOKIE && w->is_delete)
         rc = DFS_ENOTFOUND;
     else if (rc == DFS_ECORRUPT || rc == DFS_EIO)
-        rc = 0, w->before_unread = true; /* there is nothing to put back, and the file gets a version that can be read */
+        rc = 0, w->before_unread = true; /* nothing can be restored, and the write gives the file a readable version */
     w->step_done(w, rc);
 }
 
@@ -93,7 +93,7 @@ void rollback_release(struct replicated_write *w)
     stage_free(w->rollback_stage);
 }
 
-/* ---- going back ---- */
+/* ---- rolling back ---- */
 static struct replica_params rollback_terms(const struct replicated_write *w)
 {
     return (struct replica_params){
@@ -115,7 +115,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
         struct replica_call *t = &w->replicas[i];
         if (replica_call_did_nothing(t))
             continue;
-        if (!restore && t->had_other) { /* a version that is missing here: without the new one nothing would be left */
+        if (!restore && t->had_other) { /* its previous version is missing here, so a rollback would leave it nothing */
             server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
             log_error("%s keeps the new version of %u,%" PRIx64 ": it had a previous version, which this server lacks", t->url,
                       w->fid.volume_id, w->fid.key);
@@ -130,7 +130,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
 static void on_local_rolled_back(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
-    /* After another version or another generation it is not due. */
+    /* No rollback is needed once there is another version or another generation. */
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE && rc != DFS_EVERSION) {
         server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
         log_error("cannot roll back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
@@ -147,7 +147,7 @@ static void rollback_local(struct replicated_write *w, int rc)
         on_local_rolled_back(&w->local, rc);
 }
 
-/* The version before, staged once more. */
+/* Stages the previous version again. */
 static void stage_before(void *arg)
 {
     struct replicated_write *w = arg;
@@ -184,7 +184,7 @@ static bool may_involve_seaweedfs(const struct replicated_write *w)
     return false;
 }
 
-/* Takes the write back: on the replicas by the queue of undos, on this server now. */
+/* Rolls the write back: on the peers through the rollback queue, and locally at once. */
 static void rollback_all(struct replicated_write *w)
 {
     struct data_path *s = w->l->data;
@@ -245,7 +245,7 @@ static void give_up_before(struct replicated_write *w, const char *why)
     w->step_done(w, w->rc);
 }
 
-/* A large version before is still where it was in its generation of the volume: all of it into memory. */
+/* Reads a large previous version into memory. It is still at its offset in its generation of the volume. */
 static void read_back(struct replicated_write *w, int rc)
 {
     uint64_t all = w->before.needle.data_bytes;
@@ -267,7 +267,7 @@ static void read_back(struct replicated_write *w, int rc)
         }
     }
     if (rc == 0 && !crc32c_matches(w->before.needle.checksum, w->before_crc)) {
-        needle_read_doubt(&w->before); /* it would get a checksum of its own on every replica */
+        needle_read_doubt(&w->before); /* a rollback would give the corrupt data a valid checksum on every replica */
         rc = DFS_ECORRUPT;
     }
     if (rc != 0) {
@@ -284,23 +284,23 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
     w->step_done = done;
     w->tried.of_delete = w->is_delete;
     w->tried.before_ns = w->had_before ? w->before.needle.append_at_ns : 0;
-    if (w->unchanged || (!w->local_was_done && !may_be_on_a_replica(w))) { /* nobody has anything new */
+    if (w->unchanged || (!w->local_was_done && !may_be_on_a_replica(w))) { /* no replica has the new version */
         w->step_done(w, w->rc);
         return;
     }
-    /* The write may yet reach a sister, and win there.  An older one must not be acknowledged after it has failed. */
+    /* The write may still reach a peer and win there, so no older write may be acknowledged after it has failed. */
     if (w->generation != 0 && w->local_rc != 0)
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
-    /* SeaweedFS carries out an undo whatever it has by then.  In a set, the comparison would bring it one that was done here. */
+    /* SeaweedFS executes a rollback whatever version it has by then. In a set, the comparison would copy a local rollback to it. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
         give_up_before(w, "on SeaweedFS a rollback could remove another write");
         return;
     }
-    if (w->unchecked) { /* it may come from a backup, and would be put back with a new time */
+    if (w->unchecked) { /* the previous version may come from a backup, and would get a new timestamp */
         give_up_before(w, "this replica has not been compared yet");
         return;
     }
-    if (w->before_unread) { /* taking the new one away would leave nothing where the old one was whole */
+    if (w->before_unread) { /* a rollback would leave nothing on peers where the old version was intact */
         give_up_before(w, "it cannot be read here");
         return;
     }

@@ -1,14 +1,13 @@
-/* The version that a replicated write replaces, and going back to it when the write has failed.  Internal to replicate.c.
- * Loop thread. */
+/* Reads the version that a replicated write replaces, and restores it if the write fails. Internal to replicate.c. Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_ROLLBACK_H
 #define DFS_VOLUME_REPLICA_ROLLBACK_H
 
 #include "volume/replica/replicate.h"
 
-/* Reads the version before.  done, perhaps inside: 0, or why the write is to be refused. */
+/* Reads the previous version. done may be called synchronously, with 0 or the reason to reject the write. */
 void rollback_prepare(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc));
-/* Puts that version back where the write may stand: here now, on the replicas by the queue of undos.  done, perhaps inside, gets
- * w->rc. */
+/* Restores that version wherever the write may have been stored: locally at once, and on peers through the rollback queue. done
+ * may be called synchronously, and gets w->rc. */
 void rollback(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc));
 void rollback_release(struct replicated_write *w);
 

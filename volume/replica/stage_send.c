@@ -1,3 +1,4 @@
+/* Reads a staging file on the work pool, in pieces of STAGE_SEND_BYTES. */
 #include "volume/replica/stage_send.h"
 
 #include <stdlib.h>
@@ -35,7 +36,7 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
         s->buf = malloc(STAGE_SEND_BYTES);
     if (s->buf == NULL)
         return DFS_ENOMEM;
-    if (off != s->from.pos) { /* sent anew, over another connection */
+    if (off != s->from.pos) { /* a retry on another connection */
         CHECK(off == 0);
         s->from = stage_reader_of(s->stage);
     }

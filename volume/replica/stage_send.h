@@ -1,8 +1,8 @@
-/* Staged bytes on their way to another server, a piece at a time: an upload that waits in a file is sent from there, so that its
- * replicas cost no memory that grows with it, and any number of them can be under way.
+/* Sends a staged upload to another server from its staging file, one piece at a time. The memory needed does not depend on the
+ * size of the upload, so any number of them can be in progress.
  *
- * Like every reader of a stage it is told with the last piece whether all of it is what came; the call ends then before that piece
- * is sent.  Embedded in its owner, zeroed before use.  Loop thread; the file is read on the work pool. */
+ * Like every reader of a stage, it learns with the last piece whether the file matches what was received; if not, the call ends
+ * before that piece is sent. Embedded in its owner, zeroed before use. Loop thread; the file is read on the work pool. */
 #ifndef DFS_VOLUME_REPLICA_STAGE_SEND_H
 #define DFS_VOLUME_REPLICA_STAGE_SEND_H
 
@@ -12,11 +12,11 @@
 #define STAGE_SEND_BYTES (256u * 1024u)
 
 struct stage_send {
-    const struct stage *stage; /* finished; stays until `busy` ends */
+    const struct stage *stage; /* a finished stage, which must stay valid while `busy` */
     struct loop *loop;
     struct work_pool *pool;
-    void (*ready)(struct stage_send *s, int rc); /* after DFS_EAGAIN: ask again, or the read failed */
-    bool busy;                                   /* a read is under way, which has to end before this may go */
+    void (*ready)(struct stage_send *s, int rc); /* follows DFS_EAGAIN: 0 to call again, or the read error */
+    bool busy;                                   /* a read is in progress, so this must not be freed */
 
     /* private */
     struct stage_reader from;
@@ -27,8 +27,8 @@ struct stage_send {
     struct work work;
 };
 
-/* 0: *out are bytes from `off` on, valid until the next call; off goes on where the last ones ended, or is 0 again.  DFS_EAGAIN:
- * ready() will be called.  DFS_ENOMEM. */
+/* Returns 0 with the bytes from `off` on in *out, valid until the next call. off must continue the previous piece, or be 0.
+ * DFS_EAGAIN: ready() will be called. DFS_ENOMEM. */
 int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out);
 /* Not while busy. */
 void stage_send_release(struct stage_send *s);

@@ -1,4 +1,4 @@
-/* Beats and their answers: see attend.h. */
+/* Sends heartbeats with replica reports to the leader, and applies the sets, orders and leases in its responses. */
 #include "volume/sets/leader_stream.h"
 
 #include <stdio.h>
@@ -14,14 +14,14 @@
 #include "volume/base/node.h"
 #include "volume/engine/store_replica.h"
 
-#define REPORTS_MAX 512u /* in one beat */
+#define REPORTS_MAX       512u /* in one heartbeat */
 #define UNSENT_MAX (8u << 20)
 #define REDIAL_MS 100u
 #define GATHER_MS 2u
 #define LEAVE_MS 1000u
 #define COMPLAIN_EVERY_MS 10000u
 
-/* ---- beats ---- */
+/* ---- heartbeats ---- */
 struct set_heartbeat {
     DfsPb__SetBeat m;
     DfsPb__CopyReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
@@ -58,7 +58,7 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
         c->first_heartbeat = b->m.number;
 }
 
-/* Returns whether reports are left.  A copy whose set is on its way to the disk is told with that set. */
+/* Returns whether reports remain. A replica whose new set is still being written to disk is reported later, with that set. */
 static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat *b)
 {
     struct local_replica *c = NULL;
@@ -176,7 +176,7 @@ static void on_left(void *arg)
         left(a->left_arg);
 }
 
-/* Without a lease a member asks the others before it answers, so the leader need not wait with an OUT. */
+/* Without a lease a member asks its peers before it serves a read, so the leader can mark it OUT without waiting. */
 void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void *arg)
 {
     a->leaving = true;
@@ -187,7 +187,7 @@ void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void 
     send_reports(a, true);
 }
 
-/* ---- news ---- */
+/* ---- messages from the leader ---- */
 static void obey_locked(struct replica_table *t, const DfsPb__CopyOrder *order)
 {
     struct local_replica *c = replica_table_find(t, order->volume_id);
@@ -226,7 +226,7 @@ static bool passes_fence(struct leader_stream *a)
     return false;
 }
 
-/* Its sets, and all that came before it, are in force. */
+/* The sets in this message, and in all earlier ones, are already installed. */
 static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetNews *m)
 {
     pthread_mutex_lock(&a->table->lock);
@@ -313,7 +313,7 @@ static void on_timer(void *arg)
     if (a->call == NULL) {
         a->greeted = a->has_fencing_token = false;
         a->listed_heartbeat = 0;
-        (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* else at the next beat */
+        (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* retried at the next heartbeat */
     }
     send_reports(a, true);
 }

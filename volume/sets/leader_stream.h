@@ -1,4 +1,4 @@
-/* The stream to the leader: reports go out; sets, orders and the lease come in.  Internal to volume/sets; control loop. */
+/* The stream to the leader, which sends reports and receives replica sets, orders and the lease. Internal; control loop. */
 #ifndef DFS_VOLUME_SETS_LEADER_STREAM_H
 #define DFS_VOLUME_SETS_LEADER_STREAM_H
 
@@ -7,26 +7,26 @@
 #include "volume/sets/sets_lifecycle.h"
 
 #define LEADER_STREAM_HEARTBEAT_MS    1000u
-/* From when a beat was sent.  The leader waits 3 s from its answer, so clocks may run at very different speeds. */
+/* Counted from the sending of a heartbeat. The leader waits 3 s from its response, which tolerates a large clock drift. */
 #define LEADER_STREAM_LEASE_MS        2000u
 #define LEADER_STREAM_HEARTBEATS_KEPT 256u
 #define LEADER_STREAM_SILENT_MAX      8u
 
-/* All private; begins zeroed. */
+/* All fields are private. It must be zeroed before use. */
 struct leader_stream {
     struct sets_deps deps;
     struct replica_table *table;
     struct set_updates *set_updates;
-    struct grpc_channel *channel; /* the heartbeat's */
+    struct grpc_channel *channel; /* borrowed from heartbeat.c */
     struct grpc_call *call;
-    uint64_t stream; /* rises with each call */
+    uint64_t stream; /* increases with each call */
     bool has_fencing_token;
     struct fencing_token fencing_token;
-    uint32_t updates_pending; /* news that are not in force yet */
+    uint32_t updates_pending; /* updates that are not installed yet */
     struct loop_timer timer, soon, leave_timer;
     struct log_gate gate;
 
-    uint64_t heartbeat, listed_heartbeat; /* the last one; the one that ended this stream's first list, or 0 */
+    uint64_t heartbeat, listed_heartbeat; /* the last one sent; the one that completed this stream's first list, or 0 */
     bool greeted;
     uint64_t sent_ms[LEADER_STREAM_HEARTBEATS_KEPT];
     char silent[LEADER_STREAM_SILENT_MAX][ADDR_TEXT_MAX]; /* under the table's lock */
@@ -38,13 +38,13 @@ struct leader_stream {
     void *left_arg;
 };
 
-/* Before the loop runs; it hears what the intake has taken. */
+/* Call it before the loop runs. It registers for the updates that set_updates has installed. */
 void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates);
-/* After the loop has ended; the call is left to its channel. */
+/* Call it after the loop has ended. The gRPC call is freed with its channel. */
 void leader_stream_stop(struct leader_stream *a);
-/* The channel to the leader, good until the next call; NULL: there is none that keeps sets. */
+/* Sets the channel to the leader, which must stay valid until the next call. NULL: there is no leader that keeps sets. */
 void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel);
-/* Sends a beat soon if there is something to tell. */
+/* Sends a heartbeat soon if there is anything to report. */
 void leader_stream_wake(struct leader_stream *a);
 /* Any thread. */
 void leader_stream_report_silent(struct leader_stream *a, const char *url);

@@ -1,4 +1,4 @@
-/* Folders, their servers, and sets of them: see places.h. */
+/* Keeps the lists of member locations and their servers, and converts replica sets from and to messages. */
 #include "volume/sets/member_locations.h"
 
 #include <stdio.h>
@@ -8,8 +8,8 @@
 #include "needle/err.h"
 #include "net/ip_quota.h"
 
-/* ---- places ---- */
-/* Of a server that is away a master may know the url alone. */
+/* ---- locations ---- */
+/* For a server that is offline, a master may know only the url. */
 static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
 {
     bool same_details =
@@ -17,13 +17,13 @@ static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
     return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
 }
 
-/* A server that names no folders is one place, known by its url. */
+/* A server that reports no directories is a single location, identified by its url. */
 static bool is_location(struct member_location *p, const DfsPb__Place *m)
 {
     return strcmp(p->uuid, m->uuid) == 0 && (p->uuid[0] != '\0' || strcmp(atomic_load(&p->contact)->peer.at.url, m->url) == 0);
 }
 
-/* A name that nobody knows leaves the host empty: as if that server were down. */
+/* A name that does not resolve leaves the host empty, so the server is treated as down. */
 static struct peer resolve(const DfsPb__Place *m)
 {
     struct peer s = {.foreign = m->foreign != 0};
@@ -127,7 +127,7 @@ void member_locations_resolve(struct member_locations *all)
         const struct addr *a = &atomic_load(&p->contact)->peer.at.addr;
         DfsPb__Place m = location_message(p);
         if (p->dir_index == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
-            (void)move_location(all, p, &m); /* else it keeps the address that it has */
+            (void)move_location(all, p, &m); /* on failure it keeps its address */
         member_location_exempt(p);
     }
 }
@@ -189,7 +189,7 @@ uint32_t members_ours(const struct members *m)
 }
 
 /* ---- for a message ---- */
-/* An array of pointers with room for one more; it doubles when its count is a power of two. */
+/* Makes room for one more pointer in the array, which doubles whenever its count is a power of two. */
 static void *with_room(struct set_list *l, void *array, size_t count)
 {
     void *grown = (count & (count - 1)) == 0 ? realloc(array, (2 * count + 1) * sizeof(void *)) : array;

@@ -1,7 +1,7 @@
-/* The data folders that sets name, the servers that have them, and sets as they stand in messages.  Internal to volume/sets.
+/* The data directories (locations) that replica sets refer to, their servers (contacts), and sets in message form. Internal.
  *
- * Places and contacts are never freed before member_locations_release(), so any thread may keep pointers to them and walk their
- * lists.  Only the intake adds to them. */
+ * Locations and contacts are not freed before member_locations_release(), so any thread may keep pointers to them and walk their
+ * lists. Only set_updates.c adds to them. */
 #ifndef DFS_VOLUME_SETS_MEMBER_LOCATIONS_H
 #define DFS_VOLUME_SETS_MEMBER_LOCATIONS_H
 
@@ -9,11 +9,11 @@
 
 #include "volume/sets/sets.h"
 
-#define MEMBER_LOCATIONS_MAX 65536u /* places and contacts together */
+#define MEMBER_LOCATIONS_MAX 65536u /* locations and contacts together */
 #define LOCATION_UUID_MAX    64u
 #define NOT_OURS UINT32_MAX
 
-/* A sister, and what questions.c knows of it. */
+/* A peer, and what set_queries.c knows about it. */
 struct contact {
     struct peer peer;
     struct contact *next;
@@ -26,9 +26,9 @@ struct contact {
 struct member_location {
     struct member_location *next;
     char uuid[LOCATION_UUID_MAX];
-    uint32_t dir_index; /* of this server, or NOT_OURS */
+    uint32_t dir_index; /* index of a local directory, or NOT_OURS */
     _Atomic(struct contact *) contact;
-    atomic_bool stopped; /* the leader has said so */
+    atomic_bool stopped; /* the leader reports its server as stopped */
 };
 
 /* Begins zeroed. */
@@ -36,35 +36,34 @@ struct member_locations {
     _Atomic(struct member_location *) first;
     _Atomic(struct contact *) contacts;
     uint32_t count;
-    bool moved; /* a place has another contact; the intake clears it */
+    bool moved; /* the contact of a location has changed; set_updates.c clears it */
 };
 
-/* One state of a set. */
+/* One generation of a replica set. */
 struct members {
     uint32_t generation;
     bool legacy, awaits;
-    uint32_t full, count; /* the first ones are full, the others fill */
+    uint32_t full, count; /* the first `full` members are in sync, the others are being backfilled */
     struct member_location *v[];
 };
 
-/* Finds or adds a place.  An address that is known is replaced only by one that is `current`.  May ask a name server.  DFS_EPROTO,
- * DFS_ENOMEM. */
+/* Finds or adds a location. A known address is replaced only if the new one is `current`. May query DNS. DFS_EPROTO, DFS_ENOMEM. */
 int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, bool current, struct member_location **out);
-/* Replica writes come on many connections and have a deadline, which a thread that gives way misses on a busy machine.  So the
- * server of a place that is not ours is spared (net/ip_quota.h). */
+/* Exempts the server of a remote location from the per-IP quota (net/ip_quota.h). Replicated writes use many connections and
+ * have a deadline, which a low-priority thread would miss on a busy machine. */
 void member_location_exempt(const struct member_location *p);
-/* Looks all names up again. */
+/* Resolves all host names again. */
 void member_locations_resolve(struct member_locations *all);
 void member_locations_release(struct member_locations *all);
 
-/* The set of a message whose places are `known`; *out is malloc'd.  DFS_EPROTO, DFS_ENOMEM. */
+/* Decodes a set from a message whose locations are `known`. *out is malloc'd. DFS_EPROTO, DFS_ENOMEM. */
 int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *const *known, size_t count, struct members **out);
-/* But for `awaits`, which may change within a generation. */
+/* Ignores `awaits`, which may change within a generation. */
 bool members_equal(const struct members *a, const struct members *b);
-/* The index of the member that is a folder of this server, or NOT_OURS; also for NULL. */
+/* Returns the index of the member on this server, or NOT_OURS if there is none or m is NULL. */
 uint32_t members_ours(const struct members *m);
 
-/* Places and sets for a message.  Begins zeroed. */
+/* Collects locations and sets for a message. It must be zeroed before use. */
 struct set_list {
     DfsPb__Place **member_locations;
     DfsPb__ReplicaSet **sets;
@@ -73,7 +72,7 @@ struct set_list {
 };
 /* m is copied. */
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m);
-/* Points into l. */
+/* The message points into l. */
 DfsPb__SetNews set_list_news(const struct set_list *l);
 void set_list_release(struct set_list *l);
 

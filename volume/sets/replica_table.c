@@ -1,8 +1,8 @@
-/* The table of copies and its rules: see copies.h.
+/* Maintains the replica table, and derives each replica's role and reported state. Its invariants are:
  *
- *   - A generation never goes back while the copy exists.
- *   - The guard has a generation before a view shows it.
- *   - A member of a strict set that asks for its OUT is shown as outside first, and stays so for that generation. */
+ *  - The generation never decreases while the replica exists.
+ *  - The guard has a generation before any view shows it.
+ *  - A managed member that asks to be marked OUT first becomes SET_OUTSIDE, and stays so for that generation. */
 #include "volume/sets/replica_table.h"
 
 #include <inttypes.h>
@@ -21,7 +21,7 @@
 
 _Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
-/* ---- what follows from an entry ---- */
+/* ---- state derived from an entry ---- */
 static bool is_full(const struct members *m)
 {
     return m != NULL && members_ours(m) < m->full;
@@ -63,7 +63,7 @@ bool local_replica_needs_creating(const struct local_replica *c, const struct me
     return is_backfilling(m) && (!is_at_home(c, m) || c->broken || c->set_task != SET_TASK_NONE);
 }
 
-/* The last full member serves what it can. */
+/* The last in-sync member keeps serving whatever it can. */
 static bool is_of_no_use(const struct local_replica *c)
 {
     bool last = c->set == NULL || (is_full(c->set) && c->set->full == 1);
@@ -119,13 +119,13 @@ static int set_guard(struct replica_table *t, const struct local_replica *c, enu
     struct replica_guard g = {.generation = 0};
     if (c->set == NULL)
         return 0;
-    bool awaits = c->set->awaits || c->set->count > c->set->full; /* one that is back needs the tombstones until its IN */
+    bool awaits = c->set->awaits || c->set->count > c->set->full; /* a returning member needs the tombstones until it is IN */
     if (role != SET_LEGACY)
         g = (struct replica_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
     return store_replica_guard(t->store, c->id, g);
 }
 
-/* Returns whether the view is another.  One that stays is not written: readers keep its cache line. */
+/* Publishes the view, and returns whether it changed. An unchanged view is not written, so readers keep its cache line. */
 static bool show(const struct replica_table *t, struct local_replica *c, enum set_role role, bool again)
 {
     const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
@@ -156,13 +156,13 @@ static void settle(struct replica_table *t, struct local_replica *c, bool again)
     if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
         c->stepped_down = true;
     if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
-        c->checked = true; /* members that come later are filled from this one */
+        c->checked = true; /* later members are backfilled from this one */
     enum set_role role = role_of(t, c);
     DfsPb__CopyState state = state_of(c);
     CHECK(role != SET_FULL || (!c->partial && is_at_home(c, c->set)));
     if (set_guard(t, c, role) != 0)
-        role = SET_UNKNOWN; /* until the next survey */
-    if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason it passes for unmounted, and is waited for */
+        role = SET_UNKNOWN;                                        /* until the next scan */
+    if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason, the leader waits for it as unmounted */
         snprintf(c->why, sizeof c->why, "its files %s", c->present ? "are in a different directory" : "were missing at startup");
     bool changed = show(t, c, role, again) || state != c->state;
     c->unreported |= again || state != c->state;
@@ -182,7 +182,7 @@ void replica_table_refresh_all(struct replica_table *t)
         local_replica_refresh(t, c);
 }
 
-/* ---- what changes an entry ---- */
+/* ---- changes to an entry ---- */
 static void needs_vouching(struct local_replica *c)
 {
     c->confirmed_by_leader = false;
@@ -210,9 +210,9 @@ void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_
 
 static void begin_generation(struct local_replica *c, const struct members *m)
 {
-    if (c->stepped_down) /* the OUT that it has asked for may still be on its way */
+    if (c->stepped_down) /* the OUT that it asked for may still be in flight */
         needs_vouching(c);
-    /* A set from the disk, which no leader has vouched for, may be a backup's: then the wrong sisters were compared with. */
+    /* A set from disk that no leader has confirmed may come from a backup, so the check may have used the wrong peers. */
     if (!is_full(m) || m->legacy || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
         c->checked = false;
     c->set_task =
@@ -271,7 +271,7 @@ void local_replica_deleted(struct replica_table *t, struct local_replica *c)
 {
     went(c);
     c->deleted = true;
-    c->scrub.corrupt = 0; /* not those of the next copy here */
+    c->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
     c->partial = is_backfilling(c->set);
     if (c->set != NULL)
         t->dirty |= 1ull << local_replica_dir(c, c->set);
@@ -295,9 +295,9 @@ static void came(struct replica_table *t, struct local_replica *c, uint32_t dir_
     c->dir_index = dir_index;
     c->since_ms = clock_mono_ms();
     c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
-    if (c->deleted) /* this is another copy */
+    if (c->deleted)                            /* this is a different replica */
         drop_set(t, c);
-    if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor is the end of that set its own */
+    if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor does the end of the old set apply to it */
         free(c->coming);
         c->coming = NULL;
     }
@@ -337,14 +337,14 @@ static void look(struct replica_table *t, struct local_replica *c)
     if (!store_volume_info(t->store, c->id, &v)) {
         if (c->present)
             went(c);
-    } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* else it is not known yet what becomes of it */
+    } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* while it closes, its next state is not known */
         if (!c->present || c->dir_index != v.location_index)
             came(t, c, v.location_index);
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         c->replicated = replica_placement_copies(v.placement) > 1;
-        /* One that an operator has sealed by chmod must not be replaced by one that takes writes. */
+        /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
         note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
         c->broken = (no_write & OF_NO_USE) != 0;
@@ -465,7 +465,7 @@ static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set
     return serial % 2 == 0 && c->shown.decided && c->id == volume_id && c->shown.serial == serial;
 }
 
-/* For an entry that is being changed, and for a volume that has come since the last survey. */
+/* The slow path, for an entry that is being changed or a volume that has appeared since the last scan. */
 static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     struct volume_info v;
@@ -480,16 +480,16 @@ static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct s
 
 void replica_table_view(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
-    uint64_t until_ms = t->lease_until_ms; /* first: a newer lease must not count for an older role */
+    uint64_t until_ms = t->lease_until_ms; /* read first: a newer lease must not apply to an older role */
     if (!view_at_once(t, volume_id, out))
         view_with_lock(t, volume_id, out);
-    /* Not the time that the loop keeps for its step: the process may have been stopped since. */
+    /* The loop's cached time is not used, because the process may have been suspended since. */
     out->leased = out->leased && out->generation != 0 && clock_mono_ms() < until_ms;
     if (!out->leased)
         out->stopped = 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 void replica_table_init(struct replica_table *t, struct store *store, void (*changed)(struct replica_table *t))
 {
     t->store = store;

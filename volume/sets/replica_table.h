@@ -1,9 +1,9 @@
-/* One entry for each volume that is here or has a set: what is known of it, and the role and the report that follow from that.
- * Internal to volume/sets.
+/* The replica table has one entry for each volume that is on this server or has a replica set. The volume's role and its report
+ * to the leader are derived from the entry. Internal to volume/sets.
  *
- * Whoever changes an entry holds the lock, which comes before those of the store and is never held over a file call, and then calls
- * local_replica_refresh().  Readers of replica_table_view() take no lock: an entry is never freed, only used again for another
- * volume, and `serial` tells them when to read it anew. */
+ * To change an entry, hold the lock and then call local_replica_refresh(). The lock is taken before those of the store, and is
+ * never held across a file call. replica_table_view() takes no lock: entries are never freed, only reused for other volumes, and
+ * `serial` tells a reader when to retry. */
 #ifndef DFS_VOLUME_SETS_REPLICA_TABLE_H
 #define DFS_VOLUME_SETS_REPLICA_TABLE_H
 
@@ -18,7 +18,7 @@
 
 enum set_task { SET_TASK_NONE, SET_TASK_CREATE, SET_TASK_QUARANTINE, SET_TASK_DROP };
 
-/* What it takes to make an empty copy. */
+/* The parameters for creating an empty replica. */
 struct replica_spec {
     struct replica_placement placement;
     struct ttl ttl;
@@ -27,7 +27,7 @@ struct replica_spec {
 };
 
 struct local_replica {
-    struct local_replica *chain, *next; /* of those with the same hash; of all */
+    struct local_replica *chain, *next; /* the hash chain; the list of all entries */
     _Atomic uint32_t id;       /* 0 = free */
     struct {
         _Atomic uint32_t serial; /* odd while it changes */
@@ -36,23 +36,23 @@ struct local_replica {
         _Atomic(struct member_location *) others[SET_MEMBERS_MAX];
     } shown;
 
-    /* From here on all is zeroed when the entry is freed. */
-    struct members *set;    /* in force; NULL = none */
-    struct members *coming; /* on its way to the disk */
+    /* All fields from here on are zeroed when the entry is freed. */
+    struct members *set;    /* the installed set; NULL = none */
+    struct members *coming; /* a newer set that is being written to disk */
     struct replica_spec *kind;
-    bool partial; /* it began to fill, and has not been a full member since */
-    bool unsaved; /* its set could not be written: it takes no writes */
+    bool partial; /* a backfill has begun, and the replica has not been in sync since */
+    bool unsaved; /* its set could not be written, so it rejects writes */
     enum set_task set_task;
-    uint64_t full_until_ms; /* the end of the last generation in which it was a full member */
+    uint64_t full_until_ms; /* when the last generation in which it was in sync ended */
 
-    /* the volume, as the store has it */
+    /* the state of the volume in the store */
     bool present, open, broken, replicated, deleted, arriving, brought;
     bool disk_failed;
-    bool stalled;   /* a disk that hangs or hung is its only fault; lasts until it may serve again */
-    bool reported_broken; /* it was reported broken: that lasts as long as these files */
+    bool stalled;         /* its only fault is a disk that hangs or has hung; lasts until it may serve again */
+    bool reported_broken; /* lasts as long as these files exist */
     uint32_t dir_index;
     uint64_t opening, agreed_ns;
-    uint64_t since_ms; /* when it came, went, was opened or got its set */
+    uint64_t since_ms; /* when it last appeared, disappeared, was opened or got its set */
 
     /* in this generation */
     bool stepped_down, checked;
@@ -61,12 +61,12 @@ struct local_replica {
     uint64_t done_bytes, total_bytes;
     struct scrub_report scrub;
 
-    /* towards the leader */
+    /* reporting to the leader */
     DfsPb__CopyState state;
     bool unreported, report_set;
-    uint64_t needs_out_until_ms;    /* 0: no change needs the OUT of a stopped member */
-    uint64_t first_heartbeat, last_heartbeat; /* that reported it; first_heartbeat is 0 until one has since it appeared */
-    bool confirmed_by_leader;                 /* first_heartbeat was answered */
+    uint64_t needs_out_until_ms;              /* 0: no change is waiting for a stopped member to be marked OUT */
+    uint64_t first_heartbeat, last_heartbeat; /* heartbeats that reported it; the first is 0 until it has been reported */
+    bool confirmed_by_leader;                 /* the leader has responded to first_heartbeat */
 };
 
 enum masters { MASTERS_UNHEARD, MASTERS_KEEP_SETS, MASTERS_KEEP_NONE };
@@ -74,21 +74,21 @@ enum masters { MASTERS_UNHEARD, MASTERS_KEEP_SETS, MASTERS_KEEP_NONE };
 struct replica_table {
     _Atomic(struct local_replica *) chains[REPLICA_TABLE_CHAINS];
     _Atomic uint64_t lease_until_ms;
-    atomic_bool in_force; /* the masters' log keeps sets */
+    atomic_bool in_force; /* the Raft log keeps replica sets */
     _Atomic enum masters masters;
     struct store *store;
-    void (*changed)(struct replica_table *t); /* a view or a report has; must not block or lock */
+    void (*changed)(struct replica_table *t); /* a view or report has changed; must not block or lock */
 
     pthread_mutex_t lock;
     struct local_replica *first;
     uint32_t count;
     struct member_locations member_locations;
-    bool started;        /* the volumes that were found at the start have their entries */
+    bool started;        /* the volumes found at startup have their entries */
     bool duplicate;      /* sets_mark_duplicate() */
-    bool had_log;        /* the folders have served masters with a log */
-    uint64_t responded;   /* the last beat that was */
-    uint64_t incomplete; /* a bit for each folder whose file was lost */
-    uint64_t dirty;      /* the same: whose file is to be written */
+    bool had_log;        /* the directories have been used under masters with a Raft log */
+    uint64_t responded;  /* the last heartbeat that the leader responded to */
+    uint64_t incomplete; /* one bit for each directory whose set file was lost */
+    uint64_t dirty;      /* one bit for each directory whose set file must be written */
 };
 
 /* t is zeroed. */
@@ -97,34 +97,34 @@ void replica_table_release(struct replica_table *t);
 
 /* ---- without the lock ---- */
 void replica_table_view(struct replica_table *t, uint32_t volume_id, struct set_view *out);
-/* Looks at all volumes of the store. */
+/* Updates the table from all volumes of the store. */
 void replica_table_scan(struct replica_table *t);
 
-/* ---- with it ---- */
-/* The entry in use after c, or the first for NULL. */
+/* ---- with the lock ---- */
+/* Returns the next entry in use after c, or the first one if c is NULL. */
 struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *c);
-/* NULL: there is none. */
+/* Returns NULL if there is no entry. */
 struct local_replica *replica_table_find(struct replica_table *t, uint32_t volume_id);
-/* Makes the entry if need be, and looks at its volume.  NULL: out of memory. */
+/* Finds or creates the entry, and updates it from the store. Returns NULL if memory is exhausted. */
 struct local_replica *replica_table_get(struct replica_table *t, uint32_t volume_id);
 void replica_table_refresh_all(struct replica_table *t);
-/* The leader has answered this beat, and what it sent before is in force. */
+/* Records that the leader has responded to this heartbeat, and that all sets it sent before are installed. */
 void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms);
 
-/* Brings guard, view and report in line with the entry. */
+/* Updates the volume's guard, the view and the report from the entry. */
 void local_replica_refresh(struct replica_table *t, struct local_replica *c);
-/* Puts `coming` in force. */
+/* Makes `coming` the current set. */
 void local_replica_install(struct replica_table *t, struct local_replica *c);
-/* What has become of it in this generation. */
+/* Records the state of the replica in this generation. */
 void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__CopyState state, const char *why);
-/* Its files have been removed or set aside on purpose. */
+/* Records that its files were deliberately removed or quarantined. */
 void local_replica_deleted(struct replica_table *t, struct local_replica *c);
 void local_replica_forget(struct replica_table *t, struct local_replica *c);
 
-/* 0 without a set. */
+/* Returns 0 if it has no set. */
 uint32_t local_replica_generation(const struct local_replica *c);
-/* With that set, which may be NULL: the folder that keeps the set and is reported; whether the copy is `partial`; whether it is
- * to fill and has no volume to do so. */
+/* Given the set m, which may be NULL, these return the directory that stores the set and is reported, whether the replica is
+ * `partial`, and whether a volume must be created for its backfill. */
 uint32_t local_replica_dir(const struct local_replica *c, const struct members *m);
 bool local_replica_is_partial(const struct local_replica *c, const struct members *m);
 bool local_replica_needs_creating(const struct local_replica *c, const struct members *m);

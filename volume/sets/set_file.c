@@ -1,4 +1,4 @@
-/* Two files with the same bytes: see set_file.h. */
+/* Reads and writes the two checksummed files that hold a directory's replica sets. */
 #include "volume/sets/set_file.h"
 
 #include <fcntl.h>
@@ -77,7 +77,7 @@ int set_file_read(struct set_file *f, char **body, size_t *bytes)
     return 0;
 }
 
-/* The blocks for a later, longer body are taken while the disk has them. */
+/* Allocates blocks for a longer future body while the disk still has space. */
 static void keep_room(int fd, uint64_t size, uint64_t needed)
 {
     if (size < needed + needed / 2 + ROOM_BYTES / 2)

@@ -1,4 +1,4 @@
-/* Waits and polls: see questions.h. */
+/* Keeps the requests that wait for a replica set, polls peers and masters for them, and probes unresponsive peers. */
 #include "volume/sets/set_queries.h"
 
 #include <stdlib.h>
@@ -9,18 +9,18 @@
 #include "net/sys/clock.h"
 
 #define RESPONSE_MS      1000u
-#define ASK_FIRST_MS 10u /* as a rule the leader's news are on their way */
+#define ASK_FIRST_MS     10u /* the leader's update is usually already in flight */
 #define ASK_EVERY_MS 100u
 #define REFRESH_EVERY_MS 1000u
-#define PROBE_FOR_MS 10000u /* after a silent sister was last wanted */
+#define PROBE_FOR_MS     10000u /* counted from when an unresponsive peer was last needed */
 
-/* One question about one volume, to all other members.  Who comes while it is out waits for the next: an answer says nothing of
- * the time after it. */
+/* One query about one volume, to all other members. A waiter that arrives while it is in flight waits for the next one, because
+ * a response proves nothing about later times. */
 struct poll {
     struct poll *next;
     struct set_queries *q;
     uint32_t volume_id, generation;
-    uint32_t open; /* calls */
+    uint32_t open; /* calls in flight */
     bool newer, mark_unverified;
     struct set_wait *served, *later;
 };
@@ -70,7 +70,7 @@ static bool has_newer(struct replica_table *t, const DfsPb__SetNews *m)
     return newer;
 }
 
-/* What fails here is asked for again by those who wait. */
+/* Failures are ignored, because the waiters ask again. */
 static void pass_on(struct set_queries *q, const DfsPb__SetNews *m, enum update_source source)
 {
     uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
@@ -82,7 +82,7 @@ static void pass_on(struct set_queries *q, const DfsPb__SetNews *m, enum update_
     free(packed);
 }
 
-/* ---- sisters ---- */
+/* ---- peers ---- */
 static void poll_step(struct poll *p);
 
 /* Another server may have taken over the address. */
@@ -94,7 +94,7 @@ static bool is_from(const DfsPb__SetNews *m, const struct member_location *membe
     return false;
 }
 
-/* A sister without the set may have forgotten a newer one. */
+/* A peer that does not have the set may have forgotten a newer one. */
 static void on_peer_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct set_query *x = arg;
@@ -214,7 +214,7 @@ static void on_probed(void *arg, enum grpc_status status, struct bytes message, 
         c->silent = false;
 }
 
-/* Nobody waits for a silent sister: it is asked on the side until it answers.  Returns whether there is one. */
+/* No request waits for an unresponsive peer, which is probed in the background instead. Returns whether there is such a peer. */
 static bool probe_silent(struct set_queries *q)
 {
     bool any = false;
@@ -265,7 +265,7 @@ void set_queries_await(struct set_queries *q, struct set_wait *w)
     q->awaiting = w;
 }
 
-/* Only masters of our cluster are asked.  What one has applied stays true when it is deposed, so no term is needed. */
+/* Only masters of this cluster are asked. What a master has applied stays true after it is deposed, so no term is checked. */
 static void on_master_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     (void)message;
@@ -301,7 +301,7 @@ static void on_tick(void *arg)
         tick_in(q, ASK_EVERY_MS);
 }
 
-/* The leader sends nothing about a copy that was given away, but writes are relayed by its set until that is forgotten. */
+/* The leader sends no updates for a replica that was moved away, but writes are forwarded by its set until that is forgotten. */
 static void on_refresh(void *arg)
 {
     struct set_queries *q = arg;
@@ -320,7 +320,7 @@ static void on_refresh(void *arg)
     set_queries_start(q);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control,
                       volume_lookup_channel_fn *master, void *arg)
 {

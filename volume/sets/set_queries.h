@@ -1,4 +1,4 @@
-/* Asking masters and sisters for a set (GetSets), and those who wait for the answers.  Internal to volume/sets; control loop. */
+/* Queries masters and peers for replica sets (GetSets), on behalf of requests that wait. Internal to volume/sets; control loop. */
 #ifndef DFS_VOLUME_SETS_SET_QUERIES_H
 #define DFS_VOLUME_SETS_SET_QUERIES_H
 
@@ -19,7 +19,7 @@ struct set_queries {
     bool stopped;
 };
 
-/* Before the loop runs; `master` gives the masters to ask. */
+/* Call it before the loop runs. `master` supplies the channels to the masters. */
 void set_queries_init(struct set_queries *q, struct set_updates *set_updates, struct loop *control,
                       volume_lookup_channel_fn *master, void *arg);
 void set_queries_start(struct set_queries *q);
@@ -29,7 +29,7 @@ void set_queries_stop(struct set_queries *q);
 /* As sets_await() and sets_confirm(). */
 void set_queries_await(struct set_queries *q, struct set_wait *w);
 void set_queries_confirm(struct set_queries *q, struct set_wait *w);
-/* A view has changed. */
+/* Call it when a view has changed. */
 void set_queries_wake(struct set_queries *q);
 
 #endif

@@ -1,4 +1,4 @@
-/* Making and removing copies: see chores.h. */
+/* Creates, quarantines and drops replicas on a background thread. */
 #include "volume/sets/set_tasks.h"
 
 #include <inttypes.h>
@@ -13,11 +13,11 @@
 
 #define PURGE_EVERY_S        600u
 #define PURGES_PER_RETENTION 10u
-/* Ids that were handed out just before a copy left its set still name this server, which relays their writes meanwhile. */
+/* File ids assigned just before a replica left its set still point to this server, which forwards their writes for this long. */
 #define LINGER_MS 5000u
 #define LOOK_AGAIN_MS 250u
 
-/* ---- on the chores' thread ---- */
+/* ---- on the task thread ---- */
 static bool has_a_use(struct set_tasks *h)
 {
     pthread_mutex_lock(&h->table->lock);
@@ -59,7 +59,7 @@ static void finish(struct set_tasks *h, int rc, const char *why)
     pthread_mutex_unlock(&t->lock);
 }
 
-/* What was set aside may be the best that is left, until the copy in its place is whole. */
+/* The quarantined files may be the best remaining data until the replica that replaces them is complete. */
 static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
 {
     pthread_mutex_lock(&t->lock);
@@ -77,7 +77,7 @@ static void purge(struct set_tasks *h)
     if (store_list_quarantined(store, &v, &count) != 0)
         return;
     for (uint32_t i = 0; i < count; i++) {
-        if (!h->purged) /* a crash may have come between two files */
+        if (!h->purged) /* a crash may have left only some files renamed */
             (void)store_quarantine_leftovers(store, v[i].volume_id);
         if (clock_wall_s() > v[i].since_s + h->quarantine_s && !is_still_needed(h->table, v[i].volume_id))
             (void)store_remove_quarantined(store, &v[i]);
@@ -123,7 +123,7 @@ static void done_task(struct work *w)
     set_tasks_wake(h);
 }
 
-/* The leader gives an order once, so a removal is kept until the disk can carry it out. */
+/* The leader sends an order only once, so a removal stays pending until the disk can execute it. */
 static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
 {
     struct volume_info v;
@@ -137,7 +137,7 @@ static bool has_to_wait(const struct local_replica *c)
     return loading || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
 }
 
-/* Writes wait for a volume that is to be made, so that comes first. */
+/* Creating a volume comes first, because writes wait for it. */
 static struct local_replica *most_urgent_locked(struct set_tasks *h)
 {
     struct local_replica *best = NULL;

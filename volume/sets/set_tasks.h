@@ -1,6 +1,6 @@
-/* What sets ask of the store: an empty volume for a member that is to fill, copies that are set aside or dropped, and the removal
- * of those that have been aside for long enough.  One at a time, on a thread of its own, so that the lease does not wait for
- * them.  Internal to volume/sets; control loop. */
+/* The store operations that replica sets require: creating an empty volume for a backfill, quarantining or dropping a replica,
+ * and removing replicas whose quarantine has expired. They run one at a time on their own thread, so that they cannot delay the
+ * lease. Internal to volume/sets; control loop. */
 #ifndef DFS_VOLUME_SETS_SET_TASKS_H
 #define DFS_VOLUME_SETS_SET_TASKS_H
 
@@ -15,7 +15,7 @@ struct set_tasks {
     struct loop_timer timer, again;
     bool busy, purge_due, purged;
 
-    /* the one under way; SET_TASK_NONE is the sweep */
+    /* the running task; SET_TASK_NONE stands for the purge of expired quarantines */
     enum set_task set_task;
     uint32_t volume_id, generation, dir_index;
     struct replica_spec *kind;
@@ -24,9 +24,9 @@ struct set_tasks {
 /* DFS_ENOMEM, DFS_ENOTHREAD. */
 int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s);
 void set_tasks_start(struct set_tasks *h);
-/* Begins the next chore that an entry of the table has. */
+/* Starts the next task that an entry of the table needs. */
 void set_tasks_wake(struct set_tasks *h);
-/* Finishes the one under way, and begins no other.  After the loop has ended. */
+/* Finishes the running task, and starts no other. Call it after the loop has ended. */
 void set_tasks_stop(struct set_tasks *h);
 
 #endif

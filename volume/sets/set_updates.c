@@ -1,4 +1,4 @@
-/* From a message to the disk to the table: see intake.h. */
+/* Decodes updates of replica sets, writes them to the set files, and installs them in the table. */
 #include "volume/sets/set_updates.h"
 
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 
 #define WAITING_BYTES_MAX (64u << 20)
 #define MAINTAIN_EVERY_MS 5000u
-/* A set outlives its volume for as long as others may have a look-up that names this server. */
+/* A set is kept after its volume is gone for as long as a cached lookup may still name this server. */
 #define FORGET_AFTER_MS VOLUME_LOOKUP_TTL_MS
 
 /* ---- from a message ---- */
@@ -36,7 +36,7 @@ static const struct members *newest(const struct local_replica *c)
     return c->coming != NULL ? c->coming : c->set;
 }
 
-/* Within a generation only the leader may know better: `awaits` changes, and a recovered log may count the same number anew. */
+/* Within a generation only the leader can update a set: `awaits` changes, and a recovered Raft log may reuse a number. */
 static bool is_newer(const struct members *m, const struct members *had, enum update_source source)
 {
     if (had == NULL || m->generation != had->generation)
@@ -44,12 +44,12 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
     return source == UPDATE_FROM_LEADER && (!members_equal(m, had) || m->awaits != had->awaits);
 }
 
-/* Takes m. */
+/* Takes ownership of m. */
 static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, enum update_source source)
 {
     struct local_replica *c = replica_table_get(t, told->volume_id);
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
-    /* The end of a set is not that of a copy that was put here since: with it, the leader would have that set aside. */
+    /* The end of a set does not apply to a replica that was put here later, or the leader would have that replica quarantined. */
     if (c == NULL || !is_newer(m, newest(c), source) ||
         (may_lack_kind && told->kind == NULL && local_replica_needs_creating(c, m)) ||
         (may_lack_kind && m->count == 0 && c->present && c->set == NULL)) {
@@ -190,7 +190,7 @@ static void save(struct set_updates *in, uint64_t dirs)
 }
 
 /* ---- into the table ---- */
-/* Also what could not be written: one bad disk must not cost the other folders their lease. */
+/* Also installs sets that could not be written, so that one bad disk does not cost the other directories their lease. */
 static void install(struct set_updates *in)
 {
     struct replica_table *t = in->table;
@@ -224,7 +224,7 @@ static void forget_what_is_over(struct replica_table *t)
     pthread_mutex_unlock(&t->lock);
 }
 
-/* ---- turns ---- */
+/* ---- batches ---- */
 static void run_batch(struct work *w)
 {
     struct set_updates *in = CONTAINER_OF(w, struct set_updates, work);
@@ -299,7 +299,7 @@ static void on_maintenance(void *arg)
     loop_timer_set(&in->timer, MAINTAIN_EVERY_MS);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__KeptSets *kept)
 {
     struct replica_table *t = in->table;

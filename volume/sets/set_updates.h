@@ -1,5 +1,5 @@
-/* Takes news of sets over: onto the disk, then into the table.  All that waits is taken together, so that many sets cost one flush.
- * It works on a thread of its own.  Internal to volume/sets; control loop. */
+/* Applies updates of replica sets, first to the disk and then to the table. Pending updates are batched, so that many sets cost
+ * one flush. The work runs on its own thread. Internal to volume/sets; control loop. */
 #ifndef DFS_VOLUME_SETS_SET_UPDATES_H
 #define DFS_VOLUME_SETS_SET_UPDATES_H
 
@@ -12,15 +12,15 @@ struct set_update {
     struct set_update *next;
     DfsPb__SetNews *m;
     enum update_source source;
-    uint64_t stream; /* the leader's */
-    int rc;          /* 0: all of it is in force */
+    uint64_t stream; /* identifies the leader's stream */
+    int rc;          /* 0: all of it is installed */
 };
 
 struct set_updates {
     struct replica_table *table;
-    void (*taken)(void *arg, const struct set_update *n); /* the leader's news, in their order */
+    void (*taken)(void *arg, const struct set_update *n); /* called for the leader's updates, in order */
     void *arg;
-    char *uuids[STORE_LOCATIONS_MAX]; /* of the folders */
+    char *uuids[STORE_LOCATIONS_MAX]; /* one for each directory */
 
     /* private */
     struct work_pool *pool;
@@ -29,22 +29,23 @@ struct set_updates {
     struct set_update *waiting, *last, *taking;
     size_t waiting_bytes;
     bool busy, maintains, maintenance_due;
-    uint64_t failed; /* a bit for each folder whose file could not be written */
+    uint64_t failed; /* a bit for each directory whose file could not be written */
     struct set_file files[STORE_LOCATIONS_MAX];
     atomic_bool writing[STORE_LOCATIONS_MAX];
 };
 
-/* Reads the folders' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Reads the directories' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD.
+ */
 int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Place self);
 void set_updates_start(struct set_updates *in);
-/* Finishes what it has begun, and begins nothing more.  After the loop has ended. */
+/* Finishes the current batch, and starts no other. Call it after the loop has ended. */
 void set_updates_stop(struct set_updates *in);
 /* After the loop's last messages have been run. */
 void set_updates_release(struct set_updates *in);
 
-/* Takes m, which comes from grpc_unpack(), also when it fails.  DFS_EBUSY: too much waits; DFS_ENOMEM. */
+/* Takes ownership of m, which comes from grpc_unpack(), even on failure. DFS_EBUSY: too many updates are pending. DFS_ENOMEM. */
 int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_source source, uint64_t stream);
-/* Writes the files that the table wants written. */
+/* Writes the set files that the table has marked as dirty. */
 void set_updates_wake(struct set_updates *in);
 
 #endif

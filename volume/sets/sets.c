@@ -1,4 +1,4 @@
-/* The parts of volume/sets put together, behind sets.h, sets_read.h and sets_lifecycle.h. */
+/* Connects the parts of volume/sets, and implements sets.h, sets_read.h and sets_lifecycle.h. */
 #include "volume/sets/sets.h"
 
 #include <stdlib.h>
@@ -65,7 +65,7 @@ static void on_store_change(void *arg)
     if (s->stopped)
         return;
     replica_table_scan(&s->table);
-    on_table_change(&s->table); /* a chore or a fill may wait for a volume to be open */
+    on_table_change(&s->table); /* a task or a backfill may be waiting for a volume to open */
 }
 
 void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg)
@@ -155,7 +155,7 @@ static void on_confirm(struct loop_msg *msg)
     set_queries_confirm(&w->sets->set_queries, w);
 }
 
-/* After the stop the control loop's mailbox is emptied later than those of the waiters. */
+/* After a stop this runs directly, because the control loop's mailbox is drained later than those of the waiters. */
 static void post_wait(struct sets *s, struct set_wait *w, void (*run)(struct loop_msg *msg))
 {
     w->sets = s;
@@ -290,7 +290,7 @@ static void on_deleted(void *arg, uint32_t volume_id)
     unlock(s);
 }
 
-/* ---- what sisters ask ---- */
+/* ---- queries from peers ---- */
 static int get_sets(struct rpc *call)
 {
     const DfsPb__GetSetsRequest *q = call->request;
@@ -317,7 +317,7 @@ const struct rpc_method sets_calls[] = {
     {0},
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
 {
     enum masters masters = keeps_sets ? MASTERS_KEEP_SETS : MASTERS_KEEP_NONE;

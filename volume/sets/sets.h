@@ -1,10 +1,10 @@
-/* The replica sets of this server's volumes, as it has them on its disks, and what it may do as a member.
+/* The replica sets of this server's volumes, as stored on its disks, and this server's role in each.
  *
- * A set is taken over whole, from a master or from the answer of a sister, never from a request: first onto the disk, then into the
- * volume's guard (store_replica.h), then it is shown here.  A call that names a newer generation waits for that.  So the generation
- * below which a server refuses is always one whose members it knows.
+ * A set is adopted as a whole, from a master or from a peer's response, never from a request. It goes first to the disk, then
+ * into the volume's guard (store_replica.h), and only then becomes visible here. A call that names a newer generation waits for
+ * that. So when a server rejects older generations, it always knows the members of the current one.
  *
- * Any thread, unless said otherwise. */
+ * Any thread may call these functions, unless stated otherwise. */
 #ifndef DFS_VOLUME_SETS_SETS_H
 #define DFS_VOLUME_SETS_SETS_H
 
@@ -19,16 +19,16 @@
 
 struct sets;
 
-/* The server of a member.  It never changes, and lives as long as `struct sets`; another address is another sister. */
+/* The server of a member. It is immutable and lives as long as `struct sets`. A new address makes a new peer. */
 struct peer {
-    struct volume_location at; /* addr has the gRPC port, too */
-    bool foreign;              /* it names no generations */
+    struct volume_location at; /* addr includes the gRPC port */
+    bool foreign;              /* a legacy replica, which knows no generations */
 };
 
 enum set_role {
-    SET_LEGACY,  /* no set, or a loose one: the master's look-ups say where the copies are */
-    SET_UNKNOWN, /* it may be in a set that the leader has not told of yet */
-    SET_OUTSIDE, /* no member, or it has resigned */
+    SET_LEGACY,  /* no set, or an unmanaged one: the master's lookups say where the replicas are */
+    SET_UNKNOWN, /* it may be in a set that the leader has not sent yet */
+    SET_OUTSIDE, /* not a member, or it has stepped down */
     SET_BACKFILLING,
     SET_FULL,
 };
@@ -36,28 +36,29 @@ enum set_role {
 struct set_view {
     enum set_role role;
     uint32_t generation;
-    bool leased;     /* the leader's last answer still vouches for the role */
-    bool checked;    /* compared with the other full members since it was opened, or there are none */
-    uint32_t rank;   /* of a full member: how many are named before it */
-    uint32_t full;   /* so many of the sisters, the first ones, are full members; the others fill */
+    bool leased;   /* the lease from the leader's last response still covers the role */
+    bool checked;  /* verified: compared with its in-sync peers since it was opened, or it has none */
+    uint32_t rank; /* of an in-sync member: how many members are listed before it */
+    uint32_t full; /* the first `full` peers are in sync, and the others are being backfilled */
     uint32_t count;
-    uint32_t stopped; /* a bit for each of them whose server the leader reports as stopped; 0 without a lease */
+    uint32_t stopped;                          /* one bit for each peer that the leader reports as stopped; 0 without a lease */
     const struct peer *peers[SET_MEMBERS_MAX]; /* the other members */
 };
-/* No lock, system call or allocation, unless the volume is not here, has just come, or its view changes at this moment. */
+/* Needs no lock, system call or allocation, unless the volume is absent, has just appeared, or its view is changing. */
 void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out);
-/* The volumes that have a set; *out is malloc'd.  DFS_ENOMEM. */
+/* Lists the volumes that have a set. *out is malloc'd. DFS_ENOMEM. */
 int sets_list(struct sets *s, uint32_t **out, uint32_t *count);
-/* fn is called, on any thread, when a view may have changed; it must not block.  One listener, before the loops run. */
+/* Registers the only listener, before the loops run. fn is called on any thread when a view may have changed, and must not
+ * block. */
 void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg);
 
-/* Waits until the role is known and the generation is at least this one; asks masters and sisters meanwhile.  Embedded in its
- * owner, which stays until done. */
+/* Waits until the role is known and the generation is at least the given one, and queries masters and peers meanwhile. It is
+ * embedded in its owner, which must stay valid until done() is called. */
 struct set_wait {
     struct loop *loop;
     uint32_t volume_id, generation;
     uint32_t deadline_ms;                     /* from now */
-    void (*done)(struct set_wait *w, int rc); /* on `loop`, once, never inside: 0 or DFS_ETIMEOUT */
+    void (*done)(struct set_wait *w, int rc); /* once, asynchronously, on `loop`: 0 or DFS_ETIMEOUT */
 
     /* private */
     struct loop_msg msg;
@@ -69,18 +70,18 @@ struct set_wait {
 };
 void sets_await(struct sets *s, struct set_wait *w);
 
-/* ---- what the leader is told ---- */
-/* What has become of the copy; void when the set has another generation by now.  RESIGNED and BROKEN make the role SET_OUTSIDE
- * before the leader hears of them.  why may be NULL. */
+/* ---- reports to the leader ---- */
+/* Reports the state of the replica, unless the set has a different generation by now. RESIGNED and BROKEN change the role to
+ * SET_OUTSIDE before the leader learns of them. why may be NULL. */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
-/* Before and after an operator's VolumeCopy mounts it: a copy that is reported without this word is set aside as surplus.  What the
- * store deletes is reported without a call. */
+/* Call these before and after an operator's VolumeCopy mounts a replica, which would otherwise be quarantined as
+ * over-replicated. Deletions by the store are reported automatically. */
 void sets_report_arriving(struct sets *s, uint32_t volume_id);
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
-/* The copy, as of that opening (replica_facts), has all that the other full members of that generation have. */
+/* Reports that the replica, in that opening (replica_facts), has everything that its in-sync peers of that generation have. */
 void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
-/* Of any volume, in a set or not. */
+/* The scrub results of any volume, whether or not it has a set. */
 #define SCRUB_KEYS_REPORTED 8u
 struct scrub_report {
     uint32_t corrupt, repaired;
@@ -88,11 +89,11 @@ struct scrub_report {
     uint64_t corrupt_keys[SCRUB_KEYS_REPORTED];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
-/* A delete cannot reach a member of that generation.  For a few seconds the leader then takes stopped members OUT. */
+/* Reports that a delete cannot reach a member of that generation. For a few seconds the leader then marks stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* The same after an admin request has changed this replica alone: a stopped member has missed that change. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
-/* The server at "host:port" answered neither a write nor a Ping. */
+/* Reports that the server at "host:port" responded to neither a write nor a Ping. */
 void sets_report_silent(struct sets *s, const char *url);
 
 #endif

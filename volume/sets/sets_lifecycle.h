@@ -1,4 +1,4 @@
-/* What the server itself does with its sets (sets.h): start and end, whom they follow, what is shown of them. */
+/* Starts and stops the replica sets (sets.h), tells them which leader to follow, and reports their status. */
 #ifndef DFS_VOLUME_SETS_SETS_LIFECYCLE_H
 #define DFS_VOLUME_SETS_SETS_LIFECYCLE_H
 
@@ -15,29 +15,29 @@ struct sets_deps {
     struct store *store;
     struct fence *fence;
     struct budget *budget;
-    volume_lookup_channel_fn *master; /* gives the masters to ask */
+    volume_lookup_channel_fn *master; /* supplies the channels to the masters */
     void *master_arg;
 };
 
-/* Reads the folders' sets and guards their volumes; before these are loaded.  Blocks.
- * DFS_ENOMEM, DFS_ENOTHREAD; *out has to be stopped and freed then, too. */
+/* Reads the sets of all directories and sets the guards, before the volumes are loaded. Blocks. DFS_ENOMEM, DFS_ENOTHREAD; *out
+ * must be stopped and freed after an error too. */
 int sets_new(const struct sets_deps *deps, struct sets **out);
 /* Control loop. */
 void sets_start(struct sets *s);
-/* Ends all waits and threads.  After the loops have ended, before the store stops.  NULL is fine. */
+/* Ends all waits and threads.  After the loops have ended, before the store stops.  NULL is allowed. */
 void sets_stop(struct sets *s);
-/* After the heartbeat was freed.  NULL is fine. */
+/* After the heartbeat was freed.  NULL is allowed. */
 void sets_free(struct sets *s);
 
-/* The channel to the leader, good until the next call, or NULL; whether that keeps sets.  Control loop. */
+/* Sets the channel to the leader (valid until the next call, or NULL), and whether that leader keeps sets. Control loop. */
 void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets);
 /* While another server has one of our directories, no volume here is known to be current: reads are marked stale, and writes fail.
  * Control loop. */
 void sets_mark_duplicate(struct sets *s, bool duplicate);
-/* Gives up the lease for good and tells the leader that the server stops.  `left` is called when the leader knows, or after a
- * second; never inside.  Control loop. */
+/* Gives up the lease permanently, and tells the leader that the server is stopping. `left` is called asynchronously once the
+ * leader knows, or after one second. Control loop. */
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg);
-/* Whether the copy began to fill and is not whole yet.  Any thread. */
+/* Whether a backfill of the replica has begun and is not complete. Any thread. */
 bool sets_is_partial(struct sets *s, uint32_t volume_id);
 
 /* Puts "Sets" and "SetAside" into an open object (sets_status.c).  Blocks. */

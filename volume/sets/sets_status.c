@@ -1,4 +1,4 @@
-/* The sets in /status. */
+/* Writes the replica sets and the quarantined replicas into /status. */
 #include <inttypes.h>
 #include <stdlib.h>
 

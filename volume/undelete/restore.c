@@ -1,4 +1,4 @@
-/* See revive.h. */
+/* Reads a retained version of a file, and writes it again as a replicated write. */
 #include "volume/undelete/restore.h"
 
 #include <endian.h>
@@ -26,7 +26,7 @@ static int read_record(struct store *store, uint32_t volume_id, struct file_vers
     return rc == 0 ? trash_read(store, volume_id, &span, record) : rc;
 }
 
-/* The size comes from the request, so no memory is taken before the disk says the same.  *record: malloc'd; NULL if it does not. */
+/* The size comes from the request, so memory is allocated only if the disk agrees. *record is malloc'd, or NULL if it does not. */
 static int load_record(struct store *store, uint32_t volume_id, struct file_version *p, char **record)
 {
     uint8_t head[NEEDLE_HEADER_BYTES];
@@ -86,7 +86,7 @@ static void wake_caller(struct loop_msg *msg)
     sem_post(&CONTAINER_OF(msg, struct revival, msg)->ended);
 }
 
-/* By the mailbox, so that whoever calls this is done with w before it goes. */
+/* Goes through the mailbox, so that the caller has finished with w before it is freed. */
 static void end(struct replicated_write *w, int rc)
 {
     struct revival *r = CONTAINER_OF(w, struct revival, write);
@@ -101,7 +101,7 @@ static void on_live(struct needle_read *live, int rc)
 {
     struct revival *r = CONTAINER_OF(live, struct revival, live);
 
-    /* It may have come back meanwhile, as a chunk of another file. */
+    /* It may have been restored in the meantime, as a chunk of another file. */
     r->changed = rc == 0 && live->needle.append_at_ns != r->replaces_ns && live->needle.checksum != r->write.meta.checksum;
     needle_read_release(live);
     if (r->changed || (rc != 0 && rc != DFS_ENOTFOUND))
@@ -152,7 +152,7 @@ static void begin(struct loop_msg *msg)
         end(w, rc);
 }
 
-/* gzip ends with the length of its text. */
+/* A gzip stream ends with its uncompressed length. */
 static uint64_t text_bytes(const struct needle *n, struct bytes data)
 {
     uint32_t length;
@@ -174,7 +174,7 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
         .l = &deps_of(c)->data->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
     r.write.text_bytes = text_bytes(n, data);
     r.write.asked = (struct replica_params){.durability = DURABILITY_GROUP, .explicit_ts = true};
-    if (q->time_ns != 0) /* caches that ask If-Modified-Since must not keep what it replaces */
+    if (q->time_ns != 0) /* caches that send If-Modified-Since must not keep the replaced version */
         r.write.meta.last_modified_s = clock_wall_s();
     sem_init(&r.ended, 0, 0);
     loop_post(r.write.l->loop, &r.msg);

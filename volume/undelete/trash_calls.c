@@ -1,4 +1,4 @@
-/* See trash_calls.h. */
+/* Serves the calls that list, read, restore and purge deleted versions and volumes. */
 #include "volume/undelete/trash_calls.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@
 
 #define PAGE_ROWS 256u
 #define REQUEST_BYTES_MAX (8u << 20)
-/* A sister's comparison keeps a vacuum away for a moment. */
+/* A comparison by a peer blocks a vacuum briefly. */
 #define VACUUM_TRIES 40
 #define VACUUM_PAUSE_MS 500u
 
@@ -35,7 +35,7 @@ static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__Attic
     return access_failed(c, q->volume_id, rc);
 }
 
-/* NULL when the request names none, which means all. */
+/* Returns NULL if the request lists no versions, which means all of them. */
 static const struct version_list *named(struct version_list *rows)
 {
     if (rows->count == 0)
@@ -239,7 +239,7 @@ static int vacuum(struct rpc *c, uint32_t volume_id)
     return rc == 0 ? 0 : rpc_fail(c, rc, "cannot vacuum volume %u: %s", volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
 }
 
-/* A copy that is not whole may have the file alive, or be about to fetch it. */
+/* A replica that is not complete may still have the file as live, or be about to fetch it. */
 static int purge_served(struct rpc *c, uint32_t volume_id)
 {
     struct volume_info info;

@@ -1,4 +1,4 @@
-/* See batch_delete.h. */
+/* Runs the deletes of a batch, up to BATCH_DELETE_PARALLEL at a time. */
 #include "volume/write/batch_delete.h"
 
 #include <stdlib.h>
@@ -22,13 +22,13 @@ struct batch_slot {
     };
 };
 struct batch_delete {
-    struct vs_loop *l; /* where the work is done: the control loop calls no replicas */
+    struct vs_loop *l; /* the loop that does the work, because the control loop never calls peers */
     struct loop *caller;
     const struct bytes *fids;
     uint32_t count, next, running;
     bool skip_cookie;
-    uint32_t complete[BATCH_DELETE_VOLUMES]; /* ids, each at its place */
-    uint32_t failed[BATCH_DELETE_VOLUMES];   /* the same: its other files would each wait as long */
+    uint32_t complete[BATCH_DELETE_VOLUMES]; /* volumes whose replicas are all online, hashed by id */
+    uint32_t failed[BATCH_DELETE_VOLUMES];   /* volumes with a failed delete, whose other files would each wait as long */
     void (*done)(void *arg, const struct batch_result *results, uint32_t count);
     void *arg;
     struct loop_msg msg;
@@ -47,8 +47,8 @@ static void batch_result(struct batch_slot *t, int status, uint32_t size, const 
     t->owner->running--;
 }
 
-/* SeaweedFS's filer reads the text: "not found" alone means that the file is gone, and only words for a passing cause make it keep
- * the file for a later try.  Without them a delete that came at a bad moment would leave the file for ever. */
+/* SeaweedFS's filer parses the text. Only "not found" means that the file is gone, and only certain words for a temporary error
+ * make it retry later. Without them, a delete that failed temporarily would leak the file forever. */
 static const char *failed_text(int rc)
 {
     switch (rc) {
@@ -76,7 +76,7 @@ static const char *failed_text(int rc)
 
 static void result_of_rc(struct batch_slot *t, int rc)
 {
-    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) /* a guess does not find out what exists */
+    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) /* a guessed cookie must not reveal which files exist */
         batch_result(t, 404, 0, "not found");
     else
         batch_result(t, vs_write_status(rc, NULL), 0, failed_text(rc));
@@ -93,7 +93,7 @@ static void on_written(struct needle_write *w, int rc)
     batch_more(b);
 }
 
-/* True when the slot goes on by itself. */
+/* Returns true if the slot continues asynchronously. */
 static bool batch_write(struct batch_slot *t)
 {
     struct needle_write *w = &t->write;
@@ -218,7 +218,7 @@ static bool batch_begin(struct batch_slot *t)
     if (t->in_set || replicas_of(t) == 1 || b->complete[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id)
         return batch_look(t);
     t->wait = (struct volume_lookup_wait){.done = on_batch_located, .arg = t};
-    volume_lookup_forget(b->l->lookup, t->fid.volume_id); /* an older answer may name one that has gone since */
+    volume_lookup_forget(b->l->lookup, t->fid.volume_id); /* a cached lookup may list a server that has gone down since */
     int rc = volume_lookup_get(b->l->lookup, t->fid.volume_id, &t->wait, &at);
     return rc == DFS_EAGAIN || batch_located(t, rc, at);
 }

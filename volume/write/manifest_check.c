@@ -1,4 +1,4 @@
-/* Whether an uploaded chunk list can be what its client meant: see manifest.h. */
+/* Checks the syntax of an uploaded chunk manifest, and that its chunks have no gaps or overlaps. */
 #include "volume/write/manifest_check.h"
 
 #include <inttypes.h>
@@ -27,7 +27,7 @@ static int wrong(char why[MANIFEST_WHY_MAX], const char *fmt, ...)
     return DFS_EINVAL;
 }
 
-/* Chunks without bytes first: SeaweedFS ends a file that fills its last chunk with one. */
+/* Empty chunks sort first, because SeaweedFS appends one to a file that exactly fills its last chunk. */
 static int by_place(const void *a, const void *b)
 {
     const struct place *x = a, *y = b;
@@ -60,7 +60,7 @@ static int check_chunk(const json_t *chunk, size_t listed, struct place *out, ch
     return rc == 0 ? check_number(chunk, listed, "size", &out->bytes, why) : rc;
 }
 
-/* Each chunk begins where the one before it ends.  *end: of the last. */
+/* Checks that each chunk begins where the previous one ends, and sets *end to the end of the last. */
 static int check_locations(struct place *p, size_t n, uint64_t *end, char why[MANIFEST_WHY_MAX])
 {
     *end = 0;
@@ -95,7 +95,7 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
         rc = check_locations(p, n, &end, why);
     if (rc == 0 && size != NULL && !json_is_integer(size))
         rc = wrong(why, "its size is not a whole number");
-    /* 0 is how many writers say that they do not know. */
+    /* Many writers use 0 for an unknown size. */
     if (rc == 0 && json_integer_value(size) != 0 && json_integer_value(size) != (json_int_t)end)
         rc = wrong(why, "its size is %" JSON_INTEGER_FORMAT " bytes, but its chunks have %" PRIu64, json_integer_value(size), end);
     free(p);

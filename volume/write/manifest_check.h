@@ -4,9 +4,9 @@
 
 #include "net/client/manifest.h"
 
-/* Whether a chunk list that a client sends can be what it meant: strict JSON, whole numbers, chunks that lie one behind the other
- * from 0 on.  Stricter than manifest_parse(), which makes the best of what others have stored.  DFS_EINVAL and DFS_ETOOBIG with the
- * reason in why; DFS_ECORRUPT: it does not inflate; DFS_ENOMEM.  Takes long for a long one. */
+/* Checks that a manifest is strict JSON with whole numbers, and that its chunks are contiguous from offset 0. This is stricter
+ * than manifest_parse(), which tolerates what other software has stored. DFS_EINVAL and DFS_ETOOBIG, with the reason in why;
+ * DFS_ECORRUPT if it does not decompress; DFS_ENOMEM. A large manifest takes a long time. */
 #define MANIFEST_WHY_MAX 256u
 int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX]);
 
