@@ -427,7 +427,7 @@ static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
     if (rc == 0)
         rc = volume_lookup_new(l->loop, s->asker, &l->lookup);
     if (rc == 0)
-        rc = rollback_queue_new(l, &l->undos);
+        rc = rollback_queue_new(l, &l->rollbacks);
     if (rc == 0)
         rc = peer_watch_new(l->loop, s->sets, &l->watch);
     return rc;
@@ -760,7 +760,7 @@ void volume_server_free(struct volume_server *s)
         http_client_free(l->client);
         http_client_free(l->deletes);
         http_client_free(l->relays);
-        rollback_queue_free(l->undos);
+        rollback_queue_free(l->rollbacks);
         peer_watch_free(l->watch);
         volume_lookup_free(l->lookup);
         vs_read_loop_release(l);

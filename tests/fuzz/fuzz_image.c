@@ -10,8 +10,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct image_plan p;
     if (size < 16)
         return 0;
-    struct image_wish w = {be32_get(data), be32_get(data + 4), (enum image_mode)(data[8] % 3),
-                           {data[9], data[10], be16_get(data + 11), be16_get(data + 13)}};
+    struct image_params w = {be32_get(data),
+                             be32_get(data + 4),
+                             (enum image_mode)(data[8] % 3),
+                             {data[9], data[10], be16_get(data + 11), be16_get(data + 13)}};
     struct bytes picture = bytes_of((const char *)data + 16, size - 16);
     struct image_marks m = image_marks_of(picture);
     CHECK(m.orientation >= 1 && m.orientation <= 8);

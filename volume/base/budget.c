@@ -18,7 +18,7 @@
 /* Unused time is credited up to this limit, because the work itself happens between two calls. */
 #define CREDIT_NS (250 * NS_PER_MS)
 /* A slice yields to more urgent work for at most this long. Hours of backfill must not block a vacuum that frees space. */
-#define GIVE_WAY_NS (250 * NS_PER_MS)
+#define YIELD_NS    (250 * NS_PER_MS)
 /* After a pause this long, the measured load from clients is out of date. */
 #define IDLE_NS (10 * NS_PER_S)
 #define NAP_MS 20u
@@ -146,7 +146,7 @@ int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint
     d->waiting[use]++;
     while (bytes > 0 && !atomic_load(&b->stopping)) {
         uint64_t slice = bytes < SLICE_BYTES ? bytes : SLICE_BYTES;
-        uint64_t until_ns = clock_mono_ns() + GIVE_WAY_NS * slice / SLICE_BYTES;
+        uint64_t until_ns = clock_mono_ns() + YIELD_NS * slice / SLICE_BYTES;
 
         while (others_go_first(d, use) && nap_locked(b, until_ns)) {
         }

@@ -18,7 +18,7 @@ struct fence {
     struct cluster_mark mark, kept;
     bool belongs; /* the server belongs to mark.id; otherwise that is only the last cluster seen */
     bool joined;  /* directories without a cluster id are to record it too */
-    bool news;
+    bool dirty;
     struct log_gate rejections;
 };
 
@@ -67,7 +67,7 @@ static bool take_cluster_locked(struct fence *f, const char *id)
         log_warning("cluster %s was recovered as %s: masters of the old cluster are rejected from now on", f->mark.id, id);
     memcpy(f->mark.id, id, sizeof f->mark.id);
     f->mark.term = 0;
-    f->news = f->belongs;
+    f->dirty = f->belongs;
     return true;
 }
 
@@ -75,7 +75,7 @@ static bool hear_locked(struct fence *f, const struct fencing_token *m)
 {
     if (!take_cluster_locked(f, m->cluster_id) || m->term < f->mark.term)
         return false;
-    f->news |= f->belongs && m->term > f->mark.term;
+    f->dirty |= f->belongs && m->term > f->mark.term;
     f->mark.term = m->term;
     return true;
 }
@@ -109,7 +109,7 @@ void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id)
 {
     pthread_mutex_lock(&f->lock);
     if (uuid_is_text(bytes_str(cluster_id)) && take_cluster_locked(f, cluster_id)) {
-        f->news |= !f->joined || f->mark.volume_id != volume_id;
+        f->dirty |= !f->joined || f->mark.volume_id != volume_id;
         f->belongs = f->joined = true;
         f->mark.volume_id = volume_id;
     }
@@ -127,12 +127,12 @@ struct fencing_token fence_known(struct fence *f)
     return m;
 }
 
-bool fence_has_news(struct fence *f)
+bool fence_is_dirty(struct fence *f)
 {
     pthread_mutex_lock(&f->lock);
-    bool news = f->news;
+    bool dirty = f->dirty;
     pthread_mutex_unlock(&f->lock);
-    return news;
+    return dirty;
 }
 
 void fence_keep(struct fence *f)
@@ -140,10 +140,10 @@ void fence_keep(struct fence *f)
     pthread_mutex_lock(&f->writing);
     pthread_mutex_lock(&f->lock);
     struct cluster_mark mark = f->mark;
-    bool news = f->news, joined = f->joined;
-    f->news = false;
+    bool dirty = f->dirty, joined = f->joined;
+    f->dirty = false;
     pthread_mutex_unlock(&f->lock);
-    if (news) {
+    if (dirty) {
         store_join_cluster(f->store, &mark, joined);
         pthread_mutex_lock(&f->lock);
         f->kept = mark;

@@ -35,7 +35,7 @@ void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id);
 struct fencing_token fence_known(struct fence *f);
 
 /* Whether fence_keep() has anything to write. */
-bool fence_has_news(struct fence *f);
+bool fence_is_dirty(struct fence *f);
 /* Writes the state durably to the directories, and logs failures. Blocks. */
 void fence_keep(struct fence *f);
 /* The same, but only if the cluster or the term has changed. A new volume id is not worth waiting for. */

@@ -227,7 +227,7 @@ int rpc_sleep(struct rpc *c, uint32_t ms)
 static int pass_fence(struct job *j)
 {
     struct rpc *c = &j->rpc;
-    if (j->method->place != RPC_ON_CONTROL && fence_hear(j->g->deps.fence, &j->fencing_token))
+    if (j->method->executor != RPC_ON_CONTROL && fence_hear(j->g->deps.fence, &j->fencing_token))
         fence_keep_term(j->g->deps.fence);
     int rc = fence_admit(j->g->deps.fence, &j->fencing_token, strrchr(j->method->path, '/') + 1, c->error, sizeof c->error);
     if (rc != 0)
@@ -286,7 +286,7 @@ static int job_start(struct job *j)
     j->fenced = j->method->effect != RPC_LOOKS && fencing_token.n > 0;
     if (j->fenced && fencing_token_parse(fencing_token, &j->fencing_token) != 0)
         return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate must contain a cluster id and a term");
-    switch (j->method->place) {
+    switch (j->method->executor) {
     case RPC_ON_STORE:
         j->work = (struct work){.privileged = true, .run = run_on_store};
         work_submit(store_pool(g->deps.store), &j->work);
@@ -327,7 +327,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     ptrdiff_t row = grpc_call_method(call) - g->rows;
     const struct rpc_method *m = g->methods[row];
     if (grpc_call_user(call) != NULL) {
-        if (m->place == RPC_ON_RECEIVER)
+        if (m->executor == RPC_ON_RECEIVER)
             hand_on(grpc_call_user(call), message);
         else
             grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "one message was expected");

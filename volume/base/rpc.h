@@ -49,7 +49,7 @@ struct rpc_method {
     const char *path; /* "/package.Service/Method" */
     enum permission permission; /* PERM_ADMIN_ALLOWLISTED applies instead, unless the effect is RPC_LOOKS */
     enum rpc_effect effect;
-    enum rpc_executor place;
+    enum rpc_executor executor;
     const ProtobufCMessageDescriptor *request;
     int (*run)(struct rpc *c);
     size_t message_max; /* of the request; 0 = GRPC_MESSAGE_MAX_DEFAULT */

@@ -25,20 +25,20 @@ int access_failed(struct rpc *c, uint32_t volume_id, int rc)
 
 /* ---- the local replica ---- */
 
-bool access_is_legacy(const struct set_view *set)
+bool access_is_unmanaged(const struct set_view *set)
 {
     for (uint32_t i = 0; set->role == SET_OUTSIDE && set->full > 1 && i < set->full; i++)
-        if (set->peers[i]->foreign)
+        if (set->peers[i]->is_legacy)
             return true;
-    return set->role == SET_LEGACY;
+    return set->role == SET_UNMANAGED;
 }
 
 static const char *why_not_whole(const struct set_view *set)
 {
     switch (set->role) {
-    case SET_LEGACY:
+    case SET_UNMANAGED:
         return NULL;
-    case SET_FULL:
+    case SET_IN_SYNC:
         return !set->checked ? "has not been compared with its peers yet" : !set->leased ? "has no lease from the leader" : NULL;
     case SET_BACKFILLING:
         return "is still being backfilled";
@@ -57,8 +57,8 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
         if (!store_volume_info(deps_of(c)->store, volume_id, &info))
             return access_failed(c, volume_id, DFS_ENOVOLUME);
         sets_view(deps_of(c)->sets, volume_id, &set);
-        *generation = set.role == SET_LEGACY ? 0 : set.generation;
-        const char *why = access_is_legacy(&set) ? NULL : why_not_whole(&set);
+        *generation = set.role == SET_UNMANAGED ? 0 : set.generation;
+        const char *why = access_is_unmanaged(&set) ? NULL : why_not_whole(&set);
         if (why == NULL)
             return 0;
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)

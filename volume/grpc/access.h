@@ -28,6 +28,6 @@ uint32_t access_count_listed(struct rpc *c, uint32_t volume_id);
 
 struct set_view;
 /* Whether the replica is in an unmanaged set, or outside one that is complete without it, like the target of a shell's move. */
-bool access_is_legacy(const struct set_view *set);
+bool access_is_unmanaged(const struct set_view *set);
 
 #endif

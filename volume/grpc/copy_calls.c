@@ -85,17 +85,17 @@ static int check_no_member(struct copy *k)
     struct volume_info info;
     struct set_view set;
     sets_view(deps_of(k->call)->sets, k->q->volume_id, &set);
-    if (set.role == SET_LEGACY || set.role == SET_OUTSIDE || !store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info))
+    if (set.role == SET_UNMANAGED || set.role == SET_OUTSIDE || !store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info))
         return 0;
     return failed(k, DFS_EEXIST, "this server already has a replica, which its replica set keeps up to date");
 }
 
-static bool has_legacy_member(const struct copy *k)
+static bool has_unmanaged_member(const struct copy *k)
 {
     struct volume_info info;
     struct set_view set;
     sets_view(deps_of(k->call)->sets, k->q->volume_id, &set);
-    return set.role == SET_LEGACY && set.count > 0 && store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info);
+    return set.role == SET_UNMANAGED && set.count > 0 && store_volume_info(deps_of(k->call)->store, k->q->volume_id, &info);
 }
 
 static bool is_cancelled(void *call)
@@ -120,7 +120,7 @@ static int install(struct copy *k)
 {
     const struct call_deps *s = deps_of(k->call);
     int rc = check_no_member(k);
-    if (rc == 0 && !k->replaces_member && has_legacy_member(k)) /* it may have accepted writes since its return */
+    if (rc == 0 && !k->replaces_member && has_unmanaged_member(k)) /* it may have accepted writes since its return */
         rc = failed(k, DFS_EEXIST, "the replica on this server came back during the copy");
     if (rc == 0)
         rc = store_quarantine(s->store, k->q->volume_id);
@@ -179,7 +179,7 @@ static int wait_until_it_counts(struct copy *k)
         struct addr self;
         int rc = access_listed(c, k->q->volume_id, deps_of(c)->node->self_url, LISTED_STEP_MS, &self);
         sets_view(deps_of(c)->sets, k->q->volume_id, &set);
-        if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_legacy(&set)))
+        if (rc == 0 || (rc == DFS_ENOTFOUND && access_is_unmanaged(&set)))
             return 0;
         if (rpc_gone(c) || clock_mono_ms() > until_ms)
             return rpc_fail(c, DFS_ESTALE, "volume %u was copied, but no master has accepted the new replica yet", k->q->volume_id);
@@ -221,7 +221,7 @@ static int volume_copy(struct rpc *c)
     if (k.q->disk_type[0] != '\0' && !store_has_disk_type(deps_of(c)->store, k.disk_type))
         return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': this server has no such disk",
                         disk_type_shown(k.disk_type));
-    k.replaces_member = has_legacy_member(&k);
+    k.replaces_member = has_unmanaged_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)
         rc = check_no_member(&k);

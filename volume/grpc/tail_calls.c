@@ -264,7 +264,7 @@ static int tail_receiver(struct rpc *c)
     if (rc == 0)
         rc = access_whole(c, q->volume_id, &generation);
     sets_view(deps_of(c)->sets, q->volume_id, &set);
-    if (rc == 0 && access_is_legacy(&set)) /* an in-sync managed member already has everything that the source has */
+    if (rc == 0 && access_is_unmanaged(&set)) /* an in-sync managed member already has everything that the source has */
         rc = follow(c, &source, info.version);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }

@@ -76,7 +76,7 @@ static int delete_volume(struct rpc *c)
     bool only_empty = q->only_empty || q->only_garbage;
     struct set_view set;
     sets_view(deps_of(c)->sets, q->volume_id, &set);
-    if (set.role == SET_FULL && set.full == 0 && set.count > 0 && !only_empty)
+    if (set.role == SET_IN_SYNC && set.full == 0 && set.count > 0 && !only_empty)
         return rpc_fail(c, DFS_EBUSY, "this is the only complete replica of volume %u: another is being backfilled from it",
                         q->volume_id);
     int rc = store_delete_volume(deps_of(c)->store, q->volume_id, only_empty);

@@ -55,14 +55,14 @@ static bool is_sole(const struct volume_info *v)
  * cannot be opened does not report its replication. */
 static bool is_last(const struct volume_info *v, const struct set_view *set)
 {
-    bool member = set->generation != 0 && (set->role == SET_FULL || set->role == SET_LEGACY);
+    bool member = set->generation != 0 && (set->role == SET_IN_SYNC || set->role == SET_UNMANAGED);
 
     return member ? set->full == 0 : is_sole(v) && set->count == 0;
 }
 
 static bool is_last_replica(const struct health_sources *s, const struct volume_info *v)
 {
-    struct set_view set = {.role = SET_LEGACY};
+    struct set_view set = {.role = SET_UNMANAGED};
 
     sets_view(s->sets, v->id, &set);
     return is_last(v, &set);
@@ -71,7 +71,7 @@ static bool is_last_replica(const struct health_sources *s, const struct volume_
 /* PROBLEMS: none. */
 static enum problem problem_of(const struct health_sources *s, const struct volume_info *v)
 {
-    struct set_view set = {.role = SET_LEGACY};
+    struct set_view set = {.role = SET_UNMANAGED};
 
     sets_view(s->sets, v->id, &set);
     if ((v->no_write & (VOLUME_BROKEN | VOLUME_OFFLINE)) != 0)
@@ -145,7 +145,7 @@ static void check_records(const struct health_sources *s, struct findings *out)
 /* The masters report this for a volume that has a replica set. */
 static bool has_lost_its_dat(const struct health_sources *s, const struct taken_id *t)
 {
-    struct set_view set = {.role = SET_LEGACY};
+    struct set_view set = {.role = SET_UNMANAGED};
     struct volume_info served;
 
     if (!t->bare_index)

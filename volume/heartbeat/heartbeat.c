@@ -218,9 +218,9 @@ static void on_store_change(void *arg)
 }
 
 /* ---- following the leader ---- */
-static void keep_news(struct heartbeat *h)
+static void save_fence(struct heartbeat *h)
 {
-    if (h->keep_busy || h->stopped || atomic_load(&h->deps.node->stopping) || !fence_has_news(h->deps.fence))
+    if (h->keep_busy || h->stopped || atomic_load(&h->deps.node->stopping) || !fence_is_dirty(h->deps.fence))
         return;
     h->keep_busy = true;
     work_submit(h->deps.fence_writer, &h->keeping);
@@ -235,7 +235,7 @@ static void done_keep(struct work *w)
 {
     struct heartbeat *h = CONTAINER_OF(w, struct heartbeat, keeping);
     h->keep_busy = false;
-    keep_news(h);
+    save_fence(h);
 }
 
 /* An empty url means that this server is not a duplicate. */
@@ -333,7 +333,7 @@ static void take_stock(struct heartbeat *h)
     check_legacy_proofs(h);
     choose_leader(h);
     send_leadership(h);
-    keep_news(h);
+    save_fence(h);
     show(h);
     tell_sets(h);
 }

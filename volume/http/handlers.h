@@ -43,7 +43,7 @@ struct vs_port {
 };
 
 /* More than the replicas that one server has.  Two whose hashes take the same place cost a form each time, nothing else. */
-#define REPLICA_MAKES_MAX 256u
+#define PEER_SOFTWARE_SLOTS 256u
 
 /* What belongs to one HTTP loop; its thread only. */
 struct vs_loop {
@@ -59,10 +59,10 @@ struct vs_loop {
     char *text;                                  /* little text, inflated: for one step */
     struct text_length *text_lengths;            /* of larger ones that were inflated here: gunzip.c */
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */
-    struct rollback_queue *undos;
+    struct rollback_queue *rollbacks;
     struct peer_watch *watch;
     struct replica_suspects suspects;
-    uint64_t replica_makes[REPLICA_MAKES_MAX]; /* replica_call.c: hashes of their addresses */
+    uint64_t peer_software[PEER_SOFTWARE_SLOTS]; /* replica_call.c: hashes of their addresses */
     bool started;
 };
 

@@ -109,7 +109,7 @@ static bool all_agree(const struct comparison *k, bool (*agree)(const struct mem
 
 static bool remembers_deletes_since(const struct member *m, uint64_t time_ns)
 {
-    if (m->peer != NULL && m->peer->foreign)
+    if (m->peer != NULL && m->peer->is_legacy)
         return m->replica.status.revision == 0;
     return m->replica.status.forgot_ns == 0 ? m->replica.status.revision == 0
                                             : m->replica.status.forgot_ns + CLOCKS_APART_NS_MAX < time_ns;

@@ -40,14 +40,14 @@ struct legacy_watch {
 
 static bool is_ours(const struct legacy_deps *deps, uint32_t volume_id, struct set_view *set)
 {
-    bool foreign = false;
+    bool is_legacy = false;
     sets_view(deps->sets, volume_id, set);
-    for (uint32_t i = 0; set->role == SET_LEGACY && i < set->count; i++) {
-        if (!set->peers[i]->foreign && strcmp(set->peers[i]->at.url, deps->node->self_url) < 0)
+    for (uint32_t i = 0; set->role == SET_UNMANAGED && i < set->count; i++) {
+        if (!set->peers[i]->is_legacy && strcmp(set->peers[i]->at.url, deps->node->self_url) < 0)
             return false;
-        foreign |= set->peers[i]->foreign;
+        is_legacy |= set->peers[i]->is_legacy;
     }
-    return foreign;
+    return is_legacy;
 }
 
 static void forget_all(struct legacy_watch *w)

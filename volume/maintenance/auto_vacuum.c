@@ -159,8 +159,8 @@ static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
     struct set_view set;
 
     sets_view(w->deps.sets, volume_id, &set);
-    if (set.role != SET_LEGACY)
-        return set.role == SET_FULL && set.full == set.count;
+    if (set.role != SET_UNMANAGED)
+        return set.role == SET_IN_SYNC && set.full == set.count;
     for (size_t i = 0; i < w->left_alone_count; i++)
         if (w->left_alone[i] == volume_id)
             return false;
@@ -339,25 +339,25 @@ static void fill_result(MasterPb__VacuumResult *m, const struct note *n)
 
 void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream)
 {
-    MasterPb__Heartbeat beat = MASTER_PB__HEARTBEAT__INIT;
+    MasterPb__Heartbeat heartbeat = MASTER_PB__HEARTBEAT__INIT;
     MasterPb__VacuumResult results[TOLD_MAX], *list[TOLD_MAX];
     struct note *n;
 
-    beat.vacuums = list;
+    heartbeat.vacuums = list;
     pthread_mutex_lock(&w->lock);
     prune_notes_locked(w);
     LIST_FOREACH(n, &w->notes, entry) {
         /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was pruned has left the list */
-        bool again = n->backoff != NULL && beat.n_vacuums < TOLD_MAX / 2; /* the other half is for new results */
+        bool again = n->backoff != NULL && heartbeat.n_vacuums < TOLD_MAX / 2; /* the other half is for new results */
 
-        if (!w->following || beat.n_vacuums == TOLD_MAX || !(n->unreported || again))
+        if (!w->following || heartbeat.n_vacuums == TOLD_MAX || !(n->unreported || again))
             continue;
-        list[beat.n_vacuums] = &results[beat.n_vacuums];
-        fill_result(list[beat.n_vacuums++], n);
+        list[heartbeat.n_vacuums] = &results[heartbeat.n_vacuums];
+        fill_result(list[heartbeat.n_vacuums++], n);
         n->unreported = false;
     }
-    if (beat.n_vacuums > 0)
-        grpc_call_send(stream, &beat.base);
+    if (heartbeat.n_vacuums > 0)
+        grpc_call_send(stream, &heartbeat.base);
     pthread_mutex_unlock(&w->lock);
 }
 

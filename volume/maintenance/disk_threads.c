@@ -16,11 +16,11 @@ struct disk_threads {
     pthread_cond_t ended;
     bool ending;
     uint32_t count;
-    struct hand {
+    struct disk_thread {
         struct disk_threads *disk_threads;
         uint32_t disk;
         pthread_t thread;
-    } hands[STORE_LOCATIONS_MAX];
+    } threads[STORE_LOCATIONS_MAX];
 };
 
 /* Sleeps, and returns false if the threads are to end. */
@@ -39,7 +39,7 @@ static bool rest(struct disk_threads *c, uint32_t ms)
 
 static void *work(void *arg)
 {
-    const struct hand *h = arg;
+    const struct disk_thread *h = arg;
     uint32_t pause_ms = 0;
 
     (void)pthread_setname_np(pthread_self(), h->disk_threads->name);
@@ -59,11 +59,11 @@ int disk_threads_start(struct store *store, const char *name, disk_threads_step_
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->ended, NULL);
     for (uint32_t i = 0; rc == 0 && i < store_location_count(store); i++) {
-        struct hand *h = &c->hands[c->count];
+        struct disk_thread *h = &c->threads[c->count];
 
         if (store_disk_of(store, i) != i)
             continue;
-        *h = (struct hand){.disk_threads = c, .disk = i};
+        *h = (struct disk_thread){.disk_threads = c, .disk = i};
         rc = thread_start(&h->thread, work, h);
         c->count += rc == 0;
     }
@@ -83,7 +83,7 @@ void disk_threads_stop(struct disk_threads *c)
     pthread_cond_broadcast(&c->ended);
     pthread_mutex_unlock(&c->lock);
     for (uint32_t i = 0; i < c->count; i++)
-        pthread_join(c->hands[i].thread, NULL);
+        pthread_join(c->threads[i].thread, NULL);
     pthread_cond_destroy(&c->ended);
     pthread_mutex_destroy(&c->lock);
     free(c);

@@ -185,7 +185,7 @@ static void judge_file(const struct scrub *s, struct scrub_entry *e, const struc
 static void review_volume(struct scrub *s, const struct volume_info *v, bool own)
 {
     uint64_t changed_ns = store_volume_changed_ns(s->deps.store, v->id);
-    bool foreign = !own && store_files_changed(s->deps.store, v->id);
+    bool changed_by_others = !own && store_files_changed(s->deps.store, v->id);
     struct scrub_report first = {0};
     struct scrub_entry *e;
 
@@ -196,7 +196,7 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
         e->report.scrubbed_s = e->scrubbed_ms / 1000;
         if (!own && s->period_ms != 0)
             judge_file(s, e, v, changed_ns);
-        if (foreign && s->period_ms != 0 && e->report.corrupt == 0)
+        if (changed_by_others && s->period_ms != 0 && e->report.corrupt == 0)
             due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
         if (e->dat_bytes == 0)
             first = e->report;

@@ -16,7 +16,7 @@
 static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 
 /* Returns the index of the entry, or where it would be inserted. */
-static uint32_t place_of(const struct scrub_state *l, uint32_t volume_id)
+static uint32_t index_of(const struct scrub_state *l, uint32_t volume_id)
 {
     uint32_t at = 0;
 
@@ -28,14 +28,14 @@ static uint32_t place_of(const struct scrub_state *l, uint32_t volume_id)
 
 const struct scrub_entry *scrub_state_find(const struct scrub_state *l, uint32_t volume_id)
 {
-    uint32_t at = place_of(l, volume_id);
+    uint32_t at = index_of(l, volume_id);
 
     return at < l->count && l->entries[at].volume_id == volume_id ? &l->entries[at] : NULL;
 }
 
 struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id)
 {
-    uint32_t at = place_of(l, volume_id);
+    uint32_t at = index_of(l, volume_id);
 
     if (at < l->count && l->entries[at].volume_id == volume_id)
         return &l->entries[at];

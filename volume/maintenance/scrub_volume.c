@@ -54,7 +54,7 @@ static int fetch(void *arg, uint64_t key, scrub_use_fn *use, void *use_arg)
 
     if (v->set.full == 0)
         return DFS_EUNAVAILABLE;
-    if (v->set.role != SET_LEGACY)
+    if (v->set.role != SET_UNMANAGED)
         return v->job->deps->fetch(v->job->deps->fetch_arg, v->job->volume.id, key, use, use_arg);
     for (uint32_t i = 0; i < v->set.full && outcome != 0; i++) {
         int rc = fetch_legacy(v, i, key, use, use_arg);
@@ -111,7 +111,7 @@ int scrub_volume(struct scrub_job *j)
 
     sets_view(j->deps->sets, j->volume.id, &v.set);
     pass->volume_id = j->volume.id;
-    pass->same_times = v.set.role != SET_LEGACY;
+    pass->same_times = v.set.role != SET_UNMANAGED;
     pass->pace = pace;
     pass->fetch = v.set.full > 0 || replica_placement_copies(j->volume.placement) > 1 ? fetch : NULL;
     pass->found = found;
@@ -130,7 +130,7 @@ int scrub_volume(struct scrub_job *j)
     if (j->order->repaired > LOGGED_MAX || (j->order->corrupt > LOGGED_MAX && !j->quiet))
         log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " errors repaired, %" PRIu32 " remaining", j->volume.id,
                     j->order->repaired, j->order->corrupt);
-    if (pass->irreparable && v.set.role == SET_FULL && v.set.full > 0)
+    if (pass->irreparable && v.set.role == SET_IN_SYNC && v.set.full > 0)
         sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
                     "scrub found damage that cannot be repaired in place");
     return rc;

@@ -16,21 +16,21 @@
 
 struct image_read {
     struct read_op *op;
-    struct in_flight_waiter place;
+    struct in_flight_waiter waiter;
     bool counted; /* it holds one of the image slots */
     struct answer_share share;
-    struct in_flight_waiter memory_place;
+    struct in_flight_waiter memory_waiter;
     uint64_t grant_bytes;       /* memory for the worker */
     bool granted;               /* it is counted in data_path.image_memory */
     struct answer_share excess; /* the part of the grant above IMAGE_WORKERS_BYTES */
     struct relay relay;
-    struct image_wish wish;
+    struct image_params wanted;
     enum image_format as;
     uint64_t length;    /* for read_response(), if the image is served unchanged */
     bool gzip_encoding; /* the same */
     int fd;             /* the bytes of the image received so far; -1: none */
     uint64_t want, got; /* expected and received bytes, after decompression */
-    int refused;        /* why it is not fetched: DFS_ETOOBIG, DFS_EBUSY */
+    int rejection;      /* why it is not fetched: DFS_ETOOBIG, DFS_EBUSY */
     bool busy;          /* it is waiting in a queue, or running on the pool */
     struct work work;
     enum image_verdict verdict;
@@ -46,10 +46,10 @@ static uint32_t number_of(const struct http_params *p, const char *name)
     return http_params_u64(p, name, 0, &v) == 0 && v <= INT32_MAX ? (uint32_t)v : 0;
 }
 
-static struct image_wish wish_of(const struct http_params *p)
+static struct image_params params_of(const struct http_params *p)
 {
     struct bytes mode = http_params_get(p, "mode");
-    return (struct image_wish){
+    return (struct image_params){
         .width = number_of(p, "width"),
         .height = number_of(p, "height"),
         .mode = bytes_eq(mode, BYTES_LIT("fit"))    ? IMAGE_MODE_FIT
@@ -68,7 +68,7 @@ bool image_is_wanted(const struct read_op *op, struct bytes name)
 {
     if (op->params == NULL || op->image != NULL || op->raw_manifest || format_of(op, name) == IMAGE_NONE)
         return false;
-    struct image_wish w = wish_of(op->params);
+    struct image_params w = params_of(op->params);
     return w.width != 0 || w.height != 0 || w.crop[2] != 0;
 }
 
@@ -113,7 +113,7 @@ static int fetch_scaled(struct read_op *op, uint64_t off, uint64_t want, struct 
     return answer_share_note(&op->image->share, 0);
 }
 
-static void refuse(struct read_op *op, int status, const char *reason, const char *text)
+static void reject(struct read_op *op, int status, const char *reason, const char *text)
 {
     struct http_req *r = op->r;
     read_op_release(op);
@@ -123,9 +123,9 @@ static void refuse(struct read_op *op, int status, const char *reason, const cha
 static void reject_unread(struct read_op *op, int rc)
 {
     if (rc == DFS_EBUSY)
-        refuse(op, 503, "memory", "not enough memory to scale this image now");
+        reject(op, 503, "memory", "not enough memory to scale this image now");
     else
-        refuse(op, 503, "unavailable", "this image cannot be read now");
+        reject(op, 503, "unavailable", "this image cannot be read now");
 }
 
 /* An image that cannot be scaled is served as stored, as in SeaweedFS, because a web page can still display it. */
@@ -237,7 +237,7 @@ static void run_scale(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
     bool stopping = atomic_load(&g->op->l->data->node->stopping);
-    g->verdict = stopping ? IMAGE_FAILED : image_scale(g->fd, g->as, &g->wish, (uint32_t)g->grant_bytes, &g->data, &g->data_n);
+    g->verdict = stopping ? IMAGE_FAILED : image_scale(g->fd, g->as, &g->wanted, (uint32_t)g->grant_bytes, &g->data, &g->data_n);
 }
 
 static void done_scale(struct work *w)
@@ -261,7 +261,7 @@ static void start_worker(struct read_op *op, int rc)
 
 static void on_memory(struct in_flight_waiter *p, int rc)
 {
-    struct image_read *g = CONTAINER_OF(p, struct image_read, memory_place);
+    struct image_read *g = CONTAINER_OF(p, struct image_read, memory_waiter);
     g->granted = rc == 0;
     read_op_arrived(g->op, rc, start_worker);
 }
@@ -270,11 +270,11 @@ static void ask_for_memory(struct read_op *op)
 {
     struct image_read *g = op->image;
     struct in_flight *f = &op->l->data->image_memory;
-    g->memory_place = (struct in_flight_waiter){.turn = on_memory};
+    g->memory_waiter = (struct in_flight_waiter){.turn = on_memory};
     g->granted = in_flight_try(f, g->grant_bytes);
     if (g->granted)
         start_worker(op, 0);
-    else if (in_flight_wait(f, &g->memory_place, op->r, g->grant_bytes) == 0)
+    else if (in_flight_wait(f, &g->memory_waiter, op->r, g->grant_bytes) == 0)
         await(g);
     else
         reject_unread(op, DFS_EBUSY);
@@ -298,13 +298,13 @@ static void estimated(struct read_op *op, int rc)
 static void run_estimate(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
-    g->refused = image_file_estimate(g->fd, g->got, g->as, &g->wish, grant_max(g), &g->grant_bytes);
+    g->rejection = image_file_estimate(g->fd, g->got, g->as, &g->wanted, grant_max(g), &g->grant_bytes);
 }
 
 static void done_estimate(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
-    read_op_arrived(g->op, g->refused, estimated);
+    read_op_arrived(g->op, g->rejection, estimated);
 }
 
 /* ---- the stored image ---- */
@@ -312,13 +312,13 @@ static void collected(struct read_op *op, int rc)
 {
     struct image_read *g = op->image;
     relay_release(&g->relay);
-    if (g->refused == DFS_ETOOBIG) {
+    if (g->rejection == DFS_ETOOBIG) {
         end_turn(g);
         respond_stored(op, "size");
         return;
     }
     if (rc != 0) {
-        reject_unread(op, g->refused != 0 ? g->refused : rc);
+        reject_unread(op, g->rejection != 0 ? g->rejection : rc);
         return;
     }
     submit(g, run_estimate, done_estimate);
@@ -351,10 +351,10 @@ static void on_head(struct relay *y, const struct http_head *head)
     g->op->stale |= http_header_get(head, STALE_HEADER).n > 0; /* the replica may have lost its lease meanwhile */
     g->want = head->has_length ? head->content_length : UINT64_MAX;
     if (g->want > IMAGE_BYTES_MAX)
-        g->refused = DFS_ETOOBIG;
+        g->rejection = DFS_ETOOBIG;
     else if (answer_share_take(&g->share, g->op->l, g->op->r, g->want + RELAY_PIECE_BYTES) != 0)
-        g->refused = DFS_EBUSY;
-    if (head->status != 200 || g->refused != 0)
+        g->rejection = DFS_EBUSY;
+    if (head->status != 200 || g->rejection != 0)
         relay_reject(y);
 }
 
@@ -400,7 +400,7 @@ static void begin(struct read_op *op, int rc)
         rc = DFS_ECANCELLED;
     g->busy = false;
     if (rc == DFS_ETIMEOUT) {
-        refuse(op, 503, "unavailable", "too many images are waiting to be scaled; try again");
+        reject(op, 503, "unavailable", "too many images are waiting to be scaled; try again");
         return;
     }
     if (rc != 0) {
@@ -413,7 +413,7 @@ static void begin(struct read_op *op, int rc)
 
 static void on_turn(struct in_flight_waiter *p, int rc)
 {
-    struct image_read *g = CONTAINER_OF(p, struct image_read, place);
+    struct image_read *g = CONTAINER_OF(p, struct image_read, waiter);
     g->counted = rc == 0;
     read_op_arrived(g->op, rc, begin);
 }
@@ -437,12 +437,12 @@ void image_response(struct read_op *op, struct bytes name, uint64_t length, bool
     }
     *g = (struct image_read){
         .op = op,
-        .place.turn = on_turn,
+        .waiter.turn = on_turn,
         .fd = -1,
         .length = length,
         .gzip_encoding = gzip_encoding,
         .as = format_of(op, name),
-        .wish = wish_of(op->params),
+        .wanted = params_of(op->params),
     };
     op->image = g;
     int rc = keep(g);
@@ -452,7 +452,7 @@ void image_response(struct read_op *op, struct bytes name, uint64_t length, bool
         return;
     }
     if (rc == 0)
-        rc = in_flight_wait(f, &g->place, op->r, 1);
+        rc = in_flight_wait(f, &g->waiter, op->r, 1);
     if (rc != 0) {
         reject_unread(op, DFS_EBUSY);
         return;

@@ -45,7 +45,7 @@ void image_file_close(int fd)
     close(fd);
 }
 
-int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes,
+int image_file_estimate(int fd, size_t n, enum image_format as, const struct image_params *wanted, uint64_t limit_bytes,
                         uint64_t *memory_bytes)
 {
     *memory_bytes = 0;
@@ -54,7 +54,7 @@ int image_file_estimate(int fd, size_t n, enum image_format as, const struct ima
     void *p = mmap(NULL, n, PROT_READ, MAP_PRIVATE, fd, 0);
     if (p == MAP_FAILED)
         return DFS_ENOMEM;
-    *memory_bytes = image_memory_estimate(bytes_of(p, n), as, wish, limit_bytes);
+    *memory_bytes = image_memory_estimate(bytes_of(p, n), as, wanted, limit_bytes);
     munmap(p, n);
     return 0;
 }
@@ -143,12 +143,19 @@ static enum image_verdict take_result(int fd, char **out, size_t *n)
     return IMAGE_DONE;
 }
 
-enum image_verdict image_scale(int fd, enum image_format as, const struct image_wish *wish, uint32_t memory_bytes, char **out,
+enum image_verdict image_scale(int fd, enum image_format as, const struct image_params *wanted, uint32_t memory_bytes, char **out,
                                size_t *n)
 {
     char text[IMAGE_WORKER_ARGS][12], *argv[IMAGE_WORKER_ARGS + 3] = {(char[]){"dfs"}, (char[]){IMAGE_WORKER_COMMAND}};
-    uint32_t v[IMAGE_WORKER_ARGS] = {as, wish->width, wish->height, wish->mode, wish->crop[0], wish->crop[1], wish->crop[2],
-                                     wish->crop[3], memory_bytes};
+    uint32_t v[IMAGE_WORKER_ARGS] = {as,
+                                     wanted->width,
+                                     wanted->height,
+                                     wanted->mode,
+                                     wanted->crop[0],
+                                     wanted->crop[1],
+                                     wanted->crop[2],
+                                     wanted->crop[3],
+                                     memory_bytes};
     for (int i = 0; i < IMAGE_WORKER_ARGS; i++) {
         snprintf(text[i], sizeof text[i], "%u", v[i]);
         argv[i + 2] = text[i];

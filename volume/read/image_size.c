@@ -180,12 +180,12 @@ static void crop_to_shape(struct image_rect *r, uint32_t width, uint32_t height)
     r->y += (was.height - r->height) / 2;
 }
 
-static bool is_larger(const struct image_wish *w, const struct image_rect *r)
+static bool is_larger(const struct image_params *w, const struct image_rect *r)
 {
     return (w->width != 0 && r->width > w->width) || (w->height != 0 && r->height > w->height);
 }
 
-static void plan_fit(const struct image_wish *w, struct image_plan *p)
+static void plan_fit(const struct image_params *w, struct image_plan *p)
 {
     uint32_t width = p->from.width, height = p->from.height;
     if ((uint64_t)width * w->height > (uint64_t)height * w->width) {
@@ -197,7 +197,7 @@ static void plan_fit(const struct image_wish *w, struct image_plan *p)
     }
 }
 
-static void plan_scale(const struct image_wish *w, struct image_plan *p)
+static void plan_scale(const struct image_params *w, struct image_plan *p)
 {
     struct image_rect *r = &p->from;
     p->width = w->width != 0 ? w->width : in_proportion(w->height, r->width, r->height, false);
@@ -210,16 +210,16 @@ static void plan_scale(const struct image_wish *w, struct image_plan *p)
         crop_to_shape(r, w->width, w->height);
 }
 
-bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height, struct image_plan *out)
+bool image_plan_make(const struct image_params *w, uint32_t width, uint32_t height, struct image_plan *out)
 {
     const uint32_t *c = w->crop;
-    bool cut = c[2] > c[0] && c[3] > c[1] && c[2] <= width && c[3] <= height;
+    bool crop = c[2] > c[0] && c[3] > c[1] && c[2] <= width && c[3] <= height;
     struct image_rect all = {0, 0, width, height}, part = {c[0], c[1], c[2] - c[0], c[3] - c[1]};
-    *out = (struct image_plan){.from = cut ? part : all};
+    *out = (struct image_plan){.from = crop ? part : all};
     out->width = out->from.width;
     out->height = out->from.height;
     if (!is_larger(w, &out->from))
-        return cut;
+        return crop;
     plan_scale(w, out);
     return true;
 }
@@ -283,12 +283,12 @@ uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *p
     return min_u64(pixels * result_costs[as].file + METADATA_BYTES, IMAGE_BYTES_MAX);
 }
 
-uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes)
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_params *wanted, uint64_t limit_bytes)
 {
     uint32_t width, height;
     struct image_plan plan;
     enum image_format is = image_probe(data, &width, &height);
-    if (is == IMAGE_NONE || !image_plan_make(wish, width, height, &plan))
+    if (is == IMAGE_NONE || !image_plan_make(wanted, width, height, &plan))
         return 0;
     uint64_t pixels = (uint64_t)width * height, result_pixels = (uint64_t)plan.width * plan.height;
     if (pixels > IMAGE_PIXELS_MAX || result_pixels > IMAGE_PIXELS_MAX)

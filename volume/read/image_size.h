@@ -32,7 +32,7 @@ struct image_marks image_marks_of(struct bytes data);
 enum image_mode { IMAGE_MODE_DEFAULT, IMAGE_MODE_FIT, IMAGE_MODE_FILL };
 
 /* The size that a request asks for. A side of 0 pixels is scaled in proportion to the other. */
-struct image_wish {
+struct image_params {
     uint32_t width, height;
     enum image_mode mode;
     uint32_t crop[4]; /* x1, y1, x2, y2: cropped before scaling; x2 = 0: no crop */
@@ -50,7 +50,7 @@ struct image_plan {
 
 /* Returns false if the image stays unchanged, because it is no larger than requested and is not cropped. width and height are
  * those of the source, and are not 0. An image is never enlarged in both directions. */
-bool image_plan_make(const struct image_wish *w, uint32_t width, uint32_t height, struct image_plan *out);
+bool image_plan_make(const struct image_params *w, uint32_t width, uint32_t height, struct image_plan *out);
 
 /* The largest file that a worker may write for that plan, in bytes. */
 uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);
@@ -58,6 +58,6 @@ uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *p
 /* How much memory to grant a worker for that request, in bytes, with its result; at most limit_bytes.  0: there is nothing to
  * scale. UINT64_MAX: over IMAGE_PIXELS_MAX, or certain to need more.  Unusual encodings need more than the estimate; the worker's
  * resource limit is what enforces the bound. */
-uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_wish *wish, uint64_t limit_bytes);
+uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_params *wanted, uint64_t limit_bytes);
 
 #endif

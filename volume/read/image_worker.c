@@ -185,12 +185,12 @@ static enum image_verdict convert(enum image_format is, enum image_format as, co
 }
 
 /* Returns the exit status. */
-static int work_on(enum image_format as, const struct image_wish *wish, struct bytes in, uint64_t memory_bytes)
+static int work_on(enum image_format as, const struct image_params *wanted, struct bytes in, uint64_t memory_bytes)
 {
     uint32_t width, height;
     struct image_plan plan;
     enum image_format is = image_probe(in, &width, &height);
-    if (is == IMAGE_NONE || !image_plan_make(wish, width, height, &plan))
+    if (is == IMAGE_NONE || !image_plan_make(wanted, width, height, &plan))
         return IMAGE_KEEP;
     uint64_t result_bytes = image_result_bytes_max(as, &plan);
     if (memory_bytes <= IMAGE_PROCESS_BYTES + result_bytes)
@@ -216,6 +216,6 @@ int image_worker_main(int argc, char **argv)
     void *in = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, STDIN_FILENO, 0);
     if (in == MAP_FAILED)
         return IMAGE_FAILED;
-    struct image_wish wish = {v[1], v[2], (enum image_mode)v[3], {v[4], v[5], v[6], v[7]}};
-    _exit(work_on((enum image_format)v[0], &wish, bytes_of(in, (size_t)st.st_size), v[8]));
+    struct image_params wanted = {v[1], v[2], (enum image_mode)v[3], {v[4], v[5], v[6], v[7]}};
+    _exit(work_on((enum image_format)v[0], &wanted, bytes_of(in, (size_t)st.st_size), v[8]));
 }

@@ -360,12 +360,12 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 }
 
 /* This needs no master. A master knows better only if this server is not in sync, and may have missed changes of the set. */
-static void try_full_members(struct proxy *p)
+static void try_in_sync_members(struct proxy *p)
 {
     struct set_view v;
     sets_view(p->l->data->sets, p->fid.volume_id, &v);
-    struct volume_locations *at = v.role != SET_LEGACY ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
-    p->next_source = v.role == SET_FULL ? FROM_NOWHERE : FROM_CACHE;
+    struct volume_locations *at = v.role != SET_UNMANAGED ? calloc(1, sizeof *at + v.full * sizeof at->v[0]) : NULL;
+    p->next_source = v.role == SET_IN_SYNC ? FROM_NOWHERE : FROM_CACHE;
     if (at == NULL) {
         next_source(p);
         return;
@@ -380,12 +380,12 @@ static void try_full_members(struct proxy *p)
 static void look_up(struct proxy *p)
 {
     const struct volume_locations *at = NULL;
-    bool moves = sets_may_move(p->l->data->sets), anew = moves && (p->redirect || p->next_source == FROM_MASTER);
-    if (anew)
+    bool moves = sets_may_move(p->l->data->sets), fresh = moves && (p->redirect || p->next_source == FROM_MASTER);
+    if (fresh)
         volume_lookup_forget(p->l->lookup, p->fid.volume_id);
     else if (moves)
         volume_lookup_keep_fresh(p->l->lookup, p->fid.volume_id);
-    p->next_source = moves && !anew ? FROM_MASTER : FROM_NOWHERE;
+    p->next_source = moves && !fresh ? FROM_MASTER : FROM_NOWHERE;
     int rc = volume_lookup_get(p->l->lookup, p->fid.volume_id, &p->wait, &at);
     if (rc != DFS_EAGAIN)
         on_locations(&p->wait, rc, at);
@@ -394,7 +394,7 @@ static void look_up(struct proxy *p)
 static void next_source(struct proxy *p)
 {
     if (p->next_source == FROM_SET) {
-        try_full_members(p);
+        try_in_sync_members(p);
     } else if (p->next_source != FROM_NOWHERE && loop_is_current(p->l->loop)) {
         look_up(p);
     } else if (p->stale == STALE_PUT_OFF) {

@@ -11,18 +11,18 @@
 
 static void decide(struct read_eligibility *x);
 
-static bool responses(const struct set_view *v, uint32_t confirmed)
+static bool may_serve(const struct set_view *v, uint32_t confirmed)
 {
-    if (v->role == SET_LEGACY && v->count == 0)
+    if (v->role == SET_UNMANAGED && v->count == 0)
         return true;
-    return (v->role == SET_LEGACY || (v->role == SET_FULL && v->checked)) && (v->leased || v->generation == confirmed);
+    return (v->role == SET_UNMANAGED || (v->role == SET_IN_SYNC && v->checked)) && (v->leased || v->generation == confirmed);
 }
 
 bool read_eligible_at_once(struct sets *sets, uint32_t volume_id)
 {
     struct set_view v;
     sets_view(sets, volume_id, &v);
-    return responses(&v, 0) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
+    return may_serve(&v, 0) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
 }
 
 bool read_still_eligible(struct sets *sets, uint32_t volume_id)
@@ -73,8 +73,8 @@ static void let_settle(struct read_eligibility *x)
 /* Waits only if no other server can help. A set with one member may come from a backup, which only the leader can detect. */
 static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
 {
-    bool is_on_its_own = v->role == SET_FULL && (v->count == 0 || (x->relayed && !v->checked));
-    return !x->settled && (v->role == SET_UNKNOWN || v->role == SET_LEGACY || is_on_its_own);
+    bool is_on_its_own = v->role == SET_IN_SYNC && (v->count == 0 || (x->relayed && !v->checked));
+    return !x->settled && (v->role == SET_UNKNOWN || v->role == SET_UNMANAGED || is_on_its_own);
 }
 
 static void decide(struct read_eligibility *x)
@@ -85,16 +85,16 @@ static void decide(struct read_eligibility *x)
         return;
     }
     sets_view(x->sets, x->wait.volume_id, &v);
-    if (responses(&v, x->confirmed))
+    if (may_serve(&v, x->confirmed))
         x->done(x->arg, READ_SERVE);
     else if (should_settle(x, &v))
         let_settle(x);
     else if (v.generation != x->asked && x->polls < POLLS_MAX)
         poll_peers(x, v.generation);
-    else if (v.role == SET_LEGACY) /* a legacy peer would respond whether or not it is still a member */
+    else if (v.role == SET_UNMANAGED) /* a legacy peer would respond whether or not it is still a member */
         x->done(x->arg, READ_SERVE_STALE);
     else if (x->relayed)
-        x->done(x->arg, v.role == SET_FULL || v.role == SET_UNKNOWN ? READ_SERVE_STALE : READ_REJECT);
+        x->done(x->arg, v.role == SET_IN_SYNC || v.role == SET_UNKNOWN ? READ_SERVE_STALE : READ_REJECT);
     else
         x->done(x->arg, READ_FORWARD);
 }

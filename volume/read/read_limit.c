@@ -10,7 +10,7 @@
 
 struct read_waiter {
     struct vs_request q; /* first: the request's user */
-    struct in_flight_waiter place;
+    struct in_flight_waiter waiter;
     struct http_req *r;
     uint64_t bytes;
     bool in;
@@ -29,7 +29,7 @@ static struct read_waiter *waiter_of(struct http_req *r)
     return q != NULL && q->on_close == on_close ? CONTAINER_OF(q, struct read_waiter, q) : NULL;
 }
 
-static void refuse(struct http_req *r)
+static void reject(struct http_req *r)
 {
     const struct in_flight *f = &vs_of(r)->downloads;
     vs_reply_error(r, 429,
@@ -46,21 +46,21 @@ static void read_again(struct http_req *r)
 
 static void on_turn(struct in_flight_waiter *p, int rc)
 {
-    struct read_waiter *t = CONTAINER_OF(p, struct read_waiter, place);
+    struct read_waiter *t = CONTAINER_OF(p, struct read_waiter, waiter);
     t->in = rc == 0;
     if (t->r->dead)
         return;
     if (rc == 0)
         read_again(t->r);
     else
-        refuse(t->r);
+        reject(t->r);
 }
 
 void read_limit_wait(struct http_req *r)
 {
     struct read_waiter *t = waiter_of(r);
-    if (in_flight_wait(&vs_of(r)->downloads, &t->place, r, t->bytes) != 0)
-        refuse(r);
+    if (in_flight_wait(&vs_of(r)->downloads, &t->waiter, r, t->bytes) != 0)
+        reject(r);
 }
 
 bool read_limit_acquire(struct read_op *op, uint64_t bytes)
@@ -78,10 +78,10 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
     t = http_req_alloc(r, sizeof *t);
     if (t == NULL) {
         read_op_release(op);
-        refuse(r);
+        reject(r);
         return false;
     }
-    *t = (struct read_waiter){.q = {NULL, NULL, on_close}, .place.turn = on_turn, .r = r, .bytes = bytes};
+    *t = (struct read_waiter){.q = {NULL, NULL, on_close}, .waiter.turn = on_turn, .r = r, .bytes = bytes};
     r->user = t;
     if (op->l->data->node->o.read_mode != VOLUME_READ_LOCAL && proxy_to_replica(op, PROXY_BUSY))
         return false;

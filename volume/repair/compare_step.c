@@ -34,8 +34,8 @@ static bool both_are_members(struct repairer *m, const char *member, const DfsPb
     if (view.generation != q->generation)
         return false;
     if (member == NULL)
-        return view.role == SET_FULL || view.role == SET_BACKFILLING;
-    return view.role == SET_FULL && compare_peer_index(&view, member) < (q->step == STEP(AGREE) ? view.full : view.count);
+        return view.role == SET_IN_SYNC || view.role == SET_BACKFILLING;
+    return view.role == SET_IN_SYNC && compare_peer_index(&view, member) < (q->step == STEP(AGREE) ? view.full : view.count);
 }
 
 static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStanding *out)

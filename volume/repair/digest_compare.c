@@ -23,7 +23,8 @@ static int not_done(struct pair *p, const char *who, const DfsPb__CopyStanding *
 
     if (s->outcome == OUTCOME(DONE))
         return 0;
-    return (size_t)s->outcome < ARRAY_LEN(because) ? pair_fail(p, DFS_EAGAIN, "%s %s", who, because[s->outcome]) : pair_garbage(p);
+    return (size_t)s->outcome < ARRAY_LEN(because) ? pair_fail(p, DFS_EAGAIN, "%s %s", who, because[s->outcome])
+                                                   : pair_bad_response(p);
 }
 
 int digest_compare_done(struct pair *p)
@@ -49,7 +50,7 @@ static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
     if (p->theirs.outcome == OUTCOME(NO_MEMBER) || p->theirs.outcome == OUTCOME(NOT_OPEN))
         return digest_compare_done(p);
     if (p->theirs.generation != p->view.generation)
-        return pair_garbage(p);
+        return pair_bad_response(p);
     if (p->view.role == SET_BACKFILLING && !(p->theirs.leased && p->theirs.checked))
         return pair_fail(p, DFS_EAGAIN, "%s %s", pair_url(p),
                          p->theirs.leased ? "is not verified yet" : "has no lease from the leader");
@@ -105,7 +106,7 @@ int digest_compare_at_watermark(struct pair *p, bool *equal)
         max_u64(max_u64(p->watermark_ns, 1), max_u64(compare_latest_ns(&p->mine), compare_latest_ns(&p->theirs)));
     int rc = digest_compare_done(p);
 
-    *equal = rc == 0 && p->view.role == SET_FULL && p->mine.digest == p->theirs.digest;
+    *equal = rc == 0 && p->view.role == SET_IN_SYNC && p->mine.digest == p->theirs.digest;
     if (rc != 0 || *equal)
         return rc;
     if (!stamp_is_credible(watermark_ns))

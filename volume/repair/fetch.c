@@ -57,11 +57,11 @@ static int read_response(struct fetch *f, const DfsPb__CopyAnswer *response, uin
 {
     *records = bytes_of(response->records.data, response->records.len);
     if (wire_rows_of_keys(&f->request, response, f->rows, count) != 0)
-        return pair_garbage(f->pair);
+        return pair_bad_response(f->pair);
 
     enum wire_records are = wire_records_are(f->pair->version, f->rows, *count, f->large_bytes, records->n);
     if (are == RECORDS_WRONG)
-        return pair_garbage(f->pair);
+        return pair_bad_response(f->pair);
     if (are == RECORDS_PIECE) {
         int rc = add_piece(f, *records);
 
@@ -162,7 +162,7 @@ int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(v
     int outcome = DFS_ENOTFOUND;
 
     for (uint32_t i = 0; i < p->view.full && !search.used; i++) {
-        if (i == but || p->view.peers[i]->foreign)
+        if (i == but || p->view.peers[i]->is_legacy)
             continue;
         pair_with(&other, i);
         int rc = fetch_records(&other, &wanted, 1, 0, offer, &search);

@@ -13,7 +13,7 @@
 #define TAKE_BYTES (4u << 20)
 #define TAKE_BYTES_PER_MS_MIN 100u
 /* Fewer variants than this come from retried writes, and are simply copied. */
-#define TWINS_MAX 64u
+#define VARIANTS_MAX          64u
 #define VARIANT_BYTES_MAX     (256u << 20)
 /* These limit the search for a file that both replicas have. */
 #define PROBE_ROWS 32u
@@ -76,7 +76,7 @@ static int recall_past(struct merge_walk *s)
 }
 
 /* Making all variants equal would rewrite the volume, so they are marked as inherited. The peer follows at the next step. */
-static int count_twins(struct merge_walk *s)
+static int count_variants(struct merge_walk *s)
 {
     struct pair *p = s->pair;
 
@@ -85,7 +85,7 @@ static int count_twins(struct merge_walk *s)
             p->variants++;
             p->variant_bytes += s->mine[i].size;
         }
-    if (p->variants < TWINS_MAX && p->variant_bytes < VARIANT_BYTES_MAX)
+    if (p->variants < VARIANTS_MAX && p->variant_bytes < VARIANT_BYTES_MAX)
         return 0;
     log_info("volume %u: %s has the same files with different append times, which is normal for SeaweedFS; they are kept", p->id,
              pair_url(p));
@@ -131,7 +131,7 @@ static int take_page(struct merge_walk *s, const DfsPb__CopyAnswer *response)
 
     if (wire_walk_unpack(response->walk, &now) != 0 || wire_rows_unpack(response->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
         now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
-        return pair_garbage(s->pair);
+        return pair_bad_response(s->pair);
     s->walk.files = now.files;
     s->walk.next = now.next;
     s->walk.end = now.end;
@@ -190,7 +190,7 @@ static int their_page(struct merge_walk *s)
         rc = store_entries_find(p->store, s->walk.keys_only && !needs_times, &page);
     rc = after_reading(p, &page, rc);
     if (rc == 0)
-        rc = count_twins(s);
+        rc = count_variants(s);
     if (rc == 0)
         rc = recall_past(s);
     return rc == 0 ? pull_winners(s, MERGE_PEER) : rc;
@@ -211,7 +211,7 @@ static int find_theirs(struct merge_walk *s)
     request.n_keys = s->count;
     int rc = pair_call(s->pair, PEER_SERVICE "Find", &request, &call, &response);
     if (rc == 0 && (wire_rows_of_keys(&request, response, s->theirs, &count) != 0 || count != s->count))
-        rc = pair_garbage(s->pair);
+        rc = pair_bad_response(s->pair);
     pair_call_end(&call);
     return rc;
 }
@@ -306,7 +306,7 @@ static int my_page(struct merge_walk *s)
     int rc = list_mine(s, WIRE_ROWS_MAX);
 
     if (rc == 0)
-        rc = count_twins(s);
+        rc = count_variants(s);
     if (rc == 0)
         rc = recall_past(s);
     bool source_lost = s->rules->source_lost;

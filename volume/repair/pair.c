@@ -58,7 +58,7 @@ int pair_fail(struct pair *p, int rc, const char *fmt, ...)
     return rc;
 }
 
-int pair_garbage(struct pair *p)
+int pair_bad_response(struct pair *p)
 {
     return pair_fail(p, DFS_EPROTO, "the response from %s is invalid", pair_url(p));
 }
@@ -81,8 +81,8 @@ int pair_holds(struct pair *p)
 int pair_pace(struct pair *p, uint64_t bytes)
 {
     p->paced_bytes += bytes;
-    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->may_give_way) {
-        p->may_give_way = false;
+    if (p->paced_bytes > QUICK_QUEUE_BYTES && p->may_lower_priority) {
+        p->may_lower_priority = false;
         thread_lower_priority();
     }
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->work_queue != p->long_queue &&
@@ -95,7 +95,7 @@ int pair_pace(struct pair *p, uint64_t bytes)
 
 static int call_failed(struct pair *p, const struct pair_call *call, int rc)
 {
-    return rc == DFS_EPROTO ? pair_garbage(p) : pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call->ask.why);
+    return rc == DFS_EPROTO ? pair_bad_response(p) : pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call->ask.why);
 }
 
 static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_call *call)
@@ -147,7 +147,7 @@ int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnsw
     if (rc != 0)
         return rc;
     *response = (const DfsPb__CopyAnswer *)message;
-    return (*response)->crc == wire_response_crc(*response) ? 0 : pair_garbage(p);
+    return (*response)->crc == wire_response_crc(*response) ? 0 : pair_bad_response(p);
 }
 
 int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
@@ -169,7 +169,7 @@ void pair_call_end(struct pair_call *call)
 static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *response, uint32_t count, DfsPb__CopyStanding *out)
 {
     if (response->n_copies != count)
-        return pair_garbage(p);
+        return pair_bad_response(p);
     for (uint32_t i = 0; i < count; i++) {
         out[i] = *response->copies[i];
         if (stamp_is_credible(compare_latest_ns(&out[i])))

@@ -20,7 +20,7 @@ struct pair {
     uint32_t id, dir_index;
     uint8_t version;
     enum work_queue long_queue; /* the queue to move to if the task proves long; QUEUE_QUICK: do not move */
-    bool may_give_way;          /* lower the thread's priority if the task proves long; cleared when that is done */
+    bool may_lower_priority;    /* lower the thread's priority if the task proves long; cleared when that is done */
 
     uint32_t peer; /* index in the view */
     bool responded;
@@ -49,7 +49,7 @@ const char *pair_url(const struct pair *p);
 /* Sets `why`; returns rc. */
 int pair_fail(struct pair *p, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* pair_fail() with DFS_EPROTO. */
-int pair_garbage(struct pair *p);
+int pair_bad_response(struct pair *p);
 /* Returns 0 while the server runs and the generation, role and opening are still those of pair_open(). */
 int pair_holds(struct pair *p);
 /* Charges bytes that were read or will be written locally to the I/O budget. */

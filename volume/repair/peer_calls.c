@@ -101,7 +101,7 @@ static int take_versions(struct visit *v)
     uint32_t count;
 
     p->watermark_ns = v->request->cut_ns;
-    if (p->view.role != SET_FULL || store_replica_facts(p->store, p->id, &facts) != 0 || p->watermark_ns == 0 ||
+    if (p->view.role != SET_IN_SYNC || store_replica_facts(p->store, p->id, &facts) != 0 || p->watermark_ns == 0 ||
         p->watermark_ns > facts.closed_ns)
         return pair_fail(p, DFS_ESTALE, "this replica was not compared at that watermark");
     if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)

@@ -77,7 +77,7 @@ static int drop_equal_buckets(struct pair *p, struct entry_walk *walk)
     if (rc == 0)
         rc = store_replica_buckets(p->store, p->id, mine);
     if (rc == 0 && response->n_buckets != DIGEST_BUCKETS)
-        rc = pair_garbage(p);
+        rc = pair_bad_response(p);
     for (uint32_t i = 0; i < DIGEST_BUCKETS && rc == 0; i++)
         if (mine[i] == response->buckets[i])
             walk->buckets[i / 8] &= (uint8_t) ~(1u << (i % 8));

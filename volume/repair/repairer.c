@@ -27,7 +27,7 @@ struct survey {
 static enum task task_for(struct repair_volume *t, const struct set_view *view, const struct replica_facts *facts,
                           const struct survey *s)
 {
-    bool unchecked = view->role == SET_FULL && !view->checked;
+    bool unchecked = view->role == SET_IN_SYNC && !view->checked;
 
     /* The check comes first, because it needs no digest if the data was written by a release without digests. */
     if (!facts->summed || atomic_load(&t->sum_unverified))
@@ -64,7 +64,7 @@ static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey 
     struct replica_facts facts;
 
     sets_view(m->deps.sets, volume_id, &view);
-    if (view.role != SET_FULL && view.role != SET_BACKFILLING)
+    if (view.role != SET_IN_SYNC && view.role != SET_BACKFILLING)
         return;
     int rc = store_replica_facts(m->deps.store, volume_id, &facts);
     if (rc == DFS_ELOADING || (rc == DFS_ENOVOLUME && view.role == SET_BACKFILLING))

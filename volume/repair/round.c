@@ -35,29 +35,29 @@ bool round_due(struct repair_notes *notes, const struct set_view *view, const st
     return now_ms - notes->lagging_since_ms >= OTHERS_WAIT_MS;
 }
 
-struct entrant {
+struct round_volume {
     struct repair_volume *repair_volume;
     uint64_t digest;
     bool unknown; /* a member has not reported its digest */
-    bool unsure;  /* the watermark must not become agreed */
+    bool cannot_agree; /* the watermark must not become agreed */
     bool news;    /* a member has changed since its agreed watermark */
 };
 
 struct round {
     struct pair *pair;
     uint32_t count;
-    struct entrant entrants[WIRE_COMPARISONS_MAX];
+    struct round_volume round_volumes[WIRE_COMPARISONS_MAX];
     DfsPb__CompareQuestion questions[WIRE_COMPARISONS_MAX];
     DfsPb__CopyStanding statuses[WIRE_COMPARISONS_MAX];
 };
 
-static void hear(struct entrant *e, const DfsPb__CopyStanding *s)
+static void hear(struct round_volume *e, const DfsPb__CopyStanding *s)
 {
     if (s->outcome != OUTCOME(DONE) || !s->checked)
         e->unknown = true;
     else if (s->digest != e->digest)
         e->repair_volume->notes.differs = true;
-    e->unsure |= !s->leased || s->mending;
+    e->cannot_agree |= !s->leased || s->mending;
     e->news |= s->agreed_ns == 0 || compare_latest_ns(s) > s->agreed_ns;
 }
 
@@ -69,7 +69,7 @@ static void enter(struct round *r, struct repair_volume *t)
     DfsPb__CopyStanding mine;
 
     sets_view(s->sets, t->id, &view);
-    if (view.role != SET_FULL || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
+    if (view.role != SET_IN_SYNC || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
     uint64_t watermark_ns = min_u64(stamps_next(s->stamps) - WATERMARK_LAG_NS, stamps_oldest(s->stamps, t->id) - 1);
     r->questions[r->count] =
@@ -77,10 +77,10 @@ static void enter(struct round *r, struct repair_volume *t)
     compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
     stamps_seen(s->stamps, mine.newest_ns);
 
-    struct entrant e = {.repair_volume = t, .digest = mine.digest, .unsure = !may_agree(&view)};
+    struct round_volume e = {.repair_volume = t, .digest = mine.digest, .cannot_agree = !may_agree(&view)};
     hear(&e, &mine);
     if (!e.unknown)
-        r->entrants[r->count++] = e;
+        r->round_volumes[r->count++] = e;
 }
 
 static void compare_with(struct round *r, uint32_t peer)
@@ -90,9 +90,9 @@ static void compare_with(struct round *r, uint32_t peer)
     int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->statuses);
     for (uint32_t i = 0; i < r->count; i++) {
         if (rc == 0)
-            hear(&r->entrants[i], &r->statuses[i]);
+            hear(&r->round_volumes[i], &r->statuses[i]);
         else
-            r->entrants[i].unknown = true;
+            r->round_volumes[i].unknown = true;
     }
 }
 
@@ -102,7 +102,7 @@ static void conclude(struct round *r)
     uint32_t agreeing = 0;
 
     for (uint32_t i = 0; i < r->count; i++) {
-        const struct entrant *e = &r->entrants[i];
+        const struct round_volume *e = &r->round_volumes[i];
         struct repair_notes *notes = &e->repair_volume->notes;
 
         notes->round_ms = e->unknown || notes->differs ? 0 : clock_mono_ms();
@@ -110,7 +110,7 @@ static void conclude(struct round *r)
             continue;
         notes->round_ns = r->questions[i].cut_ns;
         notes->round_digest = e->digest;
-        if (e->news && !e->unsure) {
+        if (e->news && !e->cannot_agree) {
             r->questions[i].step = STEP(AGREE);
             r->questions[agreeing++] = r->questions[i];
         }

@@ -13,7 +13,7 @@
 #define STEPS_PER_S 20u
 #define TIME_LIKELY_FROM_NS (1500000000000 * REPAIR_NS_PER_MS)
 
-static uint32_t place_of(const struct repairer *m, uint32_t volume_id)
+static uint32_t index_of(const struct repairer *m, uint32_t volume_id)
 {
     uint32_t low = 0, high = m->count;
 
@@ -51,7 +51,7 @@ static struct repair_volume *insert_locked(struct repairer *m, uint32_t at, uint
 struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id)
 {
     pthread_mutex_lock(&m->lock);
-    uint32_t at = place_of(m, volume_id);
+    uint32_t at = index_of(m, volume_id);
     struct repair_volume *t = at < m->count && m->volumes[at]->id == volume_id ? m->volumes[at] : insert_locked(m, at, volume_id);
     pthread_mutex_unlock(&m->lock);
     return t;

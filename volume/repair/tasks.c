@@ -75,7 +75,7 @@ static int pace_sum(void *arg, uint64_t bytes)
 
     metric_add(&p->repairer->read_bytes, bytes);
     sets_view(p->repairer->deps.sets, p->id, &p->view);
-    if (p->view.role == SET_FULL && !p->view.checked && !p->repair_volume->notes.check_needs_sum)
+    if (p->view.role == SET_IN_SYNC && !p->view.checked && !p->repair_volume->notes.check_needs_sum)
         return pair_fail(p, DFS_EAGAIN, "reads are waiting for its verification");
     return pair_pace(p, bytes);
 }
@@ -109,11 +109,11 @@ int task_sum(struct pair *p)
 
 /* ---- in-sync members ---- */
 
-static int reconcile_full(struct pair *p)
+static int reconcile_in_sync(struct pair *p)
 {
     uint64_t stored = p->stored, given = p->given, began_ms = clock_mono_ms();
 
-    CHECK(p->view.role == SET_FULL && p->peer < p->view.full);
+    CHECK(p->view.role == SET_IN_SYNC && p->peer < p->view.full);
     if (injected_bug == BUG_ROLLBACKS_FORGOTTEN)
         return 0;
     p->long_queue = QUEUE_CATCH_UP;
@@ -171,7 +171,7 @@ static int check_with_peer(struct pair *p)
         return step_down(p);
     if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is fetched from it until it is verified */
         return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
-    rc = reconcile_full(p);
+    rc = reconcile_in_sync(p);
     if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
         return rc;
     p->repair_volume->notes.differs = true; /* but it has everything that can be obtained */
@@ -192,11 +192,11 @@ static int reconcile_with_peer(struct pair *p)
     if (rc != 0 || equal)
         return rc;
     report(p, COPY_STATE(DIFFERS), NULL);
-    return reconcile_full(p);
+    return reconcile_in_sync(p);
 }
 
 /* A failure with one peer does not skip the others. */
-static int with_full_peers(struct pair *p, int (*with)(struct pair *p))
+static int with_in_sync_peers(struct pair *p, int (*with)(struct pair *p))
 {
     int outcome = 0;
 
@@ -211,9 +211,9 @@ static int with_full_peers(struct pair *p, int (*with)(struct pair *p))
 
 int task_check(struct pair *p)
 {
-    if (p->view.role != SET_FULL || p->view.checked)
+    if (p->view.role != SET_IN_SYNC || p->view.checked)
         return 0;
-    int rc = with_full_peers(p, check_with_peer);
+    int rc = with_in_sync_peers(p, check_with_peer);
     if (rc == 0)
         sets_report_checked(p->repairer->deps.sets, p->id, p->view.generation, p->opening);
     return rc;
@@ -221,9 +221,9 @@ int task_check(struct pair *p)
 
 int task_reconcile(struct pair *p)
 {
-    if (p->view.role != SET_FULL || !p->view.checked)
+    if (p->view.role != SET_IN_SYNC || !p->view.checked)
         return 0;
-    int rc = with_full_peers(p, reconcile_with_peer);
+    int rc = with_in_sync_peers(p, reconcile_with_peer);
     if (rc == 0) {
         p->repair_volume->notes.differs = p->repair_volume->notes.scrubbed = false;
         report(p, COPY_STATE(SOUND), NULL);

@@ -13,7 +13,7 @@
 #define GLANCE_MS 200u
 #define SILENCE_MS 600000u /* a listing may need one seek per version */
 
-struct heir {
+struct trash_copy {
     struct pair *pair;
     struct version_list missing;
     char *out;
@@ -34,7 +34,7 @@ static int next_response(struct pair *p, struct grpc_stream *stream, const Proto
     return rc;
 }
 
-static int ask(struct heir *h, const char *path, DfsPb__AtticRequest *q, int (*take)(struct heir *h, struct bytes data))
+static int ask(struct trash_copy *h, const char *path, DfsPb__AtticRequest *q, int (*take)(struct trash_copy *h, struct bytes data))
 {
     struct pair *p = h->pair;
     struct grpc_sync_call call = {.to = &p->view.peers[p->peer]->at.addr,
@@ -59,12 +59,12 @@ static int add_unless_live(void *list, const struct file_version *p)
     return p->kind == VERSION_LIVE ? 0 : version_list_add(list, p);
 }
 
-static int take_rows(struct heir *h, struct bytes data)
+static int take_rows(struct trash_copy *h, struct bytes data)
 {
     return file_version_each(data, add_unless_live, &h->missing);
 }
 
-static int take_records(struct heir *h, struct bytes data)
+static int take_records(struct trash_copy *h, struct bytes data)
 {
     if (data.n == 0 || data.n != h->out_bytes)
         return DFS_EPROTO;
@@ -76,7 +76,7 @@ static int take_records(struct heir *h, struct bytes data)
 static int fetch(void *arg, const struct trash_span *span, char *out)
 {
     DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
-    struct heir *h = arg;
+    struct trash_copy *h = arg;
     struct pair *p = h->pair;
 
     for (size_t i = 0; i < span->count; i++)
@@ -95,10 +95,10 @@ static int fetch(void *arg, const struct trash_span *span, char *out)
     return rc == 0 && h->out_bytes != 0 ? DFS_EPROTO : rc;
 }
 
-static int inherit(struct pair *p, bool *fetched)
+static int copy_trash(struct pair *p, bool *fetched)
 {
     DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
-    struct heir *h = calloc(1, sizeof *h);
+    struct trash_copy *h = calloc(1, sizeof *h);
 
     if (h == NULL)
         return DFS_ENOMEM;
@@ -119,7 +119,7 @@ static int inherit(struct pair *p, bool *fetched)
 int trash_backfill(struct pair *p, bool *fetched)
 {
     *fetched = false;
-    int rc = p->repairer->deps.node->o.undo_days > 0 ? inherit(p, fetched) : 0;
+    int rc = p->repairer->deps.node->o.undo_days > 0 ? copy_trash(p, fetched) : 0;
     if (rc == DFS_EAGAIN || pair_holds(p) != 0)
         return DFS_EAGAIN;
     if (rc == 0 || rc == DFS_EUNSUPPORTED)

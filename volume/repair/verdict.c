@@ -25,7 +25,7 @@ bool verdict_are_variants(const struct verdict_rules *rules, const struct replic
            !same_record(rules, a, b);
 }
 
-static bool heartbeats(const struct replica_entry *a, const struct replica_entry *b)
+static bool wins_over(const struct replica_entry *a, const struct replica_entry *b)
 {
     if (a->kind == ENTRY_ABSENT || b->kind == ENTRY_ABSENT)
         return b->kind == ENTRY_ABSENT;
@@ -103,5 +103,5 @@ enum verdict verdict_of(const struct verdict_rules *rules, const struct replica_
         return VERDICT_UNDECIDED;
     if (rules->timeless && mine->kind != ENTRY_ABSENT && theirs->kind != ENTRY_ABSENT)
         return rules->peer_first ? VERDICT_PULL : VERDICT_GIVE;
-    return heartbeats(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
+    return wins_over(theirs, mine) ? VERDICT_PULL : VERDICT_GIVE;
 }

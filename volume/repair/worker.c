@@ -104,7 +104,7 @@ static void *run(void *arg)
     struct pair p;
     int rc = pair_open(m, t->id, &p);
 
-    p.may_give_way = job->own_thread;
+    p.may_lower_priority = job->own_thread;
     if (rc == 0 && p.view.generation == t->notes.generation && p.opening == t->notes.opening)
         rc = job->task == TASK_ROUND ? round_run(&p, job->volumes, job->count) : tasks[job->task](&p);
     if (!atomic_load(&m->stopping))

@@ -20,7 +20,7 @@ bool replica_is_alone(struct data_path *s, uint32_t volume_id)
     sets_view(s->sets, volume_id, &set);
     if (!store_volume_facts(s->store, volume_id, &v))
         return set.full == 0;
-    return set.role == SET_LEGACY && v.copies == 1;
+    return set.role == SET_UNMANAGED && v.copies == 1;
 }
 
 /* The writer checks the generation again. This check avoids receiving the body, and covers sets that have become unmanaged. */
@@ -34,9 +34,9 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
     if (injected_bug == BUG_NO_GENERATION_CHECK)
         return 0;
     if (generation == 0)
-        return set.role == SET_LEGACY || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
+        return set.role == SET_UNMANAGED || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
     /* A member that has stepped down is about to be marked OUT, so the sender should wait for that generation. */
-    return set.generation == generation && (set.role == SET_FULL || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
+    return set.generation == generation && (set.role == SET_IN_SYNC || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
 }
 
 static void reject(struct http_req *r, uint32_t volume_id, int rc)
@@ -62,12 +62,12 @@ static void on_heard(struct set_wait *wait, int rc)
     http_req_drop(r);
 }
 
-static bool is_full_member(struct http_req *r, uint32_t volume_id)
+static bool is_in_sync_member(struct http_req *r, uint32_t volume_id)
 {
     struct set_view set;
 
     sets_view(vs_of(r)->sets, volume_id, &set);
-    return set.role == SET_FULL;
+    return set.role == SET_IN_SYNC;
 }
 
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
@@ -81,7 +81,7 @@ int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params 
         vs_reply_refused(r, 503, "volume", "this write is not meant for %s: a DNS record is out of date", vs_of(r)->node->self_url);
         return DFS_EINVAL;
     }
-    t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_full_member(r, volume_id);
+    t->relayed |= t->generation == 0 && t->stamp_ns == 0 && t->undo.count == 0 && is_in_sync_member(r, volume_id);
     int rc = t->relayed ? 0 : judge(r, volume_id, t->generation);
     struct entry *e = rc == DFS_EAGAIN ? http_req_alloc(r, sizeof *e) : NULL;
 

@@ -14,28 +14,28 @@
 #include "net/text/ascii.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
-enum make { MAKE_UNKNOWN, MAKE_OTHER, MAKE_DFS_FORMS, MAKE_DFS_BARE, MAKES };
+enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_KINDS };
 
 /* Returns the cache slot, which holds the hash of the address (*name) plus the enum value. */
-static uint64_t *make_location(const struct replica_call *s, uint64_t *name)
+static uint64_t *software_slot(const struct replica_call *s, uint64_t *name)
 {
     uint64_t h = s->addr.port;
     for (const char *p = s->addr.host; *p != '\0'; p++)
         h = rand_mix64(h ^ (unsigned char)*p);
-    *name = h - h % MAKES;
-    return &s->l->replica_makes[h / MAKES % REPLICA_MAKES_MAX];
+    *name = h - h % SOFTWARE_KINDS;
+    return &s->l->peer_software[h / SOFTWARE_KINDS % PEER_SOFTWARE_SLOTS];
 }
 
-static enum make known_make(const struct replica_call *s)
+static enum software known_software(const struct replica_call *s)
 {
-    uint64_t name, *place = make_location(s, &name);
-    return *place - name < MAKES ? (enum make)(*place - name) : MAKE_UNKNOWN;
+    uint64_t name, *slot = software_slot(s, &name);
+    return *slot - name < SOFTWARE_KINDS ? (enum software)(*slot - name) : SOFTWARE_UNKNOWN;
 }
 
-static void note_make(const struct replica_call *s)
+static void note_software(const struct replica_call *s)
 {
-    uint64_t name, *place = make_location(s, &name);
-    *place = name + (s->takes_bare ? MAKE_DFS_BARE : s->is_dfs ? MAKE_DFS_FORMS : MAKE_OTHER);
+    uint64_t name, *slot = software_slot(s, &name);
+    *slot = name + (s->takes_bare ? SOFTWARE_DFS_BARE : s->is_dfs ? SOFTWARE_DFS_FORMS : SOFTWARE_OTHER);
 }
 
 /* ---- a call ---- */
@@ -182,7 +182,7 @@ static bool try_again(struct replica_call *s, int rc)
 {
     bool unknown = rc == 0 && s->bare && !s->takes_bare;
     if (unknown)
-        note_make(s);
+        note_software(s);
     if (!unknown && (rc != DFS_ECLOSED || s->retried))
         return false;
     s->retried = true;
@@ -203,7 +203,7 @@ static void call_ended(struct replica_call *s, int rc, int status)
         judge_delete(s, status);
         return;
     }
-    note_make(s);
+    note_software(s);
     if (status == 200 || status == 201 || status == 204)
         judge_write(s, status);
     else
@@ -254,7 +254,7 @@ static int call_now(struct replica_call *s, bool fresh)
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
-    s->bare = s->body != NULL && known_make(s) == MAKE_DFS_BARE;
+    s->bare = s->body != NULL && known_software(s) == SOFTWARE_DFS_BARE;
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
     char *target_end = mempcpy(target, s->target, s->target_len);
     if (s->peer != NULL && s->addr.name[0] != '\0')
@@ -319,21 +319,21 @@ bool replica_call_did_nothing(const struct replica_call *s)
 bool replica_call_may_be_seaweedfs(const struct replica_call *s)
 {
     struct set_view set;
-    enum make make = known_make(s);
-    if (s->peer != NULL || s->is_dfs || make == MAKE_DFS_FORMS || make == MAKE_DFS_BARE)
+    enum software software = known_software(s);
+    if (s->peer != NULL || s->is_dfs || software == SOFTWARE_DFS_FORMS || software == SOFTWARE_DFS_BARE)
         return false;
     sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)
-        if (set.peers[i]->foreign && strcmp(set.peers[i]->at.url, s->url) == 0)
+        if (set.peers[i]->is_legacy && strcmp(set.peers[i]->at.url, s->url) == 0)
             return true;
-    return make == MAKE_OTHER;
+    return software == SOFTWARE_OTHER;
 }
 
 /* ---- rollbacks ---- */
-struct undo {
+struct queued_rollback {
     struct replica_call call; /* must be first: rollback_done() casts it */
     struct rollback_queue *queue;
-    struct undo *next;
+    struct queued_rollback *next;
     struct loop_timer timer;
     struct replica_body body;
     char *data;
@@ -342,7 +342,7 @@ struct undo {
 };
 struct rollback_queue {
     struct vs_loop *l;
-    struct undo *first;
+    struct queued_rollback *first;
     uint32_t count;
 };
 
@@ -356,7 +356,7 @@ int rollback_queue_new(struct vs_loop *l, struct rollback_queue **out)
     return 0;
 }
 
-static void rollback_free(struct undo *u)
+static void rollback_free(struct queued_rollback *u)
 {
     loop_timer_release(&u->timer);
     replica_body_release(&u->body);
@@ -364,9 +364,9 @@ static void rollback_free(struct undo *u)
     free(u);
 }
 
-static void rollback_remove(struct undo *u)
+static void rollback_remove(struct queued_rollback *u)
 {
-    struct undo **at = &u->queue->first;
+    struct queued_rollback **at = &u->queue->first;
     while (*at != u)
         at = &(*at)->next;
     *at = u->next;
@@ -383,11 +383,11 @@ void rollback_queue_free(struct rollback_queue *q)
     free(q);
 }
 
-static void rollback_again(struct undo *u);
+static void rollback_again(struct queued_rollback *u);
 
 static void rollback_done(struct replica_call *s)
 {
-    struct undo *u = (struct undo *)s;
+    struct queued_rollback *u = (struct queued_rollback *)s;
     if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or the peer has a newer version, which wins */
         if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
             rollback_remove(u);
@@ -402,9 +402,10 @@ static void rollback_done(struct replica_call *s)
 
 static void rollback_try(void *arg)
 {
-    struct undo *u = arg;
+    struct queued_rollback *u = arg;
     u->tries++;
-    bool unsafe = u->call.peer == NULL && known_make(&u->call) == MAKE_OTHER; /* the peer may have been identified only now */
+    bool unsafe =
+        u->call.peer == NULL && known_software(&u->call) == SOFTWARE_OTHER; /* the peer may have been identified only now */
     if (unsafe || call_now(&u->call, u->tries > 1) != 0)
         rollback_again(u);
 }
@@ -417,7 +418,7 @@ static int before_cookie(struct bytes target)
     return (int)(n - min_u64(n, 2 * sizeof(uint32_t)));
 }
 
-static void rollback_again(struct undo *u)
+static void rollback_again(struct queued_rollback *u)
 {
     struct data_path *s = u->queue->l->data;
     if (u->call.peer != NULL && (u->tries >= ROLLBACK_TRIES_IN_SET || atomic_load(&s->node->stopping))) {
@@ -435,7 +436,7 @@ static void rollback_again(struct undo *u)
 }
 
 /* Builds both forms of the request now, because meta is no longer valid when the rollback is retried. */
-static int rollback_body(struct undo *u, const struct needle *meta, struct bytes data)
+static int rollback_body(struct queued_rollback *u, const struct needle *meta, struct bytes data)
 {
     struct bytes headers, copy;
     const struct bytes *pieces;
@@ -460,7 +461,7 @@ void rollback_queue_add(struct rollback_queue *q, const struct replica_call *of,
                         struct bytes data)
 {
     bool in_doubt = of->in_doubt || of->rc == DFS_ETIMEOUT || of->rc == DFS_ECLOSED;
-    struct undo *u = q->count < ROLLBACK_QUEUE_MAX ? calloc(1, sizeof *u) : NULL;
+    struct queued_rollback *u = q->count < ROLLBACK_QUEUE_MAX ? calloc(1, sizeof *u) : NULL;
     if (u == NULL)
         goto lost;
     u->queue = q;

@@ -258,11 +258,11 @@ static void round_start(struct replicated_write *w)
 /* ---- judging ---- */
 
 /* The greatest value in a round decides. OTHER_SET outranks a failure, because the new set may not include the failed replica. */
-enum verdict { STORED, TOO_OLD, LAGS, AWAY, REFUSED, OTHER_SET };
+enum verdict { STORED, TOO_OLD, LAGS, AWAY, REJECTED, OTHER_SET };
 
 static enum verdict verdict_of(int rc)
 {
-    return rc == 0 ? STORED : rc == DFS_ESTALE ? TOO_OLD : rc == DFS_EVERSION ? OTHER_SET : REFUSED;
+    return rc == 0 ? STORED : rc == DFS_ESTALE ? TOO_OLD : rc == DFS_EVERSION ? OTHER_SET : REJECTED;
 }
 
 static enum replication_failure failure_kind(int rc)
@@ -278,7 +278,7 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     enum verdict v = verdict_of(t->rc);
     if (v == STORED)
         metric_add(&m->replication_ok[w->is_delete], 1);
-    if (v != REFUSED)
+    if (v != REJECTED)
         return v;
     if (t->lags && age_ms(w) < REPLICA_OUT_WAIT_MS)
         return LAGS;
@@ -289,7 +289,7 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
         snprintf(w->error, sizeof w->error, "failed to %s replicas for volume %u: [%.128s]: %.200s",
                  w->is_delete ? "delete on" : "write to", w->fid.volume_id, t->url,
                  t->error[0] != '\0' ? t->error : dfs_err_text(t->rc));
-    return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REFUSED;
+    return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REJECTED;
 }
 
 /* The response of the in-sync member becomes the client's. */
@@ -336,8 +336,8 @@ static void judge(struct replicated_write *w)
     case AWAY:
         replica_is_away(w);
         return;
-    case REFUSED:
-        fail(w, here == REFUSED ? w->local_rc : DFS_EUNAVAILABLE);
+    case REJECTED:
+        fail(w, here == REJECTED ? w->local_rc : DFS_EUNAVAILABLE);
         return;
     case OTHER_SET:
         await_set(w, w->known_generation + 1);
@@ -518,7 +518,7 @@ static const struct peer *relay_target(const struct set_view *set, uint64_t turn
 {
     for (uint32_t i = 0; i < set->full; i++) {
         const struct peer *s = set->peers[(turn + i) % set->full];
-        if (!s->foreign)
+        if (!s->is_legacy)
             return s;
     }
     return NULL;
@@ -555,7 +555,7 @@ static void choose(struct replicated_write *w)
         choose_relay(w, &set);
     else if (same)
         replicas_chosen(w);
-    else if (set.role == SET_FULL)
+    else if (set.role == SET_IN_SYNC)
         choose_members(w, &set);
     else
         choose_listed(w, &set);

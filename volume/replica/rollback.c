@@ -122,7 +122,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
             continue;
         }
         server_metrics_event(&w->l->data->metrics, EVENT_UNDO);
-        rollback_queue_add(w->l->undos, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
+        rollback_queue_add(w->l->rollbacks, t, bytes_of(target, n), restore ? &w->before.needle : NULL,
                            restore ? w->before.data : BYTES_NONE);
     }
 }

@@ -13,7 +13,7 @@
 static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
 {
     bool same_details =
-        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->foreign == (m->foreign != 0);
+        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->is_legacy == (m->foreign != 0);
     return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
 }
 
@@ -26,7 +26,7 @@ static bool is_location(struct member_location *p, const DfsPb__Place *m)
 /* A name that does not resolve leaves the host empty, so the server is treated as down. */
 static struct peer resolve(const DfsPb__Place *m)
 {
-    struct peer s = {.foreign = m->foreign != 0};
+    struct peer s = {.is_legacy = m->foreign != 0};
     snprintf(s.at.url, sizeof s.at.url, "%s", m->url);
     snprintf(s.at.public_url, sizeof s.at.public_url, "%s", m->public_url);
     if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up(&s.at.addr) != 0)
@@ -117,7 +117,7 @@ static DfsPb__Place location_message(struct member_location *p)
     m.url = s->at.url;
     m.public_url = s->at.public_url;
     m.grpc_port = s->at.addr.grpc_port;
-    m.foreign = s->foreign;
+    m.foreign = s->is_legacy;
     return m;
 }
 
@@ -162,7 +162,7 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
     struct members *set = malloc(sizeof *set + n * sizeof set->v[0]);
     if (set == NULL)
         return DFS_ENOMEM;
-    *set = (struct members){.generation = m->generation, .legacy = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
+    *set = (struct members){.generation = m->generation, .unmanaged = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
     for (size_t i = 0; i < n; i++) {
         uint32_t index = i < m->n_full ? m->full[i] : m->filling[i - m->n_full];
         if (index >= count || !add_member(set, known[index])) {
@@ -176,7 +176,7 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
 
 bool members_equal(const struct members *a, const struct members *b)
 {
-    return a->generation == b->generation && a->legacy == b->legacy && a->full == b->full && a->count == b->count &&
+    return a->generation == b->generation && a->unmanaged == b->unmanaged && a->full == b->full && a->count == b->count &&
            memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
 }
 
@@ -222,7 +222,7 @@ void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *
     dfs_pb__replica_set__init(set);
     set->volume_id = volume_id;
     set->generation = m->generation;
-    set->loose = m->legacy;
+    set->loose = m->unmanaged;
     set->awaits = m->awaits;
     set->full = (uint32_t *)(set + 1);
     set->n_full = m->full;

@@ -34,7 +34,7 @@ static bool is_backfilling(const struct members *m)
 
 static bool is_managed_member(const struct members *m)
 {
-    return is_backfilling(m) || (is_full(m) && !m->legacy);
+    return is_backfilling(m) || (is_full(m) && !m->unmanaged);
 }
 
 uint32_t local_replica_generation(const struct local_replica *c)
@@ -96,7 +96,7 @@ static enum set_role role_without_set(const struct replica_table *t, const struc
     bool may_have_had_one = (t->incomplete >> c->dir_index & 1) != 0 || c->agreed_ns != 0 ||
                             (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
     bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->confirmed_by_leader);
-    return c->present && waits ? SET_UNKNOWN : SET_LEGACY;
+    return c->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
 }
 
 static enum set_role role_of(const struct replica_table *t, const struct local_replica *c)
@@ -104,14 +104,14 @@ static enum set_role role_of(const struct replica_table *t, const struct local_r
     if (t->duplicate)
         return SET_UNKNOWN;
     if (t->masters == MASTERS_KEEP_NONE)
-        return c->partial ? SET_OUTSIDE : SET_LEGACY;
+        return c->partial ? SET_OUTSIDE : SET_UNMANAGED;
     if (c->set_task != SET_TASK_NONE)
         return c->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
     if (c->set == NULL)
         return role_without_set(t, c);
     if (c->stepped_down || members_ours(c->set) == NOT_OURS)
         return SET_OUTSIDE;
-    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->legacy ? SET_LEGACY : SET_FULL;
+    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->unmanaged ? SET_UNMANAGED : SET_IN_SYNC;
 }
 
 static int set_guard(struct replica_table *t, const struct local_replica *c, enum set_role role)
@@ -120,7 +120,7 @@ static int set_guard(struct replica_table *t, const struct local_replica *c, enu
     if (c->set == NULL)
         return 0;
     bool awaits = c->set->awaits || c->set->count > c->set->full; /* a returning member needs the tombstones until it is IN */
-    if (role != SET_LEGACY)
+    if (role != SET_UNMANAGED)
         g = (struct replica_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
     return store_replica_guard(t->store, c->id, g);
 }
@@ -130,7 +130,7 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
 {
     const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
     uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
-    bool checked = role == SET_FULL && (c->checked || (m != NULL && m->full == 1));
+    bool checked = role == SET_IN_SYNC && (c->checked || (m != NULL && m->full == 1));
     bool decided = c->set != NULL || c->open || c->broken;
     if (!again && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
         c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided)
@@ -159,7 +159,7 @@ static void settle(struct replica_table *t, struct local_replica *c, bool again)
         c->checked = true; /* later members are backfilled from this one */
     enum set_role role = role_of(t, c);
     DfsPb__CopyState state = state_of(c);
-    CHECK(role != SET_FULL || (!c->partial && is_at_home(c, c->set)));
+    CHECK(role != SET_IN_SYNC || (!c->partial && is_at_home(c, c->set)));
     if (set_guard(t, c, role) != 0)
         role = SET_UNKNOWN;                                        /* until the next scan */
     if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason, the leader waits for it as unmounted */
@@ -183,7 +183,7 @@ void replica_table_refresh_all(struct replica_table *t)
 }
 
 /* ---- changes to an entry ---- */
-static void needs_vouching(struct local_replica *c)
+static void needs_confirmation(struct local_replica *c)
 {
     c->confirmed_by_leader = false;
     c->first_heartbeat = 0;
@@ -211,9 +211,9 @@ void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_
 static void begin_generation(struct local_replica *c, const struct members *m)
 {
     if (c->stepped_down) /* the OUT that it asked for may still be in flight */
-        needs_vouching(c);
+        needs_confirmation(c);
     /* A set from disk that no leader has confirmed may come from a backup, so the check may have used the wrong peers. */
-    if (!is_full(m) || m->legacy || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
+    if (!is_full(m) || m->unmanaged || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
         c->checked = false;
     c->set_task =
         (c->kind != NULL || c->set_task == SET_TASK_CREATE) && local_replica_needs_creating(c, m) ? SET_TASK_CREATE : SET_TASK_NONE;
@@ -261,7 +261,7 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
     local_replica_refresh(t, c);
 }
 
-static void went(struct local_replica *c)
+static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
     c->since_ms = clock_mono_ms();
@@ -269,7 +269,7 @@ static void went(struct local_replica *c)
 
 void local_replica_deleted(struct replica_table *t, struct local_replica *c)
 {
-    went(c);
+    disappeared(c);
     c->deleted = true;
     c->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
     c->partial = is_backfilling(c->set);
@@ -282,14 +282,14 @@ static void drop_set(struct replica_table *t, struct local_replica *c)
 {
     if (c->set != NULL)
         t->dirty |= 1ull << local_replica_dir(c, c->set);
-    (void)set_guard(t, c, SET_LEGACY);
+    (void)set_guard(t, c, SET_UNMANAGED);
     free(c->set);
     c->set = NULL;
     c->partial = c->unsaved = c->stepped_down = false;
     c->reported_state = STATE(SOUND);
 }
 
-static void came(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
+static void appeared(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
 {
     c->present = true;
     c->dir_index = dir_index;
@@ -302,7 +302,7 @@ static void came(struct replica_table *t, struct local_replica *c, uint32_t dir_
         c->coming = NULL;
     }
     c->deleted = false;
-    needs_vouching(c);
+    needs_confirmation(c);
 }
 
 static void opened(struct local_replica *c, const struct volume_info *v, const struct replica_facts *facts)
@@ -336,10 +336,10 @@ static void look(struct replica_table *t, struct local_replica *c)
     struct replica_facts facts;
     if (!store_volume_info(t->store, c->id, &v)) {
         if (c->present)
-            went(c);
+            disappeared(c);
     } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* while it closes, its next state is not known */
         if (!c->present || c->dir_index != v.location_index)
-            came(t, c, v.location_index);
+            appeared(t, c, v.location_index);
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
@@ -417,7 +417,7 @@ void local_replica_forget(struct replica_table *t, struct local_replica *c)
     CHECK(!c->present);
     drop_set(t, c);
     clear(c);
-    show(t, c, SET_LEGACY, true);
+    show(t, c, SET_UNMANAGED, true);
     c->id = 0;
 }
 
@@ -470,7 +470,7 @@ static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct s
 {
     struct volume_info v;
     bool here = store_volume_info(t->store, volume_id, &v);
-    *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_LEGACY};
+    *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_UNMANAGED};
     pthread_mutex_lock(&t->lock);
     struct local_replica *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
     if (c != NULL)

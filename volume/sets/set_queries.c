@@ -21,7 +21,7 @@ struct poll {
     struct set_queries *q;
     uint32_t volume_id, generation;
     uint32_t open; /* calls in flight */
-    bool newer, mark_unverified;
+    bool newer, inconclusive;
     struct set_wait *served, *later;
 };
 
@@ -106,7 +106,7 @@ static void on_peer_response(void *arg, enum grpc_status status, struct bytes me
         p->newer |= m->sets[0]->generation > p->generation;
         pass_on(p->q, m, UPDATE_FROM_PEER);
     } else {
-        p->mark_unverified = true;
+        p->inconclusive = true;
         tick_in(p->q, ASK_EVERY_MS);
     }
     free(x);
@@ -127,7 +127,7 @@ static bool has_channel(struct set_queries *q, struct contact *c)
 static void ask_peer(struct poll *p, struct member_location *member_location)
 {
     struct contact *c = member_location->contact;
-    struct set_query *x = !p->q->stopped && !c->silent && !c->peer.foreign && has_channel(p->q, c) ? malloc(sizeof *x) : NULL;
+    struct set_query *x = !p->q->stopped && !c->silent && !c->peer.is_legacy && has_channel(p->q, c) ? malloc(sizeof *x) : NULL;
     c->wanted_ms = clock_mono_ms();
     if (x != NULL)
         *x = (struct set_query){p, member_location, c};
@@ -136,7 +136,7 @@ static void ask_peer(struct poll *p, struct member_location *member_location)
         return;
     }
     free(x);
-    p->mark_unverified = true;
+    p->inconclusive = true;
 }
 
 static void poll_begin(struct poll *p)
@@ -149,7 +149,7 @@ static void poll_begin(struct poll *p)
     const struct members *m = c != NULL ? c->set : NULL;
     p->generation = m != NULL ? m->generation : 0;
     p->newer = false;
-    p->mark_unverified = m == NULL;
+    p->inconclusive = m == NULL;
     for (uint32_t i = 0; m != NULL && i < m->count; i++)
         if (m->v[i]->dir_index == NOT_OURS)
             ask_peer(p, m->v[i]);
@@ -169,7 +169,7 @@ static void poll_step(struct poll *p)
     while (p->open == 0) {
         for (struct set_wait *w = p->served, *next; w != NULL; w = next) {
             next = w->next;
-            end_wait(w, p->newer || p->generation != w->generation ? DFS_ESTALE : p->mark_unverified ? DFS_EUNAVAILABLE : 0);
+            end_wait(w, p->newer || p->generation != w->generation ? DFS_ESTALE : p->inconclusive ? DFS_EUNAVAILABLE : 0);
         }
         if (p->later == NULL) {
             *find_poll(p->q, p->volume_id) = p->next;
@@ -233,7 +233,8 @@ static bool is_due(struct set_queries *q, const struct set_wait *w, int *rc)
 {
     struct set_view v;
     replica_table_view(q->set_updates->table, w->volume_id, &v);
-    bool settled = v.role == SET_LEGACY ? v.count == 0 || v.leased : v.role != SET_FULL || (v.checked && (v.count > 0 || v.leased));
+    bool settled =
+        v.role == SET_UNMANAGED ? v.count == 0 || v.leased : v.role != SET_IN_SYNC || (v.checked && (v.count > 0 || v.leased));
     bool met = v.role != SET_UNKNOWN && v.generation >= w->generation && (settled || !w->for_check);
     *rc = met && !q->stopped ? 0 : DFS_ETIMEOUT;
     return met || q->stopped || clock_mono_ms() >= w->until_ms;

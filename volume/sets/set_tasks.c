@@ -27,7 +27,7 @@ static bool has_a_use(struct set_tasks *h)
     return usable;
 }
 
-static int make(struct set_tasks *h, char why[REPLICA_WHY_MAX])
+static int create_replica(struct set_tasks *h, char why[REPLICA_WHY_MAX])
 {
     struct store *store = h->table->store;
     const struct replica_spec *k = h->kind;
@@ -96,7 +96,7 @@ static void run_task(struct work *w)
         purge(h);
         return;
     case SET_TASK_CREATE:
-        rc = make(h, why);
+        rc = create_replica(h, why);
         break;
     case SET_TASK_QUARANTINE:
         rc = store_quarantine(h->table->store, h->volume_id);

@@ -22,15 +22,15 @@ struct sets;
 /* The server of a member. It is immutable and lives as long as `struct sets`. A new address makes a new peer. */
 struct peer {
     struct volume_location at; /* addr includes the gRPC port */
-    bool foreign;              /* a legacy replica, which knows no generations */
+    bool is_legacy;            /* a legacy replica, which knows no generations */
 };
 
 enum set_role {
-    SET_LEGACY,  /* no set, or an unmanaged one: the master's lookups say where the replicas are */
-    SET_UNKNOWN, /* it may be in a set that the leader has not sent yet */
-    SET_OUTSIDE, /* not a member, or it has stepped down */
+    SET_UNMANAGED, /* no set, or an unmanaged one: the master's lookups say where the replicas are */
+    SET_UNKNOWN,   /* it may be in a set that the leader has not sent yet */
+    SET_OUTSIDE,   /* not a member, or it has stepped down */
     SET_BACKFILLING,
-    SET_FULL,
+    SET_IN_SYNC,
 };
 
 struct set_view {

@@ -9,8 +9,8 @@
 static void put_set(struct sets *s, struct store *store, uint32_t volume_id, struct jsonw *w)
 {
     static const char *const roles[] = {
-        [SET_LEGACY] = "loose",        [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside",
-        [SET_BACKFILLING] = "filling", [SET_FULL] = "full",
+        [SET_UNMANAGED] = "loose",     [SET_UNKNOWN] = "unknown", [SET_OUTSIDE] = "outside",
+        [SET_BACKFILLING] = "filling", [SET_IN_SYNC] = "full",
     };
     struct replica_facts facts = {.summed = false};
     struct set_view v;

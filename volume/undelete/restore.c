@@ -70,7 +70,7 @@ int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n
 
 /* ---- writing: on a loop, while the call's thread waits ---- */
 
-struct revival {
+struct restore_op {
     struct loop_msg msg;
     struct needle_read live;
     struct replicated_write write;
@@ -83,13 +83,13 @@ struct revival {
 
 static void wake_caller(struct loop_msg *msg)
 {
-    sem_post(&CONTAINER_OF(msg, struct revival, msg)->ended);
+    sem_post(&CONTAINER_OF(msg, struct restore_op, msg)->ended);
 }
 
 /* Goes through the mailbox, so that the caller has finished with w before it is freed. */
 static void end(struct replicated_write *w, int rc)
 {
-    struct revival *r = CONTAINER_OF(w, struct revival, write);
+    struct restore_op *r = CONTAINER_OF(w, struct restore_op, write);
 
     stage_free(w->stage);
     r->rc = rc;
@@ -99,7 +99,7 @@ static void end(struct replicated_write *w, int rc)
 
 static void on_live(struct needle_read *live, int rc)
 {
-    struct revival *r = CONTAINER_OF(live, struct revival, live);
+    struct restore_op *r = CONTAINER_OF(live, struct restore_op, live);
 
     /* It may have been restored in the meantime, as a chunk of another file. */
     r->changed = rc == 0 && live->needle.append_at_ns != r->replaces_ns && live->needle.checksum != r->write.meta.checksum;
@@ -110,7 +110,7 @@ static void on_live(struct needle_read *live, int rc)
         replicated_write_start(&r->write);
 }
 
-static void look_at_live(struct revival *r)
+static void look_at_live(struct restore_op *r)
 {
     const struct vs_loop *l = r->write.l;
 
@@ -123,7 +123,7 @@ static void look_at_live(struct revival *r)
 
 static void stage_more(void *arg)
 {
-    struct revival *r = arg;
+    struct restore_op *r = arg;
     size_t taken = 0;
     int rc = r->unstaged.n > 0 ? stage_append(r->write.stage, r->unstaged, &taken) : 0;
 
@@ -138,7 +138,7 @@ static void stage_more(void *arg)
 
 static void begin(struct loop_msg *msg)
 {
-    struct revival *r = CONTAINER_OF(msg, struct revival, msg);
+    struct restore_op *r = CONTAINER_OF(msg, struct restore_op, msg);
     struct replicated_write *w = &r->write;
 
     if (r->unstaged.n == 0) {
@@ -166,7 +166,7 @@ static uint64_t text_bytes(const struct needle *n, struct bytes data)
 int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
 {
     const DfsPb__AtticRequest *q = c->request;
-    struct revival r = {.msg.run = begin, .unstaged = data, .replaces_ns = q->time_ns};
+    struct restore_op r = {.msg.run = begin, .unstaged = data, .replaces_ns = q->time_ns};
 
     if (needle_expired(NEEDLE_V3, n, clock_wall_s()))
         return rpc_fail(c, DFS_ENOTFOUND, "its TTL has expired");

@@ -210,7 +210,7 @@ static bool batch_begin(struct batch_slot *t)
     }
     struct set_view set;
     sets_view(b->l->data->sets, t->fid.volume_id, &set);
-    t->in_set = set.role != SET_LEGACY;
+    t->in_set = set.role != SET_UNMANAGED;
     if (t->in_set && b->failed[t->fid.volume_id % BATCH_DELETE_VOLUMES] == t->fid.volume_id) {
         batch_result(t, 503, 0, replica_away);
         return false;

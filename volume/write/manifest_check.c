@@ -12,7 +12,7 @@
 #include "needle/err.h"
 #include "net/gzip.h"
 
-struct place {
+struct chunk_range {
     uint64_t offset, bytes;
     size_t listed;
 };
@@ -28,9 +28,9 @@ static int wrong(char why[MANIFEST_WHY_MAX], const char *fmt, ...)
 }
 
 /* Empty chunks sort first, because SeaweedFS appends one to a file that exactly fills its last chunk. */
-static int by_place(const void *a, const void *b)
+static int by_offset(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct chunk_range *x = a, *y = b;
     if (x->offset != y->offset)
         return x->offset < y->offset ? -1 : 1;
     return x->bytes < y->bytes ? -1 : x->bytes > y->bytes;
@@ -47,7 +47,7 @@ static int check_number(const json_t *chunk, size_t listed, const char *key, uin
     return 0;
 }
 
-static int check_chunk(const json_t *chunk, size_t listed, struct place *out, char why[MANIFEST_WHY_MAX])
+static int check_chunk(const json_t *chunk, size_t listed, struct chunk_range *out, char why[MANIFEST_WHY_MAX])
 {
     struct fid fid;
     const char *text = json_string_value(json_object_get(chunk, "fid"));
@@ -61,10 +61,10 @@ static int check_chunk(const json_t *chunk, size_t listed, struct place *out, ch
 }
 
 /* Checks that each chunk begins where the previous one ends, and sets *end to the end of the last. */
-static int check_locations(struct place *p, size_t n, uint64_t *end, char why[MANIFEST_WHY_MAX])
+static int check_ranges(struct chunk_range *p, size_t n, uint64_t *end, char why[MANIFEST_WHY_MAX])
 {
     *end = 0;
-    qsort(p, n, sizeof *p, by_place);
+    qsort(p, n, sizeof *p, by_offset);
     for (size_t i = 0; i < n; i++) {
         if (p[i].offset != *end)
             return wrong(why, "chunk %zu begins at %" PRIu64 ", where the chunks before it end at %" PRIu64 ": %s", p[i].listed,
@@ -86,13 +86,13 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
         wrong(why, "it has %zu chunks, the limit is %u", n, MANIFEST_CHUNKS_MAX);
         return DFS_ETOOBIG;
     }
-    struct place *p = calloc(n + 1, sizeof *p);
+    struct chunk_range *p = calloc(n + 1, sizeof *p);
     if (p == NULL)
         return DFS_ENOMEM;
     for (size_t i = 0; rc == 0 && i < n; i++)
         rc = check_chunk(json_array_get(list, i), i, &p[i], why);
     if (rc == 0)
-        rc = check_locations(p, n, &end, why);
+        rc = check_ranges(p, n, &end, why);
     if (rc == 0 && size != NULL && !json_is_integer(size))
         rc = wrong(why, "its size is not a whole number");
     /* Many writers use 0 for an unknown size. */

@@ -81,7 +81,7 @@ static void test_a_call_binds_no_stranger(void **state)
     fence_join(fence, OURS, 7);
     fence_join(fence, OTHER, 8);
     fence_keep(fence);
-    assert_false(fence_has_news(fence));
+    assert_false(fence_is_dirty(fence));
     restart(NULL);
     assert_false(admits(OTHER " 9"));
     assert_false(admits(OURS " 1"));

@@ -12,7 +12,7 @@
 
 static const struct {
     uint32_t width, height;    /* of the picture */
-    struct image_wish wish;
+    struct image_params wanted;
     uint32_t new_width, new_height; /* 0: it stays */
 } cases[] = {
     {400, 200, {.width = 100}, 100, 50},
@@ -42,7 +42,7 @@ static void test_sizes(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct image_plan p;
-        bool changes = image_plan_make(&cases[i].wish, cases[i].width, cases[i].height, &p);
+        bool changes = image_plan_make(&cases[i].wanted, cases[i].width, cases[i].height, &p);
         if (changes != (cases[i].new_width != 0) || (changes && (p.width != cases[i].new_width || p.height != cases[i].new_height)))
             fail_msg("case %zu: %d, %u x %u", i, changes, p.width, p.height);
     }
@@ -55,7 +55,7 @@ static void test_every_plan_is_inside(void **state)
     struct image_plan p;
     (void)state;
     for (uint32_t n = 0; n < 8 * 8 * 7 * 7 * 3; n++) {
-        struct image_wish w = {some[n % 8], some[n / 8 % 8], (enum image_mode)(n / 3136), {0}};
+        struct image_params w = {some[n % 8], some[n / 8 % 8], (enum image_mode)(n / 3136), {0}};
         uint32_t width = some[1 + n / 64 % 7], height = some[1 + n / 448 % 7];
         image_plan_make(&w, width, height, &p);
         assert_true(p.width > 0 && p.height > 0 && p.from.width > 0 && p.from.height > 0);

@@ -185,7 +185,7 @@ static void test_the_disk_comes_first(void **state)
     assert_int_equal(tell(6, "az", ""), DFS_EPROTO);
     struct set_view v = view();
     assert_true(v.generation == 5 && v.rank == 1 && v.full == 1 && v.count == 2 && !v.leased);
-    EXPECT(SET_FULL, COPY_UNCHECKED);
+    EXPECT(SET_IN_SYNC, COPY_UNCHECKED);
     assert_int_equal(put(4), DFS_EVERSION);
     assert_int_equal(put(5), 0);
 }
@@ -197,7 +197,7 @@ static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
     tell(1, "ab", "");
     EXPECT(SET_OUTSIDE, COPY_BROKEN);
     tell(2, "a", "");
-    EXPECT(SET_FULL, COPY_SOUND);
+    EXPECT(SET_IN_SYNC, COPY_SOUND);
     assert_int_equal(put(2), DFS_EVERSION);
     fault_clear();
     tell(3, "a", "");
@@ -208,7 +208,7 @@ static void test_a_lease_is_for_what_was_reported(void **state)
 {
     (void)state;
     tell(1, "ab", "");
-    EXPECT(SET_FULL, COPY_SOUND);
+    EXPECT(SET_IN_SYNC, COPY_SOUND);
     response(false);
     assert_false(view().leased);
     response(true);
@@ -221,7 +221,7 @@ static void test_a_lease_is_for_what_was_reported(void **state)
     response(true);
     EXPECT(SET_OUTSIDE, COPY_RESIGNED);
     tell(2, "ab", "c");
-    EXPECT(SET_FULL, COPY_UNCHECKED);
+    EXPECT(SET_IN_SYNC, COPY_UNCHECKED);
     assert_false(view().leased);
 }
 
@@ -263,7 +263,7 @@ static void test_a_fill_replaces_a_broken_copy_and_stays_partial(void **state)
     replica_table_refresh_all(&x.table);
     assert_int_equal(view().role, SET_OUTSIDE);
     tell(5, "ba", "");
-    assert_int_equal(view().role, SET_LEGACY);
+    assert_int_equal(view().role, SET_UNMANAGED);
     assert_int_equal(put(0), 0);
 }
 
@@ -279,14 +279,14 @@ static void test_files_of_no_use_leave_doubt(void **state)
     restart();
     assert_int_equal(view().role, SET_UNKNOWN);
     response(true);
-    assert_int_equal(view().role, SET_LEGACY);
+    assert_int_equal(view().role, SET_UNMANAGED);
 }
 
 static void *read_views(void *done)
 {
     while (!atomic_load((atomic_bool *)done)) {
         struct set_view v = view();
-        if (v.generation % 2 == 1 ? v.role != SET_FULL || v.count != 2 : v.role != SET_OUTSIDE || v.count != 1)
+        if (v.generation % 2 == 1 ? v.role != SET_IN_SYNC || v.count != 2 : v.role != SET_OUTSIDE || v.count != 1)
             return done;
     }
     return NULL;
