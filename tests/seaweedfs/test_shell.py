@@ -18,7 +18,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checker import DONE, GONE, Request, wrong_reads
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, form, metric
+from kit.client import ask, form
 from kit.dat import key_of, volume_of
 from kit.grpc_client import VOLUME, grpc, message, raw
 from kit.mixed import WEED, WEED_FETCHES, MixedCluster, call, content_of, file_of, refusal
@@ -440,7 +440,8 @@ def mends_undo_no_write(c, mix):
                 return True
             fid, v = fids.pop(rng.randrange(len(fids))), rng.choice([a, b])
             files[fid] = write(s, v, fid, b'\0' + rng.randbytes(9)) if rng.random() < 0.5 else delete(s, v, fid)
-            return any(metric(x.volume, 'dfs_volume_mend_versions_total') for x in (a, b))
+            on_disk = live_data(b)
+            return all(on_disk.get(key_of(x)) == files[x] for x in fids)  # the repair has reached every file that is left
         write_all()
         fall_behind(s, b, write_all)
         s.wait('mends among the writes', one_more)
