@@ -273,7 +273,7 @@ class SplitVolume:
         self.v = VolumeServer(o.dfs, self.m.full, data=str(self.data), ports=self.v.ports,
                               options=[f'-dir.idx={idx or self.idx}', '-preStopSeconds=0'])
         wait_for('the volume', lambda: ask(self.v.volume, self.files[0])[0] == 200 or
-                 re.search('cannot open|shards|unfinished', volumes_of(self.v.volume).get(1, {}).get('Reason', '')))
+                 re.search('cannot open|shards|interrupted', volumes_of(self.v.volume).get(1, {}).get('Reason', '')))
         result = [ask(self.v.volume, f)[0] for f in self.files], volumes_of(self.v.volume)[1]
         self.v.end()
         return result
