@@ -82,8 +82,8 @@ static void test_sent(void **state)
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":1") ",]}", "line 1"},
         {"{\"chunks\":[]} more", "line 1"},
         {"{\"chunks\":[],\"chunks\":[]}", "duplicate"},
-        {"", "line"}, {"no list", "line 1"}, {"{}", "no list"}, {"[]", "no list"}, {"{\"chunks\":{}}", "no list"},
-        {"{\"chunks\":[7]}", "no object"}, {"{\"chunks\":[{\"offset\":0,\"size\":1}]}", "fid is missing"},
+        {"", "line"}, {"no list", "line 1"}, {"{}", "no 'chunks'"}, {"[]", "no 'chunks'"}, {"{\"chunks\":{}}", "no 'chunks'"},
+        {"{\"chunks\":[7]}", "not an object"}, {"{\"chunks\":[{\"offset\":0,\"size\":1}]}", "fid is missing"},
         {"{\"chunks\":[{\"fid\":\"4,x\",\"offset\":0,\"size\":1}]}", "not a file id"},
         {"{\"chunks\":[" CHUNK("\"offset\":0") "]}", "size is missing"},
         {"{\"chunks\":[" CHUNK("\"offset\":\"0\",\"size\":1") "]}", "offset is not a whole number"},
@@ -91,13 +91,13 @@ static void test_sent(void **state)
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":-1") "]}", "negative"},
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":99999999999999999999") "]}", "line 1"},
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":9223372036854775807") ","
-          CHUNK("\"offset\":9223372036854775807,\"size\":1") "]}", "no place"},
+          CHUNK("\"offset\":9223372036854775807,\"size\":1") "]}", "maximum file size"},
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":5") "," CHUNK("\"offset\":4,\"size\":6") "]}", "overlap"},
         {"{\"chunks\":[" CHUNK("\"offset\":0,\"size\":5") "," CHUNK("\"offset\":6,\"size\":6") "]}", "missing"},
         {"{\"chunks\":[" CHUNK("\"offset\":1,\"size\":5") "]}", "missing"},
         {"{\"size\":4,\"chunks\":[" CHUNK("\"offset\":0,\"size\":5") "]}", "4 bytes"},
         {"{\"size\":\"5\",\"chunks\":[" CHUNK("\"offset\":0,\"size\":5") "]}", "size is not a whole number"},
-        {"{\"name\":7,\"chunks\":[]}", "name is no text"},
+        {"{\"name\":7,\"chunks\":[]}", "name is not a string"},
     };
     char why[MANIFEST_WHY_MAX], packed[512];
     size_t n;
