@@ -6,7 +6,7 @@ import os
 import subprocess
 
 from kit.release import BEFORE_SETS, COMMIT, released_program
-from kit.system import FIXTURES, ROOT, ruff_binary, weed_binary
+from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, weed_binary
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument('--tier', choices=['quick', 'slow'], help='only what the tests of this tier need')
@@ -16,6 +16,8 @@ weed_binary()
 ruff_binary()
 importlib.import_module('kit.grpc_client')
 subprocess.run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), '--install', os.path.join(ROOT, 'build', 'clients')], check=True)
+for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
+    built_preload(source.removesuffix('.c'))
 if tier != 'quick':
     for commit in COMMIT, BEFORE_SETS, '184e384':
         released_program(commit)

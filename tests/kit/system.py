@@ -86,12 +86,21 @@ def run(argv, timeout=120, cwd=None, env=None):
 
 
 @functools.cache
+def built_preload(name):
+    """Returns the path of the library built from tests/preload/NAME.c, and compiles it if it is missing or out of date."""
+    source, library = os.path.join(ROOT, 'tests/preload', name + '.c'), os.path.join(ROOT, 'build/preload', name + '.so')
+    if not os.path.exists(library) or os.path.getmtime(library) < os.path.getmtime(source):
+        os.makedirs(os.path.dirname(library), exist_ok=True)
+        partial = f'{library}.{os.getpid()}.{threading.get_ident()}'
+        subprocess.run(['gcc', '-shared', '-fPIC', '-D_GNU_SOURCE', '-O1', '-Wall', '-Wextra', '-Werror', '-o', partial, source, '-ldl',
+                        '-pthread'], check=True)
+        os.replace(partial, library)
+    return library
+
+
 def preload(name):
-    """What LD_PRELOAD takes: tests/preload/NAME.c, compiled."""
-    so = os.path.join(temp_folder(), name + '.so')
-    subprocess.run(['gcc', '-shared', '-fPIC', '-D_GNU_SOURCE', '-O1', '-Wall', '-Wextra', '-Werror', '-o', so,
-                    os.path.join(os.path.dirname(os.path.abspath(__file__)), '../preload', name + '.c'), '-ldl', '-pthread'], check=True)
-    return so
+    """Returns a value for LD_PRELOAD.  It is a temporary copy, because the path of the source tree may contain a blank."""
+    return shutil.copy(built_preload(name), temp_folder())
 
 
 @contextlib.contextmanager
