@@ -76,6 +76,20 @@ dfs('what is no list', 1, 'is not what', *DOWNLOAD)
 dfs('it comes down', 0, 'sub/a.txt', *DOWNLOAD)
 c.ok('as it was', tree(work / 'down') == TREE)
 c.equal('with its times', times(work / 'down'), TIMES)
+chunk_server = Server(o.dfs)
+chunk_master = '-master=' + chunk_server.full
+large = os.urandom(3_500_000)
+(work / 'large').write_bytes(large)
+for max_mb in 0, 1:
+    large_id = json.loads(dfs(f'-maxMB={max_mb}: up', 0, '', 'upload', chunk_master, f'-maxMB={max_mb}', 'large'))[0]['fid']
+    dfs(f'-maxMB={max_mb}: down', 0, 'large', 'download', chunk_master, f'-dir=joined{max_mb}', large_id)
+    c.ok(f'-maxMB={max_mb}: the same bytes', tree(work / f'joined{max_mb}') == {'large': large})
+chunks = [x['fid'] for x in json.loads(ask(chunk_server.volume, f'/{large_id}?cm=false')[2])['chunks']]
+deleted = json.loads(dfs('delete takes several ids', 0, '', 'delete', chunk_master, *chunks[1:]))
+c.equal('and lists them in order', deleted, [{'fid': x, 'status': 202} for x in chunks[1:]])
+dfs('download names a missing chunk', 1, f'cannot fetch chunk {chunks[1]}', 'download', chunk_master, '-dir=holed', large_id)
+c.equal('and leaves no file', tree(work / 'holed'), {})
+c.equal('that server stops', chunk_server.end(), 0)
 other = Server(o.dfs)
 for name, options in (('chunks', []), ('ttl', ['-ttl=5m'])):
     there = '-master=' + other.full

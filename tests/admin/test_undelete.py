@@ -156,14 +156,14 @@ def since_a_time_with_keys_and_tls(c):
         s.wait('a dry run', lambda: '3 single files would' in dfs(s, 'undo', keys, since, '-dry')[1])
         s.wait('the master says who is away', lambda: 'does not report' not in dfs(s, 'purge', keys, '-all', '-dry')[1])
         expect(c, 'not without the keys', dfs(s, 'purge', '-all'), 1, '-security')
-        expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file came')
-        expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files came')
+        expect(c, 'one collection', dfs(s, 'undo', keys, since, '-collection=other'), 0, '1 single file were restored')
+        expect(c, 'the rest', dfs(s, 'undo', keys, since), 0, '2 single files were restored')
         expect(c, 'again changes nothing', dfs(s, 'undo', keys, since), 0, '0 single files')
         c.equal('all is as it was then', [v.read(f) for f in (early, gone, changed, other)], [404, noise(101), noise(102), b'other'])
         for words in [], ['x'], ['-since=25:00'], ['-since=2999-01-01'], ['-since=2020-02-30'], ['-collection=a', gone]:
             expect(c, f'undo {words}', dfs(s, 'undo', *words), 2)
         expect(c, 'purge of nothing', dfs(s, 'purge'), 2)
-        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no server'), ('-collection=x', 'no server'):
+        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no online server'), ('-collection=x', 'no online server'):
             expect(c, f'undo {word}', dfs(s, 'undo', keys, word), 1, text)
 
 
@@ -186,7 +186,7 @@ def a_vacuum_comes_in_between(c):
             s.wait('its start', lambda: v.read(fids[0]) != 404)
             s.wait('the vacuum', lambda: [vacuum(s[0].master)] and any(x['CompactRevision'] for x in volumes_of(v.volume).values()))
             left, before = [fid for fid in fids[:150] if v.read(fid) == 404], bytes_read()
-            c.ok('the rest comes back', left and b'150 single files came' in said.read() and tool.wait() == 0)
+            c.ok('the rest comes back', left and b'150 single files were restored' in said.read() and tool.wait() == 0)
         c.ok('at little cost', bytes_read() - before < len(left) * 17 * len(fids), bytes_read() - before)
         c.equal('as it was', [fid for fid in fids[:150] if v.read(fid) != fid.encode()], [])
 
