@@ -29,6 +29,7 @@ struct metric_histogram {
     } cell[METRICS_CELLS];
 };
 
+/* Add to a counter, read its total, and record one latency.  None of them blocks. */
 void metric_add(struct metric_counter *c, uint64_t n);
 uint64_t metric_value(const struct metric_counter *c);
 void metric_observe_ns(struct metric_histogram *h, uint64_t ns);

@@ -1,4 +1,4 @@
-/* The volume server's web page. */
+/* The volume server's web page: its findings, data directories, charts and volumes. */
 #ifndef DFS_VOLUME_HEALTH_PAGE_H
 #define DFS_VOLUME_HEALTH_PAGE_H
 
