@@ -93,7 +93,7 @@ int rpc_server_new(const struct rpc_deps *deps, const struct rpc_service *servic
 int rpc_server_start(struct rpc_server *g);
 /* Stops accepting connections. Control loop. */
 void rpc_server_drain(struct rpc_server *g);
-/* Cancels all calls and waits for those with a thread.  While the control loop and the store still run.  NULL is allowed. */
+/* Cancels all calls, and waits for their threads. Call it while the control loop and the store still run. NULL is allowed. */
 void rpc_server_stop(struct rpc_server *g);
 /* After the store has stopped and the control loop has run its last messages.  NULL is allowed. */
 void rpc_server_free(struct rpc_server *g);

@@ -34,7 +34,7 @@ struct master {
         bool member;          /* it belongs to a cluster, so its lookup responses are meaningful */
         bool keeps_sets;      /* it can distinguish a partial replica from a complete one */
         bool other_name;      /* it calls itself by another name than the one that was dialled */
-        bool legacy_proofs;   /* it needs them, or knows a volume server that does */
+        bool legacy_proofs;   /* it needs legacy proofs, or knows a volume server that does */
         bool names_other;     /* it names another master as the leader */
         bool leads;           /* it claims to be the leader, with this token: */
         struct fencing_token fencing_token;
@@ -338,7 +338,7 @@ static void take_stock(struct heartbeat *h)
     tell_sets(h);
 }
 
-/* A stale DNS record can lead the stream for one member of the group to another.  That stream works, so nothing else ends it. */
+/* A stale DNS record can lead the stream for one Raft member to another.  That stream works, so nothing else ends it. */
 static void check_addresses(struct heartbeat *h)
 {
     for (uint32_t i = 0; i < h->count; i++)

@@ -216,7 +216,7 @@ static void fill_room(MasterPb__Heartbeat *m, const struct heartbeat_report *now
     m->no_room = pb_text(now->no_room);
 }
 
-/* 1 for a directory without a write, since 0 means unknown. */
+/* Finds the latest write in each directory. It is 1 for a directory without writes, because 0 means unknown. */
 static void find_newest_writes(const struct heartbeat_report *now, uint64_t out_ns[STORE_LOCATIONS_MAX])
 {
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)

@@ -68,7 +68,7 @@ static void on_turn(struct loop_msg *msg)
     http_req_drop(r);
 }
 
-/* A request that leaves the line may have been the one that held up the others. */
+/* Checks for a timeout or a lost client. A request that leaves the queue may have been blocking the others. */
 static void on_look(void *arg)
 {
     struct in_flight_waiter *p = arg;

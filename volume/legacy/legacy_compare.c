@@ -146,7 +146,7 @@ static bool is_undisputed(struct comparison *k, const struct member *latest)
 
 /* ---- repair ---- */
 
-/* DFS_ESTALE when the needle was written or deleted since the index was read, or a vacuum has moved the records. */
+/* DFS_ESTALE if the file was written or deleted since the index was read, or a vacuum has moved the records. */
 static int check_unchanged(const struct comparison *k, struct member *m)
 {
     struct legacy_status status;

@@ -28,7 +28,7 @@
 #define NATIVE_ARCH AUDIT_ARCH_S390X
 #endif
 
-/* Sanitizers reserve terabytes of addresses and ask the system for more than the filter lets them. */
+/* Sanitizers reserve terabytes of address space, and make system calls that the filter forbids. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define IS_SANITIZED true
 #else

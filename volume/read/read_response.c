@@ -128,7 +128,7 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
         http_reply_header(r, "X-File-Store", BYTES_LIT("chunked"));
     if (op->image != NULL && image_unscaled(op->image) != NULL)
         http_reply_header(r, "X-Dfs-Reason", bytes_str(image_unscaled(op->image)));
-    if (op->multi) /* the envelope is neither of that type nor encoded: its parts are */
+    if (op->multi) /* the type and encoding apply to the parts, not to the multipart body */
         http_reply_headerf(r, "Content-Type", "multipart/byteranges; boundary=%s", op->boundary);
     else
         http_reply_header(r, "Content-Type", op->type);
@@ -179,7 +179,7 @@ bool read_settled(struct read_op *op, bool gzip)
         return false;
     http_reply_begin(r, v == READ_NOT_MODIFIED ? 304 : 412);
     add_validators(op, gzip);
-    if (v == READ_NOT_MODIFIED) { /* a cache keeps its copy by these (RFC 9110, 15.4.5) */
+    if (v == READ_NOT_MODIFIED) { /* a cache uses these to refresh its entry (RFC 9110, 15.4.5) */
         json_t *pairs = load_pairs(op);
         add_said(op, pairs, SAID_CACHE);
         add_said(op, pairs, SAID_EXPIRES);

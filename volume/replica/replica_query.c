@@ -6,7 +6,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 
-/* A status with a reason is the minimal response for probes, which lists no volumes. */
+/* A /status response with X-Dfs-Reason is the minimal one for probes, which lists no volumes. */
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     struct replica_query *q = arg;
