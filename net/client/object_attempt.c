@@ -12,8 +12,9 @@
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
 #include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
-#define RANGE_LINES_MAX (OBJECT_ETAG_MAX + 80u)
+#define RANGE_LINES_MAX (OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
 
 /* ---- errors ---- */
 
@@ -286,12 +287,15 @@ static int on_more(void *arg, struct http_call *call, uint64_t at, struct bytes 
 static struct bytes range_lines(const struct object_op *op, char out[RANGE_LINES_MAX])
 {
     const struct object_request *r = &op->req;
-    char *w = out + sprintf(out, "Range: bytes=%" PRIu64 "-", r->offset + op->got_bytes);
+    bool has_if_range = !is_ranged(op) && r->resume == OBJECT_RESUME_OR_RESTART;
+    char *w = stpcpy(out, "Range: bytes=");
 
+    w += number_text_u64(r->offset + op->got_bytes, w);
+    *w++ = '-';
     if (r->length != 0)
-        w += sprintf(w, "%" PRIu64, r->offset + r->length - 1);
-    if (!is_ranged(op) && r->resume == OBJECT_RESUME_OR_RESTART)
-        w += sprintf(w, "\r\nIf-Range: %s", op->etag);
+        w += number_text_u64(r->offset + r->length - 1, w);
+    if (has_if_range)
+        w = stpcpy(stpcpy(w, "\r\nIf-Range: "), op->etag);
     return bytes_of(out, (size_t)(stpcpy(w, "\r\n") - out));
 }
 
