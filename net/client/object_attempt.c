@@ -108,7 +108,8 @@ static void begin_version(struct object_op *op, const struct http_head *head, st
 /* Returns 0 if the body of this 2xx response to a read may be passed to the caller. */
 static int check_read_response(struct object_op *op, const struct http_head *head, bool *is_start)
 {
-    struct bytes etag = http_header_get(head, "ETag");
+    bool needs_etag = !op->req.unchecked || op->req.resume != OBJECT_RESTART || op->req.etag.n > 0;
+    struct bytes etag = needs_etag ? http_header_get(head, "ETag") : BYTES_NONE;
     uint64_t size_bytes = head->has_length ? head->content_length : OBJECT_SIZE_UNKNOWN;
     bool is_resumed = op->got_bytes > 0;
 

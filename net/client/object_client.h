@@ -126,7 +126,7 @@ struct object_request {
     uint64_t offset, length;  /* a range within the object; length 0: to the end */
     struct bytes etag;        /* accept only this version: op->etag of an earlier operation, copied by the caller */
     enum object_resume resume;
-    bool unchecked;           /* skip the checksum */
+    bool unchecked;           /* skip the checksum; op->etag then stays empty unless `etag` or `resume` is set */
     bool allow_stale;         /* if no replica is up to date, accept a stale response and set op->is_stale */
     /* The headers of a response that starts at the first requested byte.  DFS_ECORRUPT rejects this replica; any other negative
      * code is final. */
