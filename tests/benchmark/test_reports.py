@@ -339,7 +339,7 @@ def no_master():
                 argv_of(name, words, ['-json', name + '.json', '-svg', name + '.svg'])]
         sizes = [os.path.getsize(path(name + x)) for x in ('.json', '.svg')]
         p = subprocess.run(argv, capture_output=True, text=True, timeout=100, cwd=s.folder)
-        c.ok(f'no master, {name}: exit 1, one line says so', p.returncode == 1 and p.stderr.count('\n') == 1 and 'no answer' in p.stderr,
+        c.ok(f'no master, {name}: exit 1, one line says so', p.returncode == 1 and p.stderr.count('\n') == 1 and 'no response' in p.stderr,
              p.stdout[-300:] + p.stderr)
         c.equal(f'no master, {name}: the reports of the last run stay', [os.path.getsize(path(name + x)) for x in ('.json', '.svg')], sizes)
     c.equal('no master: no list is left', os.listdir(lists), [])
