@@ -1,8 +1,7 @@
-/* A whole group on the linked Raft library, in one thread, with a network, disks and a clock that the test moves.
- *
- * After every step: one leader in a term; an index and a term name one entry; what anybody has applied is what all others apply
- * there.  Each scripted case is an order of events that the library alone gets wrong, or that the Raft paper names; the rest is
- * drawn from a printed seed (DFS_TEST_SEED, DFS_CRASH_RUNS). */
+/* Runs a whole Raft cluster on the linked Raft library in one thread, with a simulated network, disks and clock.
+ * After every step it checks that a term has at most one leader, that an index and a term identify one entry, and that all
+ * masters apply the same entry at an index. Each scripted case is an order of events that the library alone gets wrong, or that
+ * the Raft paper describes. The other cases are drawn from a printed seed (DFS_TEST_SEED, DFS_CRASH_RUNS). */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -99,11 +98,11 @@ static void on_send(void *arg, uint64_t to, struct bytes message)
     codec_bytes(&m->to[to - 1], &message);
 }
 
-static void on_applied(void *arg, struct bytes entries, bool anew)
+static void on_applied(void *arg, struct bytes entries, bool reset)
 {
     (void)arg;
     (void)entries;
-    (void)anew;
+    (void)reset;
 }
 
 /* Begins a write, or ends the one under way.  False: there is nothing to do. */
@@ -320,7 +319,7 @@ static void figure_8_of_the_paper(void **state)
     assert_int_equal(last(E), index);
     restart(E);
     elect(A, BIT(B) | BIT(C));
-    /* B and C have the old entry, and not yet the new leader's own behind it. */
+    /* B and C have the old entry, and not yet the new leader's own after it. */
     has_it.message.append_entries_result =
         (struct raft_append_entries_result){.term = sim.m[A].raftlog.term, .last_log_index = index};
     raft_wire_code(&bytes, &has_it);

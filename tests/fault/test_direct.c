@@ -1,8 +1,8 @@
-/* Direct writes, and batches that overlap.  The disk holds pieces and flushes (held_disk.h), and the test ends them one by one: first
- * in chosen orders and with each error, then by a seed until the process is killed or the power is cut.
- *
- * DFS_CRASH_RUNS and DFS_CRASH_SEED set how many of those runs there are and where they begin.  A seed repeats the choices, though
- * not the timing. */
+/* Tests direct writes and overlapping batches. The disk holds pieces and flushes (held_disk.h), and the test completes them one
+ * by one: first in chosen orders and with each error, then in a seeded random order until the process is killed or the power is
+ * cut.
+ * DFS_CRASH_RUNS and DFS_CRASH_SEED set the number of random runs and the first seed. A seed repeats the choices, but not the
+ * timing. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -144,7 +144,7 @@ static void end(void)
 
 /* ---- writes ---- */
 
-static void on_answer(struct engine_op *op)
+static void on_response(struct engine_op *op)
 {
     atomic_store(&CONTAINER_OF(op, struct write, op)->completed, true);
 }
@@ -156,7 +156,7 @@ static struct write *new_write(uint64_t key, size_t n)
     struct write *w = &s.writes[s.count++];
 
     w->op = (struct engine_op){
-        .kind = n == 0 ? ENGINE_DELETE : ENGINE_PUT, .fid = fid_of(key), .data = noise + s.count, .n = n, .then = on_answer};
+        .kind = n == 0 ? ENGINE_DELETE : ENGINE_PUT, .fid = fid_of(key), .data = noise + s.count, .n = n, .then = on_response};
     return w;
 }
 
@@ -171,7 +171,7 @@ static struct write *put(uint64_t key, size_t n)
     return start(new_write(key, n));
 }
 
-static int answer_to(const struct write *w)
+static int response_to(const struct write *w)
 {
     AWAIT(atomic_load(&w->completed));
     return w->op.rc;
@@ -239,11 +239,11 @@ static unsigned no_write(void)
     return info.no_write;
 }
 
-/* The first n writes are answered, can be read and have rows; nothing shows of the others. */
+/* The first n writes are acknowledged, readable and indexed. The others are not visible. */
 static void assert_published(uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
-        assert_int_equal(answer_to(&s.writes[i]), 0);
+        assert_int_equal(response_to(&s.writes[i]), 0);
     linger();
     for (uint32_t i = 0; i < s.count; i++)
         assert_int_equal(read_back(&s.writes[i]), i < n ? 0 : DFS_ENOTFOUND);
@@ -366,7 +366,7 @@ static void a_key_stands_in_one_batch_at_a_time(void **state)
     end();
 }
 
-static void the_seal_cuts_nothing_that_is_under_way(void **state)
+static void the_seal_truncates_nothing_in_flight(void **state)
 {
     (void)state;
     prepare();
@@ -376,7 +376,7 @@ static void the_seal_cuts_nothing_that_is_under_way(void **state)
     held_disk_hold(HELD_FLUSH);
     put(3, 3 * MIB);
     AWAIT(look().written == 3);
-    assert_int_equal(answer_to(put(4, ONE_PIECE)), DFS_EFULL);
+    assert_int_equal(response_to(put(4, ONE_PIECE)), DFS_EFULL);
     assert_int_equal(no_write(), VOLUME_SEALED);
     end_with_failures(1);
 }
@@ -403,7 +403,7 @@ static void more_volumes_are_busy_than_there_are_batches(void **state)
     end_with_failures(0);
 }
 
-/* Records begin and end on a boundary, and right before and behind one. */
+/* Records begin and end on a boundary, and right before and after one. */
 static void pieces_are_whole_blocks_or_there_are_none(void **state)
 {
     static const struct {
@@ -420,7 +420,7 @@ static void pieces_are_whole_blocks_or_there_are_none(void **state)
         for (size_t k = 0; k < ARRAY_LEN(ends); k++) {
             uint64_t end_pos = (k + 1) * 3 * DISK_DIRECT_BLOCK_MAX + (uint64_t)ends[k], around_data = 40;
 
-            assert_int_equal(answer_to(put(k + 1, end_pos - vrig_file_bytes(s.dir, DAT) - around_data)), 0);
+            assert_int_equal(response_to(put(k + 1, end_pos - vrig_file_bytes(s.dir, DAT) - around_data)), 0);
             assert_int_equal(vrig_file_bytes(s.dir, DAT), end_pos);
         }
         assert_int_equal(held_disk_counts().pieces, blocks[i].direct ? ARRAY_LEN(ends) : 0);
@@ -443,21 +443,21 @@ static void a_failed_open_or_fallocate_fails_no_write(void **state)
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         begin(0);
         int rule = fault_add(&(struct fault_rule){.calls = FAULT(cases[i].call), .path_has = DAT, .every = 1, .err = cases[i].err});
-        assert_int_equal(answer_to(put(1, THREE_PIECES)), 0);
+        assert_int_equal(response_to(put(1, THREE_PIECES)), 0);
         assert_true(fault_hits(rule) > 0);
         fault_clear();
-        assert_int_equal(answer_to(put(2, ONE_PIECE)), 0);
+        assert_int_equal(response_to(put(2, ONE_PIECE)), 0);
         assert_int_equal(held_disk_counts().pieces, cases[i].pieces);
         end_with_failures(0);
     }
 }
 
-static void a_head_that_the_disk_refuses_is_a_failed_flush(void **state)
+static void a_head_that_the_disk_rejects_is_a_failed_flush(void **state)
 {
     (void)state;
     begin(0);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_SYNC_FILE_RANGE), .path_has = DAT, .every = 1, .err = EIO});
-    assert_int_equal(answer_to(put(1, THREE_PIECES)), DFS_EIO);
+    assert_int_equal(response_to(put(1, THREE_PIECES)), DFS_EIO);
     assert_int_equal(no_write(), VOLUME_FLUSH_FAILED);
     end_with_failures(1);
 }
@@ -494,11 +494,11 @@ static void a_middle_piece_fails(void **state)
     }
 }
 
-static void a_failed_flush_waits_for_the_pieces_behind_it(void **state)
+static void a_failed_flush_waits_for_the_pieces_after_it(void **state)
 {
     (void)state;
     begin(0);
-    assert_int_equal(answer_to(put(9, ONE_PIECE)), 0);
+    assert_int_equal(response_to(put(9, ONE_PIECE)), 0);
     hold_flush_and_pieces();
     simdisk_fail_sync(s.sim, 1);
     held_disk_hold(HELD_PIECE);
@@ -558,7 +558,7 @@ static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **state)
         pthread_t thread;
 
         begin(0);
-        assert_int_equal(answer_to(put(9, ONE_PIECE)), 0);
+        assert_int_equal(response_to(put(9, ONE_PIECE)), 0);
         assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
         hold_flush_and_pieces();
         CHECK(pthread_create(&thread, NULL, mains[i], NULL) == 0);
@@ -568,7 +568,7 @@ static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **state)
         let_all_go();
         CHECK(pthread_join(thread, NULL) == 0);
         if (mains[i] != stop_main) {
-            assert_int_equal(answer_to(put(3, ONE_PIECE)), 0);
+            assert_int_equal(response_to(put(3, ONE_PIECE)), 0);
             assert_int_equal(held_disk_counts().pieces, 6);
         }
         end_with_failures(0);
@@ -612,7 +612,7 @@ static void the_scrub_writes_between_runs(void **state)
 
     (void)state;
     begin(0);
-    assert_int_equal(answer_to(put(1, ONE_PIECE)), 0);
+    assert_int_equal(response_to(put(1, ONE_PIECE)), 0);
     char *intact = vrig_read_file(s.dir, DAT, &n);
     struct bytes record = bytes_of(intact + SUPERBLOCK_BYTES, n - SUPERBLOCK_BYTES);
     vrig_overwrite(s.dir, DAT, n - 100, "damage", 6);
@@ -626,10 +626,10 @@ static void the_scrub_writes_between_runs(void **state)
 
     struct volume *v = store_get(s.e.store, VOLUME);
     direct_pause(v);
-    assert_int_equal(answer_to(put(3, THREE_PIECES)), 0);
+    assert_int_equal(response_to(put(3, THREE_PIECES)), 0);
     direct_resume(v);
     volume_unref(v);
-    assert_int_equal(answer_to(put(4, ONE_PIECE)), 0);
+    assert_int_equal(response_to(put(4, ONE_PIECE)), 0);
     assert_int_equal(held_disk_counts().pieces, 1 + 3 + 1);
     end_with_failures(0);
 }
@@ -699,7 +699,7 @@ static void judge(uint64_t key, bool power_was_cut, const char *when)
     for (struct write *w = s.writes + (oldest > 0 ? oldest - 1 : 0); w < s.writes + s.count && !right; w++) {
         if (w->op.fid.key != key)
             continue;
-        if (rc == DFS_ECORRUPT) /* a row without its bytes, of what was answered before its flush */
+        if (rc == DFS_ECORRUPT) /* an index entry without its data, for a write that was acknowledged before its flush */
             right = is_promised(w, false) && !is_promised(w, power_was_cut);
         else if (w->op.n == 0)
             right = rc == DFS_ENOTFOUND;
@@ -716,9 +716,9 @@ static void judge_all(bool power_was_cut, const char *when)
 {
     for (uint64_t key = 1; key <= 2 * KEYS; key++)
         judge(key, power_was_cut, when);
-    if (answer_to(put(2 * KEYS + s.count + 1, ONE_PIECE)) == 0)
+    if (response_to(put(2 * KEYS + s.count + 1, ONE_PIECE)) == 0)
         return;
-    /* Where rows do not wait for a flush, one may have landed behind a gap: that is damage in the middle. */
+    /* If index entries do not wait for a flush, one may have landed after a gap. That counts as damage in the middle. */
     if (power_was_cut && s.o.durability != DURABILITY_GROUP && no_write() == VOLUME_DAMAGED) {
         totals.read_only++;
         return;
@@ -728,7 +728,7 @@ static void judge_all(bool power_was_cut, const char *when)
 }
 
 /* As after many crashes. */
-static void use_up_room_for_cuts(void)
+static void use_up_room_for_truncations(void)
 {
     char *path = tmpdir_path(s.dir, "3" VOLUME_CUT_INFIX "1");
     int fd;
@@ -806,7 +806,7 @@ static void nothing_is_lost_or_made_up(void **state)
         unsigned flushes = draw(2) == 0 ? HELD_FLUSH : HELD_FLUSHED;
         open_store(flushes);
         if (draw(2) == 0)
-            use_up_room_for_cuts();
+            use_up_room_for_truncations();
         if (piles_up)
             pile_up();
         held_disk_hold(flushes | HELD_PIECE | HELD_EXTEND);
@@ -859,13 +859,13 @@ int main(int argc, char **argv)
         cmocka_unit_test(batches_written_during_a_flush_wait_for_the_next),
         cmocka_unit_test(many_small_records_are_written_during_a_flush),
         cmocka_unit_test(a_key_stands_in_one_batch_at_a_time),
-        cmocka_unit_test(the_seal_cuts_nothing_that_is_under_way),
+        cmocka_unit_test(the_seal_truncates_nothing_in_flight),
         cmocka_unit_test(more_volumes_are_busy_than_there_are_batches),
         cmocka_unit_test(pieces_are_whole_blocks_or_there_are_none),
         cmocka_unit_test(a_failed_open_or_fallocate_fails_no_write),
-        cmocka_unit_test(a_head_that_the_disk_refuses_is_a_failed_flush),
+        cmocka_unit_test(a_head_that_the_disk_rejects_is_a_failed_flush),
         cmocka_unit_test(a_middle_piece_fails),
-        cmocka_unit_test(a_failed_flush_waits_for_the_pieces_behind_it),
+        cmocka_unit_test(a_failed_flush_waits_for_the_pieces_after_it),
         cmocka_unit_test(a_staging_file_fails_between_two_pieces),
         cmocka_unit_test(vacuum_unmount_and_stop_wait_for_what_is_under_way),
         cmocka_unit_test(the_scrub_writes_between_runs),

@@ -1,4 +1,4 @@
-/* gRPC over a bad network: a call ends once on each side, in time, and one that is said to have worked has its answer. */
+/* Tests gRPC over a faulty network. A call ends exactly once on each side and in time, and a successful call has its response. */
 #include "tests/unit/net/grpc_pair.h"
 
 #include "tests/support/bad_link.h"
@@ -83,7 +83,7 @@ static void test_silent(void **state)
     end_everywhere(LINK_SILENT, 17, SILENCE_MS, GRPC_DEADLINE_EXCEEDED);
 }
 
-/* Without a deadline it is the missing answer to a ping that ends it. */
+/* Without a deadline, the missing response to a ping ends the call. */
 static void test_silent_without_deadline(void **state)
 {
     struct h2_times usual = h2_times;

@@ -1,4 +1,5 @@
-/* HTTP over a bad network: whatever is cut, lost or torn, a call ends once and in time, and one that is said to have worked has. */
+/* Tests HTTP over a faulty network. Whatever is cut, lost or fragmented, a call ends exactly once and in time, and it reports
+ * success only if it succeeded. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -120,7 +121,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* One upload and its answer, ended after 0, `step`, 2 * step ... bytes of each direction, seen from each end. */
+/* One upload and its response, ended after 0, `step`, 2 * step ... bytes of each direction, seen from each end. */
 static void end_everywhere(enum bad_link_end end, uint64_t step, uint32_t deadline_ms, int want_rc)
 {
     for (int i = 0; i < 4; i++) {

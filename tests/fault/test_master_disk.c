@@ -1,5 +1,5 @@
-/* The master's folder on a disk that fails, loses power, or rots: no id twice, no acknowledged entry lost, no torn write taken for
- * damage and no damage for a torn write. */
+/* Tests the master's directory on a disk that fails, loses power or corrupts data. No id is issued twice, no acknowledged entry
+ * is lost, and torn writes and corruption are never mistaken for each other. */
 #include <errno.h>
 #include <inttypes.h>
 #include <setjmp.h>
@@ -23,13 +23,13 @@
 #define SEED 20261225u
 
 /* The greatest that were handed out. */
-struct ledger {
+struct issued_ids {
     uint64_t key;
     uint32_t volume_id;
 };
 
-/* One life of a master; false when something was refused. */
-static bool live(char *dir, struct ledger *l)
+/* Runs a master from start to stop. Returns false if an operation failed. */
+static bool live(char *dir, struct issued_ids *l)
 {
     struct lone_master m = {.dir = dir};
     int rc = lone_master_open(&m);
@@ -55,7 +55,7 @@ static bool live(char *dir, struct ledger *l)
 }
 
 /* Each by itself, the log and the file for programs without a log cover all that was handed out. */
-static void both_files_know(const char *dir, const struct ledger *l)
+static void both_files_know(const char *dir, const struct issued_ids *l)
 {
     struct raftlog j = {0};
     struct fsm state = {0};
@@ -82,7 +82,7 @@ enum ending { POWER_CUT, KILL, FAILED_FLUSH };
 static bool crash(enum ending ending, uint64_t n)
 {
     char *base = tmpdir_new("master"), *dir = tmpdir_path(base, "a"), *after = tmpdir_path(base, "b");
-    struct ledger l = {0};
+    struct issued_ids l = {0};
     struct simdisk *sim;
     bool whole;
 
@@ -96,7 +96,7 @@ static bool crash(enum ending ending, uint64_t n)
     whole &= live(dir, &l);
     simdisk_activate(NULL);
     for (uint64_t i = 0; i < 3; i++) {
-        struct ledger copy = l;
+        struct issued_ids copy = l;
 
         simdisk_crash(sim, SEED + 3 * n + i, i == 0 ? SIMDISK_DROP_ALL : SIMDISK_RANDOM, after);
         both_files_know(after, &l);
@@ -130,7 +130,7 @@ static void each_call_fails_once(void **state)
     (void)state;
     for (bool struck = true; struck; n++) {
         char *dir = tmpdir_new("master");
-        struct ledger l = {0};
+        struct issued_ids l = {0};
         int rule;
 
         fault_install(NULL);
@@ -167,7 +167,7 @@ static void a_log_that_is_removed_in_use_is_written_again(void **state)
 {
     struct lone_master m = {.dir = tmpdir_new("master")};
     char *raft = tmpdir_path(m.dir, "raft");
-    struct ledger l = {0};
+    struct issued_ids l = {0};
 
     (void)state;
     assert_int_equal(lone_master_open(&m), 0);
@@ -183,7 +183,7 @@ static void a_log_that_is_removed_in_use_is_written_again(void **state)
 static void every_damage_is_noticed(void **state)
 {
     char *dir = tmpdir_new("master"), *path = tmpdir_path(dir, "raft/log"), *file = NULL;
-    struct ledger l = {0};
+    struct issued_ids l = {0};
     struct raftlog j = {0};
     size_t n;
 
@@ -204,7 +204,7 @@ static void every_damage_is_noticed(void **state)
         assert_int_equal(raftlog_parse(bytes_of(file, n), &j), DFS_ECORRUPT);
     }
     assert_int_equal(truncate(path, (off_t)n - 1), 0);
-    assert_true(live(dir, &l)); /* by `state`, without caution */
+    assert_true(live(dir, &l)); /* by `state`, without a safety margin */
     both_files_know(dir, &l);
     free(file);
     free(path);

@@ -1,18 +1,14 @@
-/* Kills, restarts and power cuts in any order: what was acknowledged, or read in between, is never lost.
- *
- * Each run is a chain of lives of one store on one disk, in `group`: it is opened, what is there is looked at, and puts, overwrites,
- * deletes, vacuums and checkpoints go on until it is stopped cleanly, killed, or loses its power, at a random call, which may be one
- * of the opening.  A killed process leaves what it wrote in memory; a power cut keeps, drops or tears what was not synced.  Now and
- * then a flush fails and loses what it was for.  After each opening every key must be in a state that is allowed: the newest that was
- * acknowledged or read, or anything newer that was sent.
- *
- * One run in eight is in `none`, with kills and restarts alone.  And where an opening flushes nothing of what it finds, some run must
- * show it, or this test is blind.
- *
- * The same with two stores that hold copies: each write goes to both at once, with one time, as replication sends it, and counts when
- * both have it.  They share one simulated disk, so that they lose their power at the same moment.
- *
- * DFS_CRASH_RUNS and DFS_CRASH_SEED set how many and where to begin; a failure prints its seed. */
+/* Tests kills, restarts and power cuts in any order. Data that was acknowledged, or read in between, is never lost.
+ * Each run opens one store on one disk repeatedly, in durability mode `group`. After each opening the test checks the contents,
+ * then runs puts, overwrites, deletes, vacuums and checkpoints until the store is stopped cleanly, is killed or loses power.
+ * That happens at a random disk call, which may belong to the opening. A killed process leaves its writes in the page cache; a
+ * power cut keeps, drops or tears what was not flushed. Occasionally a flush fails and loses its data. After each opening, every
+ * key must hold the newest version that was acknowledged or read, or a newer one that was sent.
+ * One run in eight uses mode `none`, with kills and restarts only. As a check of the test itself, some run must fail if the
+ * opening does not flush what it finds.
+ * The same is done with two stores as replicas. Each write goes to both at once with one timestamp, as replication sends it, and
+ * counts when both have it. They share one simulated disk, so they lose power at the same moment.
+ * DFS_CRASH_RUNS and DFS_CRASH_SEED set the number of runs and the first seed. A failure prints its seed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -35,7 +31,7 @@
 #define VOLUME 3u
 #define KEYS 24u
 #define VERSIONS_MAX 300u
-#define COPIES_MAX 2u
+#define REPLICAS_MAX     2u
 #define AT_ONCE 3u
 #define CONTENT_MAX 200000u
 #define LIVES_MIN 2u
@@ -47,7 +43,7 @@ enum ending { RESTART, KILL, POWER_CUT, ENDINGS };
 
 struct key_state {
     uint32_t sent;
-    uint32_t floor[COPIES_MAX]; /* newest version that was acknowledged, or read from that copy */
+    uint32_t floor[REPLICAS_MAX]; /* newest version that was acknowledged, or read from that replica */
     bool deletes[VERSIONS_MAX];
 };
 
@@ -62,8 +58,8 @@ struct run {
     bool lazy;           /* an opening flushes nothing, to see that the test notices */
     char *base, *root;
     struct simdisk *sim;
-    struct engine e[COPIES_MAX];
-    bool is_open[COPIES_MAX];
+    struct engine e[REPLICAS_MAX];
+    bool is_open[REPLICAS_MAX];
     struct key_state keys[KEYS];
     struct totals *totals;
     char content[AT_ONCE][CONTENT_MAX];
@@ -117,9 +113,9 @@ static uint32_t gone_since(const struct key_state *k, uint32_t floor)
 }
 
 /* What a reader was told must not be taken back: the floor rises. */
-static bool is_allowed(struct key_state *k, uint32_t copy, int rc, uint32_t version)
+static bool is_allowed(struct key_state *k, uint32_t replica, int rc, uint32_t version)
 {
-    uint32_t *floor = &k->floor[copy], gone;
+    uint32_t *floor = &k->floor[replica], gone;
 
     switch (rc) {
     case 0:
@@ -139,14 +135,14 @@ static bool is_allowed(struct key_state *k, uint32_t copy, int rc, uint32_t vers
     }
 }
 
-static void look_at(struct run *r, uint32_t copy, const char *when)
+static void look_at(struct run *r, uint32_t replica, const char *when)
 {
     for (uint32_t key = 0; key < KEYS; key++) {
         struct key_state *k = &r->keys[key];
-        uint32_t version, floor = k->floor[copy];
+        uint32_t version, floor = k->floor[replica];
         char *got = NULL;
         size_t n = 0;
-        int rc = engine_get(&r->e[copy], fid_of(key), &got, &n);
+        int rc = engine_get(&r->e[replica], fid_of(key), &got, &n);
 
         if (simdisk_dead(r->sim)) {
             free(got);
@@ -155,13 +151,13 @@ static void look_at(struct run *r, uint32_t copy, const char *when)
         version = rc == 0 ? version_of(k, key, got, n) : 0;
         free(got);
         r->totals->reads++;
-        if (is_allowed(k, copy, rc, version))
+        if (is_allowed(k, replica, rc, version))
             continue;
         r->totals->wrong++;
         if (r->lazy)
             continue;
         print_error("seed %llu, %s, copy %u: key %u: %s, version %u (0: nobody's); promised %u (%s), sent %u\n",
-                    (unsigned long long)r->seed, when, copy, key, dfs_err_name(rc), version, floor,
+                    (unsigned long long)r->seed, when, replica, key, dfs_err_name(rc), version, floor,
                     floor != 0 && k->deletes[floor] ? "deleted" : "put", k->sent);
     }
 }
@@ -170,7 +166,7 @@ static void look_at(struct run *r, uint32_t copy, const char *when)
 
 struct change {
     uint32_t key, version;
-    struct engine_op ops[COPIES_MAX];
+    struct engine_op ops[REPLICAS_MAX];
 };
 
 static bool is_done(const struct engine_op *op)
@@ -194,7 +190,7 @@ static void start_change(struct run *r, struct change *c, char *buf)
     }
 }
 
-/* False: somebody refused. */
+/* Returns false if a replica rejected the write. */
 static bool finish_change(struct run *r, struct change *c)
 {
     bool done = true;
@@ -204,7 +200,7 @@ static bool finish_change(struct run *r, struct change *c)
         done &= is_done(&c->ops[i]);
         engine_release(&c->ops[i]);
     }
-    if (!done || simdisk_dead(r->sim)) /* without power nobody hears an answer */
+    if (!done || simdisk_dead(r->sim)) /* without power, no client receives a response */
         return done;
     r->totals->acks++;
     for (uint32_t i = 0; i < r->copies; i++)
@@ -212,7 +208,7 @@ static bool finish_change(struct run *r, struct change *c)
     return true;
 }
 
-/* Some keys at once; copies take them one by one, or times would have to be sorted out. */
+/* Writes several keys at once. Replicas take them one by one, because their timestamps would otherwise have to be ordered. */
 static bool write_some(struct run *r)
 {
     struct change c[AT_ONCE];
@@ -306,7 +302,7 @@ static void close_all(struct run *r)
     memset(r->is_open, 0, sizeof r->is_open);
 }
 
-/* The next disk is what the cut left of this one. */
+/* The next disk is what the power cut left of this one. */
 static void cut_power(struct run *r, enum simdisk_mode mode)
 {
     char name[16], *into;
@@ -469,7 +465,7 @@ static void one_store(void **state)
     runs(1, 150);
 }
 
-static void two_copies(void **state)
+static void two_replicas(void **state)
 {
     (void)state;
     runs(2, 50);
@@ -511,7 +507,7 @@ static void just_after_a_vacuum(void **state)
         end(r);
     }
     assert_int_equal(t[KILL].wrong + t[POWER_CUT].wrong, 0);
-    assert_int_equal(t[POWER_CUT].read_only, 0); /* a flush that fails for good leaves no other choice */
+    assert_int_equal(t[POWER_CUT].read_only, 0); /* a flush that fails permanently leaves no other choice */
 }
 
 static void an_opening_that_flushes_nothing_is_seen(void **state)
@@ -533,7 +529,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_store),
-        cmocka_unit_test(two_copies),
+        cmocka_unit_test(two_replicas),
         cmocka_unit_test(just_after_a_vacuum),
         cmocka_unit_test(an_opening_that_flushes_nothing_is_seen),
     };

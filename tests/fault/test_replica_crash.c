@@ -10,7 +10,7 @@
 
 #define KEYS 6u
 #define T(seconds) ((1700000000 + (seconds)) * RRIG_SECOND_NS)
-#define CUT_NS T(25)
+#define WATERMARK_NS T(25)
 
 /* What the keys are after each merge.  No header lies across two sectors: no checksum covers it, so opening may take a torn one
  * for a needle with another key or cookie. */
@@ -43,7 +43,7 @@ static bool merge_next(struct rrig *c, struct progress *p)
 static void work(struct rrig *c, const struct simdisk *sim, struct progress *p)
 {
     p->forgot = merge_next(c, p) && store_replica_forget(c->e.store, VOLUME, T(5)) == 0;
-    p->in_vacuum = p->forgot && merge_next(c, p) && store_replica_agree(c->e.store, VOLUME, 1, CUT_NS) == 0;
+    p->in_vacuum = p->forgot && merge_next(c, p) && store_replica_agree(c->e.store, VOLUME, 1, WATERMARK_NS) == 0;
     if (!p->in_vacuum || rrig_vacuum(c) != 0 || simdisk_dead(sim))
         return;
     p->in_vacuum = false;
@@ -72,8 +72,8 @@ static void check(const char *dir, const struct progress *p)
     rrig_open(&c, dir, NEEDLE_MAP_MEMORY);
     facts = rrig_facts(&c);
     assert_true(facts.summed || p->in_vacuum);
-    assert_true(facts.agreed_ns == 0 || (facts.agreed_ns == CUT_NS && p->round >= 2));
-    assert_in_range(facts.forgot_ns, p->forgot ? T(5) : 0, CUT_NS);
+    assert_true(facts.agreed_ns == 0 || (facts.agreed_ns == WATERMARK_NS && p->round >= 2));
+    assert_in_range(facts.forgot_ns, p->forgot ? T(5) : 0, WATERMARK_NS);
     for (uint32_t i = 0; i < KEYS; i++) {
         check_key(&c, &facts, p->round, i);
         digest += rrig_hash(&c, last[i]);

@@ -1,5 +1,5 @@
-/* A volume server over a bad network.  Another server tells it to store or delete a needle: what that one takes for done is done, and
- * every call ends in time.  Clients store and read large files: the whole or nothing. */
+/* Tests a volume server over a faulty network. When a peer asks it to store or delete a needle, every reported success is real
+ * and every call ends in time. When clients store and read large files, they transfer the whole file or nothing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -123,7 +123,7 @@ static void on_done(struct replica_call *s)
     loop_stop(l.loop);
 }
 
-/* Whether the last call says that the replica may have done what it did not answer. */
+/* Whether the last call reports that the replica may have applied the request without responding. */
 static bool was_in_doubt;
 
 /* Tells the replica, and looks into its store when it says that it has done so. */
@@ -249,14 +249,14 @@ static void test_torn(void **state)
 
 /* ---- large files ---- */
 
-struct answer {
+struct response {
     int rc, status;
     size_t bytes, wrong;
 };
 
 static int on_bytes(void *arg, struct http_call *call, struct bytes in)
 {
-    struct answer *a = arg;
+    struct response *a = arg;
     (void)call;
     for (size_t i = 0; i < in.n; i++)
         a->wrong += in.p[i] != large[a->bytes++ % sizeof large];
@@ -265,14 +265,14 @@ static int on_bytes(void *arg, struct http_call *call, struct bytes in)
 
 static void on_response(void *arg, struct http_call *call, int rc, int status)
 {
-    struct answer *a = arg;
+    struct response *a = arg;
     (void)call;
     a->rc = rc;
     a->status = status;
     loop_stop(l.loop);
 }
 
-static struct answer ask(enum http_method method, uint64_t key)
+static struct response ask(enum http_method method, uint64_t key)
 {
     static const struct http_call_ops ops = {NULL, on_bytes, on_response};
     struct addr addr = {.host = "127.0.0.1", .port = port};
@@ -280,7 +280,7 @@ static struct answer ask(enum http_method method, uint64_t key)
     struct bytes body = bytes_of(large, sizeof large);
     char target[FID_TEXT_MAX + 1] = "/";
     struct http_call *call;
-    struct answer a = {0};
+    struct response a = {0};
 
     fid_format(&fid, target + 1);
     struct http_call_request r = {.addr = &addr, .method = method, .target = bytes_str(target), .body = &body,
@@ -305,9 +305,9 @@ static void test_cut_in_large_files(void **state)
         for (link.after = 1000; link.after < sizeof large + 1000; link.after += sizeof large / 17) {
             link.of_sent = link.dialed;
             bad_link_add(&link);
-            struct answer put = ask(HTTP_PUT, ++key);
+            struct response put = ask(HTTP_PUT, ++key);
             bad_link_clear();
-            struct answer got = ask(HTTP_GET, key);
+            struct response got = ask(HTTP_GET, key);
             assert_int_equal(got.rc, 0);
             assert_true(got.status == 200 || (got.status == 404 && put.rc != 0));
             assert_true(got.status == 404 || (got.bytes == sizeof large && got.wrong == 0));

@@ -1,4 +1,5 @@
-/* A list of findings as another server tells it: what is taken can be shown in every form, and is taken again by the next one. */
+/* Fuzzes the list of findings that another server sends. An accepted list can be printed in every format and is accepted again
+ * when it is forwarded. */
 #include "needle/check.h"
 #include "net/health/findings_format.h"
 

@@ -1,4 +1,4 @@
-/* The head of a picture: first 4 numbers of what is wished for, the rest the file. */
+/* Fuzzes image headers. The input is four numbers that describe the requested transformation, followed by the file. */
 #include "needle/check.h"
 #include "volume/read/image_size.h"
 
@@ -14,13 +14,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                              be32_get(data + 4),
                              (enum image_mode)(data[8] % 3),
                              {data[9], data[10], be16_get(data + 11), be16_get(data + 13)}};
-    struct bytes picture = bytes_of((const char *)data + 16, size - 16);
-    struct image_marks m = image_marks_of(picture);
+    struct bytes image = bytes_of((const char *)data + 16, size - 16);
+    struct image_marks m = image_marks_of(image);
     CHECK(m.orientation >= 1 && m.orientation <= 8);
-    CHECK(m.colours.n == 0 || (m.colours.p >= picture.p && m.colours.p + m.colours.n <= picture.p + picture.n));
-    uint64_t memory_bytes = image_memory_estimate(picture, (enum image_format)(IMAGE_JPEG + data[15] % 4), &w, 1u << 28);
+    CHECK(m.colours.n == 0 || (m.colours.p >= image.p && m.colours.p + m.colours.n <= image.p + image.n));
+    uint64_t memory_bytes = image_memory_estimate(image, (enum image_format)(IMAGE_JPEG + data[15] % 4), &w, 1u << 28);
     CHECK(memory_bytes == 0 || memory_bytes == UINT64_MAX || (memory_bytes > IMAGE_PROCESS_BYTES && memory_bytes <= 1u << 28));
-    if (image_probe(picture, &width, &height) == IMAGE_NONE)
+    if (image_probe(image, &width, &height) == IMAGE_NONE)
         return 0;
     if (image_plan_make(&w, width, height, &p))
         CHECK(p.width > 0 && p.height > 0);

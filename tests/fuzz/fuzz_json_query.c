@@ -1,4 +1,5 @@
-/* A query of any text: the first three lines are path, operand and value.  The result keeps its bound, and a filter only takes away. */
+/* Fuzzes JSON queries. The first three lines are the path, operand and value. The result stays within its limit, and a filter
+ * only removes output. */
 #include <stdlib.h>
 
 #include "needle/check.h"

@@ -1,4 +1,4 @@
-/* Any bytes as a token, as the head of a request, and as claims that are rightly signed, which no mutation would reach. */
+/* Uses the input as a token, as request headers, and as correctly signed claims, which mutation alone would never reach. */
 #include <sodium.h>
 
 #include "needle/check.h"
@@ -25,7 +25,7 @@ static void as_claims(struct bytes claims)
     CHECK(token_check(TOKEN_WRITE, bytes_str(token), BYTES_LIT("/3,01637037d6_1"), why) != JWT_BAD_SIGNATURE);
 }
 
-/* What is issued for a file is good for it, unless its "_N" is greater than any assign gives. */
+/* What is issued for a file is valid for it, unless its "_N" is greater than any assign gives. */
 static void as_file(struct bytes file)
 {
     char token[JWT_TEXT_MAX];

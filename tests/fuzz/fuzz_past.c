@@ -1,4 +1,5 @@
-/* Rows of past versions, with their checksums made right: what decodes encodes to the same, and is found again once sorted. */
+/* Fuzzes index entries of past versions, with corrected checksums. What decodes must encode to the same bytes and be found after
+ * sorting. */
 #include <stdlib.h>
 #include <string.h>
 

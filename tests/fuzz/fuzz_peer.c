@@ -1,5 +1,5 @@
-/* A sister's answer: the first byte gives the volume's version and the offset that was asked for, the rest is a CopyAnswer.  What
- * is accepted lies within the message, and its rows encode back. */
+/* Fuzzes a peer's response. The first byte gives the volume's version and the requested offset, and the rest is a CopyAnswer.
+ * Accepted data lies within the message, and its index entries encode to the same bytes. */
 #include <stdlib.h>
 
 #include "needle/check.h"

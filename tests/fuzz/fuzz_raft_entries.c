@@ -1,4 +1,5 @@
-/* Entries of the masters' log: what decodes encodes back, and whatever state they make, its snapshot makes the same. */
+/* Fuzzes Raft log entries. What decodes must encode to the same bytes, and a snapshot must restore the state that the entries
+ * produce. */
 #include "master/raft/fsm.h"
 #include "needle/check.h"
 
@@ -15,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(bytes_eq(codec_written(&out), bytes_of(data, size)));
         codec_release(&out);
     }
-    if (size % 2 == 1) { /* sets need a level and places, which chance is slow to make */
+    if (size % 2 == 1) { /* sets need a feature version and locations, which random input rarely creates */
         fsm_apply(&state, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SETS});
         for (uint32_t number = 1; number <= 40; number++)
             fsm_apply(&state, &(struct entry){ENTRY_LOCATION, .location = {.number = number}});

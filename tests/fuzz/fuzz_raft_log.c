@@ -16,14 +16,14 @@ static void on_send(void *arg, uint64_t to, struct bytes message)
     CHECK(arg == NULL && to != 0 && message.n != 0);
 }
 
-static void on_applied(void *arg, struct bytes entries, bool anew)
+static void on_applied(void *arg, struct bytes entries, bool reset)
 {
     (void)arg;
     (void)entries;
-    (void)anew;
+    (void)reset;
 }
 
-static void mend_checksums(struct codec *file)
+static void fix_checksums(struct codec *file)
 {
     for (size_t at = RAFTLOG_MARK_AT + RAFTLOG_MARK_BYTES; at + 8 <= file->n;) {
         size_t n = be32_get(file->out + at);
@@ -78,7 +78,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     rand_seed_for_tests(1);
     codec_bytes(&in, &given);
     codec_append(&file, given);
-    mend_checksums(&file);
+    fix_checksums(&file);
     if (raftlog_parse(codec_written(&file), &j) == 0 &&
         consensus_start(&c, &j, &(struct consensus_options){500, 4, on_send, on_applied, NULL}, 1) == 0)
         take_frames(&c, &in, &file);

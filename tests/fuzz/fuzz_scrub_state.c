@@ -1,4 +1,4 @@
-/* A folder's dfs.scrub, with its checksum made right: what decodes is in order, and encodes to the same length. */
+/* Fuzzes a data directory's dfs.scrub, with a corrected checksum. What decodes is sorted and encodes to the same length. */
 #include <stdlib.h>
 #include <string.h>
 

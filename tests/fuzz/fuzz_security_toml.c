@@ -1,4 +1,4 @@
-/* Any bytes as a security.toml: they are taken, or refused in one line that names the file. */
+/* Fuzzes security.toml. The input is either accepted, or rejected with one line that names the file. */
 #include "conf/security/security_settings.h"
 #include "needle/check.h"
 

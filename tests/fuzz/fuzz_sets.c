@@ -1,4 +1,4 @@
-/* dfs.sets and the sets in it: what is taken comes back the same from the message that is made of it. */
+/* Fuzzes dfs.sets and the replica sets in it. An accepted set survives a round trip through its message. */
 #include <stdlib.h>
 
 #include "needle/check.h"

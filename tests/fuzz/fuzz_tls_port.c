@@ -21,12 +21,12 @@ static void set_up_certificates(void)
 {
     static struct security_settings settings;
     struct security_options *o = &settings.options;
-    static char folder[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
+    static char dir[] = P_tmpdir "/dfs-fuzz-XXXXXX", cert[PATH_MAX], key[PATH_MAX];
     struct identity ca = {0}, node = {0};
 
-    CHECK(rand_init() == 0 && openssl_init() == NULL && mkdtemp(folder) != NULL);
-    snprintf(cert, sizeof cert, "%s/cert", folder);
-    snprintf(key, sizeof key, "%s/key", folder);
+    CHECK(rand_init() == 0 && openssl_init() == NULL && mkdtemp(dir) != NULL);
+    snprintf(cert, sizeof cert, "%s/cert", dir);
+    snprintf(key, sizeof key, "%s/key", dir);
     CHECK(ca_create(&ca, 100) && ca_issue(&ca, "node", 100, &node));
     CHECK(identity_write(&node, false, cert) == 0 && identity_write(&node, true, key) == 0);
     security_settings_init(&settings);
@@ -34,7 +34,7 @@ static void set_up_certificates(void)
     o->grpc_master.key.text = o->https_master.key.text = key;
     o->https_client_enabled.number = 1;
     CHECK(tls_setup(o, "node", NULL, true) == NULL);
-    CHECK(unlink(cert) == 0 && unlink(key) == 0 && rmdir(folder) == 0);
+    CHECK(unlink(cert) == 0 && unlink(key) == 0 && rmdir(dir) == 0);
     identity_release(&node);
     identity_release(&ca);
 }

@@ -27,7 +27,7 @@ def sh(*argv, script=None):
 
 def preloaded(node, shim, **more):
     """The environment of a node that runs with node_faults.c."""
-    return {'LD_PRELOAD': shim, 'NODE_FOLDER': os.path.realpath(node.mdir),
+    return {'LD_PRELOAD': shim, 'NODE_DIR': os.path.realpath(node.mdir),
             'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0', **more}
 
 

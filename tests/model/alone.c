@@ -41,7 +41,7 @@ static int voters(const struct master *a)
     return 0;
 }
 
-static void cut_log(struct master *a, int length)
+static void truncate_log(struct master *a, int length)
 {
     a->length = a->on_disk = (uint8_t)length;
     memset(a->log + length, 0, sizeof a->log[0] * (size_t)(ENTRIES_MAX - length));
@@ -99,7 +99,7 @@ static bool send_entry(void *state, int i, int to)
     b->term = a->term;
     b->leads = false;
     b->log[k] = a->log[k];
-    cut_log(b, k + 1);
+    truncate_log(b, k + 1);
     return true;
 }
 
@@ -134,7 +134,7 @@ static bool restart(void *state, int i, int way)
     if (z->restarts_left == 0)
         return false;
     z->restarts_left--;
-    cut_log(a, a->on_disk);
+    truncate_log(a, a->on_disk);
     a->leads = voters(a) == 1 << i;
     if (a->leads && mistake != OLD_TERM)
         a->term++;

@@ -1,10 +1,9 @@
-/* The way into a group (master/raft/DESIGN.md): three masters with one list of peers.
- *
- * Claim: two folders never name different clusters, in whatever order masters start, ask, die and lose their folders.  So a
- * cluster whose founder has lost its folder is not founded again while anybody still belongs to it.
- *
- * An answer may be kept for any time, but none takes the place of a later word of the same master.  An incarnation is random and
- * new at each start: only its rank matters, and every rank is tried. */
+/* Models the bootstrap of a Raft cluster (master/raft/DESIGN.md) by three masters with the same list of peers.
+ * Claim: two directories never name different clusters, in whatever order masters start, query each other, die and lose their
+ * directories. So a cluster is not bootstrapped again while it still has a member, even if the master that bootstrapped it has
+ * lost its directory.
+ * A response may be kept for any time, but it never replaces a later message from the same master. An incarnation is random and
+ * new at each start. Only its rank matters, and every rank is tried. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
@@ -14,10 +13,10 @@ enum { MASTERS = 3, CLUSTERS_MAX = 3, RANKS = MASTERS * MASTERS };
 enum mistake { NONE, ASKS_ONCE, MAJORITY, ASKER_UNHEARD, GREATER_IS_ENOUGH };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
-    [ASKS_ONCE] = {.name = "asks_once"},         /* founds on the first answers */
+    [ASKS_ONCE] = {.name = "asks_once"},         /* bootstraps after the first responses */
     [MAJORITY] = {.name = "majority"},           /* goes on when somebody is missing */
     [ASKER_UNHEARD] = {.name = "asker_unheard"}, /* who is asked once more does not note the incarnation of the one who asks */
-    [GREATER_IS_ENOUGH] = {.name = "greater_is_enough"}, /* does not begin anew when a second answer has another incarnation */
+    [GREATER_IS_ENOUGH] = {.name = "greater_is_enough"}, /* does not start over when a second response has another incarnation */
     {0},
 };
 static enum mistake mistake;
@@ -28,14 +27,14 @@ struct word {
 };
 
 struct master {
-    struct word of[MASTERS]; /* its own, and those last heard; only its own cluster is in the folder */
-    uint8_t voter;           /* in the folder */
-    uint8_t again;           /* a bit for each one that has answered once more */
+    struct word of[MASTERS]; /* its own, and those last heard; only its own cluster is in the directory */
+    uint8_t voter;           /* in the directory */
+    uint8_t again;           /* a bit for each one that has responded once more */
 };
 
 struct state {
     uint8_t clusters, wipes_left, restarts_left;
-    uint8_t lost[CLUSTERS_MAX + 1]; /* voters of each cluster that have lost their folders */
+    uint8_t lost[CLUSTERS_MAX + 1]; /* voters of each cluster that have lost their directories */
     struct master m[MASTERS];
 };
 
@@ -63,19 +62,19 @@ static int others_needed(void)
     return mistake == MAJORITY ? MASTERS / 2 : MASTERS - 1;
 }
 
-/* All have answered, none belongs to a cluster, and this one has the lowest incarnation. */
+/* All have responded, none belongs to a cluster, and this one has the lowest incarnation. */
 static bool would_found(const struct master *a, int i)
 {
-    int answers = 0;
+    int responses = 0;
 
     for (int j = 0; j < MASTERS; j++) {
         if (a->of[j].incarnation == 0)
             continue;
         if (a->of[j].cluster != 0 || a->of[j].incarnation < a->of[i].incarnation)
             return false;
-        answers += j != i;
+        responses += j != i;
     }
-    return answers >= others_needed();
+    return responses >= others_needed();
 }
 
 static bool hear(void *state, int i, int j)
@@ -202,11 +201,11 @@ int main(int argc, char **argv)
     static const struct move moves[] = {
         {"hears from", MASTERS, hear},
         {"would found, and once more asks", MASTERS, ask_again},
-        {"founds a cluster", 1, found},
+        {"bootstraps a cluster", 1, found},
         {"joins, as a standby, the cluster of", MASTERS, join},
         {"becomes a voter", 1, promote},
         {"starts again, with an incarnation of rank", RANKS + 1, restart},
-        {"loses its folder and starts with an incarnation of rank", RANKS + 1, wipe},
+        {"loses its directory and starts with an incarnation of rank", RANKS + 1, wipe},
         {0},
     };
 

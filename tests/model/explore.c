@@ -49,7 +49,7 @@ static uint64_t hash_of(struct search *s, void *state)
     return hash | 1;
 }
 
-/* Keeps the state that lies behind the last one, if it is new. */
+/* Keeps the state stored after the last one, if it is new. */
 static bool keep(struct search *s, struct origin origin)
 {
     uint64_t hash = hash_of(s, state_at(s, s->count));

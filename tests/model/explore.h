@@ -1,10 +1,8 @@
-/* Tries every order of a model's steps, shortest first, and tells the way to the first state that must not be.
- *
+/* Explores every order of a model's steps, shortest first, and prints the path to the first state that violates a rule.
  * usage: MODEL            the rules must hold, and each known mistake must be caught
  *        MODEL long       the same within wider bounds
- *        MODEL TRIAL      only that one; prints how a mistake goes wrong
- *
- * To change a rule: change it in the model first, with a mistake that leaves it out, then in the text and the code. */
+ *        MODEL TRIAL      only that trial; prints how a mistake goes wrong
+ * To change a rule, change it in the model first and add a mistake that omits it. Then change the design page and the code. */
 #ifndef DFS_TESTS_MODEL_EXPLORE_H
 #define DFS_TESTS_MODEL_EXPLORE_H
 
@@ -13,7 +11,7 @@
 
 /* Something that a node may do, in one of several ways. */
 struct move {
-    const char *text; /* told behind the node's number, and before the way if there are several */
+    const char *text; /* printed after the node's number, and before the way if there are several */
     int ways;
     bool (*make)(void *state, int node, int way); /* false: not possible now */
 };

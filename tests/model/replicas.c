@@ -1,31 +1,28 @@
-/* Replica sets (volume/repair/DESIGN.md): no server answers 404 or older bytes for an acknowledged write, no acknowledged delete
- * comes back, and full members that are left alone become equal.
- *
- * Three servers, a log of OUT, FILL and IN, and clients that put and delete through any server.  One needle stands for all, so a
- * digest is its version.  Messages are never taken off the network: each may come late, twice or not at all.  A server that is down
- * is one that nothing reaches.  What a server believes about the set may be of any age.
- *
- * A server that the leader knows to have stopped stays a full member until a delete or the check of a restarted member waits for
- * it.  So servers may stop in any order, and every one that has missed no write still counts.
- *
- * Taken for granted: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set as it is, and
- * spares one full member.  Left out: buckets, ttl, equal times, loose sets, sets that the log does not know. */
+/* Models replica sets (volume/repair/DESIGN.md). Claims: no server returns 404 or older data for an acknowledged write, no
+ * acknowledged delete is reverted, and in-sync members that are left alone become equal.
+ * The model has three servers, a log of OUT, FILL and IN, and clients that put and delete through any server. One needle stands
+ * for all, so a digest is its version. Messages are never taken off the network: each may arrive late, twice or not at all. A
+ * server that is down is one that no message reaches. A server's view of the set may be of any age.
+ * A server that the leader knows to have stopped stays in sync until a delete, or the verification of a restarted member, waits
+ * for it. So servers may stop in any order, and every one that has missed no write still counts.
+ * Assumptions: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set unchanged, and
+ * spares one in-sync member. Not modelled: buckets, TTL, equal timestamps, unmanaged sets, and sets that the log does not know. */
 #include "tests/model/replicas.h"
 
 #include <sys/param.h>
 
 #include "tests/model/explore.h"
 
-#define COPIES (2 + bounds.three)
+#define REPLICAS (2 + bounds.three)
 
 struct bounds {
-    uint8_t writes, restarts, restores, outs, fills, stops;
+    uint8_t writes, restarts, restores, outs, backfills, stops;
     bool three;     /* replicas, in place of two */
-    bool retries;   /* what is refused is sent again */
-    bool compares;  /* full members mend and agree meanwhile, not only at the end */
-    bool slow;      /* what was fetched may be stored much later; word of an agreed cut may reach only one */
+    bool retries;   /* rejected requests are sent again */
+    bool compares;  /* in-sync members repair and agree during the run, not only at the end */
+    bool slow;      /* fetched data may be stored much later; an agreed watermark may reach only one member */
     bool late_news; /* a server hears of its own FILL and IN at any time, not at once */
-    bool returns;   /* only those fill that were members before */
+    bool returns;   /* only former members are backfilled */
     bool skew;      /* a clock may be behind all that its server has not seen */
 };
 
@@ -35,59 +32,59 @@ struct bounds {
     X(RETRIES, 2, .retries = true)                                                                                                 \
     X(A_RESTART, 2, .restarts = 1)                                                                                                 \
     X(AN_OUT, 2, .outs = 1)                                                                                                        \
-    X(A_FILL, 1, .outs = 1, .fills = 1, .compares = true)                                                                          \
-    X(A_RETURN, 2, .outs = 1, .fills = 1, .returns = true, .late_news = true, .skew = true)                                        \
+    X(A_BACKFILL, 1, .outs = 1, .backfills = 1, .compares = true)                                                                  \
+    X(A_RETURN, 2, .outs = 1, .backfills = 1, .returns = true, .late_news = true, .skew = true)                                    \
     X(A_BACKUP, 1, .restores = 1, .outs = 1, .compares = true, .slow = true)                                                       \
     X(TWO_STOP, 2, .stops = 2)                                                                                                     \
     X(THREE_STOP, 1, .stops = 3, .three = true)                                                                                    \
-    X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .fills = 1, .returns = true, .compares = true)
+    X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .backfills = 1, .returns = true, .compares = true)
 #define WIDE_SETTINGS(X)                                                                                                           \
     X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
     X(A_RESTART_AND_AN_OUT, 2, .restarts = 1, .outs = 1, .compares = true)                                                         \
-    X(A_FILL_AND_A_RESTART, 1, .restarts = 1, .outs = 1, .fills = 1, .compares = true)                                             \
-    X(A_SLOW_FILL, 1, .outs = 1, .fills = 1, .compares = true, .slow = true, .skew = true)                                         \
-    X(A_FILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .fills = 1, .compares = true)                           \
-    X(A_FILL_AND_TWO_WRITES, 2, .fills = 1, .skew = true)                                                                          \
-    X(A_RETURN_AND_RETRIES, 2, .outs = 1, .fills = 1, .returns = true, .retries = true)                                            \
+    X(A_BACKFILL_AND_A_RESTART, 1, .restarts = 1, .outs = 1, .backfills = 1, .compares = true)                                     \
+    X(A_SLOW_BACKFILL, 1, .outs = 1, .backfills = 1, .compares = true, .slow = true, .skew = true)                                 \
+    X(A_BACKFILL_AND_A_BACKUP, 1, .late_news = true, .restores = 1, .outs = 1, .backfills = 1, .compares = true)                   \
+    X(A_BACKFILL_AND_TWO_WRITES, 2, .backfills = 1, .skew = true)                                                                  \
+    X(A_RETURN_AND_RETRIES, 2, .outs = 1, .backfills = 1, .returns = true, .retries = true)                                        \
     X(A_STOP_OF_THREE_AND_WRITES, 2, .stops = 1, .three = true)                                                                    \
-    X(TWO_FILLS, 1, .outs = 1, .fills = 2, .compares = true)                                                                       \
-    X(TWO_FILLS_AND_OUTS, 1, .outs = 2, .fills = 2)
+    X(TWO_BACKFILLS, 1, .outs = 1, .backfills = 2, .compares = true)                                                               \
+    X(TWO_BACKFILLS_AND_OUTS, 1, .outs = 2, .backfills = 2)
 
 /* Each leaves out a rule where its name stands below, and must be caught within these bounds. */
 #define MISTAKES(X)                                                                                                                \
-    X(NO_GENERATION_CHECK, 1, .fills = 1)                                                                                          \
-    X(NO_SPOOL, 1, .fills = 1)                                                                                                     \
-    X(RETURNED_COPY_SERVES, 1, .outs = 1)                                                                                          \
+    X(NO_GENERATION_CHECK, 1, .backfills = 1)                                                                                      \
+    X(NO_SPOOL, 1, .backfills = 1)                                                                                                 \
+    X(RETURNED_REPLICA_SERVES, 1, .outs = 1)                                                                                       \
     X(VACUUM_DROPS_TOMBSTONES, 1, .compares = true, .slow = true)                                                                  \
-    X(UNDOS_FORGOTTEN, 1, .restarts = 1)                                                                                           \
-    X(DIGEST_BLIND, 1, .outs = 1, .fills = 2)                                                                                      \
-    X(NUMBER_WITHOUT_LIST, 1, .fills = 1)                                                                                          \
+    X(ROLLBACKS_FORGOTTEN, 1, .restarts = 1)                                                                                       \
+    X(DIGEST_BLIND, 1, .outs = 1, .backfills = 2)                                                                                  \
+    X(NUMBER_WITHOUT_LIST, 1, .backfills = 1)                                                                                      \
     X(NO_LEASE, 1, .outs = 1)                                                                                                      \
-    X(ASKS_FULL_ONLY, 1, .outs = 2, .fills = 1)                                                                                    \
-    X(CUT_NOT_CLOSED, 1, .outs = 1, .fills = 1)                                                                                    \
-    X(SAME_IS_ENOUGH, 1, .fills = 1, .compares = true)                                                                             \
+    X(ASKS_FULL_ONLY, 1, .outs = 2, .backfills = 1)                                                                                \
+    X(WATERMARK_NOT_CLOSED, 1, .outs = 1, .backfills = 1)                                                                          \
+    X(SAME_IS_ENOUGH, 1, .backfills = 1, .compares = true)                                                                         \
     X(START_FORGETS, 2, .restarts = 1, .skew = true)                                                                               \
-    X(SOURCE_MAY_BE_OUT, 1, .outs = 1, .fills = 1)                                                                                 \
-    X(SOURCE_NOT_TOLD, 1, .fills = 1)                                                                                              \
-    X(IN_UNCONDITIONAL, 1, .outs = 1, .fills = 2)                                                                                  \
+    X(SOURCE_MAY_BE_OUT, 1, .outs = 1, .backfills = 1)                                                                             \
+    X(SOURCE_NOT_TOLD, 1, .backfills = 1)                                                                                          \
+    X(IN_UNCONDITIONAL, 1, .outs = 1, .backfills = 2)                                                                              \
     X(AGREED_WITHOUT_GENERATION, 2, .outs = 1, .compares = true)                                                                   \
-    X(MENDS_FROM_OUTSIDE, 1, .outs = 1, .compares = true)                                                                          \
+    X(REPAIRS_FROM_OUTSIDE, 1, .outs = 1, .compares = true)                                                                        \
     X(OLD_FETCHES_COUNT, 2, .compares = true, .slow = true)                                                                        \
     X(DELETE_LEAVES_NO_RECORD, 2, .restarts = 1, .compares = true)                                                                 \
-    X(UNDO_TAKES_ANOTHER, 2)                                                                                                       \
-    X(UNDO_WHEN_FORGOTTEN, 2, .compares = true)                                                                                    \
-    X(FILLING_TAKES_OLD_UNDOS, 2, .returns = true, .outs = 1, .fills = 1)                                                          \
-    X(TOMBSTONES_NOT_COPIED, 1, .fills = 1, .compares = true, .slow = true)                                                        \
+    X(ROLLBACK_TAKES_ANOTHER, 2)                                                                                                   \
+    X(ROLLBACK_WHEN_FORGOTTEN, 2, .compares = true)                                                                                \
+    X(BACKFILLING_TAKES_OLD_ROLLBACKS, 2, .returns = true, .outs = 1, .backfills = 1)                                              \
+    X(TOMBSTONES_NOT_COPIED, 1, .backfills = 1, .compares = true, .slow = true)                                                    \
     X(FAILURE_FORGOTTEN, 2, .skew = true)                                                                                          \
-    X(LOST_THOUGH_FORGOTTEN, 1, .outs = 1, .fills = 1, .compares = true)                                                           \
-    X(FORGOT_NOT_INHERITED, 1, .outs = 1, .fills = 2, .compares = true)                                                            \
-    X(AGREED_NOT_INHERITED, 1, .restores = 1, .outs = 1, .fills = 1, .compares = true)                                             \
+    X(LOST_THOUGH_FORGOTTEN, 1, .outs = 1, .backfills = 1, .compares = true)                                                       \
+    X(FORGOT_NOT_INHERITED, 1, .outs = 1, .backfills = 2, .compares = true)                                                        \
+    X(AGREED_NOT_INHERITED, 1, .restores = 1, .outs = 1, .backfills = 1, .compares = true)                                         \
     X(UNCHECKED_SERVES, 1, .restores = 1)                                                                                          \
-    X(UNCHECKED_IS_SOURCE, 1, .restores = 1, .fills = 1)                                                                           \
-    X(CHECKED_IN_OLD_SET, 1, .restores = 1, .outs = 1, .fills = 1)                                                                 \
-    X(BACKUP_IS_MENDED, 1, .restores = 1, .compares = true)                                                                        \
+    X(UNCHECKED_IS_SOURCE, 1, .restores = 1, .backfills = 1)                                                                       \
+    X(CHECKED_IN_OLD_SET, 1, .restores = 1, .outs = 1, .backfills = 1)                                                             \
+    X(BACKUP_IS_REPAIRED, 1, .restores = 1, .compares = true)                                                                      \
     X(STOPPED_GOES_OUT_AT_ONCE, 1, .stops = 2)                                                                                     \
-    X(REFUSED_PUT_TAKES_OUT, 1, .stops = 2)                                                                                        \
+    X(REJECTED_PUT_TAKES_OUT, 1, .stops = 2)                                                                                       \
     X(CHECK_TAKES_NOBODY_OUT, 1, .stops = 2)                                                                                       \
     X(STOPPED_GETS_NO_DELETE, 1, .stops = 2)                                                                                       \
     X(STOPPED_IS_NOT_ASKED, 1, .stops = 1, .outs = 1)                                                                              \
@@ -121,10 +118,10 @@ static uint8_t stamp(struct state *z, struct server *s, bool behind)
     return time;
 }
 
-static void close_cut(struct server *s, uint8_t cut)
+static void close_watermark(struct server *s, uint8_t watermark)
 {
-    s->closed = MAX(s->closed, cut);
-    see_time(s, cut);
+    s->closed = MAX(s->closed, watermark);
+    see_time(s, watermark);
 }
 
 static uint8_t stopped_servers(const struct state *z)
@@ -136,7 +133,7 @@ static uint8_t stopped_servers(const struct state *z)
     return bits;
 }
 
-/* A call names a generation.  Who meets a newer one takes the whole set first.  False: the call is refused. */
+/* A call names a generation. A server that sees a newer one first adopts the whole set. Returns false if the call is rejected. */
 static bool meet(struct server *s, struct set set)
 {
     if (s->life == STOPPED)
@@ -184,7 +181,7 @@ static bool send_round(struct state *z, struct write *w, bool behind)
 {
     struct server *s = &z->s[w->first];
 
-    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && __builtin_popcount(members(s->set)) < COPIES))
+    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && __builtin_popcount(members(s->set)) < REPLICAS))
         return false;
     w->stored = 0;
     w->now.set = s->set;
@@ -231,7 +228,7 @@ static bool store(struct state *z, int x, const struct write *w, const struct ro
         return false;
     if (r->time <= s->has.time)
         return r->time == s->has.time;
-    if (among(s->set.filling, x) && mistake != FILLING_TAKES_OLD_UNDOS)
+    if (among(s->set.backfilling, x) && mistake != BACKFILLING_TAKES_OLD_ROLLBACKS)
         s->replaced = UNKNOWN;
     else if (!stands(w, s))
         s->replaced = s->has.time;
@@ -264,7 +261,7 @@ static bool get_earlier_round(void *state, int x, int i)
     return store(z, x, &z->w[i], &z->w[i].earlier);
 }
 
-/* Refusals tell the time. */
+/* A rejection carries the peer's time. */
 static void see_members_times(struct state *z, const struct write *w)
 {
     for (int y = 0; y < SERVERS; y++)
@@ -276,7 +273,7 @@ static bool write_again(void *state, int x, int i)
 {
     struct state *z = state;
     struct write *w = &z->w[i];
-    bool refused = false;
+    bool rejected = false;
 
     if (!bounds.retries || w->state != RUNNING || w->first != x || w->earlier.time != 0)
         return false;
@@ -284,12 +281,12 @@ static bool write_again(void *state, int x, int i)
         const struct server *s = &z->s[y];
 
         if (among(receivers(&w->now) & ~w->stored, y))
-            refused |= w->now.set.generation < s->set.generation || w->now.time <= s->closed || w->now.time < s->has.time;
+            rejected |= w->now.set.generation < s->set.generation || w->now.time <= s->closed || w->now.time < s->has.time;
     }
     meet(&z->s[x], z->log);
     see_members_times(z, w);
     w->earlier = w->now;
-    return refused && send_round(z, w, true);
+    return rejected && send_round(z, w, true);
 }
 
 static bool give_up(void *state, int x, int i)
@@ -301,38 +298,38 @@ static bool give_up(void *state, int x, int i)
         return false;
     w->state = FAILED;
     if (z->s[x].has.time < w->now.time && mistake != FAILURE_FORGOTTEN)
-        close_cut(&z->s[x], w->now.time); /* for this needle */
-    w->undo_time = stamp(z, &z->s[x], true);
+        close_watermark(&z->s[x], w->now.time); /* for this needle */
+    w->rollback_time = stamp(z, &z->s[x], true);
     return true;
 }
 
-static bool get_undo(void *state, int x, int i)
+static bool get_rollback(void *state, int x, int i)
 {
     struct state *z = state;
     const struct write *w = &z->w[i];
     struct server *s = &z->s[x];
-    bool due = stands(w, s) && (s->replaced == w->before.time || mistake == UNDO_TAKES_ANOTHER);
+    bool due = stands(w, s) && (s->replaced == w->before.time || mistake == ROLLBACK_TAKES_ANOTHER);
 
-    due |= mistake == UNDO_WHEN_FORGOTTEN && w->bytes == 0 && s->has.time == 0;
-    if (!due || w->undo_time <= s->closed || (!meet(s, w->now.set) && mistake != FILLING_TAKES_OLD_UNDOS))
+    due |= mistake == ROLLBACK_WHEN_FORGOTTEN && w->bytes == 0 && s->has.time == 0;
+    if (!due || w->rollback_time <= s->closed || (!meet(s, w->now.set) && mistake != BACKFILLING_TAKES_OLD_ROLLBACKS))
         return false;
-    keep(s, (struct version){w->undo_time, w->before.bytes});
+    keep(s, (struct version){w->rollback_time, w->before.bytes});
     return true;
 }
 
-static bool undo_again(void *state, int x, int i)
+static bool rollback_again(void *state, int x, int i)
 {
     struct state *z = state;
     struct write *w = &z->w[i];
-    bool refused = false;
+    bool rejected = false;
 
-    if (!bounds.retries || w->undo_time == 0 || w->first != x)
+    if (!bounds.retries || w->rollback_time == 0 || w->first != x)
         return false;
     for (int y = 0; y < SERVERS; y++)
-        refused |= w->undo_time <= z->s[y].closed && stands(w, &z->s[y]);
+        rejected |= w->rollback_time <= z->s[y].closed && stands(w, &z->s[y]);
     see_members_times(z, w);
-    w->undo_time = stamp(z, &z->s[x], true);
-    return refused;
+    w->rollback_time = stamp(z, &z->s[x], true);
+    return rejected;
 }
 
 /* ---- starts ---- */
@@ -345,7 +342,7 @@ static bool writes_run(const struct state *z)
     return false;
 }
 
-static bool has_another_sound_member(const struct state *z, int x)
+static bool has_another_intact_member(const struct state *z, int x)
 {
     for (int y = 0; y < SERVERS; y++)
         if (y != x && among(z->log.full, y) && !z->s[y].restored)
@@ -358,14 +355,14 @@ static void start_with(struct state *z, struct server *s, struct version on_disk
     keep(s, on_disk);
     s->job = (struct job){0};
     if (mistake != START_FORGETS)
-        close_cut(s, now(z, s));
+        close_watermark(s, now(z, s));
 }
 
 static void abandon_writes(struct state *z, int x)
 {
     for (struct write *w = z->w; w < z->w + WRITES; w++)
         if (w->state == RUNNING && w->first == x)
-            w->state = FAILED; /* and no undo */
+            w->state = FAILED; /* and no rollback */
 }
 
 static bool restart(void *state, int x, int way)
@@ -386,7 +383,7 @@ static bool stop(void *state, int x, int way)
     struct state *z = state;
 
     (void)way;
-    if (z->stops++ == bounds.stops || x >= COPIES || z->s[x].life != NEVER_STOPPED)
+    if (z->stops++ == bounds.stops || x >= REPLICAS || z->s[x].life != NEVER_STOPPED)
         return false;
     abandon_writes(z, x);
     z->s[x].life = STOPPED;
@@ -416,7 +413,7 @@ static bool restore(void *state, int x, int way)
     struct server *s = &z->s[x];
 
     (void)way;
-    if (z->restores++ == bounds.restores || writes_run(z) || !leased(z, x) || !has_another_sound_member(z, x))
+    if (z->restores++ == bounds.restores || writes_run(z) || !leased(z, x) || !has_another_intact_member(z, x))
         return false;
     start_with(z, s, (struct version){1, FIRST_BYTES});
     s->agreed = 1;
@@ -427,9 +424,9 @@ static bool restore(void *state, int x, int way)
 
 /* ---- the log ---- */
 
-static void commit(struct state *z, int x, uint8_t full, uint8_t filling)
+static void commit(struct state *z, int x, uint8_t full, uint8_t backfilling)
 {
-    z->log = (struct set){z->log.generation + 1, full, filling};
+    z->log = (struct set){z->log.generation + 1, full, backfilling};
     for (int y = 0; y < SERVERS; y++) /* a request for IN names its generation */
         if (mistake != IN_UNCONDITIONAL)
             z->s[y].in_asked = false;
@@ -451,9 +448,9 @@ static bool out_is_needed(const struct state *z)
     for (int y = 0; y < SERVERS; y++) {
         if (!among(z->log.full & ~stopped_servers(z), y))
             continue;
-        if (runs_write(z, y, true) || (z->s[y].life == UNCHECKED && mistake != CHECK_TAKES_NOBODY_OUT) || z->log.filling != 0)
+        if (runs_write(z, y, true) || (z->s[y].life == UNCHECKED && mistake != CHECK_TAKES_NOBODY_OUT) || z->log.backfilling != 0)
             return true;
-        if (mistake == STOPPED_GOES_OUT_AT_ONCE || (mistake == REFUSED_PUT_TAKES_OUT && runs_write(z, y, false)))
+        if (mistake == STOPPED_GOES_OUT_AT_ONCE || (mistake == REJECTED_PUT_TAKES_OUT && runs_write(z, y, false)))
             return true;
     }
     return false;
@@ -464,22 +461,22 @@ static bool log_out(void *state, int x, int way)
     struct state *z = state;
 
     (void)way;
-    if (!among(members(z->log), x) || !has_another_sound_member(z, x))
+    if (!among(members(z->log), x) || !has_another_intact_member(z, x))
         return false;
     if (z->s[x].life == STOPPED ? !out_is_needed(z) : z->outs++ == bounds.outs)
         return false;
-    commit(z, x, z->log.full & ~(1 << x), z->log.filling & ~(1 << x));
+    commit(z, x, z->log.full & ~(1 << x), z->log.backfilling & ~(1 << x));
     return true;
 }
 
-static bool log_fill(void *state, int x, int way)
+static bool log_backfill(void *state, int x, int way)
 {
     struct state *z = state;
 
     (void)way;
-    if (z->fills++ == bounds.fills || among(members(z->log), x) || (bounds.returns && x >= COPIES))
+    if (z->backfills++ == bounds.backfills || among(members(z->log), x) || (bounds.returns && x >= REPLICAS))
         return false;
-    commit(z, x, z->log.full, z->log.filling | 1 << x);
+    commit(z, x, z->log.full, z->log.backfilling | 1 << x);
     return true;
 }
 
@@ -488,13 +485,13 @@ static bool log_in(void *state, int x, int way)
     struct state *z = state;
 
     (void)way;
-    if (!z->s[x].in_asked || !among(z->log.filling, x))
+    if (!z->s[x].in_asked || !among(z->log.backfilling, x))
         return false;
-    commit(z, x, z->log.full | 1 << x, z->log.filling & ~(1 << x));
+    commit(z, x, z->log.full | 1 << x, z->log.backfilling & ~(1 << x));
     return true;
 }
 
-/* ---- filling ---- */
+/* ---- backfill ---- */
 
 static bool same_content(struct version a, struct version b)
 {
@@ -509,32 +506,32 @@ static bool same_digest(const struct server *a, const struct server *b)
 /* A source has the filler's generation and a lease, and is checked. */
 static bool call_source(struct state *z, int x, int y)
 {
-    if (x == y || !among(z->s[x].set.filling, x) || z->s[x].life == STOPPED || z->s[y].life == UNCHECKED)
+    if (x == y || !among(z->s[x].set.backfilling, x) || z->s[x].life == STOPPED || z->s[y].life == UNCHECKED)
         return false;
     if (mistake != SOURCE_NOT_TOLD && !meet(&z->s[y], z->s[x].set))
         return false;
     return (leased(z, y) || mistake == SOURCE_MAY_BE_OUT) && (!z->s[y].restored || mistake == UNCHECKED_IS_SOURCE);
 }
 
-static void close_fills_cut(struct server *s, uint8_t cut)
+static void close_backfill_watermark(struct server *s, uint8_t watermark)
 {
-    if (mistake != CUT_NOT_CLOSED)
-        close_cut(s, cut);
+    if (mistake != WATERMARK_NOT_CLOSED)
+        close_watermark(s, watermark);
 }
 
-/* The cut is no earlier than the filler's newest time, so all that it has yields.  Where digests agree, only tombstones are sent.
- */
-static bool fetch_at(struct state *z, int x, int y, uint8_t cut)
+/* The watermark is no earlier than the target's newest time, so all of the target's versions yield. Where digests agree, only
+ * tombstones are sent. */
+static bool fetch_at(struct state *z, int x, int y, uint8_t watermark)
 {
     struct server *s = &z->s[x], *source = &z->s[y];
     bool equal = same_digest(s, source);
 
     if (s->job.phase == COPYING || (s->job.phase == COPIED && equal) || !call_source(z, x, y))
         return false;
-    s->job = (struct job){COPYING, y, MAX(cut, s->has.time), source->forgot, source->agreed, source->has};
+    s->job = (struct job){COPYING, y, MAX(watermark, s->has.time), source->forgot, source->agreed, source->has};
     if (equal && (s->has.bytes != 0 || s->has.time > source->has.time || mistake == TOMBSTONES_NOT_COPIED))
         s->job.fetched = s->has;
-    close_fills_cut(source, s->job.cut);
+    close_backfill_watermark(source, s->job.watermark);
     return true;
 }
 
@@ -545,14 +542,14 @@ static bool fetch(void *state, int x, int y)
     return fetch_at(z, x, y, now(z, &z->s[y]));
 }
 
-static bool fetch_at_earlier_cut(void *state, int x, int y)
+static bool fetch_at_earlier_watermark(void *state, int x, int y)
 {
     struct state *z = state;
 
     return now(z, &z->s[y]) > 1 && fetch_at(z, x, y, now(z, &z->s[y]) - 1);
 }
 
-/* All had the needle at the filler's agreed cut, and the source would still have a later tombstone, but has no record. */
+/* All had the needle at the target's agreed watermark, and the source would still have a later tombstone, but has no record. */
 static bool source_has_lost_it(const struct server *s)
 {
     return s->has.bytes != 0 && s->has.time <= s->agreed && s->job.fetched.time == 0 &&
@@ -570,16 +567,16 @@ static bool merge(void *state, int x, int way)
     if (source_has_lost_it(s)) {
         if (source->has.time == 0)
             keep(source, s->has);
-    } else if (s->job.fetched.time > s->has.time || (s->job.fetched.time < s->has.time && s->has.time <= s->job.cut)) {
+    } else if (s->job.fetched.time > s->has.time || (s->job.fetched.time < s->has.time && s->has.time <= s->job.watermark)) {
         keep(s, s->job.fetched);
     }
-    close_fills_cut(s, s->job.cut);
-    /* The copy lacks the tombstones that its source has dropped. */
+    close_backfill_watermark(s, s->job.watermark);
+    /* The replica lacks the tombstones that its source has dropped. */
     if (mistake != FORGOT_NOT_INHERITED)
         s->forgot = MAX(s->forgot, s->job.forgot);
     if (mistake != AGREED_NOT_INHERITED)
         s->agreed = MAX(s->agreed, s->job.agreed);
-    if (mistake != FILLING_TAKES_OLD_UNDOS)
+    if (mistake != BACKFILLING_TAKES_OLD_ROLLBACKS)
         s->replaced = UNKNOWN;
     s->restored = false;
     if (s->life == UNCHECKED)
@@ -588,7 +585,7 @@ static bool merge(void *state, int x, int way)
     return true;
 }
 
-/* The last comparison is at a cut behind all that was merged. */
+/* The last comparison is at a watermark after all that was merged. */
 static bool ask_for_in(void *state, int x, int way)
 {
     struct state *z = state;
@@ -597,21 +594,21 @@ static bool ask_for_in(void *state, int x, int way)
     (void)way;
     if (s->job.phase != COPIED || s->in_asked || !call_source(z, x, s->job.source) || !same_digest(s, source))
         return false;
-    close_fills_cut(source, now(z, source));
-    close_fills_cut(s, now(z, source));
+    close_backfill_watermark(source, now(z, source));
+    close_backfill_watermark(s, now(z, source));
     s->in_asked = s->set.generation == z->log.generation;
     return true;
 }
 
 /* ---- full members among themselves ---- */
 
-static bool call_sister(struct state *z, int x, int y)
+static bool call_peer(struct state *z, int x, int y)
 {
     const struct set *set = &z->s[x].set;
 
     if (z->s[x].life == STOPPED)
         return false;
-    return x != y && among(set->full, x) && (mistake == MENDS_FROM_OUTSIDE || (among(set->full, y) && meet(&z->s[y], *set)));
+    return x != y && among(set->full, x) && (mistake == REPAIRS_FROM_OUTSIDE || (among(set->full, y) && meet(&z->s[y], *set)));
 }
 
 static bool store_fetched(void *state, int x, int way)
@@ -619,7 +616,7 @@ static bool store_fetched(void *state, int x, int way)
     struct server *s = &((struct state *)state)->s[x];
 
     (void)way;
-    if (s->job.phase != MENDING)
+    if (s->job.phase != REPAIRING)
         return false;
     if (s->job.fetched.time > s->has.time)
         keep(s, s->job.fetched);
@@ -627,25 +624,24 @@ static bool store_fetched(void *state, int x, int way)
     return true;
 }
 
-static bool from_backup(const struct server *s, const struct server *sister)
+static bool from_backup(const struct server *s, const struct server *peer)
 {
-    return s->restored && !same_digest(s, sister) && s->agreed < sister->agreed && mistake != BACKUP_IS_MENDED;
+    return s->restored && !same_digest(s, peer) && s->agreed < peer->agreed && mistake != BACKUP_IS_REPAIRED;
 }
 
-static bool mend(void *state, int x, int y)
+static bool repair(void *state, int x, int y)
 {
     struct state *z = state;
-    struct server *s = &z->s[x], *sister = &z->s[y];
+    struct server *s = &z->s[x], *peer = &z->s[y];
 
-    if (!bounds.compares || s->job.phase != IDLE || sister->has.time <= s->has.time || !call_sister(z, x, y) ||
-        from_backup(sister, s))
+    if (!bounds.compares || s->job.phase != IDLE || peer->has.time <= s->has.time || !call_peer(z, x, y) || from_backup(peer, s))
         return false;
-    s->job = (struct job){.phase = MENDING, .fetched = sister->has};
+    s->job = (struct job){.phase = REPAIRING, .fetched = peer->has};
     return bounds.slow || store_fetched(z, x, 0);
 }
 
-/* It counts only in the set that the leader has told since the start.  One that finds itself to be from a backup resigns: it stays
- * unchecked until OUT and FILL. */
+/* Verification counts only in the set that the leader has sent since the start. A member that finds that it was restored from a
+ * backup steps down, and stays unverified until OUT and FILL. */
 static bool check(void *state, int x, int way)
 {
     struct state *z = state;
@@ -659,7 +655,7 @@ static bool check(void *state, int x, int way)
     for (int y = 0; y < SERVERS; y++) {
         if (y == x || !among(s->set.full, y))
             continue;
-        if (!call_sister(z, x, y) || from_backup(s, &z->s[y]))
+        if (!call_peer(z, x, y) || from_backup(s, &z->s[y]))
             return false;
         if (z->s[y].has.time > s->has.time)
             keep(s, z->s[y].has);
@@ -670,23 +666,23 @@ static bool check(void *state, int x, int way)
     return true;
 }
 
-static void note_agreed(struct server *s, uint8_t cut)
+static void note_agreed(struct server *s, uint8_t watermark)
 {
-    if (cut <= s->agreed)
+    if (watermark <= s->agreed)
         return;
-    s->agreed = cut;
-    if (s->job.phase == MENDING && mistake != OLD_FETCHES_COUNT)
+    s->agreed = watermark;
+    if (s->job.phase == REPAIRING && mistake != OLD_FETCHES_COUNT)
         s->job = (struct job){0};
 }
 
-/* All members, filling ones too, have the same as of a cut.  Any full member stands for the one that drives this. */
+/* All members, including those in backfill, are equal as of a watermark. Any in-sync member stands for the one that drives this. */
 static bool agree(void *state, int x, int tells_nobody)
 {
     struct state *z = state;
     struct set set = mistake == AGREED_WITHOUT_GENERATION ? z->log : z->s[x].set;
-    uint8_t cut = now(z, &z->s[x]);
+    uint8_t watermark = now(z, &z->s[x]);
 
-    if (!bounds.compares || (tells_nobody && !bounds.slow) || !leased(z, x) || cut <= z->s[x].agreed)
+    if (!bounds.compares || (tells_nobody && !bounds.slow) || !leased(z, x) || watermark <= z->s[x].agreed)
         return false;
     for (int y = 0; y < SERVERS; y++) {
         struct server *s = &z->s[y];
@@ -695,11 +691,11 @@ static bool agree(void *state, int x, int tells_nobody)
             continue;
         if (mistake != AGREED_WITHOUT_GENERATION && !meet(s, set))
             return false;
-        if (!same_digest(s, &z->s[x]) || s->has.time > cut || (among(set.filling, y) && s->job.phase != COPIED))
+        if (!same_digest(s, &z->s[x]) || s->has.time > watermark || (among(set.backfilling, y) && s->job.phase != COPIED))
             return false;
-        close_cut(s, cut);
+        close_watermark(s, watermark);
         if (y == x || !tells_nobody)
-            note_agreed(s, cut);
+            note_agreed(s, watermark);
     }
     return true;
 }
@@ -732,13 +728,13 @@ static bool may_be_read(const struct state *z, uint8_t bytes)
     return (made_by & ~replaced) != 0;
 }
 
-/* Whether it would answer a reader by itself, without a mark. */
-static bool answers(const struct state *z, int x)
+/* Whether it would serve a read by itself, without a mark. */
+static bool serves_reads(const struct state *z, int x)
 {
     const struct server *s = &z->s[x];
     uint8_t asked = mistake == ASKS_FULL_ONLY ? s->set.full : members(s->set);
 
-    if (mistake == RETURNED_COPY_SERVES)
+    if (mistake == RETURNED_REPLICA_SERVES)
         return s->has.time != 0;
     if (!among(s->set.full, x) || (s->restored && mistake != UNCHECKED_SERVES))
         return false;
@@ -762,7 +758,7 @@ static bool a_stop_has_cost_a_replica(const struct state *z)
     for (int x = 0; x < SERVERS; x++)
         if (z->s[x].life > STOPPED)
             return false;
-    return z->outs == 0 && z->fills == 0 && __builtin_popcount(z->log.full) < COPIES;
+    return z->outs == 0 && z->backfills == 0 && __builtin_popcount(z->log.full) < REPLICAS;
 }
 
 /* A member that has returned must not wait for one that may never do so. */
@@ -784,7 +780,7 @@ static bool ends_well(const struct state *z)
 
         if (!among(z->log.full, x) || z->s[x].restored)
             continue;
-        if (latest != NULL && !same_content(*v, *latest) && (v->time == latest->time || mistake == UNDOS_FORGOTTEN))
+        if (latest != NULL && !same_content(*v, *latest) && (v->time == latest->time || mistake == ROLLBACKS_FORGOTTEN))
             return false;
         if (latest == NULL || v->time > latest->time)
             latest = v;
@@ -797,7 +793,7 @@ static bool broken(const void *state)
     const struct state *z = state;
 
     for (int x = 0; x < SERVERS; x++)
-        if (answers(z, x) && !may_be_read(z, z->s[x].has.bytes))
+        if (serves_reads(z, x) && !may_be_read(z, z->s[x].has.bytes))
             return true;
     return a_stop_has_cost_a_replica(z) || a_check_is_stuck(z) || (!writes_run(z) && !ends_well(z));
 }
@@ -811,8 +807,8 @@ static void begin(void *state, int trial, bool wide)
     mistake = trial;
     bounds = all[trial];
     z->clock = 1;
-    z->log = (struct set){.generation = 1, .full = (1 << COPIES) - 1};
-    for (int x = 0; x < COPIES; x++) {
+    z->log = (struct set){.generation = 1, .full = (1 << REPLICAS) - 1};
+    for (int x = 0; x < REPLICAS; x++) {
         z->s[x] = (struct server){.set = z->log, .agreed = bounds.compares};
         keep(&z->s[x], (struct version){1, FIRST_BYTES});
     }
@@ -834,24 +830,24 @@ int main(int argc, char **argv)
         {"stores the earlier round of write", WRITES, get_earlier_round},
         {"sends, with a new time, write", WRITES, write_again},
         {"gives up and sends undos of write", WRITES, give_up},
-        {"undoes write", WRITES, get_undo},
-        {"sends, with a new time, the undo of write", WRITES, undo_again},
+        {"rolls back write", WRITES, get_rollback},
+        {"sends, with a new time, the rollback of write", WRITES, rollback_again},
         {"dies and starts again", 1, restart},
         {"stops", 1, stop},
         {"starts after its stop", 1, start},
         {"starts from a backup", 1, restore},
         {"goes OUT in the log", 1, log_out},
-        {"gets a FILL in the log", 1, log_fill},
+        {"gets a FILL in the log", 1, log_backfill},
         {"goes IN in the log", 1, log_in},
         {"hears the set from the leader", 1, hear_leader},
-        {"fetches, with the present as the cut, from source", SERVERS, fetch},
-        {"fetches, with an earlier cut, from source", SERVERS, fetch_at_earlier_cut},
+        {"fetches, with the present as the watermark, from source", SERVERS, fetch},
+        {"fetches, with an earlier watermark, from source", SERVERS, fetch_at_earlier_watermark},
         {"merges what its source has sent", 1, merge},
         {"equals its source and asks for IN", 1, ask_for_in},
-        {"fetches a later version from sister", SERVERS, mend},
+        {"fetches a later version from peer", SERVERS, repair},
         {"stores that version", 1, store_fetched},
-        {"is checked against its sisters", 1, check},
-        {"finds a cut agreed; whether the others miss that:", 2, agree},
+        {"is checked against its peers", 1, check},
+        {"finds a watermark agreed; whether the others miss that:", 2, agree},
         {"vacuums", 1, vacuum},
         {0},
     };

@@ -14,7 +14,7 @@ enum {
 
 struct set {
     uint8_t generation;
-    uint8_t full, filling; /* servers, as bits */
+    uint8_t full, backfilling; /* servers, as bits */
 };
 
 /* Without bytes a tombstone; without a time, too, no record at all. */
@@ -33,14 +33,14 @@ struct write {
     struct round now, earlier; /* messages of the earlier round may still come */
     uint8_t stored;            /* members that have said so, as bits */
     struct version before;
-    uint8_t undo_time; /* 0: no undo was sent */
+    uint8_t rollback_time; /* 0: no rollback was sent */
     uint8_t follows;   /* writes that had ended when this one began, as bits */
 };
 
-enum phase { IDLE, MENDING, COPYING, COPIED };
-/* Work with a sister.  A restart or a new generation ends it. */
+enum phase { IDLE, REPAIRING, COPYING, COPIED };
+/* Work with a peer.  A restart or a new generation ends it. */
 struct job {
-    uint8_t phase, source, cut, forgot, agreed; /* the last two are the source's */
+    uint8_t phase, source, watermark, forgot, agreed; /* the last two are the source's */
     struct version fetched;
 };
 
@@ -48,11 +48,11 @@ struct job {
 enum life { NEVER_STOPPED, STOPPED, UNCHECKED, CHECKED };
 
 struct server {
-    struct set set; /* as it believes; it refuses older generations */
+    struct set set; /* as it believes; it rejects older generations */
     struct version has;
     uint8_t replaced;  /* the time of what that took the place of; in memory only */
-    uint8_t closed;    /* it refuses writes with a time up to this */
-    uint8_t agreed;    /* all members had the same as of this cut */
+    uint8_t closed;    /* it rejects writes with a time up to this */
+    uint8_t agreed;    /* all members had the same as of this watermark */
     uint8_t forgot;    /* every tombstone with a later time is on record */
     uint8_t clock;     /* where clocks differ: the latest time that it has seen */
     uint8_t restored;  /* from a backup, and not compared since */
@@ -63,7 +63,7 @@ struct server {
 };
 
 struct state {
-    uint8_t clock, restarts, restores, outs, fills, stops;
+    uint8_t clock, restarts, restores, outs, backfills, stops;
     struct set log;
     struct server s[SERVERS];
     struct write w[WRITES];
@@ -76,7 +76,7 @@ static inline bool among(unsigned bits, int i)
 
 static inline uint8_t members(struct set set)
 {
-    return set.full | set.filling;
+    return set.full | set.backfilling;
 }
 
 /* Whether the server has the version that this write made, in either round. */

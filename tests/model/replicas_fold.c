@@ -1,5 +1,5 @@
-/* Keeps the states of replicas.c few: what makes no difference any more is forgotten, of times only the order counts, and servers
- * have no names. */
+/* Reduces the number of states of replicas.c. It drops what no longer matters, keeps only the order of timestamps, and treats
+ * the servers as interchangeable. */
 #include "tests/model/replicas.h"
 
 #include <stddef.h>
@@ -11,13 +11,13 @@ enum { SERVER_TIMES = 10, WRITE_TIMES = 4, TIMES = SERVERS * SERVER_TIMES + WRIT
 static void find_times(struct state *z, uint8_t **out)
 {
     for (struct server *s = z->s; s < z->s + SERVERS; s++, out += SERVER_TIMES) {
-        uint8_t *own[SERVER_TIMES] = {&s->has.time, &s->replaced, &s->closed,     &s->agreed,     &s->forgot,
-                                      &s->clock,    &s->job.cut,  &s->job.forgot, &s->job.agreed, &s->job.fetched.time};
+        uint8_t *own[SERVER_TIMES] = {&s->has.time, &s->replaced,      &s->closed,     &s->agreed,     &s->forgot,
+                                      &s->clock,    &s->job.watermark, &s->job.forgot, &s->job.agreed, &s->job.fetched.time};
 
         memcpy(out, own, sizeof own);
     }
     for (struct write *w = z->w; w < z->w + WRITES; w++, out += WRITE_TIMES) {
-        uint8_t *own[WRITE_TIMES] = {&w->now.time, &w->earlier.time, &w->before.time, &w->undo_time};
+        uint8_t *own[WRITE_TIMES] = {&w->now.time, &w->earlier.time, &w->before.time, &w->rollback_time};
 
         memcpy(out, own, sizeof own);
     }
@@ -47,9 +47,9 @@ static void forget_write(const struct state *z, struct write *w)
     w->stored = 0;
     if (w->state == FAILED)
         w->follows = 0;
-    if (w->undo_time <= closed && !stands_somewhere)
-        w->undo_time = 0;
-    if (w->undo_time != 0)
+    if (w->rollback_time <= closed && !stands_somewhere)
+        w->rollback_time = 0;
+    if (w->rollback_time != 0)
         return;
     w->first = 0;
     w->before = (struct version){0};
@@ -59,7 +59,7 @@ static void forget_write(const struct state *z, struct write *w)
 
 static bool is_open(const struct write *w)
 {
-    return w->state == RUNNING || w->undo_time != 0;
+    return w->state == RUNNING || w->rollback_time != 0;
 }
 
 static void forget_server(const struct state *z, struct server *s)
@@ -71,17 +71,18 @@ static void forget_server(const struct state *z, struct server *s)
     if (!may_be_undone)
         s->replaced = UNKNOWN;
     if (!among(members(s->set), (int)(s - z->s)))
-        s->set.full = s->set.filling = 0;
+        s->set.full = s->set.backfilling = 0;
 }
 
-/* A cut matters only for the versions that it parts: each goes down to the time of one, and those are numbered without gaps. */
+/* A watermark matters only for the versions that it separates. Each is lowered to the time of a version, and those times are
+ * numbered without gaps. */
 static void forget_times(struct state *z)
 {
     uint8_t *times[TIMES], rank[UNKNOWN + 1] = {[UNKNOWN] = UNKNOWN};
     bool sent[UNKNOWN] = {true}, kept[UNKNOWN] = {false};
 
     for (const struct write *w = z->w; w < z->w + WRITES; w++)
-        sent[w->now.time] = sent[w->earlier.time] = sent[w->undo_time] = kept[w->before.time] = true;
+        sent[w->now.time] = sent[w->earlier.time] = sent[w->rollback_time] = kept[w->before.time] = true;
     kept[1] = true; /* that of the first bytes, which a backup has */
     for (struct server *s = z->s; s < z->s + SERVERS; s++) {
         kept[s->has.time] = kept[s->job.fetched.time] = kept[s->forgot] = kept[s->job.forgot] = true;
@@ -114,7 +115,7 @@ void replicas_forget(void *state)
 static uint64_t looks(const struct state *z, int x)
 {
     const struct server *s = &z->s[x];
-    uint64_t key = among(z->log.full, x) + 2u * among(z->log.filling, x) + 4u * s->set.generation;
+    uint64_t key = among(z->log.full, x) + 2u * among(z->log.backfilling, x) + 4u * s->set.generation;
 
     for (size_t i = offsetof(struct server, has); i <= offsetof(struct server, job.phase); i++)
         key = key * 31 + ((const uint8_t *)s)[i];
@@ -135,7 +136,7 @@ static uint8_t renamed(uint8_t bits, const uint8_t *names)
 static void rename_set(struct set *set, const uint8_t *names)
 {
     set->full = renamed(set->full, names);
-    set->filling = renamed(set->filling, names);
+    set->backfilling = renamed(set->backfilling, names);
 }
 
 void replicas_sort(void *state)

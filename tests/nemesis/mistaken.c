@@ -10,9 +10,9 @@ __attribute__((constructor)) static void choose_mistake(void)
         [BUG_NONE] = "none",
         [BUG_NO_GENERATION_CHECK] = "no_generation_check",
         [BUG_NO_SPOOL] = "no_spool",
-        [BUG_RETURNED_REPLICA_SERVES] = "returned_copy_serves",
+        [BUG_RETURNED_REPLICA_SERVES] = "returned_replica_serves",
         [BUG_VACUUM_DROPS_TOMBSTONES] = "vacuum_drops_tombstones",
-        [BUG_ROLLBACKS_FORGOTTEN] = "undos_forgotten",
+        [BUG_ROLLBACKS_FORGOTTEN] = "rollbacks_forgotten",
         [BUG_DIGEST_BLIND] = "digest_blind",
     };
     const char *name = getenv("MISTAKE");

@@ -87,7 +87,7 @@ class Scenario:
         self.b.end()
         self.insist(self.caller.delete, self.a, self.fids[0])
 
-    def returned_copy_serves(self):
+    def returned_replica_serves(self):
         """A server that has missed a delete is asked before it has heard the master."""
         self.miss_a_delete()
         self.part(self.b, self.master)
@@ -105,7 +105,7 @@ class Scenario:
         self.wait_for_members(self.a, self.b)
         self.caller.read(self.b, self.fids[0])
 
-    def undos_forgotten(self):
+    def rollbacks_forgotten(self):
         """A first server dies with a write that only it has.  The master is away, so both stay full members."""
         size = self.a.dats()[self.volume].stat
         before = size().st_size
@@ -122,8 +122,8 @@ class Scenario:
         self.insist(self.caller.put, self.a, self.fids[0])
 
 
-CAUGHT_BY = {'undos_forgotten': checker.unequal_records, 'digest_blind': checker.wrong_digests, 'no_generation_check': checker.wrong_reads,
-             'no_spool': checker.wrong_reads, 'returned_copy_serves': checker.wrong_reads, 'vacuum_drops_tombstones': checker.wrong_reads}
+CAUGHT_BY = {'rollbacks_forgotten': checker.unequal_records, 'digest_blind': checker.wrong_digests, 'no_generation_check': checker.wrong_reads,
+             'no_spool': checker.wrong_reads, 'returned_replica_serves': checker.wrong_reads, 'vacuum_drops_tombstones': checker.wrong_reads}
 
 
 def play(program, name, verdict):

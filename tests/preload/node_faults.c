@@ -1,10 +1,11 @@
 /* Preloaded into a node of the cluster tests.
- *
- *   DIE_AT_FLUSH=N   it is killed at its Nth flush of something below NODE_FOLDER that has a name, so not of a disk probe.
- *   FAULTS=FOLDER    what namespaces and mounts do for root.  Connections begin at the address NODE_HOST.  While the folder has a
- *                    file FROM-TO-PORT, what FROM sends to TO is lost if one end has that port (0 = any); while it has FROM-full,
- *                    nothing is written below NODE_FOLDER; with FROM-slow or FROM-failing, that is what flushes there are.
- *                    With FROM-hanging, writes and flushes there block until that file is removed. */
+ *   DIE_AT_FLUSH=N   Kills the node at its Nth flush of a named file below NODE_DIR. Disk probes have no name and do not count.
+ *   FAULTS=DIR       Simulates the faults for which root would use namespaces and mounts. Connections originate at the address
+ *                    NODE_HOST. Each file in DIR causes a fault for as long as it exists:
+ *     FROM-TO-PORT             what FROM sends to TO is lost if one end has that port (0 = any)
+ *     FROM-full                nothing can be written below NODE_DIR
+ *     FROM-slow, FROM-failing  flushes there are slow, or fail
+ *     FROM-hanging             writes and flushes there block */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -23,27 +24,27 @@
 #include <unistd.h>
 
 #define FDS_MAX       1024
-#define SLOW_FLUSH_US 1200000 /* longer than a first server waits before it asks whether its sister lives */
+#define SLOW_FLUSH_US 1200000 /* longer than a primary waits before it asks whether its peer is alive */
 #define HANG_POLL_US  50000
 #define NEXT(name)    ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
-static bool in_folder(int fd)
+static bool in_dir(int fd)
 {
-    const char *folder = getenv("NODE_FOLDER");
+    const char *dir = getenv("NODE_DIR");
     char link[32], path[PATH_MAX] = "";
 
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return folder != NULL && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, folder, strlen(folder)) == 0;
+    return dir != NULL && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, dir, strlen(dir)) == 0;
 }
 
 static bool has_fault(const char *what)
 {
-    const char *folder = getenv("FAULTS"), *host = getenv("NODE_HOST");
+    const char *dir = getenv("FAULTS"), *host = getenv("NODE_HOST");
     char path[PATH_MAX];
 
-    if (folder == NULL || host == NULL)
+    if (dir == NULL || host == NULL)
         return false;
-    snprintf(path, sizeof path, "%s/%s-%s", folder, host, what);
+    snprintf(path, sizeof path, "%s/%s-%s", dir, host, what);
     return access(path, F_OK) == 0;
 }
 
@@ -55,13 +56,13 @@ static void count_flush(int fd)
     const char *last = getenv("DIE_AT_FLUSH");
     struct stat st;
 
-    if (last != NULL && in_folder(fd) && fstat(fd, &st) == 0 && st.st_nlink > 0 && ++flushes == strtol(last, NULL, 10))
+    if (last != NULL && in_dir(fd) && fstat(fd, &st) == 0 && st.st_nlink > 0 && ++flushes == strtol(last, NULL, 10))
         raise(SIGKILL);
 }
 
 static void block_while_hanging(int fd)
 {
-    while (has_fault("hanging") && in_folder(fd))
+    while (has_fault("hanging") && in_dir(fd))
         usleep(HANG_POLL_US);
 }
 
@@ -69,9 +70,9 @@ static bool flush_fails(int fd)
 {
     count_flush(fd);
     block_while_hanging(fd);
-    if (has_fault("slow") && in_folder(fd))
+    if (has_fault("slow") && in_dir(fd))
         usleep(SLOW_FLUSH_US);
-    if (!has_fault("failing") || !in_folder(fd))
+    if (!has_fault("failing") || !in_dir(fd))
         return false;
     errno = EIO;
     return true;
@@ -89,7 +90,7 @@ int fdatasync(int fd)
 
 static bool no_space(int fd)
 {
-    if (!has_fault("full") || !in_folder(fd))
+    if (!has_fault("full") || !in_dir(fd))
         return false;
     errno = ENOSPC;
     return true;

@@ -50,7 +50,7 @@ int fdatasync(int fd)
     return NEXT(fdatasync)(fd);
 }
 
-/* Making a volume takes several of these, so they are only held for good. */
+/* Creating a volume takes several of these calls, so they are never slowed, only blocked. */
 int fsync(int fd)
 {
     struct stat st;

@@ -28,7 +28,7 @@ from kit.wait import eventually
 o = arguments(__doc__)
 checks = Checks()
 seed = seed_of('mend')
-FAULTS = preload('sister_faults') if o.scale == 'full' else None  # a sanitizer wants to be loaded first
+FAULTS = preload('peer_faults') if o.scale == 'full' else None  # a sanitizer wants to be loaded first
 BAD_READS = FAULTS and preload('fail_reads')
 SISTER = '/dfs_pb.Sister/'
 MB = 1 << 20
@@ -42,7 +42,7 @@ class OneVolume(ReplicaCluster):
         self.c, self.rng, self.files = c, random.Random(seed), {}
         for v in self.volume_nodes:
             v.fault = pathlib.Path(v.folder, 'fault')
-            v.env = {'LD_PRELOAD': FAULTS, 'SISTER_FAULT': str(v.fault)} if faults else None
+            v.env = {'LD_PRELOAD': FAULTS, 'PEER_FAULT': str(v.fault)} if faults else None
         self.id = volume_of(self.up().assign(f'00{servers - 1}')[0])
         self.members = self.converge().full(self.id)
 

@@ -52,7 +52,7 @@ def a_new_volume_waits_for_its_set(c):
     with ReplicaCluster(o.dfs) as s:
         slow, names = s.volume_nodes[0], itertools.count()
         slow.env = preloaded(slow, preload('node_faults'), FAULTS=slow.folder, NODE_HOST=slow.host,
-                             NODE_FOLDER=os.path.realpath(f'{slow.data}/dfs.sets.2'))
+                             NODE_DIR=os.path.realpath(f'{slow.data}/dfs.sets.2'))
         s.up()
         pathlib.Path(slow.folder, f'{slow.host}-slow').touch()
         for first, what in zip(s.volume_nodes, ('here', 'at the sister')):

@@ -11,12 +11,12 @@
 #include "tests/scale/fleet.h"
 
 #define ASSIGN_DEADLINE_MS 60000u
-#define ANSWER_BYTES 512u
+#define RESPONSE_BYTES     512u
 
 struct request {
     uint64_t sent_ns;
     size_t bytes;
-    char answer[ANSWER_BYTES];
+    char response[RESPONSE_BYTES];
 };
 
 static struct {
@@ -24,9 +24,9 @@ static struct {
     struct http_client *client;
     struct loop_timer tick;
     uint64_t began_ns;
-    uint64_t *took_ns; /* of each answer; sorted at the end */
-    uint32_t sent, answered, refused, misled;
-    char last_refusal[ANSWER_BYTES];
+    uint64_t *took_ns; /* of each response; sorted at the end */
+    uint32_t sent, responded, rejected, misled;
+    char last_rejection[RESPONSE_BYTES];
 } assigns;
 
 /* Of all subscribers together. */
@@ -48,9 +48,9 @@ static int compare_times(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static bool write_file(const char *answer)
+static bool write_file(const char *response)
 {
-    const char *fid = strstr(answer, "\"fid\""), *url = strstr(answer, "\"url\"");
+    const char *fid = strstr(response, "\"fid\""), *url = strstr(response, "\"url\"");
     char server[64];
     unsigned volume_id;
 
@@ -61,10 +61,10 @@ static bool write_file(const char *answer)
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct request *r = arg;
-    size_t room = sizeof r->answer - 1 - r->bytes, n = in.n < room ? in.n : room;
+    size_t room = sizeof r->response - 1 - r->bytes, n = in.n < room ? in.n : room;
 
     (void)call;
-    memcpy(r->answer + r->bytes, in.p, n);
+    memcpy(r->response + r->bytes, in.p, n);
     r->bytes += n;
     return 0;
 }
@@ -74,17 +74,17 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct request *r = arg;
 
     (void)call;
-    assigns.took_ns[assigns.answered++] = clock_mono_ns() - r->sent_ns;
+    assigns.took_ns[assigns.responded++] = clock_mono_ns() - r->sent_ns;
     if (rc == 0 && status == 200) {
-        assigns.misled += !write_file(r->answer);
+        assigns.misled += !write_file(r->response);
     } else {
-        assigns.refused++;
-        memcpy(assigns.last_refusal, r->answer, sizeof r->answer);
+        assigns.rejected++;
+        memcpy(assigns.last_rejection, r->response, sizeof r->response);
     }
     free(r);
-    if (assigns.answered < assigns.load.count)
+    if (assigns.responded < assigns.load.count)
         return;
-    qsort(assigns.took_ns, assigns.answered, sizeof *assigns.took_ns, compare_times);
+    qsort(assigns.took_ns, assigns.responded, sizeof *assigns.took_ns, compare_times);
     assigns.load.done();
 }
 
@@ -132,7 +132,7 @@ void clients_load(struct loop *loop, const struct load *l)
     assigns.took_ns = calloc(l->count, sizeof *assigns.took_ns);
     CHECK(assigns.took_ns != NULL);
     assigns.load = *l;
-    assigns.sent = assigns.answered = assigns.refused = assigns.misled = 0;
+    assigns.sent = assigns.responded = assigns.rejected = assigns.misled = 0;
     assigns.began_ns = clock_mono_ns();
     on_tick(NULL);
 }
@@ -209,15 +209,15 @@ void clients_list(struct loop *loop, const struct addr *master, void (*done)(voi
 
 static double took_ms(uint64_t percent)
 {
-    uint64_t at = (assigns.answered - 1) * percent / 100;
+    uint64_t at = (assigns.responded - 1) * percent / 100;
 
-    return assigns.answered > 0 ? (double)assigns.took_ns[at] / 1e6 : 0;
+    return assigns.responded > 0 ? (double)assigns.took_ns[at] / 1e6 : 0;
 }
 
 void clients_status(struct jsonw *w)
 {
-    jsonw_put_u64(w, "refused", assigns.refused);
-    jsonw_put_str(w, "last_refusal", assigns.last_refusal);
+    jsonw_put_u64(w, "refused", assigns.rejected);
+    jsonw_put_str(w, "last_refusal", assigns.last_rejection);
     jsonw_put_u64(w, "misled", assigns.misled);
     jsonw_put_double(w, "p50_ms", took_ms(50));
     jsonw_put_double(w, "p99_ms", took_ms(99));

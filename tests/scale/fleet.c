@@ -1,11 +1,11 @@
-/* fleet MASTER[,MASTER...] PORT SERVERS VOLUMES COPIES PULSE_SECONDS FULL_LISTS
+/* fleet MASTER[,MASTER...] PORT SERVERS VOLUMES REPLICAS PULSE_SECONDS FULL_LISTS
  *
- * Takes commands from its input, one a line, and answers each with its status as a line of JSON.  Masters and servers are named by
+ * Takes commands from its input, one a line, and prints its status as a line of JSON after each.  Masters and servers are named by
  * their index.  It ends with its input.
  *
  *   status
- *   load MASTER PER_SECOND COUNT FILE_BYTES TARGET    answered when all assigns are
- *   list MASTER                                       answered when VolumeList is
+ *   load MASTER PER_SECOND COUNT FILE_BYTES TARGET    responds when all assigns have ended
+ *   list MASTER                                       responds when VolumeList has ended
  *   subscribe MASTER
  *   off SERVER, on SERVER
  *   lose SERVER                                       a volume, without telling the masters
@@ -25,9 +25,9 @@
 static struct fleet_options options;
 static struct loop *loop;
 static char line[512];
-static sem_t answered;
+static sem_t responded;
 
-static void answer(void)
+static void respond(void)
 {
     struct jsonw w;
     struct bytes text;
@@ -41,12 +41,12 @@ static void answer(void)
     printf("%.*s\n", (int)text.n, text.p);
     fflush(stdout);
     jsonw_release(&w);
-    sem_post(&answered);
+    sem_post(&responded);
 }
 
 static void obey(struct loop_msg *msg)
 {
-    struct load l = {.done = answer};
+    struct load l = {.done = respond};
     char verb[16] = "";
     unsigned who = 0;
     int words = sscanf(line, "%15s %u %u %u %u %255s", verb, &who, &l.per_s, &l.count, &l.file_bytes, l.target);
@@ -58,7 +58,7 @@ static void obey(struct loop_msg *msg)
         return;
     }
     if (strcmp(verb, "list") == 0) {
-        clients_list(loop, l.master, answer);
+        clients_list(loop, l.master, respond);
         return;
     }
     if (strcmp(verb, "subscribe") == 0)
@@ -69,7 +69,7 @@ static void obey(struct loop_msg *msg)
         servers_lose_volume(who % options.servers);
     else
         CHECK(strcmp(verb, "status") == 0);
-    answer();
+    respond();
 }
 
 static void start(struct loop_msg *msg)
@@ -87,14 +87,14 @@ static int add_master(struct bytes entry, void *arg)
 static bool parse_arguments(int argc, char **argv)
 {
     struct fleet_options *o = &options;
-    uint32_t *numbers[] = {&o->port, &o->servers, &o->volumes, &o->copies, &o->pulse_s, &o->full_lists};
+    uint32_t *numbers[] = {&o->port, &o->servers, &o->volumes, &o->replicas, &o->pulse_s, &o->full_lists};
 
     if (argc != 2 + (int)ARRAY_LEN(numbers) || addr_list_each(bytes_str(argv[1]), add_master, NULL) != 0)
         return false;
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
         *numbers[i] = (uint32_t)strtoul(argv[2 + i], NULL, 10);
-    return o->master_count > 0 && o->servers > 0 && o->copies > 0 && o->copies <= FLEET_COPIES_MAX && o->servers % o->copies == 0 &&
-           o->pulse_s > 0;
+    return o->master_count > 0 && o->servers > 0 && o->replicas > 0 && o->replicas <= FLEET_REPLICAS_MAX &&
+           o->servers % o->replicas == 0 && o->pulse_s > 0;
 }
 
 int main(int argc, char **argv)
@@ -109,11 +109,11 @@ int main(int argc, char **argv)
     CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
     files.rlim_cur = files.rlim_max;
     CHECK(setrlimit(RLIMIT_NOFILE, &files) == 0);
-    CHECK(rand_init() == 0 && sem_init(&answered, 0, 0) == 0 && loop_new("fleet", &loop) == 0 && loop_start(loop) == 0);
+    CHECK(rand_init() == 0 && sem_init(&responded, 0, 0) == 0 && loop_new("fleet", &loop) == 0 && loop_start(loop) == 0);
     loop_post(loop, &starting);
     while (fgets(line, sizeof line, stdin) != NULL) {
         loop_post(loop, &command);
-        sem_wait(&answered);
+        sem_wait(&responded);
     }
     _Exit(0); /* with the loop still running: to the masters all servers die at once */
 }

@@ -11,21 +11,21 @@
 #include "net/sys/loop.h"
 
 #define FLEET_MASTERS_MAX 5u
-#define FLEET_COPIES_MAX 3u
+#define FLEET_REPLICAS_MAX 3u
 
 struct fleet_options {
     struct addr masters[FLEET_MASTERS_MAX];
     uint32_t master_count;
     uint32_t servers;
     uint32_t volumes; /* that each server has at the start */
-    uint32_t copies;  /* of those, in one rack; divides servers */
+    uint32_t replicas; /* of those, in one rack; divides servers */
     uint32_t pulse_s;
     uint32_t port;       /* of every server; its gRPC port is the next */
     uint32_t full_lists; /* not 0: each pulse, as servers of SeaweedFS send them */
 };
 
 /* ---- servers.c ---- */
-/* Makes the servers, which dial at once.  o is borrowed for good. */
+/* Creates the servers, which connect at once. o is borrowed permanently. */
 void servers_start(struct loop *loop, const struct fleet_options *o);
 /* Ends the streams of one, or lets it dial again. */
 void servers_switch(uint32_t index, bool on);
@@ -44,7 +44,7 @@ struct load {
     char target[256];
     void (*done)(void);
 };
-/* Asks for ids at a steady rate, whether or not answers come.  One load at a time; l is copied. */
+/* Asks for ids at a steady rate, whether or not responses arrive.  One load at a time; l is copied. */
 void clients_load(struct loop *loop, const struct load *l);
 /* One more client that is told where volumes are. */
 void clients_subscribe(struct loop *loop, const struct addr *master);

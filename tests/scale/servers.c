@@ -15,7 +15,7 @@
 #include "volume/engine/store.h"
 #include "volume/heartbeat/heartbeat.h"
 
-#define RACK_SERVERS 18u /* any number of copies divides it */
+#define RACK_SERVERS    18u /* any number of replicas divides it */
 #define DATA_CENTERS 3u
 #define DISKS 4u
 #define FREE_SLOTS 200u
@@ -30,8 +30,8 @@ struct server;
 struct fleet_volume {
     uint64_t size_bytes;
     uint32_t id, files;
-    uint8_t placement, copies;
-    struct server *holders[FLEET_COPIES_MAX];
+    uint8_t placement, replicas;
+    struct server *holders[FLEET_REPLICAS_MAX];
     char collection[];
 };
 
@@ -45,7 +45,7 @@ struct stream {
     struct server *server;
     struct grpc_channel *channel;
     struct grpc_call *call; /* or NULL */
-    struct loop_timer timer; /* until it dials, then until the first answer is late */
+    struct loop_timer timer; /* until it dials, then until the first response is late */
     uint32_t backoff_ms;
     bool connected, takes_updates, needs_full;
 };
@@ -55,7 +55,7 @@ struct server {
     char cluster_id[UUID_BYTES + 1], leader[ADDR_TEXT_MAX];
     uint64_t term;
     uint32_t known_volume_id, max_volume_id;
-    struct copy *copies;
+    struct copy *replicas;
     uint32_t count, slots;
     bool off;
     struct stream streams[FLEET_MASTERS_MAX];
@@ -66,12 +66,12 @@ static struct {
     const struct fleet_options *o;
     struct server *servers;
     struct fleet_volume **by_id;
-    MasterPb__VolumeInformationMessage *rows, **list; /* of the beat that is being made */
+    MasterPb__VolumeInformationMessage *rows, **list; /* of the heartbeat that is being built */
     uint64_t limit_bytes;
-    uint64_t copies, files, made, full_lists, updates, responses, late_answers;
+    uint64_t replicas, files, made, full_lists, updates, responses, late_responses;
 } fleet;
 
-/* ---- beats ---- */
+/* ---- heartbeats ---- */
 
 static void describe(MasterPb__VolumeInformationMessage *m, struct fleet_volume *v)
 {
@@ -89,7 +89,7 @@ static void describe(MasterPb__VolumeInformationMessage *m, struct fleet_volume 
     m->disk_id = v->id % DISKS;
 }
 
-/* Adds what every beat says. */
+/* Adds the fields that every heartbeat has. */
 static void send_heartbeat(struct stream *st, MasterPb__Heartbeat m)
 {
     struct server *s = st->server;
@@ -127,7 +127,7 @@ static void send_full(struct stream *st)
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
 
     for (; m.n_volumes < st->server->count; m.n_volumes++)
-        describe(&fleet.rows[m.n_volumes], st->server->copies[m.n_volumes].volume);
+        describe(&fleet.rows[m.n_volumes], st->server->replicas[m.n_volumes].volume);
     m.volumes = fleet.list;
     m.has_no_volumes = m.n_volumes == 0;
     send_heartbeat(st, m);
@@ -139,7 +139,7 @@ static void send_full(struct stream *st)
 static void collect_changes(struct server *s, MasterPb__Heartbeat *m)
 {
     m->changed_volumes = fleet.list;
-    for (struct copy *c = s->copies; c < s->copies + s->count; c++) {
+    for (struct copy *c = s->replicas; c < s->replicas + s->count; c++) {
         if (c->told_bytes != c->volume->size_bytes) {
             describe(&fleet.rows[m->n_changed_volumes], c->volume);
             c->digest = (uint32_t)heartbeat_digest(&fleet.rows[m->n_changed_volumes++]);
@@ -149,7 +149,7 @@ static void collect_changes(struct server *s, MasterPb__Heartbeat *m)
     }
 }
 
-static void beat(struct server *s, bool pulse)
+static void heartbeat(struct server *s, bool pulse)
 {
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
     struct stream *end = s->streams + fleet.o->master_count;
@@ -168,7 +168,7 @@ static void beat(struct server *s, bool pulse)
             send_full(st);
 }
 
-/* Each keeps its own moment, or they would beat together once this process has been slow. */
+/* Each server keeps its own phase. Otherwise all heartbeats would coincide once this process has been slow. */
 static void await_pulse(struct server *s)
 {
     uint64_t pulse_ms = 1000ull * fleet.o->pulse_s, own_ms = pulse_ms * (uint64_t)(s - fleet.servers) / fleet.o->servers;
@@ -181,7 +181,7 @@ static void on_pulse(void *arg)
 {
     struct server *s = arg;
 
-    beat(s, true);
+    heartbeat(s, true);
     await_pulse(s);
 }
 
@@ -190,7 +190,7 @@ static void on_pulse(void *arg)
 static void ask_for_full(struct stream *st)
 {
     st->needs_full = true;
-    beat(st->server, false);
+    heartbeat(st->server, false);
 }
 
 static void follow(struct server *s, const MasterPb__MasterGroup *group)
@@ -265,7 +265,7 @@ static void on_timer(void *arg)
         dial(st);
         return;
     }
-    fleet.late_answers++;
+    fleet.late_responses++;
     grpc_call_cancel(st->call);
 }
 
@@ -315,11 +315,11 @@ static void add_replica(struct server *s, uint32_t id, const char *collection, u
             .id = id, .placement = placement, .files = files, .size_bytes = SUPERBLOCK_BYTES + (uint64_t)files * OLD_FILE_BYTES};
         memcpy(v->collection, collection, strlen(collection) + 1);
     }
-    CHECK(v->copies < FLEET_COPIES_MAX && v->files == files); /* or the id was given out twice */
-    v->holders[v->copies++] = s;
-    s->copies[s->count++] = (struct copy){.volume = v};
+    CHECK(v->replicas < FLEET_REPLICAS_MAX && v->files == files); /* or the id was given out twice */
+    v->holders[v->replicas++] = s;
+    s->replicas[s->count++] = (struct copy){.volume = v};
     s->max_volume_id = id > s->max_volume_id ? id : s->max_volume_id;
-    fleet.copies++;
+    fleet.replicas++;
     fleet.files += files;
 }
 
@@ -334,7 +334,7 @@ static void on_allocate(struct grpc_call *call, struct bytes message)
     add_replica(s, r->volume_id, r->collection, replica_placement_to_byte(placement), 0);
     fleet.made++;
     grpc_call_reply(call, &done.base);
-    beat(s, false);
+    heartbeat(s, false);
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
@@ -351,11 +351,11 @@ void servers_lose_volume(uint32_t index)
     struct fleet_volume *v;
 
     CHECK(s->count > 0);
-    v = s->copies[--s->count].volume;
-    for (uint32_t i = 0; i < v->copies; i++)
+    v = s->replicas[--s->count].volume;
+    for (uint32_t i = 0; i < v->replicas; i++)
         if (v->holders[i] == s)
-            v->holders[i] = v->holders[--v->copies];
-    fleet.copies--;
+            v->holders[i] = v->holders[--v->replicas];
+    fleet.replicas--;
     fleet.files -= v->files;
 }
 
@@ -364,16 +364,16 @@ bool servers_write(const char *url, uint32_t volume_id, uint64_t bytes)
     struct fleet_volume *v = volume_id < VOLUME_ID_MAX ? fleet.by_id[volume_id] : NULL;
     bool there = false, urgent;
 
-    for (uint32_t i = 0; v != NULL && i < v->copies; i++)
+    for (uint32_t i = 0; v != NULL && i < v->replicas; i++)
         there |= !v->holders[i]->off && strcmp(v->holders[i]->url, url) == 0;
     if (!there)
         return false;
     urgent = store_fill_step(fleet.limit_bytes, v->size_bytes) != store_fill_step(fleet.limit_bytes, v->size_bytes + bytes);
     v->size_bytes += bytes;
     v->files++;
-    fleet.files += v->copies;
-    for (uint32_t i = 0; urgent && i < v->copies; i++)
-        beat(v->holders[i], false);
+    fleet.files += v->replicas;
+    for (uint32_t i = 0; urgent && i < v->replicas; i++)
+        heartbeat(v->holders[i], false);
     return true;
 }
 
@@ -396,12 +396,12 @@ static void fill_server(struct server *s, uint32_t index)
     const struct fleet_options *o = fleet.o;
 
     s->slots = o->volumes + (index < GROWING_SERVERS ? FREE_SLOTS : 0);
-    s->copies = calloc(s->slots + 1, sizeof *s->copies);
-    CHECK(s->copies != NULL);
+    s->replicas = calloc(s->slots + 1, sizeof *s->replicas);
+    CHECK(s->replicas != NULL);
     for (uint32_t i = 0; i < o->volumes; i++) {
-        uint32_t id = 1 + (i / DISKS * (o->servers / o->copies) + index / o->copies) * DISKS + i % DISKS;
+        uint32_t id = 1 + (i / DISKS * (o->servers / o->replicas) + index / o->replicas) * DISKS + i % DISKS;
 
-        add_replica(s, id, "", (uint8_t)(o->copies - 1), 1 + (uint32_t)(rand_mix64(id) % OLD_FILES_MAX));
+        add_replica(s, id, "", (uint8_t)(o->replicas - 1), 1 + (uint32_t)(rand_mix64(id) % OLD_FILES_MAX));
     }
 }
 
@@ -454,11 +454,11 @@ void servers_status(struct jsonw *w)
     for (uint32_t i = 0; i < fleet.o->servers; i++)
         members += fleet.servers[i].cluster_id[0] != '\0';
     jsonw_put_u64(w, "members", members);
-    jsonw_put_u64(w, "copies", fleet.copies);
+    jsonw_put_u64(w, "copies", fleet.replicas);
     jsonw_put_u64(w, "files", fleet.files);
     jsonw_put_u64(w, "made", fleet.made);
     jsonw_put_u64(w, "full_lists", fleet.full_lists);
     jsonw_put_u64(w, "updates", fleet.updates);
     jsonw_put_u64(w, "answers", fleet.responses);
-    jsonw_put_u64(w, "late_answers", fleet.late_answers);
+    jsonw_put_u64(w, "late_answers", fleet.late_responses);
 }

@@ -25,7 +25,7 @@ enum bad_link_end {
 };
 
 struct bad_link {
-    /* Which connections: who dialed, where it is answered.  0: any. */
+    /* Which connections: who dialed, and where it is accepted.  0: any. */
     in_addr_t from, to; /* network byte order */
     uint16_t port;
     /* At which end it is felt, when both are in this process; neither: at both. */

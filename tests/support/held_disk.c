@@ -14,7 +14,7 @@
 /* A call that is under way, on the stack of its thread. */
 struct call {
     struct call *next;
-    unsigned kind; /* 0: a write through the cache, or a cut */
+    unsigned kind; /* 0: a write through the cache, or a truncation */
     ino_t ino;
     off_t pos;
     bool chosen, passed;

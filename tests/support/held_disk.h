@@ -1,8 +1,7 @@
-/* A disk table that wraps another one and holds direct writes and flushes of data files, so that a test decides in which order they
- * end, and how.  It also keeps the rules of direct writes: one that is not aligned fails with EINVAL, and the process aborts when a
- * file is written through the cache, or cut, while one is under way to it.
- *
- * One per process.  The test's thread. */
+/* A disk table that wraps another one and holds direct writes and flushes of data files, so that a test decides their order and
+ * result. It also enforces the rules of direct writes: an unaligned one fails with EINVAL, and the process aborts if a file is
+ * written through the cache, or truncated, while a direct write to it is in flight.
+ * There is one per process. Call it from the test's thread. */
 #ifndef DFS_TESTS_SUPPORT_HELD_DISK_H
 #define DFS_TESTS_SUPPORT_HELD_DISK_H
 

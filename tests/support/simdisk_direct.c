@@ -1,4 +1,4 @@
-/* Reads past the memory: what the disk has, without the writes whose flush failed.  See simdisk.h. */
+/* Simulates direct reads, which bypass the page cache and so do not see writes whose flush failed. See simdisk.h. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,4 +1,5 @@
-/* What plain `dfs benchmark` asks, played without a store: ids reach the list in time, what is to be deleted is, and reads go round. */
+/* Tests the requests of plain `dfs benchmark` without a cluster: ids reach the list in time, files chosen for deletion are
+ * deleted, and reads cycle through the list. */
 #include "tests/unit/bench/unit.h"
 
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* security.toml as people and programs write it, and what is refused with its line. */
+/* Tests security.toml as people and programs write it, and that an error names its line. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -49,7 +49,7 @@ static void numbers_switches_and_lists(void **state)
     assert_int_equal(s.options.read.expires_s.number, 60);
 }
 
-static void a_refusal_names_the_line_and_no_value(void **state)
+static void a_rejection_names_the_line_and_no_value(void **state)
 {
     static const char *const cases[][2] = {
         {"[jwt.signing]\nkey = SECRET", "f:2: a value must be a string in"},
@@ -91,7 +91,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_spelling_gives_the_same_key),
         cmocka_unit_test(numbers_switches_and_lists),
-        cmocka_unit_test(a_refusal_names_the_line_and_no_value),
+        cmocka_unit_test(a_rejection_names_the_line_and_no_value),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

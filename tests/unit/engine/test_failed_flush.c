@@ -1,4 +1,4 @@
-/* A flush that failed, and the restart that follows: what the kernel keeps readable must not pass for what the disk has. */
+/* Tests a failed flush and the restart after it. Data that is only in the page cache must not be taken for data on disk. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -153,7 +153,7 @@ static void without_a_mark_too(void **state)
     expect_all_after_a_cut(f);
 }
 
-/* It does not take the bytes: reads show what it has, and nobody appends behind a hole. */
+/* It does not take the bytes: reads show what it has, and nobody appends after a hole. */
 static void a_disk_that_still_fails(void **state)
 {
     struct fixture *f = *state;

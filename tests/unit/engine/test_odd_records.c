@@ -1,5 +1,5 @@
-/* Files whose records look like something else: empty ones, which have the shape of a deletion, and cookies of zeros, as a torn
- * header has.  After a power cut, or without an index, they must be what they were; and no record may be without its row. */
+/* Tests files whose records look like something else: empty files, which resemble a tombstone, and zero cookies, which resemble
+ * a torn header. They must survive a power cut or the loss of the index, and every record must have its index entry. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -37,7 +37,7 @@ static struct fid fid_of(uint32_t cookie, enum deed deed)
     return (struct fid){VOLUME, cookie, 1 + 100 * (uint64_t)(cookie % 7) + deed};
 }
 
-/* Both were sent before the first was answered, so neither is taken for a repetition. */
+/* Both were sent before the first was acknowledged, so neither is taken for a repetition. */
 static void put_twice_at_once(struct engine *e, struct fid fid)
 {
     struct engine_op ops[2] = {{.kind = ENGINE_PUT, .fid = fid, .data = ""}, {.kind = ENGINE_PUT, .fid = fid, .data = ""}};
@@ -172,7 +172,7 @@ static void no_record_without_its_row(void **state)
 }
 
 /* A record of that id would be one that covers dead bytes. */
-static void the_id_of_fillers_is_refused(void **state)
+static void the_id_of_fillers_is_rejected(void **state)
 {
     char *dir = tmpdir_new("filler");
     struct store_options o;
@@ -196,7 +196,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(are_what_they_were),
         cmocka_unit_test(no_record_without_its_row),
-        cmocka_unit_test(the_id_of_fillers_is_refused),
+        cmocka_unit_test(the_id_of_fillers_is_rejected),
     };
 
     log_threshold = LOG_ERROR + 1;

@@ -1,4 +1,4 @@
-/* What an operator takes the write permission from stays as it is, also when root serves it. */
+/* Files from which an operator has removed the write permission stay unchanged, even if the server runs as root. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -165,7 +165,7 @@ static uint32_t names(const char *dir)
     return n;
 }
 
-static void a_folder_without_write_permission(void **state)
+static void a_directory_without_write_permission(void **state)
 {
     struct fixture *f = *state;
     char reason[256];
@@ -181,7 +181,7 @@ static void a_folder_without_write_permission(void **state)
     assert_int_equal(names(f->dir), before);
 }
 
-/* As the kernel answers for a file that chattr made immutable. */
+/* Fails as the kernel does for a file that chattr made immutable. */
 static void an_immutable_file(void **state)
 {
     struct fixture *f = *state;
@@ -198,12 +198,8 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_dat_without_write_permission),
-        TEST(an_idx_without_write_permission),
-        TEST(sealed_while_it_is_served),
-        TEST(sealed_before_the_commit_of_a_vacuum),
-        TEST(a_folder_without_write_permission),
-        TEST(an_immutable_file),
+        TEST(a_dat_without_write_permission),       TEST(an_idx_without_write_permission),      TEST(sealed_while_it_is_served),
+        TEST(sealed_before_the_commit_of_a_vacuum), TEST(a_directory_without_write_permission), TEST(an_immutable_file),
     };
 
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;

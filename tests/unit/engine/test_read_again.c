@@ -1,5 +1,6 @@
-/* Bytes that changed on the disk while their pages were away from memory: never given out, whoever brought the pages back, and however
- * often somebody asks.  Records that were written or read before are the ones at risk: they are sent unread as long as they are known. */
+/* Data that was corrupted on disk while it was not in the page cache is never served, whoever read the pages back in and however
+ * often it is requested. Records that were written or read before are the ones at risk, because they are sent without being read
+ * for as long as they count as verified. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/uio.h>
@@ -161,14 +162,14 @@ static void by_head(struct fixture *f)
     engine_release(&op);
 }
 
-static void by_refused_write(struct fixture *f)
+static void by_rejected_write(struct fixture *f)
 {
     struct fid wrong = {VOLUME, COOKIE ^ 1, 2};
 
     assert_int_equal(engine_put(&f->e, wrong, "x", 1), DFS_ECOOKIE);
 }
 
-static void by_refused_delete(struct fixture *f)
+static void by_rejected_delete(struct fixture *f)
 {
     struct fid wrong = {VOLUME, COOKIE ^ 1, 2};
 
@@ -180,15 +181,15 @@ static void by_neighbour_before(struct fixture *f)
     assert_int_equal(check(f, 1, 100), 0);
 }
 
-static void by_neighbour_behind(struct fixture *f)
+static void by_next_neighbour(struct fixture *f)
 {
     assert_int_equal(check(f, 3, 100), 0);
 }
 
 static void see_what_brings_it_back(struct fixture *f)
 {
-    static void (*const by[])(struct fixture *f) = {by_get,           by_head, by_refused_write, by_refused_delete,
-                                                    by_neighbour_before, by_neighbour_behind};
+    static void (*const by[])(struct fixture *
+                              f) = {by_get, by_head, by_rejected_write, by_rejected_delete, by_neighbour_before, by_next_neighbour};
     const size_t n = 1500000;
     uint64_t first, last, end;
 
@@ -253,7 +254,7 @@ static void by_append(struct fixture *f)
     put(f, 7, 100);
 }
 
-/* Cuts the zeros that stand behind the data. */
+/* Truncates the zeros after the data. */
 static void by_mark(struct fixture *f)
 {
     assert_int_equal(store_mark(f->e.store, VOLUME, VOLUME_MARK_READONLY, false), 0);
@@ -288,7 +289,7 @@ static void a_page_that_was_written_to_is_not_believed(void **state)
 
         if (key != 99) {
             put(f, key, n);
-            put(f, 8, 50 + i); /* with zeros behind it */
+            put(f, 8, 50 + i); /* with zeros after it */
         }
         assert_int_equal(check(f, key, n), 0);
         assert_true(is_known(f, key));
@@ -373,7 +374,7 @@ static int step(struct stepped *s)
 }
 
 /* Takes the rest of file 1: it ends as corrupt, and all that came before was right.  Frees s->out. */
-static void rest_is_refused(const struct fixture *f, struct stepped *s)
+static void rest_is_rejected(const struct fixture *f, struct stepped *s)
 {
     while (s->rc == 0 && s->at < s->n)
         (void)step(s);
@@ -402,7 +403,7 @@ static void what_changes_on_the_way_is_not_sent(void **state)
         assert_int_equal(step(&s), 0);
         flip_on_disk(f, at);
         assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
-        rest_is_refused(f, &s);
+        rest_is_rejected(f, &s);
         flip_on_disk(f, at);
         assert_int_equal(check(f, 1, n), 0);
     }
@@ -452,7 +453,7 @@ static void nor_what_changes_behind_a_check_without_a_mark(void **state)
     assert_false(is_known(f, 1));
     flip_on_disk(f, at);
     assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
-    rest_is_refused(f, &s);
+    rest_is_rejected(f, &s);
 }
 
 static struct fixture *rig;
@@ -482,12 +483,12 @@ static int come_back(void *addr, size_t bytes, unsigned char *vec)
     return fault_ops()->mincore(addr, bytes, vec);
 }
 
-static _Atomic uint64_t lose_behind;
+static _Atomic uint64_t lose_after;
 
-/* While somebody reads a piece of the data behind that place. */
+/* While somebody reads a piece of the data after that place. */
 static ssize_t look_and_lose(int fd, const struct iovec *iov, int count, off_t pos, int flags)
 {
-    if ((uint64_t)pos >= atomic_load(&lose_behind) && iov[0].iov_len > PAGE)
+    if ((uint64_t)pos >= atomic_load(&lose_after) && iov[0].iov_len > PAGE)
         go_and_come_back();
     return fault_ops()->preadv2(fd, iov, count, pos, flags);
 }
@@ -517,7 +518,7 @@ static void what_comes_back_during_a_check_is_not_known(void **state)
     hooked = *fault_ops();
     hooked.preadv2 = look_and_lose;
     at = put_out_of_memory(f, n);
-    atomic_store(&lose_behind, place_of(f, 1) + n / 2);
+    atomic_store(&lose_after, place_of(f, 1) + n / 2);
     atomic_store(&back_at, at);
     (void)check(f, 1, n); /* its client may get what was still right */
     assert_int_equal(atomic_load(&back_at), 0);
@@ -534,7 +535,7 @@ static _Atomic uint64_t goes_next;
 /* The last piece of the data has been read: it happens with the next look at the pages. */
 static ssize_t read_and_arm(int fd, const struct iovec *iov, int count, off_t pos, int flags)
 {
-    if ((uint64_t)pos >= atomic_load(&lose_behind) && iov[0].iov_len > PAGE)
+    if ((uint64_t)pos >= atomic_load(&lose_after) && iov[0].iov_len > PAGE)
         atomic_store(&back_at, atomic_exchange(&goes_next, 0));
     return fault_ops()->preadv2(fd, iov, count, pos, flags);
 }
@@ -552,7 +553,7 @@ static void nor_what_comes_back_at_its_end(void **state)
     hooked.preadv2 = read_and_arm;
     hooked.mincore = come_back;
     at = put_out_of_memory(f, n);
-    atomic_store(&lose_behind, place_of(f, 1) + 20 + (n - 1) / CHUNK_BYTES * CHUNK_BYTES);
+    atomic_store(&lose_after, place_of(f, 1) + 20 + (n - 1) / CHUNK_BYTES * CHUNK_BYTES);
     atomic_store(&goes_next, at);
     (void)check(f, 1, n);
     assert_int_equal(atomic_load(&goes_next) | atomic_load(&back_at), 0);
@@ -612,7 +613,7 @@ static ssize_t count_and_stand(int fd, const struct iovec *iov, int count, off_t
     return n;
 }
 
-/* All have begun before the first has a byte of the data.  A read behind them on each loop says when. */
+/* All have begun before the first has a byte of the data.  A read queued after them on each loop says when. */
 static void get_together(struct fixture *f, size_t n, int rc)
 {
     struct engine_op gets[MANY];
@@ -684,9 +685,9 @@ static void a_vacuum_vouches_for_nothing(void **state)
         assert_int_equal(check(f, 1, n), DFS_ECORRUPT);
 }
 
-/* ---- a folder of somebody else's ---- */
+/* ---- another user's directory ---- */
 
-/* As the kernel answers who neither owns a file nor may write to it. */
+/* Fails as the kernel does for a user who neither owns a file nor may write to it. */
 static int all_there(void *addr, size_t bytes, unsigned char *vec)
 {
     (void)addr;

@@ -1,4 +1,4 @@
-/* A disk that gives read errors: five in a row end the trust in it, until an operator says otherwise; fewer do nothing. */
+/* Five consecutive read errors mark a disk as failed until an operator clears the mark. Fewer errors have no effect. */
 #include <errno.h>
 
 #include "needle/check.h"
@@ -97,7 +97,7 @@ static void five_in_a_row_end_the_writing(void **state)
     }
 }
 
-static void a_good_read_in_between_begins_a_new_row(void **state)
+static void a_successful_read_resets_the_error_count(void **state)
 {
     static const size_t sizes[] = {SMALL, LARGE};
     struct fixture *f = *state;
@@ -263,7 +263,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(five_in_a_row_end_the_writing, setup, fixture_free),
-        cmocka_unit_test_setup_teardown(a_good_read_in_between_begins_a_new_row, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(a_successful_read_resets_the_error_count, setup, fixture_free),
         cmocka_unit_test_setup_teardown(hot_files_do_not_hide_a_dead_disk, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_sendfile_could_not_read_counts, setup, fixture_free),
         cmocka_unit_test_setup_teardown(it_outlives_a_restart_and_ends_with_a_word, setup, fixture_free),

@@ -1,5 +1,5 @@
-/* A volume with a ttl goes when the times in its records say so, and not before: whatever the time of the file, whoever writes or
- * deletes meanwhile, however often it is opened. */
+/* A volume with a TTL is deleted when the timestamps of its records have expired, and no earlier. The file's mtime, concurrent
+ * writes and deletes, and reopening do not change that. */
 #include "volume/engine/store_expiry.h"
 
 #include <errno.h>
@@ -119,7 +119,7 @@ static void the_time_of_the_file_says_nothing(void **state)
     engine_close(&f->e);
 }
 
-static void a_half_filled_copy_stays(void **state)
+static void a_half_backfilled_replica_stays(void **state)
 {
     struct fixture *f = *state;
 
@@ -274,7 +274,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(the_time_of_the_file_says_nothing),
-        TEST(a_half_filled_copy_stays),
+        TEST(a_half_backfilled_replica_stays),
         TEST(the_youngest_file_may_stand_anywhere),
         TEST(a_delete_does_not_put_it_off),
         TEST(old_versions_go_by_what_they_know),

@@ -1,4 +1,4 @@
-/* Whatever is named like a volume keeps its id, and stays as it is. */
+/* Any file that is named like a volume reserves that volume id and is left unchanged. */
 #include "volume/engine/taken_ids.h"
 
 #include <setjmp.h>
@@ -99,8 +99,8 @@ static void a_file_alone_keeps_its_id(void **state)
     vrig_close(s);
 }
 
-/* Files that came, or went, while the folder was served. */
-static void the_folder_is_looked_at_again(void **state)
+/* Files that appeared or disappeared while the directory was in use. */
+static void the_directory_is_scanned_again(void **state)
 {
     char reason[256], *path = tmpdir_path(dir, "5.ec00");
     struct store *s = vrig_open(dir);
@@ -198,7 +198,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_file_alone_keeps_its_id),
-        TEST(the_folder_is_looked_at_again),
+        TEST(the_directory_is_scanned_again),
         TEST(any_collection_is_served),
         TEST(a_dat_beside_its_shards_is_only_read),
     };

@@ -1,5 +1,5 @@
-/* What the unit tests of the storage engine share: cmocka with the headers that it wants, and a folder with an engine on it, one volume,
- * bytes to write, and a disk that fails on demand. */
+/* Shared by the unit tests of the storage engine: cmocka and the headers that it needs, a directory with an engine and one
+ * volume, data to write, and a disk that fails on demand. */
 #ifndef DFS_TESTS_UNIT_ENGINE_UNIT_H
 #define DFS_TESTS_UNIT_ENGINE_UNIT_H
 

@@ -133,7 +133,7 @@ static uint32_t digest_of_file(struct codec *file)
     return digest;
 }
 
-static void a_snapshot_moves_on_and_outlasts_its_journal(void **state)
+static void a_snapshot_moves_on_and_outlasts_its_log(void **state)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
     struct raftlog j = {.raft_cluster_id = 1, .self_id = 1, .term = 1};
@@ -171,8 +171,11 @@ static void a_snapshot_moves_on_and_outlasts_its_journal(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_change_needs_the_generation_that_it_names), TEST(a_drop_voids_what_was_on_its_way), TEST(its_bytes_stay),
-        TEST(a_million_go_through_a_snapshot), TEST(a_snapshot_moves_on_and_outlasts_its_journal),
+        TEST(a_change_needs_the_generation_that_it_names),
+        TEST(a_drop_voids_what_was_on_its_way),
+        TEST(its_bytes_stay),
+        TEST(a_million_go_through_a_snapshot),
+        TEST(a_snapshot_moves_on_and_outlasts_its_log),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;

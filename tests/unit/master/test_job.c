@@ -1,4 +1,4 @@
-/* Jobs: who may begin, who has a volume, who is told of the end, and what becomes of calls to servers that are gone. */
+/* Tests jobs: which may start, which holds a volume, who is notified at the end, and what happens to calls to lost servers. */
 #include "tests/unit/net/grpc_pair.h"
 
 #include <string.h>
@@ -14,7 +14,7 @@ static struct pair pair;
 static struct topology topology;
 static struct jobs jobs;
 
-/* ---- a server that never answers ---- */
+/* ---- a server that never responds ---- */
 
 static void mute_message(struct grpc_call *call, struct bytes message)
 {
@@ -241,7 +241,7 @@ static void who_waits_is_told_once(void **state)
     }
     job_unwait(&gone.waiter);
     job_unwait(&gone.waiter);
-    first.forgets = &second.waiter; /* a client goes away while others are answered */
+    first.forgets = &second.waiter; /* a client goes away while others are served */
     job_end(&t.job, DFS_EIO, "the disk is broken");
     assert_true(first.told == 1 && second.told == 0 && third.told == 1 && gone.told == 0);
     assert_int_equal(third.rc, DFS_EIO);
@@ -288,14 +288,14 @@ static void nobody_waits_long_for_a_master_that_stops(void **state)
 
 /* ---- servers that are gone ---- */
 
-static int answered;
+static int responded;
 static enum grpc_status answer;
 
-static void on_answer(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     (void)message;
     (void)response;
-    answered++;
+    responded++;
     answer = status;
     job_end(arg, DFS_EIO, "");
 }
@@ -307,22 +307,23 @@ static void a_job_ends_when_its_server_is_gone(void **state)
     struct trial t = {.waiter.fn = on_told};
 
     (void)state;
-    answered = 0;
+    responded = 0;
     assert_int_equal(job_begin(&jobs, &t.job, &repair, NULL), 0);
     job_wait(&t.job, &t.waiter);
-    assert_int_equal(data_node_call(n, pair.loop, "/mute", &req.base,
-                                    &volume_server_pb__delete_collection_response__descriptor, 0, on_answer, &t.job), 0);
+    assert_int_equal(data_node_call(n, pair.loop, "/mute", &req.base, &volume_server_pb__delete_collection_response__descriptor, 0,
+                                    on_response, &t.job),
+                     0);
     pair_until(&pair, &pair.messages, 1);
     n->last_heartbeat_ms = 0;
     jobs_sweep(&jobs, 0);
-    assert_int_equal(answered, 0); /* it is up */
+    assert_int_equal(responded, 0); /* it is up */
     topology_node_down(&topology, n);
     n->last_heartbeat_ms = loop_now_ms(pair.loop);
     jobs_sweep(&jobs, PULSE_S);
-    assert_int_equal(answered, 0); /* it may just restart */
+    assert_int_equal(responded, 0); /* it may just restart */
     n->last_heartbeat_ms = loop_now_ms(pair.loop) - 1;
     jobs_sweep(&jobs, 0);
-    assert_int_equal(answered, 1);
+    assert_int_equal(responded, 1);
     assert_int_equal(answer, GRPC_CANCELLED);
     assert_true(t.told == 1 && t.rc == DFS_EIO);
 }

@@ -1,4 +1,4 @@
-/* What the topology keeps beside its sets, against recounts; and picking where not all can be looked at. */
+/* Compares the topology's cached counts with recounts, and tests picking when there are too many candidates to examine. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -223,7 +223,7 @@ static void a_scan_misses_nothing_while_the_table_grows(void **state)
         assert_int_equal(topology_find(&topology, i * 7)->version, 1);
 }
 
-static void a_spare_copy_that_has_come_to_be_the_newest_is_asked_for(void **state)
+static void a_spare_replica_that_has_become_the_newest_is_asked_for(void **state)
 {
     (void)state;
     report(0, 1, 500);
@@ -243,7 +243,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_one_volume_with_room_is_found, setup, teardown),
         cmocka_unit_test_setup_teardown(places_that_are_asked_for_in_turn_each_spread_their_ids, setup, teardown),
         cmocka_unit_test_setup_teardown(a_scan_misses_nothing_while_the_table_grows, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_spare_copy_that_has_come_to_be_the_newest_is_asked_for, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_spare_replica_that_has_become_the_newest_is_asked_for, setup, teardown),
     };
 
     if (rand_init() != 0)

@@ -69,7 +69,7 @@ static bool fits_around(const struct world *w, unsigned set, unsigned anchor)
     return 1 + x + y + z == __builtin_popcount(set) && x <= w->rp.other_data_centers && y <= w->rp.other_racks && z <= w->rp.same_rack;
 }
 
-/* Three digits: copies, hosts, members.  0 when it is no part of an exact placement. */
+/* Three digits: replicas, hosts, members.  0 when it is no part of an exact placement. */
 static int score(const struct world *w, unsigned set, unsigned members)
 {
     unsigned hosts = 0;
@@ -119,8 +119,8 @@ static struct placement choose(const struct world *w, unsigned members, unsigned
     return placement_best(w->rp, nodes, count, (uint32_t)__builtin_popcount(members));
 }
 
-/* One copy after the other, as the planner does; the members that stay. */
-static unsigned mend(const struct world *w, unsigned members, int *made)
+/* One replica after the other, as the planner does; the members that stay. */
+static unsigned repair(const struct world *w, unsigned members, int *made)
 {
     for (*made = 0;; ++*made) {
         struct placement now = choose(w, members, 0), goal = choose(w, members, ~members);
@@ -132,18 +132,18 @@ static unsigned mend(const struct world *w, unsigned members, int *made)
     }
 }
 
-static void check_mending(const struct world *w, unsigned members, int best)
+static void check_repair(const struct world *w, unsigned members, int best)
 {
     struct placement p = choose(w, members, ~members);
-    int got = score(w, bits_of(p.nodes, p.count), members), made, mended = score(w, mend(w, members, &made), members);
+    int got = score(w, bits_of(p.nodes, p.count), members), made, repaired = score(w, repair(w, members, &made), members);
 
     assert_int_equal(got, 100 * p.count + 10 * p.hosts + p.kept);
     assert_int_equal(got / 100, best / 100);
-    assert_int_equal(mended / 100, best / 100);
+    assert_int_equal(repaired / 100, best / 100);
     if (w->hosts_span_racks)
         return;
     assert_int_equal(got, best);
-    assert_int_equal(mended, best);
+    assert_int_equal(repaired, best);
     assert_int_equal(made, best / 100 - best % 10);
 }
 
@@ -163,7 +163,7 @@ static bool check_growth(struct world *w, struct loop *loop, int best)
     return placed;
 }
 
-static void volumes_are_made_and_mended_as_well_as_can_be(void **state)
+static void volumes_are_created_and_repaired_as_well_as_possible(void **state)
 {
     struct loop *loop;
     unsigned exact = 0;
@@ -178,7 +178,7 @@ static void volumes_are_made_and_mended_as_well_as_can_be(void **state)
         unsigned members = rand_u32() & rand_below(1u << w.count);
         int best = best_score(&w, members);
 
-        check_mending(&w, members, best);
+        check_repair(&w, members, best);
         exact += check_growth(&w, loop, best);
         topology_release(&w.topology);
     }
@@ -188,7 +188,7 @@ static void volumes_are_made_and_mended_as_well_as_can_be(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(volumes_are_made_and_mended_as_well_as_can_be)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(volumes_are_created_and_repaired_as_well_as_possible)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What an operator is told of a group. */
+/* Tests the findings that are reported for a Raft cluster. */
 #include "master/health/raft_findings.h"
 
 #include <setjmp.h>

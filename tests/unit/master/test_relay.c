@@ -1,4 +1,5 @@
-/* When an errand is sent, sent again and given up.  Its steps are noted as letters; nothing is connected to. */
+/* Tests when a request is forwarded to the leader, retried and abandoned. Its steps are recorded as letters; no connection is
+ * made. */
 #include "master/relay.h"
 
 #include <setjmp.h>
@@ -12,7 +13,7 @@
 
 #include "needle/check.h"
 
-/* steps: the leader that it was sent to, '-' recalled, 'H' answered here, and 'N', 'M', 'D' by enum relay_task_failure */
+/* steps: the leader that it was sent to, '-' recalled, 'H' handled here, and 'N', 'M', 'D' by enum relay_task_failure */
 struct noted {
     struct relay_task relay_task;
     char steps[8];
@@ -104,7 +105,7 @@ static void an_assign_follows_each_leader(void **state)
     assert_string_equal(n.steps, "a-b-H");
 }
 
-static void without_a_leader_only_lookups_are_answered_here(void **state)
+static void without_a_leader_only_lookups_are_handled_here(void **state)
 {
     struct noted in_part, unknown, assign;
 
@@ -123,23 +124,23 @@ static void without_a_leader_only_lookups_are_answered_here(void **state)
 
 static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
 {
-    struct noted refused, broken;
+    struct noted rejected, broken;
 
     (void)state;
-    begin(&refused, BY_LEADER_ONCE, 0);
+    begin(&rejected, BY_LEADER_ONCE, 0);
     begin(&broken, BY_LEADER_ONCE, 0);
-    relay_task_retry(&refused.relay_task, true);
+    relay_task_retry(&rejected.relay_task, true);
     relay_task_retry(&broken.relay_task, false);
     lead("b");
     lead("c");
     assert_string_equal(broken.steps, "aD");
-    assert_string_equal(refused.steps, "ab");
-    refused.relay_task.recall_ms = 1;
+    assert_string_equal(rejected.steps, "ab");
+    rejected.relay_task.recall_ms = 1;
     lead("c");
-    assert_string_equal(refused.steps, "ab-D");
+    assert_string_equal(rejected.steps, "ab-D");
 }
 
-static void a_vacuum_waits_anew_after_each_leader_but_not_for_ever(void **state)
+static void a_vacuum_waits_again_after_each_leader_but_not_forever(void **state)
 {
     struct noted n;
 
@@ -177,9 +178,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(an_assign_follows_each_leader, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(without_a_leader_only_lookups_are_answered_here, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(without_a_leader_only_lookups_are_handled_here, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_growth_is_sent_again_only_when_nothing_was_done, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_vacuum_waits_anew_after_each_leader_but_not_for_ever, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_vacuum_waits_again_after_each_leader_but_not_forever, set_up, tear_down),
         cmocka_unit_test_setup_teardown(errands_are_bounded_and_end_at_a_stop, set_up, tear_down),
     };
 

@@ -1,4 +1,4 @@
-/* The pure parts of the planner: which copy is kept, when the brake holds, what an operator is told. */
+/* Tests the pure parts of the planner: which replica is kept, when the mass-failure guard applies, and what is reported. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,7 +35,7 @@ static const struct reporter *listener(void)
     return &s;
 }
 
-/* Of replication 001.  A letter a copy: Full, Unchecked, Corrupt, Weed, Gone; outside: old, larger, newer; from before a
+/* Of replication 001.  One letter per replica: Full, Unchecked, Corrupt, Weed, Gone; outside: old, larger, newer; from before a
  * vacuum, with as many files or with more. */
 static const struct condition *volume_of(const char *letters)
 {
@@ -63,7 +63,7 @@ static const struct condition *volume_of(const char *letters)
     return &v;
 }
 
-static void the_better_copy_never_goes(void **state)
+static void the_better_replica_is_never_retired(void **state)
 {
     static const struct {
         const char *copies;
@@ -104,7 +104,7 @@ static uint32_t mass_loss(const char *letters)
     return went;
 }
 
-static void the_brake_is_for_a_quarter_or_a_rack(void **state)
+static void the_mass_failure_guard_is_for_a_quarter_or_a_rack(void **state)
 {
     (void)state;
     assert_int_equal(mass_loss("xx.."), 0);
@@ -116,14 +116,19 @@ static void the_brake_is_for_a_quarter_or_a_rack(void **state)
     assert_int_equal(mass_loss("x . ."), 0);
 }
 
-static void a_copy_needs_a_slot_and_its_bytes_in_one_folder(void **state)
+static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
 {
-    struct node_uuid folders[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
+    struct node_uuid dirs[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
     struct repair_node d = {.node = &nodes[0]};
 
     (void)state;
-    nodes[0] = (struct data_node){.up = true, .keeps_sets = true, .max_volumes = 2, .uuids = folders, .uuid_count = 2,
-                                  .disk_total_bytes = 9000, .disk_free_bytes = 1600};
+    nodes[0] = (struct data_node){.up = true,
+                                  .keeps_sets = true,
+                                  .max_volumes = 2,
+                                  .uuids = dirs,
+                                  .uuid_count = 2,
+                                  .disk_total_bytes = 9000,
+                                  .disk_free_bytes = 1600};
     assert_int_equal(repair_node_best_dir(&d, DISK_TYPE_HDD), 1);
     assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, 800));
     assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 990));
@@ -200,9 +205,9 @@ static void a_loss_is_remembered_through_many_restarts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_better_copy_never_goes),
-        cmocka_unit_test(the_brake_is_for_a_quarter_or_a_rack),
-        cmocka_unit_test(a_copy_needs_a_slot_and_its_bytes_in_one_folder),
+        cmocka_unit_test(the_better_replica_is_never_retired),
+        cmocka_unit_test(the_mass_failure_guard_is_for_a_quarter_or_a_rack),
+        cmocka_unit_test(a_replica_needs_a_slot_and_its_bytes_in_one_directory),
         cmocka_unit_test(advice_that_does_not_fit_becomes_a_note),
         cmocka_unit_test(a_repair_is_told_in_sentences),
         cmocka_unit_test(a_loss_is_remembered_through_many_restarts),

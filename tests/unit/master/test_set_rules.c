@@ -1,4 +1,5 @@
-/* The rules of the replica sets, by a table, and on random surveys: whatever servers say, no CHECK in rules.c may fail. */
+/* Tests the rules of replica sets with a table and with random set views. Whatever servers report, no CHECK in the rules may
+ * fail. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,24 +13,25 @@
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 
-#define COPIES 4u
+#define REPLICAS   4u
 #define GENERATION 5u
-#define STRICT     (SET_IS_PUBLISHED | SET_WAS_MANAGED)
+#define MANAGED    (SET_IS_PUBLISHED | SET_WAS_MANAGED)
 
-/* A copy is a word: its role (Full, fIlling, Awaited, Outside), then any of
- *   ?  its server is away       !  and no lease covers it     w  foreign            -  no heartbeat names it
+/* A replica is a word: its role (Full, fIlling, Awaited, Outside), then any of
+ *   ?  its server is away       !  and no lease covers it     w  legacy             -  no heartbeat names it
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung
- *   R  it is back from a stop        u  unchecked   f  filled   s  resigned   b  broken   a  absent   d  deleted   c  COPY_BROUGHT */
+ *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
+ * COPY_BROUGHT */
 static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
-static struct data_node nodes[COPIES];
-static struct replica replicas[COPIES], listed[COPIES];
-static struct replica_report reports[COPIES];
+static struct data_node nodes[REPLICAS];
+static struct replica replicas[REPLICAS], listed[REPLICAS];
+static struct replica_report reports[REPLICAS];
 
 static void add_replica(const char *word)
 {
@@ -84,7 +86,7 @@ static void set_view(uint8_t wanted, uint8_t flags, const char *words)
         .volume_id = 1, .generation = flags != 0 ? GENERATION : 0, .replication = s.replication, .flags = flags};
     for (int n = 0; sscanf(words, "%7s%n", word, &n) == 1; words += n)
         add_replica(word);
-    volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_UNMANAGED ? wanted : COPIES);
+    volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_UNMANAGED ? wanted : REPLICAS);
 }
 
 static void by_the_table(void **state)
@@ -100,90 +102,90 @@ static void by_the_table(void **state)
         {2, 0, "O O O", "FFO strict"},
         {1, 0, "O O", "FF loose"},
         {2, 0, "O O>", "=.T"},
-        {2, STRICT, "F F?", "=.."},
-        {2, STRICT, "F F!", "FA strict"},
-        {2, STRICT, "F? F!", "=.."},
-        {2, STRICT, "Fa- F!", "=.."},
-        {2, STRICT, "F Fs", "FA strict"},
-        {2, STRICT, "F Fs<", "=.."},
-        {2, STRICT, "F Fb", "FO strict"},
-        {2, STRICT, "Fs Fs", "FF strict"},
-        {2, STRICT, "Fs F!", "=.."},
-        {2, STRICT, "F A<", "FI strict"},
-        {2, STRICT, "F! A<", "=.."},
-        {2, STRICT, "F If", "FF strict"},
-        {2, STRICT, "F If<", "=.."},
-        {2, STRICT, "F F A!", "FFO strict"},
-        {2, STRICT, "F Fz", "=.."},
-        {3, STRICT, "F Fz Fz", "=..."},
-        {3, STRICT, "F Fz Az", "=..."},
-        {2, STRICT, "Fz Fz", "=.."},
-        {2, STRICT, "FD Fz", "FA strict"},
-        {2, STRICT, "FD< Fz", "=.."},
-        {2, STRICT, "Fu Fz", "FA strict"},
-        {3, STRICT, "F Fo Fz", "FFA strict"},
-        {3, STRICT, "F F! Fz", "FAF strict"},
-        {2, STRICT, "F Fg", "FA strict"},
-        {2, STRICT, "F F Fz", "FFO strict"},
-        {3, STRICT, "F Fz A<", "FAI strict"},
-        {2, STRICT, "F Fz Iz", "FFA strict"},
-        {2, STRICT, "Fb Fz", "=.."},
-        {2, STRICT, "Fd- Fz", "=.."},
-        {2, STRICT, "Fde- Fz", "FA strict"},
-        {2, STRICT, "Fe- Fz", "=.."},
-        {3, STRICT | SET_IS_UNCONFIRMED, "F Fg Fg", "FFF strict"},
-        {3, STRICT | SET_IS_UNCONFIRMED, "F Fg Fz", "=..."},
-        {2, STRICT | SET_IS_UNCONFIRMED, "Fg Fg", "=.."},
-        {2, STRICT, "F FR", "FF strict"},
-        {2, STRICT, "F FRu", "=.."},
-        {2, STRICT, "F FR<", "=.."},
-        {2, STRICT, "F Fbh", "FA strict"},
-        {2, STRICT, "F Abh", "=.."},
-        {2, STRICT, "F Ab", "FO strict"},
-        {2, STRICT, "F F Abh", "FFO strict"},
-        {2, STRICT, "Fbh Fbh", "=.."},
-        {2, STRICT, "Fsh Fbh", "FF strict"},
-        {2, STRICT, "Fsh Fz", "FF strict"},
-        {2, STRICT, "Fs Fbh", "=.."},
-        {2, STRICT, "F F Fr", "=..R"},
-        {2, STRICT, "F F? Fr", "=..."},
-        {2, STRICT, "F Fr Fr", "=..."},
-        {2, STRICT, "F F Or", "=..S"},
-        {2, STRICT, "F! F! Or", "=..."},
-        {1, STRICT, "Frs F", "OF loose"},
-        {2, STRICT, "F Fd-", "FO strict"},
-        {2, STRICT, "Fd- Fd-", "OO deleted"},
-        {2, STRICT, "Fd- F!", "=.."},
+        {2, MANAGED, "F F?", "=.."},
+        {2, MANAGED, "F F!", "FA strict"},
+        {2, MANAGED, "F? F!", "=.."},
+        {2, MANAGED, "Fa- F!", "=.."},
+        {2, MANAGED, "F Fs", "FA strict"},
+        {2, MANAGED, "F Fs<", "=.."},
+        {2, MANAGED, "F Fb", "FO strict"},
+        {2, MANAGED, "Fs Fs", "FF strict"},
+        {2, MANAGED, "Fs F!", "=.."},
+        {2, MANAGED, "F A<", "FI strict"},
+        {2, MANAGED, "F! A<", "=.."},
+        {2, MANAGED, "F If", "FF strict"},
+        {2, MANAGED, "F If<", "=.."},
+        {2, MANAGED, "F F A!", "FFO strict"},
+        {2, MANAGED, "F Fz", "=.."},
+        {3, MANAGED, "F Fz Fz", "=..."},
+        {3, MANAGED, "F Fz Az", "=..."},
+        {2, MANAGED, "Fz Fz", "=.."},
+        {2, MANAGED, "FD Fz", "FA strict"},
+        {2, MANAGED, "FD< Fz", "=.."},
+        {2, MANAGED, "Fu Fz", "FA strict"},
+        {3, MANAGED, "F Fo Fz", "FFA strict"},
+        {3, MANAGED, "F F! Fz", "FAF strict"},
+        {2, MANAGED, "F Fg", "FA strict"},
+        {2, MANAGED, "F F Fz", "FFO strict"},
+        {3, MANAGED, "F Fz A<", "FAI strict"},
+        {2, MANAGED, "F Fz Iz", "FFA strict"},
+        {2, MANAGED, "Fb Fz", "=.."},
+        {2, MANAGED, "Fd- Fz", "=.."},
+        {2, MANAGED, "Fde- Fz", "FA strict"},
+        {2, MANAGED, "Fe- Fz", "=.."},
+        {3, MANAGED | SET_IS_UNCONFIRMED, "F Fg Fg", "FFF strict"},
+        {3, MANAGED | SET_IS_UNCONFIRMED, "F Fg Fz", "=..."},
+        {2, MANAGED | SET_IS_UNCONFIRMED, "Fg Fg", "=.."},
+        {2, MANAGED, "F FR", "FF strict"},
+        {2, MANAGED, "F FRu", "=.."},
+        {2, MANAGED, "F FR<", "=.."},
+        {2, MANAGED, "F Fbh", "FA strict"},
+        {2, MANAGED, "F Abh", "=.."},
+        {2, MANAGED, "F Ab", "FO strict"},
+        {2, MANAGED, "F F Abh", "FFO strict"},
+        {2, MANAGED, "Fbh Fbh", "=.."},
+        {2, MANAGED, "Fsh Fbh", "FF strict"},
+        {2, MANAGED, "Fsh Fz", "FF strict"},
+        {2, MANAGED, "Fs Fbh", "=.."},
+        {2, MANAGED, "F F Fr", "=..R"},
+        {2, MANAGED, "F F? Fr", "=..."},
+        {2, MANAGED, "F Fr Fr", "=..."},
+        {2, MANAGED, "F F Or", "=..S"},
+        {2, MANAGED, "F! F! Or", "=..."},
+        {1, MANAGED, "Frs F", "OF loose"},
+        {2, MANAGED, "F Fd-", "FO strict"},
+        {2, MANAGED, "Fd- Fd-", "OO deleted"},
+        {2, MANAGED, "Fd- F!", "=.."},
         {1, SET_IS_UNMANAGED, "F Oc", "FI strict"},
-        {1, STRICT, "Fd- I+", "OF strict"},
-        {1, STRICT, "Fd- I-", "OI deleted"},
+        {1, MANAGED, "Fd- I+", "OF strict"},
+        {1, MANAGED, "Fd- I-", "OI deleted"},
         {1, SET_IS_UNMANAGED, "F-", "=."},
         {1, SET_IS_UNMANAGED, "F- O", "OF loose"},
-        {1, STRICT | SET_IS_UNMANAGED, "F- O<", "=.."},
-        {2, STRICT, "F Fw I", "FFO loose"},
-        {2, STRICT, "F Aw", "FA loose"},
-        {2, STRICT, "F Aw#", "=.."},
-        {2, STRICT | SET_IS_UNMANAGED, "F Aw", "FF loose"},
-        {2, STRICT | SET_IS_UNMANAGED, "F Aw#", "FA strict"},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw F! Oc", "FOF loose"},
+        {1, MANAGED | SET_IS_UNMANAGED, "F- O<", "=.."},
+        {2, MANAGED, "F Fw I", "FFO loose"},
+        {2, MANAGED, "F Aw", "FA loose"},
+        {2, MANAGED, "F Aw#", "=.."},
+        {2, MANAGED | SET_IS_UNMANAGED, "F Aw", "FF loose"},
+        {2, MANAGED | SET_IS_UNMANAGED, "F Aw#", "FA strict"},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw F! Oc", "FOF loose"},
         {2, SET_IS_PUBLISHED | SET_IS_UNMANAGED, "Fw F F", "FFF loose"},
-        {3, STRICT | SET_IS_UNMANAGED, "F F! F! Oc", "FFFF loose"},
-        {2, STRICT | SET_IS_UNMANAGED, "F F! Oc", "FAI strict"},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw F F", "FFO loose"},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw F Fc", "=..."},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw Fb Oc", "FOF loose"},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw Fb F", "=..."},
-        {2, STRICT | SET_IS_UNMANAGED, "Fw- A!", "=.."},
+        {3, MANAGED | SET_IS_UNMANAGED, "F F! F! Oc", "FFFF loose"},
+        {2, MANAGED | SET_IS_UNMANAGED, "F F! Oc", "FAI strict"},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw F F", "FFO loose"},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw F Fc", "=..."},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw Fb Oc", "FOF loose"},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw Fb F", "=..."},
+        {2, MANAGED | SET_IS_UNMANAGED, "Fw- A!", "=.."},
         {1, SET_IS_UNMANAGED, "Fw-", "O deleted"},
-        {2, STRICT | SET_IS_UNCONFIRMED, "F F!", "=.."},
-        {2, STRICT | SET_IS_UNCONFIRMED, "F F>", "=.T"},
-        {2, STRICT | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."},
-        {2, STRICT | SET_IS_DELETED, "O0", "F loose"},
+        {2, MANAGED | SET_IS_UNCONFIRMED, "F F!", "=.."},
+        {2, MANAGED | SET_IS_UNCONFIRMED, "F F>", "=.T"},
+        {2, MANAGED | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."},
+        {2, MANAGED | SET_IS_DELETED, "O0", "F loose"},
     };
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        char letters[COPIES + 1] = "", got[32];
+        char letters[REPLICAS + 1] = "", got[32];
         struct decision v;
 
         set_view(rows[i].wanted, rows[i].flags, rows[i].copies);
@@ -205,12 +207,12 @@ static void a_joiner_of_a_short_set_is_listed(void **state)
     struct decision v;
 
     (void)state;
-    set_view(3, STRICT | SET_IS_UNMANAGED, "F! F! F Oc");
+    set_view(3, MANAGED | SET_IS_UNMANAGED, "F! F! F Oc");
     rules_judge(&s, &v);
     assert_true(v.changes && v.set.count == 4 && v.set.members[0].location == 3 && v.set.members[1].location == 4);
 }
 
-static void a_new_copy_settles_who_is_listed(void **state)
+static void a_new_replica_settles_who_is_listed(void **state)
 {
     static const struct {
         const char *copies, *order; /* of the members, by their positions in `copies` */
@@ -218,7 +220,7 @@ static void a_new_copy_settles_who_is_listed(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        char order[COPIES + 1] = "";
+        char order[REPLICAS + 1] = "";
         struct decision v;
 
         set_view(3, SET_IS_UNMANAGED | SET_IS_PUBLISHED, rows[i].copies);
@@ -230,7 +232,7 @@ static void a_new_copy_settles_who_is_listed(void **state)
     }
 }
 
-static void a_copy_without_a_source_settles_nothing(void **state)
+static void a_replica_without_a_source_settles_nothing(void **state)
 {
     struct decision v;
 
@@ -249,10 +251,10 @@ static uint32_t below(uint32_t n)
 
 static bool random_survey(void)
 {
-    static const uint8_t kinds[] = {0,      SET_IS_UNMANAGED, SET_IS_UNMANAGED | SET_IS_PUBLISHED, SET_IS_UNMANAGED | STRICT,
-                                    STRICT, STRICT,           STRICT | SET_IS_UNCONFIRMED,         STRICT | SET_IS_DELETED};
-    char words[COPIES * 5 + 1] = "", *at = words;
-    uint32_t members = below(COPIES + 1), count = members + below(COPIES + 1 - members);
+    static const uint8_t kinds[] = {0,       SET_IS_UNMANAGED, SET_IS_UNMANAGED | SET_IS_PUBLISHED, SET_IS_UNMANAGED | MANAGED,
+                                    MANAGED, MANAGED,          MANAGED | SET_IS_UNCONFIRMED,        MANAGED | SET_IS_DELETED};
+    char words[REPLICAS * 5 + 1] = "", *at = words;
+    uint32_t members = below(REPLICAS + 1), count = members + below(REPLICAS + 1 - members);
 
     for (uint32_t i = 0; i < count; i++) {
         *at++ = roles[i < members ? below(4) % 3 : ROLE_OUTSIDE];
@@ -290,7 +292,7 @@ static void whatever_servers_say(void **state)
         assert_null(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_DROP, s.count));
         assert_true(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_SET_ASIDE, s.count) == NULL || a_full_member_is_left(&v));
         for (size_t i = 0; i < ARRAY_LEN(asked); i++)
-            if (asked[i](&s, 1 + below(COPIES + 1), &v) == 0 && v.changes)
+            if (asked[i](&s, 1 + below(REPLICAS + 1), &v) == 0 && v.changes)
                 assert_true(set_record_count(&v.set, ROLE_FULL) > 0 && v.set.generation > GENERATION);
     }
     assert_true(changes > 30000);
@@ -298,10 +300,10 @@ static void whatever_servers_say(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
-        cmocka_unit_test(a_new_copy_settles_who_is_listed), cmocka_unit_test(a_copy_without_a_source_settles_nothing),
-        cmocka_unit_test(whatever_servers_say)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
+                                       cmocka_unit_test(a_new_replica_settles_who_is_listed),
+                                       cmocka_unit_test(a_replica_without_a_source_settles_nothing),
+                                       cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }

@@ -1,4 +1,4 @@
-/* Any name of a file becomes one text that every protocol can carry, and is found by it. */
+/* Any collection name in a file name maps to one string that every protocol can carry, and is found by that string. */
 #include "needle/collection.h"
 
 #include <setjmp.h>
@@ -24,12 +24,12 @@ static void names_as_text(void **state)
         {"\xd1\x84\xd0\xbe", "\xd1\x84\xd0\xbe"},
         {"\xf0\x9f\x98\x80", "\xf0\x9f\x98\x80"},
         {"a\nb\x7f", "a%0Ab%7F"},
-        {"caf\xe9", "caf%E9"},                 /* ISO 8859-1 */
-        {"\xc0\xaf", "%C0%AF"},                /* longer than need be */
-        {"\xed\xa0\x80", "%ED%A0%80"},         /* half of a pair */
-        {"\xf4\x90\x80\x80", "%F4%90%80%80"},  /* past the last one */
-        {"\xc2\x85", "%C2%85"},                /* a control character */
-        {"\xe2\x82", "%E2%82"},                /* cut */
+        {"caf\xe9", "caf%E9"},                /* ISO 8859-1 */
+        {"\xc0\xaf", "%C0%AF"},               /* longer than need be */
+        {"\xed\xa0\x80", "%ED%A0%80"},        /* half of a pair */
+        {"\xf4\x90\x80\x80", "%F4%90%80%80"}, /* past the last one */
+        {"\xc2\x85", "%C2%85"},               /* a control character */
+        {"\xe2\x82", "%E2%82"},               /* truncated */
     };
     char text[COLLECTION_NAME_MAX + 1], again[COLLECTION_NAME_MAX + 1];
 

@@ -1,5 +1,5 @@
-/* A server that gives its answers one by one, whatever is asked, each on a connection of its own: a master, a volume server, or
- * both, so that a test reads as one conversation. */
+/* A server that sends scripted responses in order, whatever the request, each on its own connection. It plays a master, a volume
+ * server or both, so that a test reads as one conversation. */
 #ifndef DFS_TESTS_UNIT_NET_CANNED_SERVER_H
 #define DFS_TESTS_UNIT_NET_CANNED_SERVER_H
 
@@ -12,10 +12,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define CANNED_ANSWERS_MAX 16u
+#define CANNED_RESPONSES_MAX 16u
 
-struct canned_answer {
-    int status;                 /* 0: the connection is closed without an answer; -1: none comes, until the client has had enough */
+struct canned_response {
+    int status;                 /* 0: the connection is closed without a response; -1: it stays silent until the client gives up */
     const char *headers, *body; /* '@' in the body: the server's port */
 };
 
@@ -23,11 +23,11 @@ struct canned_server {
     int fd;
     uint16_t port;
     pthread_t thread;
-    struct canned_answer answers[CANNED_ANSWERS_MAX];
+    struct canned_response responses[CANNED_RESPONSES_MAX];
     uint32_t count;
     uint32_t asked_count;
     uint32_t received_count; /* atomic */
-    char asked[CANNED_ANSWERS_MAX][2048]; /* whole requests */
+    char asked[CANNED_RESPONSES_MAX][2048]; /* whole requests */
 };
 
 /* Up to the end of the body; false when the client is gone before. */
@@ -46,7 +46,7 @@ static bool canned_receive(int fd, char in[2048])
     return true;
 }
 
-static void canned_reply(const struct canned_server *s, int fd, const struct canned_answer *a)
+static void canned_reply(const struct canned_server *s, int fd, const struct canned_response *a)
 {
     char body[4096], out[8192], length[64] = "";
     size_t n = 0;
@@ -74,20 +74,20 @@ static void *canned_main(void *arg)
         bool is_whole = canned_receive(fd, s->asked[s->asked_count]);
         __atomic_add_fetch(&s->received_count, 1, __ATOMIC_RELEASE);
         if (is_whole)
-            canned_reply(s, fd, &s->answers[s->asked_count]);
+            canned_reply(s, fd, &s->responses[s->asked_count]);
         close(fd);
     }
     return NULL;
 }
 
 /* On a free port of loopback. */
-static void canned_start(struct canned_server *s, const struct canned_answer *answers, uint32_t count)
+static void canned_start(struct canned_server *s, const struct canned_response *responses, uint32_t count)
 {
     struct sockaddr_in sa = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof sa;
     memset(s, 0, sizeof *s);
     if (count > 0)
-        memcpy(s->answers, answers, count * sizeof *answers);
+        memcpy(s->responses, responses, count * sizeof *responses);
     s->count = count;
     s->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(bind(s->fd, (struct sockaddr *)&sa, sizeof sa), 0);
@@ -104,7 +104,7 @@ static void canned_abandon(struct canned_server *s)
     close(s->fd);
 }
 
-/* Once the client is done: every answer must have been asked for. */
+/* Once the client is done: every response must have been asked for. */
 static void canned_stop(struct canned_server *s)
 {
     canned_abandon(s);

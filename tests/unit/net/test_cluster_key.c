@@ -1,4 +1,4 @@
-/* Who has the key comes in, and nobody without one. */
+/* A caller with the cluster key is admitted, and a caller without it is rejected. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The list of findings: its order, its bound, its times and its words. */
+/* Tests the list of findings: its order, size limit, timestamps and text. */
 #include "tests/unit/net/unit.h"
 
 #include "net/health/findings.h"

@@ -66,7 +66,7 @@ static int all_leave(void **state)
     return 0;
 }
 
-static void test_a_crowd_leaves_room(void **state)
+static void test_a_client_over_its_limit_leaves_room(void **state)
 {
     (void)state;
     struct client *last = come("192.0.2.1", HANDSHAKE_SLOTS_OVER_QUOTA);
@@ -112,7 +112,7 @@ static void test_many_addresses_and_no_threads(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_crowd_leaves_room, start, all_leave),
+        cmocka_unit_test_setup_teardown(test_a_client_over_its_limit_leaves_room, start, all_leave),
         cmocka_unit_test_setup_teardown(test_who_is_next, start, all_leave),
         cmocka_unit_test_setup_teardown(test_many_addresses_and_no_threads, start, all_leave),
     };

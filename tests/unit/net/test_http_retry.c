@@ -1,4 +1,4 @@
-/* What answers say of trying again. */
+/* Tests what HTTP responses say about retrying. */
 #include <stdlib.h>
 #include "tests/unit/net/unit.h"
 

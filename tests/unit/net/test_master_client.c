@@ -92,7 +92,7 @@ static void test_assign(void **state)
 {
     (void)state;
     struct canned_server m;
-    canned_start(&m, (struct canned_answer[]){{200, "", GOOD}}, 1);
+    canned_start(&m, (struct canned_response[]){{200, "", GOOD}}, 1);
     client_start(master_text(m.port, 0), false);
     assert_int_equal(ask_assign(), 0);
     canned_stop(&m);
@@ -107,7 +107,7 @@ static void test_public_url(void **state)
 {
     (void)state;
     struct canned_server m;
-    canned_start(&m, (struct canned_answer[]){{200, "", GOOD}}, 1);
+    canned_start(&m, (struct canned_response[]){{200, "", GOOD}}, 1);
     client_start(master_text(m.port, 0), true);
     assert_int_equal(ask_assign(), 0);
     canned_stop(&m);
@@ -120,7 +120,7 @@ static void test_waits_for_growth(void **state)
     (void)state;
     struct canned_server m;
     canned_start(&m,
-                 (struct canned_answer[]){{503, "Retry-After: 1\r\n", "{\"error\":\"volume growth in progress\"}"},
+                 (struct canned_response[]){{503, "Retry-After: 1\r\n", "{\"error\":\"volume growth in progress\"}"},
                                    {503, "", "{\"error\":\"warming up\"}"},
                                    {200, "", GOOD}},
                  3);
@@ -136,7 +136,7 @@ static void test_waits_no_longer_than_its_time(void **state)
 {
     (void)state;
     struct canned_server m;
-    canned_start(&m, (struct canned_answer[]){{503, "Retry-After: 3600\r\n", "{\"error\":\"in an hour\"}"}}, 1);
+    canned_start(&m, (struct canned_response[]){{503, "Retry-After: 3600\r\n", "{\"error\":\"in an hour\"}"}}, 1);
     client_start(master_text(m.port, 0), false);
     assert_int_equal(ask_assign(), DFS_ENOSPC);
     assert_string_equal(assign.reply.error, "in an hour");
@@ -150,7 +150,7 @@ static void test_next_master(void **state)
     (void)state;
     struct canned_server m;
     uint16_t dead = dead_port();
-    canned_start(&m, (struct canned_answer[]){{200, "", GOOD}, {200, "", GOOD}}, 2);
+    canned_start(&m, (struct canned_response[]){{200, "", GOOD}, {200, "", GOOD}}, 2);
     client_start(master_text(dead, m.port), false);
     assert_int_equal(ask_assign(), 0);
     /* The dead one is not asked first again. */
@@ -174,7 +174,7 @@ static void test_refusal(void **state)
     (void)state;
     struct canned_server m;
     canned_start(&m,
-                 (struct canned_answer[]){{406, "", "{\"error\":\"No free volumes left!\"}"},
+                 (struct canned_response[]){{406, "", "{\"error\":\"No free volumes left!\"}"},
                                    {200, "", "{\"error\":\"said so with 200\"}"},
                                    {500, "", "oops"},
                                    {200, "", "{\"fid\":\"5,011ab639e2\",\"url\":\"no port\"}"}},
@@ -198,7 +198,7 @@ static void test_answer_without_end(void **state)
     static char body[MASTER_ANSWER_MAX + 2];
     struct canned_server m;
     memset(body, ' ', sizeof body - 1);
-    canned_start(&m, (struct canned_answer[]){{200, "", body}}, 1);
+    canned_start(&m, (struct canned_response[]){{200, "", body}}, 1);
     client_start(master_text(m.port, 0), false);
     assert_int_equal(ask_assign(), DFS_ETOOBIG);
     canned_stop(&m);
@@ -211,7 +211,7 @@ static void test_lookup(void **state)
     struct canned_server m;
     struct master_lookup l[3];
     const struct addr *places[MASTER_PLACES_MAX];
-    canned_start(&m, (struct canned_answer[]){{200, "", PLACES}, {404, "", "{\"error\":\"volume id 9 not found\"}"}}, 2);
+    canned_start(&m, (struct canned_response[]){{200, "", PLACES}, {404, "", "{\"error\":\"volume id 9 not found\"}"}}, 2);
     client_start(master_text(m.port, 0), false);
     assert_int_equal(master_client_places(client, 7, places), 0);
     /* Three ask at once, the master is asked once. */

@@ -32,12 +32,12 @@ static int take_says;
 static bool has_group; /* for the next start(): the server is two masters */
 static const struct fid fid = {5, 0x1ab639e2, 1};
 
-static void start(const struct canned_answer *answers, uint32_t count, uint32_t retries, uint32_t timeout_ms)
+static void start(const struct canned_response *responses, uint32_t count, uint32_t retries, uint32_t timeout_ms)
 {
     static char masters[64];
     char error[OBJECT_ERROR_MAX];
 
-    canned_start(&server, answers, count);
+    canned_start(&server, responses, count);
     snprintf(masters, sizeof masters, "127.0.0.1:%u", server.port);
     if (has_group)
         snprintf(masters, sizeof masters, "127.0.0.1:%u,127.0.0.1:%u", server.port, server.port);
@@ -102,8 +102,8 @@ static int run_read(uint64_t offset, uint64_t length)
 #define PUT(volume) "PUT /" volume ",011ab639e2?ttl=3d HTTP/1.1"
 #define GET "GET /5,011ab639e2 HTTP/1.1"
 #define DELETE "DELETE /5,011ab639e2 HTTP/1.1"
-#define START(retries, timeout_ms, ...) \
-    start((struct canned_answer[]){__VA_ARGS__}, ARRAY_LEN(((struct canned_answer[]){__VA_ARGS__})), retries, timeout_ms)
+#define START(retries, timeout_ms, ...)                                                                                            \
+    start((struct canned_response[]){__VA_ARGS__}, ARRAY_LEN(((struct canned_response[]){__VA_ARGS__})), retries, timeout_ms)
 #define END(...) end((const char *const[]){__VA_ARGS__})
 
 /* ---- writes ---- */
@@ -123,10 +123,10 @@ static void test_write(void **state)
 /* Full, read-only, or gone with the request: another volume takes it. */
 static void test_write_goes_elsewhere(void **state)
 {
-    static const struct canned_answer refusals[] = {{507, "", "full"}, {500, "", "read only"}, {429, "", ""}, {0, "", ""}};
+    static const struct canned_response rejections[] = {{507, "", "full"}, {500, "", "read only"}, {429, "", ""}, {0, "", ""}};
     (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(refusals); i++) {
-        START(1, 5000, {200, "", ID("5")}, refusals[i], {200, "", ID("6")}, {201, "", "{}"});
+    for (size_t i = 0; i < ARRAY_LEN(rejections); i++) {
+        START(1, 5000, {200, "", ID("5")}, rejections[i], {200, "", ID("6")}, {201, "", "{}"});
         assert_int_equal(run_write(), 0);
         assert_int_equal(op.fid.volume_id, 6);
         END(ASSIGN, PUT("5"), ASSIGN, PUT("6"));
@@ -141,7 +141,7 @@ static void test_write_comes_again_when_told(void **state)
     assert_int_equal(run_write(), 0);
     assert_true(clock_mono_ns() - begun >= 990000000u);
     END(ASSIGN, PUT("5"), ASSIGN, PUT("6"));
-    /* But waits no longer than for an answer. */
+    /* But waits no longer than for a response. */
     START(1, 5000, {200, "", ID("5")}, {503, "Retry-After: 3600\r\n", "in an hour"});
     assert_int_equal(run_write(), DFS_EPROTO);
     assert_int_equal(op.elsewhere_ms, 3600000);
@@ -161,17 +161,17 @@ static void test_write_ends(void **state)
 
 static void test_write_that_is_wrong_is_final(void **state)
 {
-    static const struct canned_answer refusals[] = {{400, "", "no"}, {401, "", ""}, {500, "", "Content-MD5 did not match md5"}};
+    static const struct canned_response rejections[] = {{400, "", "no"}, {401, "", ""}, {500, "", "Content-MD5 did not match md5"}};
     (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(refusals); i++) {
-        START(3, 5000, {200, "", ID("5")}, refusals[i]);
+    for (size_t i = 0; i < ARRAY_LEN(rejections); i++) {
+        START(3, 5000, {200, "", ID("5")}, rejections[i]);
         assert_int_equal(run_write(), DFS_EPROTO);
         assert_int_equal(op.elsewhere_ms, 0);
         END(ASSIGN, PUT("5"));
     }
 }
 
-static void test_assign_refused(void **state)
+static void test_assign_rejected(void **state)
 {
     (void)state;
     START(1, 5000, {406, "", "{\"error\":\"no room\"}"}, {200, "", ID("5")}, {201, "", "{}"});
@@ -255,9 +255,9 @@ static void test_read(void **state)
 /* Whatever is wrong with the first place, the second one is asked, and what the first one sent is void. */
 static void test_read_goes_elsewhere(void **state)
 {
-    static const struct canned_answer wrong[] = {
-        {0, "", ""},                              /* gone */
-        {200, OTHER_CRC, "hello"},        /* another checksum */
+    static const struct canned_response wrong[] = {
+        {0, "", ""},                                        /* gone */
+        {200, OTHER_CRC, "hello"},                          /* another checksum */
         {200, CRC_OF_HELLO "Content-Length: 5\r\n", "hel"}, /* cut short */
         {500, "", "corrupt: checksum"},
         {503, "Retry-After: 3600\r\n", "loading"},
@@ -278,9 +278,13 @@ static void test_read_goes_elsewhere(void **state)
 
 static void test_range_that_was_not_asked_for(void **state)
 {
-    static const struct canned_answer wrong[] = {
-        {200, "", "hello"}, {206, "", "ell"}, {206, "Content-Range: bytes 0-2/5\r\n", "hel"}, {206, "Content-Range: bytes 1-33/50\r\n", "ell"},
-        {206, "Content-Range: bytes 1-3/5\r\n", "el"}, {206, "Content-Range: bytes 1-3/5\r\n", "ello"},
+    static const struct canned_response wrong[] = {
+        {200, "", "hello"},
+        {206, "", "ell"},
+        {206, "Content-Range: bytes 0-2/5\r\n", "hel"},
+        {206, "Content-Range: bytes 1-33/50\r\n", "ell"},
+        {206, "Content-Range: bytes 1-3/5\r\n", "el"},
+        {206, "Content-Range: bytes 1-3/5\r\n", "ello"},
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
@@ -326,7 +330,7 @@ static void test_volume_comes_back(void **state)
     END(LOOKUP, LOOKUP, DELETE);
 }
 
-/* Two rounds of two places that never answer: four times the time of a request, and the end. */
+/* Two rounds of two servers that never respond: four times the time of a request, and the end. */
 static void test_time_is_bounded(void **state)
 {
     (void)state;
@@ -380,7 +384,7 @@ static void test_outage_is_waited_out(void **state)
     END(LOOKUP, DELETE, DELETE);
 }
 
-/* A measurement must not hide a copy that lacks the object, nor wait again and again for a server that stays away. */
+/* A measurement must not hide a replica that lacks the object, nor wait again and again for a server that stays away. */
 static void test_what_is_no_outage(void **state)
 {
     (void)state;
@@ -431,7 +435,7 @@ static void test_head(void **state)
 /* Nothing makes it send a second request: not retries, a second replica, several masters, or Retry-After. */
 static void test_write_once(void **state)
 {
-    static const struct canned_answer failures[] = {{0, "", ""}, {500, "", ""}, {503, "Retry-After: 1\r\n", ""}};
+    static const struct canned_response failures[] = {{0, "", ""}, {500, "", ""}, {503, "Retry-After: 1\r\n", ""}};
     struct bytes body = BYTES_LIT("hello");
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(failures); i++) {
@@ -564,7 +568,7 @@ static void test_read_resumes(void **state)
 
 static void test_resume_never_splices(void **state)
 {
-    static const struct canned_answer others[] = {
+    static const struct canned_response others[] = {
         {206, OTHER_CRC REST, "LLO"},
         {206, REST, "LLO"},
         {206, CRC_OF_HELLO "Content-Range: bytes 2-5/6\r\n", "LLO!"},
@@ -1054,7 +1058,7 @@ int main(void)
         cmocka_unit_test(test_write_comes_again_when_told),
         cmocka_unit_test(test_write_ends),
         cmocka_unit_test(test_write_that_is_wrong_is_final),
-        cmocka_unit_test(test_assign_refused),
+        cmocka_unit_test(test_assign_rejected),
         cmocka_unit_test(test_content_by_id),
         cmocka_unit_test(test_spare_id),
         cmocka_unit_test(test_query_too_long),

@@ -1,4 +1,5 @@
-/* A proof is good for its own request, for a while, between two who share a key; the legacy form while it is needed. */
+/* A proof is valid only for its own request, for a limited time, between servers that share a key. The legacy form is accepted
+ * while it is needed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -74,7 +75,7 @@ static void test_other_request(void **state)
     assert_int_equal(proof_check((struct proof_headers){.current = bytes_str(proof)}, &longer, &named), PROOF_WRONG);
 }
 
-static void test_changed_or_cut(void **state)
+static void test_changed_or_truncated(void **state)
 {
     (void)state;
     for (size_t i = 0; i < make("a"); i++) {
@@ -132,13 +133,13 @@ static void test_legacy_form(void **state)
 
     proof_legacy_needed(5000);
     proof_legacy_needed(1000);
-    struct proof_headers beat = {.legacy = bytes_of(of_heartbeat, proof_make_legacy(&heartbeat, of_heartbeat))};
+    struct proof_headers heartbeat_proof = {.legacy = bytes_of(of_heartbeat, proof_make_legacy(&heartbeat, of_heartbeat))};
     now_s += 4;
     assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
     assert_int_equal(proof_check((struct proof_headers){BYTES_LIT("0"), shown.legacy}, &request, &named), PROOF_WRONG);
     now_s++;
     assert_int_equal(proof_check(shown, &request, &named), PROOF_OBSOLETE);
-    assert_int_equal(proof_check(beat, &heartbeat, &named), PROOF_GOOD_LEGACY);
+    assert_int_equal(proof_check(heartbeat_proof, &heartbeat, &named), PROOF_GOOD_LEGACY);
     proof_legacy_force(true);
     assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
 }
@@ -167,10 +168,10 @@ static void test_node_ids(void **state)
 int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = wall_ns, .mono_ns = wall_ns};
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_shared_key), cmocka_unit_test(test_other_request),
-                                       cmocka_unit_test(test_changed_or_cut), cmocka_unit_test(test_age),
-                                       cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_legacy_form),
-                                       cmocka_unit_test(test_node_ids)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_shared_key), cmocka_unit_test(test_other_request),        cmocka_unit_test(test_changed_or_truncated),
+        cmocka_unit_test(test_age),        cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_legacy_form),
+        cmocka_unit_test(test_node_ids)};
 
     clock_set_ops(&ops);
     return cmocka_run_group_tests(tests, NULL, NULL);

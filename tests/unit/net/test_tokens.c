@@ -1,4 +1,4 @@
-/* Tokens: their bytes, their time, and the files that they are good for. */
+/* Tests tokens: their encoding, their lifetime, and the files for which they are valid. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The door for socket calls: a pair of connected sockets, one of each kind that a program has. */
+/* Tests the socket abstraction layer on a connected pair of each kind of socket that the program uses. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <poll.h>

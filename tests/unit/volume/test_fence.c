@@ -1,4 +1,4 @@
-/* Whose calls a volume server carries out, and what it remembers of that after a restart. */
+/* Tests fencing: whose calls a volume server executes, and what it remembers of that after a restart. */
 #include "volume/base/fence.h"
 
 #include <setjmp.h>
@@ -35,7 +35,7 @@ static void close_fence(void)
     vrig_close(store);
 }
 
-/* mark: what the folder is to say; NULL: what it does. */
+/* mark: what the directory is to say; NULL: what it does. */
 static void restart(const char *mark)
 {
     close_fence();
@@ -119,7 +119,7 @@ static void test_changes_over_and_never_back(void **state)
     assert_false(admits(RECOVERED " 1"));
 }
 
-static void test_texts_of_mandates(void **state)
+static void test_texts_of_fencing_tokens(void **state)
 {
     static const char *const bad[] = {"", OURS, OURS " ", OURS "  1", OURS " -1", OURS " 1x", OURS "11", "x" OURS " 1",
                                       OURS " 1152921504606846977", OURS " 18446744073709551617"};
@@ -141,7 +141,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_call_binds_no_stranger, setup, teardown),
         cmocka_unit_test_setup_teardown(test_marks_without_a_term, setup, teardown),
         cmocka_unit_test_setup_teardown(test_changes_over_and_never_back, setup, teardown),
-        cmocka_unit_test(test_texts_of_mandates),
+        cmocka_unit_test(test_texts_of_fencing_tokens),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

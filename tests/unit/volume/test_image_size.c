@@ -1,4 +1,5 @@
-/* What a picture's first bytes say of its size, and what a wish makes of it.  The sizes are those that SeaweedFS 4.48 answers. */
+/* Tests the size that is read from an image's header, and the size after a requested transformation. The expected sizes are
+ * those that SeaweedFS 4.48 returns. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +12,7 @@
 #include "volume/read/image_size.h"
 
 static const struct {
-    uint32_t width, height;    /* of the picture */
+    uint32_t width, height; /* of the image */
     struct image_params wanted;
     uint32_t new_width, new_height; /* 0: it stays */
 } cases[] = {
@@ -48,7 +49,7 @@ static void test_sizes(void **state)
     }
 }
 
-/* Whatever is asked: something is left of the picture, and what is taken of it lies inside. */
+/* Whatever is asked: something is left of the image, and what is taken of it lies inside. */
 static void test_every_plan_is_inside(void **state)
 {
     static const uint32_t some[] = {0, 1, 2, 3, 99, 100, 65535, 2147483647};

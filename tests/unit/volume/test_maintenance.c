@@ -1,4 +1,4 @@
-/* The budget of a disk, on a clock that moves only by sleeping; the spread of scrubs, and the file that keeps it. */
+/* Tests a disk's I/O budget on a clock that advances only by sleeping, the scheduling of scrubs, and the scrub state file. */
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/base/budget.h"
@@ -21,7 +21,7 @@ static void move_clock(void *arg, uint64_t ms)
     now_ms += ms;
 }
 
-static int two_folders(void **state)
+static int two_dirs(void **state)
 {
     struct fixture *f = *state = fixture_new("budget", 0);
     char *second = tmpdir_path(f->dir, "second");
@@ -32,7 +32,7 @@ static int two_folders(void **state)
     return 0;
 }
 
-static void folders_of_one_disk_share_a_fixed_rate(void **state)
+static void dirs_of_one_disk_share_a_fixed_rate(void **state)
 {
     struct fixture *f = *state;
     uint64_t began_ms = now_ms;
@@ -101,7 +101,7 @@ static void passes_are_spread_and_none_is_late(void **state)
     free(l.entries);
 }
 
-static void a_damaged_ledger_counts_as_none(void **state)
+static void a_damaged_scrub_state_counts_as_none(void **state)
 {
     struct scrub_state l = {0};
     uint8_t *file;
@@ -129,10 +129,10 @@ int main(void)
 {
     static const struct clock_ops clock = {read_clock, read_clock, move_clock, NULL};
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(folders_of_one_disk_share_a_fixed_rate, two_folders, fixture_free),
-        cmocka_unit_test_setup_teardown(the_automatic_rate_gives_way_to_clients, two_folders, fixture_free),
+        cmocka_unit_test_setup_teardown(dirs_of_one_disk_share_a_fixed_rate, two_dirs, fixture_free),
+        cmocka_unit_test_setup_teardown(the_automatic_rate_gives_way_to_clients, two_dirs, fixture_free),
         cmocka_unit_test(passes_are_spread_and_none_is_late),
-        cmocka_unit_test(a_damaged_ledger_counts_as_none),
+        cmocka_unit_test(a_damaged_scrub_state_counts_as_none),
     };
 
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;

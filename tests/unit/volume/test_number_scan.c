@@ -1,4 +1,4 @@
-/* A number behind a key, wherever the text is cut. */
+/* The number after a key is found wherever the text is split. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* What is sent to a replica says all that the first server decided, and no content ends it early. */
+/* The body that is sent to a replica carries all that the primary decided, and no content can end it early. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

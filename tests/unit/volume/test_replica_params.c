@@ -1,4 +1,4 @@
-/* What a replica is asked for: the target says all that the first server decided. */
+/* The request target that is sent to a replica carries all that the primary decided. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -73,7 +73,7 @@ static void test_both_ends(void **state)
     assert_string_equal(strchr(again, '&'), "&ts_ns=0&fsync=true");
 }
 
-static void test_refusals(void **state)
+static void test_rejections(void **state)
 {
     static const char *const bad[] = {"undo_ns=1,2,3,4,5", "undo_ns=x", "undo_ns=1,,2", "undo_ns=1&before_ns=-1", "gen=4294967296",
                                       "gen=x", "to=x", "to=4294967296", "ts_ns=18446744073709551615"};
@@ -89,7 +89,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_target),
         cmocka_unit_test(test_both_ends),
-        cmocka_unit_test(test_refusals),
+        cmocka_unit_test(test_rejections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* From news to roles, reports and guards (copies.c, intake.c, chores.c), on a real store. */
+/* Tests how updates from the leader become roles, reports and guards in the replica table, on a real store. */
 #include "volume/sets/replica_table.h"
 
 #include <errno.h>
@@ -109,7 +109,7 @@ static struct local_replica *entry(void)
     return replica_table_find(&x.table, ID);
 }
 
-/* Members are letters; 'a' is this folder. */
+/* Members are letters; 'a' is this directory. */
 static void send_set(uint32_t generation, const char *full, const char *backfilling)
 {
     char names[3][2] = {"a", "b", "c"};
@@ -238,7 +238,7 @@ static void test_the_set_of_a_backup_proves_nothing(void **state)
     assert_true(view().checked);
 }
 
-static void test_a_fill_overwrites_no_unmounted_copy(void **state)
+static void test_a_backfill_overwrites_no_unmounted_replica(void **state)
 {
     (void)state;
     assert_int_equal(store_unmount(x.engine.store, ID), 0);
@@ -248,7 +248,7 @@ static void test_a_fill_overwrites_no_unmounted_copy(void **state)
     assert_int_equal(engine_check(&x.engine, file, "data", 4), 0);
 }
 
-static void test_a_fill_replaces_a_broken_copy_and_stays_partial(void **state)
+static void test_a_backfill_replaces_a_broken_replica_and_stays_partial(void **state)
 {
     (void)state;
     stop();
@@ -314,8 +314,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_set_that_cannot_be_written_takes_no_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_lease_is_for_what_was_reported, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_set_of_a_backup_proves_nothing, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_fill_overwrites_no_unmounted_copy, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_fill_replaces_a_broken_copy_and_stays_partial, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_backfill_overwrites_no_unmounted_replica, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_backfill_replaces_a_broken_replica_and_stays_partial, setup, teardown),
         cmocka_unit_test_setup_teardown(test_files_of_no_use_leave_doubt, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_view_is_of_one_generation, setup, teardown),
     };

@@ -1,4 +1,4 @@
-/* What power cuts, failing calls and damage leave of dfs.sets, and of a copy that is being set aside. */
+/* Tests what power cuts, failing calls and corruption leave of dfs.sets, and of a replica that is being quarantined. */
 #include "volume/sets/set_file.h"
 
 #include <errno.h>
@@ -31,7 +31,7 @@ static const char *new_path(char out[PATH_MAX])
     return out;
 }
 
-static const char *new_folder(char out[PATH_MAX])
+static const char *new_dir(char out[PATH_MAX])
 {
     assert_int_equal(disk_mkdir(new_path(out)), 0);
     return out;
@@ -83,18 +83,18 @@ static void test_two_power_cuts_in_a_row(void **state)
     char dir[PATH_MAX], once[PATH_MAX], twice[PATH_MAX];
     uint64_t step = 1;
     (void)state;
-    for (; cut_power(new_folder(dir), step, once); step++)
+    for (; cut_power(new_dir(dir), step, once); step++)
         (void)cut_power(once, 1 + step % 3, twice);
     assert_true(step > 10);
 }
 
-static void test_failing_writes_spare_the_sound_file(void **state)
+static void test_failing_writes_spare_the_intact_file(void **state)
 {
     char dir[PATH_MAX];
     struct set_file f;
     (void)state;
     for (uint64_t n = 1; n <= 4; n++) {
-        assert_int_equal(read_version(&f, new_folder(dir)), 0);
+        assert_int_equal(read_version(&f, new_dir(dir)), 0);
         assert_int_equal(write_version(&f, 1), 0);
         fault_install(NULL);
         fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .first = n, .every = 1, .err = EIO, .tear = true, .tear_bytes = 9});
@@ -108,7 +108,7 @@ static void test_failing_writes_spare_the_sound_file(void **state)
 static void test_damage_to_one_file_loses_nothing(void **state)
 {
     char dir[PATH_MAX], path[2 * PATH_MAX];
-    struct set_file f = {.dir = new_folder(dir)};
+    struct set_file f = {.dir = new_dir(dir)};
     int fd;
     (void)state;
     for (uint64_t i = 0; i < 2 * (SET_FILE_HEAD_BYTES + 2); i++) {
@@ -134,7 +134,7 @@ static void open_engine(struct engine *e, const char *dir)
     engine_open(e, &o, 1);
 }
 
-static void expect_whole_or_aside(const char *dir, bool must_be_aside)
+static void expect_whole_or_quarantined(const char *dir, bool must_be_quarantined)
 {
     struct engine e;
     struct quarantined *v;
@@ -142,19 +142,19 @@ static void expect_whole_or_aside(const char *dir, bool must_be_aside)
     open_engine(&e, dir);
     assert_int_equal(store_quarantine_leftovers(e.store, 7), 0);
     assert_int_equal(store_list_quarantined(e.store, &v, &count), 0);
-    assert_true(count > 0 || !must_be_aside);
+    assert_true(count > 0 || !must_be_quarantined);
     assert_int_equal(engine_check(&e, kept, "data", 4), count > 0 ? DFS_ENOVOLUME : 0);
     assert_int_equal(engine_allocate(&e, 7), count > 0 ? 0 : DFS_EEXIST);
     free(v);
     engine_close(&e);
 }
 
-static void test_power_cuts_while_a_copy_is_set_aside(void **state)
+static void test_power_cuts_while_a_replica_is_quarantined(void **state)
 {
     char dir[PATH_MAX], into[PATH_MAX];
     (void)state;
     for (uint64_t step = 1, cut = 1; cut != 0; step++) {
-        struct simdisk *sim = simdisk_new(new_folder(dir));
+        struct simdisk *sim = simdisk_new(new_dir(dir));
         struct engine e;
         simdisk_activate(sim);
         open_engine(&e, dir);
@@ -167,7 +167,7 @@ static void test_power_cuts_while_a_copy_is_set_aside(void **state)
         engine_close(&e);
         simdisk_free(sim);
         assert_true(cut != 0 || rc == 0);
-        expect_whole_or_aside(into, rc == 0);
+        expect_whole_or_quarantined(into, rc == 0);
     }
 }
 
@@ -175,9 +175,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_two_power_cuts_in_a_row),
-        cmocka_unit_test(test_failing_writes_spare_the_sound_file),
+        cmocka_unit_test(test_failing_writes_spare_the_intact_file),
         cmocka_unit_test(test_damage_to_one_file_loses_nothing),
-        cmocka_unit_test(test_power_cuts_while_a_copy_is_set_aside),
+        cmocka_unit_test(test_power_cuts_while_a_replica_is_quarantined),
     };
 
     root = tmpdir_new("set_file");

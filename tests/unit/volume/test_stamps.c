@@ -1,4 +1,4 @@
-/* The clock of versions beside a wall clock that is wrong, and the writes that hold a cut back. */
+/* Tests the clock that stamps versions when the wall clock is wrong, and the writes that hold a watermark back. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

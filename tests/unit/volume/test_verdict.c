@@ -1,4 +1,4 @@
-/* Which version counts, for every pair out of a few. */
+/* Tests which version wins, for every pair from a small set. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,7 +34,7 @@ static void test_full_members_judge_alike(void **state)
         }
 }
 
-static void test_a_filling_copy_yields_all_but_what_was_lost(void **state)
+static void test_a_backfilling_replica_yields_all_but_what_was_lost(void **state)
 {
     struct verdict_rules rules = {.watermark_ns = 30, .backfilling = true};
 
@@ -102,7 +102,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_full_members_judge_alike),
-        cmocka_unit_test(test_a_filling_copy_yields_all_but_what_was_lost),
+        cmocka_unit_test(test_a_backfilling_replica_yields_all_but_what_was_lost),
         cmocka_unit_test(test_a_source_vouches_only_for_the_time_since_its_opening),
         cmocka_unit_test(test_of_two_cookies_at_most_one_gives_way),
         cmocka_unit_test(test_without_times_the_first_member_wins),

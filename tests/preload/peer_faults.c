@@ -1,6 +1,6 @@
-/* Preloaded into a volume server.  Its steps are the sends of its gRPC server and caller, and the flushes of a .dat.  Once the file
- * SISTER_FAULT says "k N", it is killed at the Nth step from then on; "s N" stops it there; "g N" flips a bit in each of the next N
- * long sends.  The file is removed when that has happened. */
+/* Preloaded into a volume server. It counts as steps the sends of the gRPC server and client, and the flushes of a .dat. Once
+ * the file PEER_FAULT contains "k N", the server is killed at the Nth step from then on; "s N" stops it there; "g N" flips a bit
+ * in each of the next N long sends. The file is removed when the fault has happened. */
 #include <dlfcn.h>
 #include <limits.h>
 #include <signal.h>
@@ -20,7 +20,7 @@
 static bool step(size_t bytes)
 {
     static atomic_long steps;
-    const char *path = getenv("SISTER_FAULT");
+    const char *path = getenv("PEER_FAULT");
     FILE *f = path != NULL ? fopen(path, "re") : NULL;
     char order[16];
 
