@@ -143,7 +143,7 @@ def who_joins_on_purpose_brings_what_has_a_free_number(a, b, v):
     clash = sorted({int(f.split(',')[0]) for f in b.files} & ours)
     wait_for('its volumes to be judged', lambda: sorted(r['Id'] for r in refused(a.m)) == clash)
     c.ok('some numbers are taken', clash)
-    c.ok('which is on the page for people', b', and %d refused, ' % len(clash) in ask(a.m.master, '/')[2])
+    c.ok('which is on the page for people', b' accepted and %d rejected; ' % len(clash) in ask(a.m.master, '/')[2])
     c.equal('our files are read from us', a.lost(), [])
     c.equal('the log names each once', [a.m.log_text().count(f'its volume {i} ') for i in clash], [1] * len(clash))
     a.v[0].end()  # what it has is not to be had from the stranger
