@@ -100,6 +100,8 @@ static void on_hang_up(struct daemon *d)
     if (log_access_open(access_log) != 0)
         log_warning("cannot reopen -accessLog '%s': still writing to the previous file", access_log);
     security_reload(d->config);
+    if (!d->stopping)
+        notify("STATUS=%s", d->reload.status);
 }
 
 /* A stop joins threads, and one that waits for a disk that hangs would never end.  What was acknowledged is as safe as after a

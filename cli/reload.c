@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/notify.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "net/sys/log.h"
@@ -45,13 +44,15 @@ const struct config *reload_current(const struct reload *r)
     return r->latest.given != NULL ? &r->latest : r->started;
 }
 
-static void log_changes(const struct reload *r, const struct config *c)
+static void log_changes(struct reload *r, const struct config *c)
 {
-    char name[OPTION_NAME_MAX + 1], waiting[512] = "";
+    char name[OPTION_NAME_MAX + 1];
+    const char *separator = "; a restart is needed for ";
 
+    snprintf(r->status, sizeof r->status, "options reloaded");
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
         bool live = (o->scope & LIVE) != 0;
-        size_t n = strlen(waiting);
+        size_t n = strlen(r->status);
 
         if (!differs(live ? reload_current(r) : r->started, c, o))
             continue;
@@ -60,11 +61,11 @@ static void log_changes(const struct reload *r, const struct config *c)
             log_info("%s is now '%s'", name, option_value(c, o));
         } else {
             log_warning("%s has changed, which requires a restart", name);
-            snprintf(waiting + n, sizeof waiting - n, "%s%s", n == 0 ? "; a restart is needed for " : ", ", name);
+            snprintf(r->status + n, sizeof r->status - n, "%s%s", separator, name);
+            separator = ", ";
         }
     }
     log_info("options reloaded");
-    notify("STATUS=options reloaded%s", waiting);
 }
 
 void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg)
@@ -75,7 +76,7 @@ void reload_options(struct reload *r, void (*tune)(const struct config *c, void 
     sodium_stackzero(SETTINGS_STACK_BYTES);
     if (rc != 0) {
         log_error("options not reloaded: the previous values stay in effect");
-        notify("STATUS=options not reloaded: see the log for the reason");
+        snprintf(r->status, sizeof r->status, "options not reloaded: see the log for the reason");
         config_release(&c);
         return;
     }

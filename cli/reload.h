@@ -8,6 +8,7 @@
 struct reload {
     const struct config *started;
     struct config latest; /* zeroed until a reload succeeds; config_release() it at exit */
+    char status[512];     /* the outcome of the last reload, for `systemctl status` */
 };
 
 /* The options whose LIVE values are in effect; valid until the next reload. */

@@ -111,7 +111,9 @@ class Service(Server):
     def reload(self, text):
         ini.unlink() if text is None else ini.write_text(text)
         self.p.send_signal(signal.SIGHUP)
-        return self.hear()
+        status = self.hear()
+        self.log_at_status = self.log_text()
+        return status
 
     def scrub_days(self):
         return get_json(f'http://{self.volume}/status')['Scrub']['Days']
@@ -123,6 +125,7 @@ def reloading(c):
     changed = 'scrubDays = 2\nbackgroundMBps = 3\ndefaultReplication = 002\nasideHours = 2\ndirtyMB = 8\nrack = r9\n'
     for _ in range(2):
         c.equal('what waits is named', s.reload(changed), 'STATUS=options reloaded; a restart is needed for rack, volume.dirtyMB')
+    c.equal('the status is sent after the whole reload', s.log_at_status.count('security settings reloaded'), 2)
     c.equal('the rest is taken, once', (s.scrub_days(), s.log_text().count("scrubDays is now '2'")), (2, 1))
     wait_for('a master that wants three copies', lambda: 'fid' not in s.assign())
     for wrong in ('scrubDays = 5\nscrubDais = 1\n', None):
@@ -132,7 +135,6 @@ def reloading(c):
     c.ok('a slow request is logged', eventually(lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1]))
     wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(folder, 'access').read_text())
     c.equal('a line that is gone is the default again', (s.reload('logLevel = error'), s.scrub_days()), ('STATUS=options reloaded', 14))
-    s.reload('logLevel = error')  # the one before has ended
     logged = pathlib.Path(folder, 'access').stat().st_size
     s.assign()
     c.equal('a quiet end', (s.end(), s.hear(), 'stopped cleanly' in s.log_text()), (0, 'STOPPING=1', False))
