@@ -162,7 +162,9 @@ void repairer_metrics(const struct repairer *m, struct text_buffer *out)
                        metric_value(&m->sent_bytes));
     metric_put_counter(out, "dfs_volume_mend_received_bytes_total", "Bytes from peers to compare, repair and backfill replicas.",
                        metric_value(&m->received_bytes));
-    metric_put_counter(out, "dfs_volume_mend_versions_total", "Records and tombstones from peers.", metric_value(&m->versions));
+    metric_put_counter(out, "dfs_volume_mend_versions_total",
+                       "Records and tombstones taken from peers, except by a scrub or by a repair in a set with legacy replicas.",
+                       metric_value(&m->versions));
     metric_put_counter(out, "dfs_volume_mend_fills_total", "Replicas that were backfilled or caught up.",
                        metric_value(&m->backfills));
 }
