@@ -301,7 +301,7 @@ def a_server_that_cannot_make_volumes_costs_no_assign():
             os.mkdir(os.path.join(bad.data, f'c{i}_{vid}.dat'))
     answers = [m.assign(f'collection=c{i}') for i in range(12)]
     c.equal('all ids are for the other server', [a.get('url') for a in answers], [good.volume] * 12)
-    c.ok('the one that cannot is left alone for a while', m.log_text().count('cannot create volume') < 6)
+    c.ok('the one that cannot is left alone for a while', sum('cannot create volume' in x for x in m.log_text().splitlines()) < 6)
     for p in (bad, good, m):
         c.equal(f'{p.name} ends', p.end(), 0)
 

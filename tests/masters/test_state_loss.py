@@ -239,7 +239,7 @@ def the_recovered_one_is_lost_too(c):
         g[0].start('-recover')
         c.ok('the attempt is logged', g[0].says('recovered:'))
         g[1].start()
-        c.ok('nobody gives up a log for one that is on no disk', g.holds(lambda: 'aside' not in g[1].log_text(), 2))
+        c.ok('nobody gives up a log for one that is on no disk', g.holds(lambda: 'quarantine' not in g[1].log_text(), 2))
         g[1].kill()
         os.rmdir(obstacle)
         w.use()

@@ -2,7 +2,7 @@
 """A million objects of 1 KB written, read back at random, and after a restart read once more from first to last.
 
 Not part of the suite: `make soak`.  Prints what it took; fails only when an object is missing or wrong.
-usage: million.py --dfs PATH [N]
+usage: soak_million.py --dfs PATH [N]
 """
 import os
 import re
@@ -44,6 +44,7 @@ for title in ('after a clean stop', 'after kill -9'):
     show(f'{title}: the port answers after {time.monotonic() - began:.2f} s')
     s.wait_loaded(600)
     show(f'{title}: all volumes are served after {time.monotonic() - began:.2f} s')
+    assert s.says('index entries applied')
     show(re.search(r'data directory .* index entries applied', s.log_text()).group(0))
     s.wait_ready()
 
