@@ -223,7 +223,8 @@ def two_nodes_exchange_addresses(c, when):
         g.start()
         if when != 'early':
             g.wait('the mix-up', lambda: len(nodes_of(exchanged[a.host] + ':9333', '?local=true')) == 3)
-            c.ok('the mix-up is logged', eventually(lambda: 'by another name' in a.log_text()))
+            g.wait('its notice', lambda: b'by another name' in ask(exchanged[a.host] + ':9333', '/cluster/status')[2])
+            c.ok('the mix-up is logged', a.says('by another name'))
             dns(exchanged)
         g.settled()
         for n in g.nodes:

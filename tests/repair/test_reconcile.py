@@ -313,7 +313,7 @@ def what_a_vacuum_may_have_dropped(c):
         a, b = s.volume_nodes
         plant([a], 1, 10, 3)
         plant([b], 1, 9, 3, vacuums=1)
-        s.up()
+        s.up().wait('the comparison', lambda: s.copies().get('Differing') or s.sets().get(1, {}).get('Generation', 0) > 1)
         c.ok('the difference is logged, or a replica is replaced',
              eventually(lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1))
         c.ok('it is neither back nor dropped', (len(a.content(1)), len(b.content(1))) == (10, 9) or s.sets()[1]['Generation'] > 1)

@@ -458,6 +458,7 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
             delete(s, a, fid)
             s.wait('a vacuum', lambda: not (refusal(a, 'VacuumVolumeCompact', {1: 1}) or refusal(a, 'VacuumVolumeCommit', {1: 1})))
         fall_behind(s, b, change)
+        s.wait('the comparison', lambda: s.copies().get('Differing'))
         c.ok('the decision is logged', eventually(lambda: 'deleted before a vacuum' in a.log_text() + b.log_text()))
         c.equal('it stays deleted', a.read(fid), 404)
 
