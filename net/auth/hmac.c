@@ -3,7 +3,10 @@
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include "net/auth/hmac.h"
 
+#include <sodium.h>
 #include <string.h>
+
+#define HASH_STACK_BYTES 2048u /* more than SHA256_Update() uses */
 
 static void start_with_key(SHA256_CTX *hash, struct bytes key, uint8_t pad)
 {
@@ -36,6 +39,7 @@ void hmac_key_init(struct hmac_key *key, struct bytes secret)
     start_with_key(&key->inner, secret, 0x36);
     start_with_key(&key->outer, secret, 0x5c);
     explicit_bzero(digest, sizeof digest);
+    sodium_stackzero(HASH_STACK_BYTES); /* without the SHA extensions, libcrypto leaves the words of the last block there */
 }
 
 void hmac_of(const struct hmac_key *key, struct bytes text, uint8_t mac[HMAC_BYTES])

@@ -10,6 +10,7 @@ import os
 import pathlib
 import re
 import socket
+import struct
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -170,6 +171,20 @@ def leaks(c):
         c.equal('a core dump has the options, and no key', {x for part in dumped_memory(s.pid) for x in sought if x in part}, {sought[0]})
 
 
+def padded_keys_in_core_dumps(c):
+    """Without the SHA extensions, libcrypto puts the words of a block, plus SHA-256's round constants, on the stack."""
+    own = Keys(o.dfs)
+    with open(own.toml, 'a') as f:
+        f.write(f'other_key = "{os.urandom(32).hex()}"\n')  # the key that is hashed last
+    m = Master(o.dfs, options=[own.option], env={'OPENSSL_ia32cap': ':~0x20000000'})
+    m.hang_up()
+    c.ok('the keys are reloaded', m.says('security settings reloaded'))
+    constants = (0x428a2f98, 0x71374491, 0xb5c0fbcf, 0xe9b5dba5)
+    sought = [struct.pack('<4I', *(((word ^ pad) + n) % 2**32 for word, n in zip(struct.unpack('>4I', key.encode()[:16]), constants)))
+              for key in keys_in(own.toml) for pad in (0x36363636, 0x5c5c5c5c)]
+    c.equal('no word of a signing key', ([x for part in dumped_memory(m.pid) for x in sought if x in part], m.end()), ([], 0))
+
+
 def other_keys_in_core_dumps(c):
     """The ends of the keys are sought, because free() writes over the beginning."""
     def found(pid, sought):
@@ -263,6 +278,6 @@ fid = json.loads(assigned)['fid']
 c.equal('a listed client writes with its token', call(LISTED, s.volume, '/' + fid, 'PUT', b'kept', write)[0], 201)
 run_cases(c, [http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings, bad_input])
 if o.scale == 'full':
-    run_cases(c, [other_keys_in_core_dumps])
+    run_cases(c, [padded_keys_in_core_dumps, other_keys_in_core_dumps])
 c.equal('the server ends', s.end(), 0)
 c.done()
