@@ -122,7 +122,7 @@ class Observer:
         """What the volume servers have logged of the masters' calls, across their restarts."""
         for server in self.g.servers():
             known = {}
-            for term, cluster in re.findall(r'executing \w+ of term (\d+), cluster ([\w-]+)', server.log_text()):
+            for term, cluster in re.findall(r'(?:executing|carrying out) \w+ of term (\d+), cluster ([\w-]+)', server.log_text()):
                 known[cluster] = max(known.get(cluster, 0), int(term))
                 self.history.calls.append(Call(server.volume, int(term), known[cluster], True))
 
