@@ -23,8 +23,8 @@ and after each run it times the first touch of the next pages: they are new if t
 freed. A run is proven if all three probes agree with its name, and only proven runs count; a machine without such a host has no new pages.
 
 dfs, the baseline and direct fio without flushes write {large:,} MB a run, the others {large_short:,}. fio writes one preallocated file,
-by libaio at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but their speed
-depends on whether the buffers are in one piece: fio gets scattered pages of 4 KB, or asks for huge pages.'''
+by libaio at a depth of {clients}; without direct I/O the kernel takes those writes one by one. Direct writes fill no page cache, but
+their speed depends on whether the buffers are in one piece: fio gets scattered pages of 4 KB, or asks for huge pages.'''
 
 
 def counts(record):
