@@ -44,7 +44,7 @@
 #define SERVER_HEADER     "dfs Volume " DFS_VERSION
 #define WORK_THREADS_MIN 2u
 #define DELETE_READ_BYTES 4096u /* answers of a line */
-#define MAINTAIN_EVERY_MS 5000u
+#define MAINTAIN_EVERY_MS clock_interval_ms(5000u)
 #define DRAIN_POLL_MS 20u
 /* On a machine of so few cores its own clients need them too: they share a loop up to so many connections (volume/SPEED.md). */
 #define FEW_CORES 2

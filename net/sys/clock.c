@@ -2,7 +2,7 @@
 #include "net/sys/clock.h"
 
 #include <errno.h>
-#include <stddef.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "needle/check.h"
@@ -58,6 +58,22 @@ void clock_sleep_ms(uint64_t ms)
         ops.sleep_ms(ops.arg, ms);
     else
         real_sleep_ms(ms);
+}
+
+static uint64_t timer_factor = 1;
+
+__attribute__((constructor)) static void read_timer_factor(void)
+{
+    const char *text = getenv("DFS_TEST_TIMER_FACTOR");
+    unsigned long factor = text != NULL ? strtoul(text, NULL, 10) : 1;
+
+    if (factor >= 1 && factor <= 100)
+        timer_factor = factor;
+}
+
+uint64_t clock_interval_ms(uint64_t ms)
+{
+    return ms / timer_factor;
 }
 
 void clock_set_ops(const struct clock_ops *replacement)

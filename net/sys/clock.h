@@ -27,6 +27,10 @@ uint64_t clock_thread_cpu_ns(void);
 /* Blocks the calling thread.  Never on a loop thread. */
 void clock_sleep_ms(uint64_t ms);
 
+/* Returns the interval `ms` of some periodic background work.  Tests may set DFS_TEST_TIMER_FACTOR, from 1 to 100, to divide it.
+ * Never use it for a deadline or a lease: a shorter one would expire on a slow machine. */
+uint64_t clock_interval_ms(uint64_t ms);
+
 /* Replace the clock (tests only, before any thread starts); NULL puts the real one back. */
 void clock_set_ops(const struct clock_ops *ops);
 

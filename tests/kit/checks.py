@@ -102,6 +102,8 @@ def arguments(description):
     a.add_argument('--scale', default='full', choices=['full', 'asan', 'tsan'])
     o = a.parse_args()
     o.dfs = os.path.abspath(o.dfs)
+    if factor := re.search(r'^timers: (\d+)', description, re.M):
+        os.environ.setdefault('DFS_TEST_TIMER_FACTOR', factor[1])
     return o
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Scrub: damage of each kind is found and mended in its place, what no copy has sound is named and kept, and progress lasts.
 scale: every
+timers: 5
 it waits
 tier: quick"""
 import os

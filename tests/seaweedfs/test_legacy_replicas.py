@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Two copies that the real weed has written are taken over: they agree without being written again, and are mended and filled.
+timers: 5
 it waits"""
 import os
 import random

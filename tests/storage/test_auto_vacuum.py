@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Vacuum and ttl by each server itself, and vacuums that are asked for beside them.
 scale: every
+timers: 5
 it waits
 tier: quick"""
 import concurrent.futures

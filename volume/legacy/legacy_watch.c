@@ -12,7 +12,7 @@
 #include "volume/legacy/legacy_compare.h"
 
 #define TICK_MS 1000u
-#define ASK_EVERY_MS 10000u
+#define ASK_EVERY_MS clock_interval_ms(10000u)
 #define ASK_AGAIN_MS 2000u
 #define REST_MS_MAX 3600000u
 #define REST_ROWS_PER_MS 2u /* the average rate of index entries fetched for a volume that is being written */

@@ -113,7 +113,7 @@ static void *watcher_main(void *arg)
 
         s.rounds = s.now_ms >= round_ms;
         if (s.rounds)
-            round_ms = s.now_ms + ROUND_EVERY_MS;
+            round_ms = s.now_ms + clock_interval_ms(ROUND_EVERY_MS);
         s.again_ms = round_ms;
         survey_all(m, &s);
         await_news(m, s.again_ms);
