@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 
 #define LINE_MAX_BYTES 4096u
@@ -143,14 +144,8 @@ void list_release(struct list *l)
 
 int list_push(struct list *l, struct fid fid)
 {
-    if (l->count == l->cap) {
-        size_t cap = l->cap == 0 ? 1024 : l->cap * 2;
-        struct fid *p = realloc(l->fids, cap * sizeof *p);
-        if (p == NULL)
-            return DFS_ENOMEM;
-        l->fids = p;
-        l->cap = cap;
-    }
+    if (!ARRAY_RESERVE(l->fids, l->cap, l->count + 1))
+        return DFS_ENOMEM;
     l->fids[l->count++] = fid;
     return 0;
 }

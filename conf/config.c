@@ -15,6 +15,7 @@
 #include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "net/addr.h"
 #include "net/text/ascii.h"
@@ -23,15 +24,8 @@ const char *config_keep(struct config *c, const char *text, size_t n)
 {
     char *copy;
 
-    if (c->owned_count == c->owned_cap) {
-        uint32_t cap = c->owned_cap == 0 ? 64 : c->owned_cap * 2;
-        char **grown = realloc(c->owned, cap * sizeof *grown);
-
-        if (grown == NULL)
-            return NULL;
-        c->owned = grown;
-        c->owned_cap = cap;
-    }
+    if (!ARRAY_RESERVE(c->owned, c->owned_cap, c->owned_count + 1))
+        return NULL;
     copy = strndup(text, n);
     if (copy != NULL)
         c->owned[c->owned_count++] = copy;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 
 int latency_init(struct latency *l)
@@ -31,15 +32,7 @@ void latency_release(struct latency *l)
 
 static int longer_reserve(struct latency *l, size_t more)
 {
-    if (l->longer_cap - l->longer_n >= more)
-        return 0;
-    size_t cap = l->longer_cap * 2 > l->longer_n + more ? l->longer_cap * 2 : l->longer_n + more + 64;
-    uint32_t *p = realloc(l->longer, cap * sizeof *p);
-    if (p == NULL)
-        return DFS_ENOMEM;
-    l->longer = p;
-    l->longer_cap = cap;
-    return 0;
+    return ARRAY_RESERVE(l->longer, l->longer_cap, l->longer_n + more) ? 0 : DFS_ENOMEM;
 }
 
 /* Below 2^8 ns the bucket is the number itself.  Above, each power of two has a row of 2^8 buckets, and the eight bits after the

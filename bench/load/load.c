@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "bench/load/client_size.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -61,14 +62,8 @@ uint64_t load_result_failed(const struct load_result *r)
 /* When there is no memory for it, the second is missing in the reports. */
 static void series_add(struct load_result *r, const struct load_second *s)
 {
-    if (r->series_n == r->series_cap) {
-        size_t cap = r->series_cap == 0 ? 128 : r->series_cap * 2;
-        struct load_second *p = realloc(r->series, cap * sizeof *p);
-        if (p == NULL)
-            return;
-        r->series = p;
-        r->series_cap = cap;
-    }
+    if (!ARRAY_RESERVE(r->series, r->series_cap, r->series_n + 1))
+        return;
     r->series[r->series_n++] = *s;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "bench/records/record_outcome.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -68,15 +69,9 @@ static void on_second(void *arg, const struct load_second *second)
     struct agent_session *s = arg;
 
     lock(s);
-    if (s->seconds_n == s->seconds_cap) {
-        size_t cap = s->seconds_cap == 0 ? 64 : s->seconds_cap * 2;
-        void *p = realloc(s->seconds, cap * sizeof *s->seconds);
-        if (p == NULL) {
-            unlock(s); /* a second less to look at; the outcome has them too */
-            return;
-        }
-        s->seconds = p;
-        s->seconds_cap = cap;
+    if (!ARRAY_RESERVE(s->seconds, s->seconds_cap, s->seconds_n + 1)) {
+        unlock(s); /* a second less to look at; the outcome has them too */
+        return;
     }
     s->seconds[s->seconds_n][0] = second->finished - second->failed;
     s->seconds[s->seconds_n][1] = second->failed;

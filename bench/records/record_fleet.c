@@ -9,6 +9,7 @@
 
 #include "bench/load/interrupt.h"
 #include "bench/records/agent.h"
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/client/sync_client.h"
@@ -71,14 +72,8 @@ static int on_answer(void *arg, struct bytes in)
 
     if (in.n > AGENT_ANSWER_MAX - t->n)
         return DFS_ETOOBIG;
-    if (t->n + in.n > t->cap) {
-        size_t cap = t->cap * 2 > t->n + in.n ? t->cap * 2 : t->n + in.n;
-        char *p = realloc(t->p, cap);
-        if (p == NULL)
-            return DFS_ENOMEM;
-        t->p = p;
-        t->cap = cap;
-    }
+    if (!ARRAY_RESERVE(t->p, t->cap, t->n + in.n))
+        return DFS_ENOMEM;
     memcpy(t->p + t->n, in.p, in.n);
     t->n += in.n;
     return 0;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/text/ascii.h"
 
@@ -149,9 +150,6 @@ static int put_fine(struct latency *into, uint64_t bucket, uint64_t samples, uin
 
 static int put_coarse(struct latency *into, uint64_t bucket, uint64_t samples, uint64_t *long_budget)
 {
-    size_t need;
-    uint32_t *more;
-
     if (bucket < LATENCY_BUCKETS) {
         into->buckets[bucket] = samples;
         return 0;
@@ -159,15 +157,8 @@ static int put_coarse(struct latency *into, uint64_t bucket, uint64_t samples, u
     if (bucket > UINT32_MAX || samples > *long_budget)
         return DFS_ECORRUPT;
     *long_budget -= samples;
-    need = into->longer_n + samples;
-    if (need > into->longer_cap) {
-        size_t cap = need > into->longer_cap * 2 ? need : into->longer_cap * 2;
-        more = realloc(into->longer, cap * sizeof *more);
-        if (more == NULL)
-            return DFS_ENOMEM;
-        into->longer = more;
-        into->longer_cap = cap;
-    }
+    if (!ARRAY_RESERVE(into->longer, into->longer_cap, into->longer_n + samples))
+        return DFS_ENOMEM;
     while (samples-- > 0)
         into->longer[into->longer_n++] = (uint32_t)bucket;
     return 0;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -133,14 +134,8 @@ int run_phase_add_second(struct run_phase *p, const struct run_second *s)
 {
     if (p->series_n == RUN_SECONDS_MAX)
         return DFS_ETOOBIG;
-    if (p->series_n == p->series_cap) {
-        size_t cap = p->series_cap == 0 ? 64 : p->series_cap * 2;
-        struct run_second *more = realloc(p->series, cap * sizeof *more);
-        if (more == NULL)
-            return DFS_ENOMEM;
-        p->series = more;
-        p->series_cap = cap;
-    }
+    if (!ARRAY_RESERVE(p->series, p->series_cap, p->series_n + 1))
+        return DFS_ENOMEM;
     p->series[p->series_n++] = *s;
     return 0;
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 
 #define FRONT_SHARE 0.65
@@ -35,27 +36,11 @@ int svg_write(const struct svg *s, FILE *out)
 
 static bool room(struct svg *s, size_t n)
 {
-    size_t cap = s->cap > 0 ? s->cap : 16384;
-    char *more;
-
-    if (s->rc != 0)
-        return false;
-    if (n > SVG_BYTES_MAX - s->n) {
+    if (s->rc == 0 && n > SVG_BYTES_MAX - s->n)
         s->rc = DFS_ETOOBIG;
-        return false;
-    }
-    while (cap - s->n < n)
-        cap *= 2;
-    if (cap == s->cap)
-        return true;
-    more = realloc(s->p, cap);
-    if (more == NULL) {
+    if (s->rc == 0 && !ARRAY_RESERVE(s->p, s->cap, s->n + n))
         s->rc = DFS_ENOMEM;
-        return false;
-    }
-    s->p = more;
-    s->cap = cap;
-    return true;
+    return s->rc == 0;
 }
 
 static void put(struct svg *s, const char *text, size_t n)

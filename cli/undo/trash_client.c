@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
 #include "net/health/findings.h"
@@ -223,14 +224,8 @@ struct fid_text trash_fid(struct holdings volume, const struct file_version *p)
 /* Adds a holding of the server that was added last. */
 static int add_holding(struct trash_client *a, const char *collection, struct holding h)
 {
-    if (a->count == a->cap) {
-        struct holding *more = realloc(a->v, (2 * a->cap + 1) * sizeof *more);
-
-        if (more == NULL)
-            return DFS_ENOMEM;
-        a->v = more;
-        a->cap = 2 * a->cap + 1;
-    }
+    if (!ARRAY_RESERVE(a->v, a->cap, a->count + 1))
+        return DFS_ENOMEM;
     h.server = a->servers;
     h.chosen = a->o->collection[0] == '\0' || collection_name_is(bytes_str(a->o->collection), collection);
     a->v[a->count++] = h;

@@ -7,6 +7,7 @@
 #include "master/assign/assign_error.h"
 #include "master/lookup.h"
 #include "master/vacuum/vacuum_policy.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
@@ -208,20 +209,8 @@ struct arena {
 
 static void *arena_new(struct arena *a, size_t n)
 {
-    void *p = calloc(1, n != 0 ? n : 1);
+    void *p = ARRAY_RESERVE(a->blocks, a->cap, a->n + 1) ? calloc(1, n != 0 ? n : 1) : NULL;
 
-    if (a->n == a->cap) {
-        size_t cap = a->cap == 0 ? 64 : a->cap * 2;
-        void **grown = realloc(a->blocks, cap * sizeof *grown);
-
-        if (grown == NULL) {
-            free(p);
-            p = NULL;
-        } else {
-            a->blocks = grown;
-            a->cap = cap;
-        }
-    }
     if (p == NULL)
         a->failed = true;
     else

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -33,16 +34,9 @@ void codec_append(struct codec *c, struct bytes v)
     CHECK(!c->reads);
     if (c->rc != 0 || v.n == 0)
         return;
-    if (v.n > c->cap - c->n) {
-        size_t cap = c->n + v.n + c->cap / 2 + 256;
-        uint8_t *out = realloc(c->out, cap);
-
-        if (out == NULL) {
-            c->rc = DFS_ENOMEM;
-            return;
-        }
-        c->out = out;
-        c->cap = cap;
+    if (!ARRAY_RESERVE(c->out, c->cap, c->n + v.n)) {
+        c->rc = DFS_ENOMEM;
+        return;
     }
     memcpy(c->out + c->n, v.p, v.n);
     c->n += v.n;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 
@@ -136,19 +137,6 @@ int entry_decode(struct bytes in, struct entry *out)
 
 /* ---- applying ---- */
 
-/* Returns the array with room for one more element; NULL if out of memory, with the array unchanged. */
-static void *with_room(void *array, uint32_t count, uint32_t *cap, size_t element_bytes)
-{
-    uint32_t more = count + count / 2 + 4;
-
-    if (count < *cap)
-        return array;
-    array = reallocarray(array, more, element_bytes);
-    if (array != NULL)
-        *cap = more;
-    return array;
-}
-
 void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
 {
     struct fsm_ids old = *ids;
@@ -164,16 +152,12 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
 
 static int put_location(struct fsm *a, const struct fsm_location *location)
 {
-    struct fsm_location *locations;
-
     if (location->number == 0 || location->number > a->location_count + 1 || location->number > FSM_LOCATIONS_MAX)
         return 0;
-    locations = with_room(a->locations, a->location_count, &a->location_cap, sizeof *locations);
-    if (locations == NULL)
+    if (!ARRAY_RESERVE(a->locations, a->location_cap, a->location_count + 1))
         return DFS_ENOMEM;
-    a->locations = locations;
     a->location_count += location->number > a->location_count;
-    locations[location->number - 1] = *location;
+    a->locations[location->number - 1] = *location;
     return 0;
 }
 
@@ -212,12 +196,10 @@ static void drop_plan(struct fsm *a, uint32_t volume_id)
 
 static int put_plan(struct fsm *a, const struct fsm_plan *plan)
 {
-    struct fsm_plan *plans = with_room(a->plans, a->plan_count, &a->plan_cap, sizeof *plans);
     uint32_t at;
 
-    if (plans == NULL)
+    if (!ARRAY_RESERVE(a->plans, a->plan_cap, a->plan_count + 1))
         return DFS_ENOMEM;
-    a->plans = plans;
     for (uint32_t i = 0; i < plan->count; i++)
         if (plan->locations[i] == 0 || plan->locations[i] > a->location_count)
             return 0;
@@ -225,8 +207,8 @@ static int put_plan(struct fsm *a, const struct fsm_plan *plan)
     if (a->plan_count == FSM_PLANS_MAX)
         return 0;
     at = plan_position(a, plan->volume_id);
-    memmove(&plans[at + 1], &plans[at], (a->plan_count - at) * sizeof *plans);
-    plans[at] = *plan;
+    memmove(&a->plans[at + 1], &a->plans[at], (a->plan_count - at) * sizeof *plan);
+    a->plans[at] = *plan;
     a->plan_count++;
     if (a->ids.max_volume_id < plan->volume_id)
         a->ids.max_volume_id = plan->volume_id;
@@ -253,16 +235,13 @@ const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name)
 static int put_lock(struct fsm *a, const struct fsm_lock *lock)
 {
     uint32_t at = lock_position(a, lock->name);
-    struct fsm_lock *locks;
 
     if (at == FSM_LOCKS_MAX)
         return 0;
-    locks = with_room(a->locks, a->lock_count, &a->lock_cap, sizeof *locks);
-    if (locks == NULL)
+    if (!ARRAY_RESERVE(a->locks, a->lock_cap, a->lock_count + 1))
         return DFS_ENOMEM;
-    a->locks = locks;
     a->lock_count += at == a->lock_count;
-    locks[at] = *lock;
+    a->locks[at] = *lock;
     return 0;
 }
 

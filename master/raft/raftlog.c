@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -103,15 +104,8 @@ int raftlog_put(struct raftlog *j, uint64_t index, const struct raftlog_entry *e
     if (index <= j->commit || index > raftlog_last(j) + 1 || e->term > j->term ||
         e->term < (index - 1 > j->before ? raftlog_get(j, index - 1)->term : j->snapshot.term))
         return DFS_ECORRUPT;
-    if (j->count == j->cap) {
-        uint32_t cap = 2 * j->cap + 64;
-        struct raftlog_entry *entries = reallocarray(j->entries, cap, sizeof *entries);
-
-        if (entries == NULL)
-            return DFS_ENOMEM;
-        j->entries = entries;
-        j->cap = cap;
-    }
+    if (!ARRAY_RESERVE(j->entries, j->cap, j->count + 1))
+        return DFS_ENOMEM;
     if (copy_bytes(e->data, &copy.data) != 0)
         return DFS_ENOMEM;
     truncate_after(j, index - 1);

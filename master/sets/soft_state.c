@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "master/sets/updates.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/order.h"
 
@@ -21,14 +22,8 @@ struct touched_block {
 
 bool id_list_add(struct id_list *l, uint32_t id)
 {
-    if (l->count == l->cap) {
-        uint32_t cap = l->cap + l->cap / 2 + 8, *ids = reallocarray(l->ids, cap, sizeof *ids);
-
-        if (ids == NULL)
-            return false;
-        l->ids = ids;
-        l->cap = cap;
-    }
+    if (!ARRAY_RESERVE(l->ids, l->cap, l->count + 1))
+        return false;
     l->ids[l->count++] = id;
     return true;
 }

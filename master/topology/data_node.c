@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -182,15 +183,8 @@ int data_node_call(struct data_node *n, struct loop *loop, const char *path, con
 
 int data_node_add_volume(struct data_node *n, struct topo_volume *v)
 {
-    if (n->volume_count == n->volume_cap) {
-        uint32_t cap = n->volume_cap == 0 ? 16 : n->volume_cap * 2;
-        struct topo_volume **grown = realloc(n->volumes, cap * sizeof *grown);
-
-        if (grown == NULL)
-            return DFS_ENOMEM;
-        n->volumes = grown;
-        n->volume_cap = cap;
-    }
+    if (!ARRAY_RESERVE(n->volumes, n->volume_cap, n->volume_count + 1))
+        return DFS_ENOMEM;
     n->volumes[n->volume_count++] = v;
     return 0;
 }

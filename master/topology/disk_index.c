@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 
 /* A position in one order.  Empty fields match anything. */
@@ -89,18 +90,6 @@ static bool grow_set(struct disk_index *s)
     return true;
 }
 
-static bool grow_disk_entry(struct disk_entry *disk_entry)
-{
-    uint32_t cap = disk_entry->cap == 0 ? 2 : disk_entry->cap * 2;
-    struct topo_volume **grown = realloc(disk_entry->volumes, cap * sizeof *grown);
-
-    if (grown == NULL)
-        return false;
-    disk_entry->volumes = grown;
-    disk_entry->cap = cap;
-    return true;
-}
-
 static void free_disk_entry(struct disk_entry *disk_entry)
 {
     free(disk_entry->volumes);
@@ -115,7 +104,7 @@ static struct disk_entry *open_disk_entry(struct disk_index *s, struct data_node
     if (disk_entry == NULL)
         return NULL;
     *disk_entry = (struct disk_entry){.set = s, .node = n, .disk_id = disk_id};
-    if (!grow_disk_entry(disk_entry) || (s->count == s->cap && !grow_set(s))) {
+    if (!ARRAY_RESERVE(disk_entry->volumes, disk_entry->cap, 2) || (s->count == s->cap && !grow_set(s))) {
         free_disk_entry(disk_entry);
         return NULL;
     }
@@ -162,7 +151,7 @@ struct disk_entry *disk_index_add(struct disk_index *s, struct data_node *n, uin
 
     if (disk_entry == NULL || disk_entry->node != n || disk_entry->disk_id != disk_id)
         disk_entry = open_disk_entry(s, n, disk_id);
-    if (disk_entry == NULL || (disk_entry->count == disk_entry->cap && !grow_disk_entry(disk_entry)))
+    if (disk_entry == NULL || !ARRAY_RESERVE(disk_entry->volumes, disk_entry->cap, disk_entry->count + 1))
         return NULL;
     disk_entry->left = 0;
     disk_entry->look_at = disk_entry->count;

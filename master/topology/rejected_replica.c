@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
+
 struct rejected_replica *rejected_replicas_find(const struct rejected_replicas *r, uint32_t id)
 {
     for (uint32_t i = 0; i < r->count; i++)
@@ -15,18 +17,12 @@ struct rejected_replica *rejected_replicas_find(const struct rejected_replicas *
 
 static struct rejected_replica *append(struct rejected_replicas *r, uint32_t id, struct bytes collection)
 {
-    struct rejected_replica *c, *grown;
-    uint32_t cap = r->cap == 0 ? 8 : r->cap * 2;
+    struct rejected_replica *c;
 
     if (r->count == REJECTED_REPLICAS_MAX)
         return NULL;
-    if (r->count == r->cap) {
-        grown = realloc(r->v, cap * sizeof *grown);
-        if (grown == NULL)
-            return NULL;
-        r->v = grown;
-        r->cap = cap;
-    }
+    if (!ARRAY_RESERVE(r->v, r->cap, r->count + 1))
+        return NULL;
     c = &r->v[r->count];
     c->id = id;
     c->collection = strndup(collection.n != 0 ? collection.p : "", collection.n);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/needle.h"
@@ -55,14 +56,8 @@ int version_list_add(void *list, const struct file_version *p)
 
     if (l->count == VERSION_LIST_MAX)
         return DFS_ETOOBIG;
-    if (l->count == l->cap) {
-        struct file_version *more = realloc(l->v, (2 * l->cap + 1) * sizeof *more);
-
-        if (more == NULL)
-            return DFS_ENOMEM;
-        l->v = more;
-        l->cap = 2 * l->cap + 1;
-    }
+    if (!ARRAY_RESERVE(l->v, l->cap, l->count + 1))
+        return DFS_ENOMEM;
     l->v[l->count++] = *p;
     return 0;
 }

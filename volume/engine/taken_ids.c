@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -61,15 +62,8 @@ static enum kind kind_of(const struct disk_location *loc, const char *name, stru
 
 static int add(struct look *l, uint32_t id)
 {
-    if (l->count == l->cap) {
-        uint32_t cap = l->cap == 0 ? 16 : 2 * l->cap;
-        struct taken_id *more = realloc(l->found, cap * sizeof *more);
-
-        if (more == NULL)
-            return DFS_ENOMEM;
-        l->found = more;
-        l->cap = cap;
-    }
+    if (!ARRAY_RESERVE(l->found, l->cap, l->count + 1))
+        return DFS_ENOMEM;
     l->found[l->count++] = (struct taken_id){.id = id, .location_index = l->loc->index};
     return 0;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 
@@ -39,14 +40,8 @@ struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id)
 
     if (at < l->count && l->entries[at].volume_id == volume_id)
         return &l->entries[at];
-    if (l->count == l->cap) {
-        struct scrub_entry *grown = reallocarray(l->entries, 2 * (size_t)l->cap + 8, sizeof *grown);
-
-        if (grown == NULL)
-            return NULL;
-        l->entries = grown;
-        l->cap = 2 * l->cap + 8;
-    }
+    if (!ARRAY_RESERVE(l->entries, l->cap, l->count + 1))
+        return NULL;
     memmove(&l->entries[at + 1], &l->entries[at], (l->count++ - at) * sizeof *l->entries);
     l->entries[at] = (struct scrub_entry){.volume_id = volume_id};
     return &l->entries[at];

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "volume/base/budget.h"
 #include "volume/repair/wire.h"
@@ -30,15 +31,8 @@ static uint32_t index_of(const struct repairer *m, uint32_t volume_id)
 
 static struct repair_volume *insert_locked(struct repairer *m, uint32_t at, uint32_t volume_id)
 {
-    if (m->count == m->room) {
-        uint32_t room = 2 * m->room + 16;
-        struct repair_volume **grown = reallocarray(m->volumes, room, sizeof(struct repair_volume *));
-
-        if (grown == NULL)
-            return NULL;
-        m->volumes = grown;
-        m->room = room;
-    }
+    if (!ARRAY_RESERVE(m->volumes, m->room, m->count + 1))
+        return NULL;
     struct repair_volume *t = calloc(1, sizeof *t);
     if (t == NULL)
         return NULL;

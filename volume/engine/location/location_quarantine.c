@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -182,14 +183,8 @@ static int list_file(const char *name, void *arg)
 
     if (!parse_name(name, &a) || disk_location_path(l->loc, name, path) != 0 || disk_stat(path, &st) != 0)
         return 0;
-    if (l->count == l->cap) {
-        struct quarantined *more = realloc(l->v, (2 * l->cap + 1) * sizeof *more);
-
-        if (more == NULL)
-            return DFS_ENOMEM;
-        l->v = more;
-        l->cap = 2 * l->cap + 1;
-    }
+    if (!ARRAY_RESERVE(l->v, l->cap, l->count + 1))
+        return DFS_ENOMEM;
     if (l->count == 0 || l->v[l->count - 1].dir_index != a.dir_index || strcmp(l->v[l->count - 1].prefix, a.prefix) != 0)
         l->v[l->count++] = a;
     l->v[l->count - 1].bytes += (uint64_t)st.st_size;

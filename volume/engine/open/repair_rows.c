@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "volume/engine/open/repair_ids.h"
@@ -68,15 +69,8 @@ static void note_torn(struct repair_rows *r, const struct repair_row *row)
 
 static int append_row(struct repair_rows *r, const struct idx_row *row, struct repair_row **out)
 {
-    if (r->count == r->cap) {
-        uint32_t cap = r->cap == 0 ? 1024 : r->cap * 2;
-        struct repair_row *rows = realloc(r->rows, cap * sizeof *rows);
-
-        if (rows == NULL)
-            return DFS_ENOMEM;
-        r->rows = rows;
-        r->cap = cap;
-    }
+    if (!ARRAY_RESERVE(r->rows, r->cap, r->count + 1))
+        return DFS_ENOMEM;
     *out = &r->rows[r->count++];
     **out = (struct repair_row){.row = *row};
     return 0;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -94,15 +95,8 @@ int scrub_add_suspect(struct scrub_run *r, const struct suspect *d)
         r->overflows = true;
         return 0;
     }
-    if (r->suspect_count == r->suspect_cap) {
-        uint32_t cap = r->suspect_cap == 0 ? 16 : 2 * r->suspect_cap;
-        struct suspect *grown = realloc(r->suspects, cap * sizeof *grown);
-
-        if (grown == NULL)
-            return DFS_ENOMEM;
-        r->suspects = grown;
-        r->suspect_cap = cap;
-    }
+    if (!ARRAY_RESERVE(r->suspects, r->suspect_cap, r->suspect_count + 1))
+        return DFS_ENOMEM;
     r->suspects[r->suspect_count++] = *d;
     if (d->live) {
         r->suspects[r->suspect_count - 1].next = b->suspects;
