@@ -202,11 +202,6 @@ static size_t write_key_cookie(uint64_t key, uint32_t cookie, char *out)
     return n;
 }
 
-size_t fid_format_key_cookie(uint64_t key, uint32_t cookie, char out[FID_TEXT_MAX])
-{
-    return write_key_cookie(key, cookie, out);
-}
-
 /* Without printf(), which took a twentieth of an assign's CPU time outside the kernel: every assign writes one. */
 static size_t write_volume_id(uint32_t id, char *out)
 {

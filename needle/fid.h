@@ -43,9 +43,6 @@ int fid_parse_path(struct bytes path, struct fid_path *out);
 /* Writes the text and a closing zero; returns its length without the zero. */
 size_t fid_format(const struct fid *fid, char out[FID_TEXT_MAX]);
 
-/* The part behind the comma. */
-size_t fid_format_key_cookie(uint64_t key, uint32_t cookie, char out[FID_TEXT_MAX]);
-
 /* Key and cookie of the records that cover dead bytes: no file can have them. */
 static inline bool fid_is_filler(const struct fid *fid)
 {

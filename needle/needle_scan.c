@@ -310,12 +310,3 @@ bool needle_resync_next(struct needle_resync *r, uint8_t version, struct bytes w
     *resume = at;
     return false;
 }
-
-bool needle_scan_resync(uint8_t version, struct bytes window, size_t from, uint64_t pos, uint64_t file_bytes,
-                        size_t *found, size_t *resume)
-{
-    struct needle_resync r;
-
-    needle_resync_init(&r, window.n);
-    return needle_resync_next(&r, version, window, from, pos, file_bytes, found, resume);
-}

@@ -80,24 +80,6 @@ static size_t chunks_for(uint64_t bytes)
     return (size_t)(bytes / CHUNK_BYTES + (bytes % CHUNK_BYTES != 0));
 }
 
-uint32_t body_reserve_want(const struct body *b, uint64_t total_bytes)
-{
-    size_t all = chunks_for(total_bytes);
-    if (all <= b->chunk_count || (total_bytes <= BODY_SMALL_MAX && b->chunk_count == 0))
-        return 0;
-    return all - b->chunk_count < UINT32_MAX ? (uint32_t)(all - b->chunk_count) : UINT32_MAX;
-}
-
-int body_reserve(struct body *b, uint64_t total_bytes)
-{
-    uint32_t want = body_reserve_want(b, total_bytes);
-    if (want == 0)
-        return 0;
-    if (b->chunk_count + (uint64_t)want > chunk_pool_takable(b->pool, b->privileged))
-        return DFS_ETOOBIG;
-    return add_chunks(b, want);
-}
-
 static bool chunks_are_full(const struct body *b)
 {
     return b->small != NULL || b->body_bytes == (uint64_t)b->chunk_count * CHUNK_BYTES;

@@ -34,8 +34,7 @@ void chunk_put(struct chunk_pool *pool, void *chunk);
  * loop, privileged, want and msg.run set; run is called once.  chunk_pool_unwait() takes it back: false when run() is
  * on its way and will still be called.  Loop thread of the waiter.
  *
- * Two uploads that hold chunks while they wait for more could wait for each other: uploads of known length take all their chunks at
- * once, with body_reserve(). */
+ * Two uploads that hold chunks while they wait for more could wait for each other. */
 struct chunk_waiter {
     struct loop_msg msg;
     struct loop *loop;
@@ -75,11 +74,6 @@ struct body {
 
 /* Empty.  The chunks will come out of that pool, from the share that privileged names. */
 void body_init(struct body *b, struct chunk_pool *pool, bool privileged);
-/* Takes all chunks that a body of total_bytes will need, or none: then body_append() up to that length cannot say
- * DFS_EAGAIN. DFS_EAGAIN: wait for body_reserve_want() chunks; DFS_ETOOBIG: more than the pool has; DFS_ENOMEM. */
-int body_reserve(struct body *b, uint64_t total_bytes);
-/* How many chunks that takes from here: chunk_waiter.want. */
-uint32_t body_reserve_want(const struct body *b, uint64_t total_bytes);
 /* Copies in.  DFS_EAGAIN: *taken bytes were appended, the pool is empty, wait and go on.  DFS_ENOMEM. */
 int body_append(struct body *b, struct bytes in, size_t *taken);
 /* Where body_append() would put the next bytes, in *p, and how many of them in one run; 0: no chunk is to be had now.  Takes a

@@ -10,7 +10,6 @@
 
 #define GZIP_WINDOW (15 + 16) /* 32 KB, gzip framing and its check sum */
 #define INFLATE_FIRST_CAP 4096u
-#define INFLATE_SCRATCH 65536u
 
 bool gzip_looks_like(struct bytes head)
 {
@@ -176,24 +175,6 @@ int gzip_inflate_step(struct gzip_inflate *g, struct bytes *in, bool last, void 
         rc = step(g, in, last, out, cap, n);
     if (rc < 0)
         g->rc = rc;
-    return rc;
-}
-
-int gzip_inflated_bytes(struct bytes in, uint64_t limit, uint64_t *n)
-{
-    struct gzip_inflate *g = NULL;
-    char *scratch = malloc(INFLATE_SCRATCH);
-    size_t got;
-    int rc = scratch != NULL ? gzip_inflate_new(limit, &g) : DFS_ENOMEM;
-
-    while (rc == 0)
-        rc = gzip_inflate_step(g, &in, true, scratch, INFLATE_SCRATCH, &got);
-    if (rc == 1) {
-        *n = g->total;
-        rc = 0;
-    }
-    gzip_inflate_free(g);
-    free(scratch);
     return rc;
 }
 

@@ -24,9 +24,6 @@ int gzip_compress(struct bytes in, int level, void *out, size_t cap, size_t *n);
  * Any thread. */
 int gzip_inflate_all(struct bytes in, uint64_t limit, char **out, size_t *n);
 
-/* The inflated length, with nothing kept.  The same errors. */
-int gzip_inflated_bytes(struct bytes in, uint64_t limit, uint64_t *n);
-
 /* In slices.  One thread at a time. */
 struct gzip_inflate;
 int gzip_inflate_new(uint64_t limit, struct gzip_inflate **out);

@@ -4,8 +4,6 @@
 
 #include <sodium.h>
 
-_Static_assert(sodium_base64_ENCODED_LEN(MD5_BYTES, sodium_base64_VARIANT_ORIGINAL) == MD5_BASE64_BYTES + 1, "room");
-
 void md5_init(struct md5 *m)
 {
     MD5_Init(&m->state);
@@ -19,11 +17,6 @@ void md5_update(struct md5 *m, struct bytes in)
 void md5_final(struct md5 *m, uint8_t out[MD5_BYTES])
 {
     MD5_Final(out, &m->state);
-}
-
-void md5_base64(const uint8_t digest[MD5_BYTES], char out[MD5_BASE64_BYTES + 1])
-{
-    sodium_bin2base64(out, MD5_BASE64_BYTES + 1, digest, MD5_BYTES, sodium_base64_VARIANT_ORIGINAL);
 }
 
 bool md5_from_base64(struct bytes text, uint8_t digest[MD5_BYTES])

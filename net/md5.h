@@ -22,8 +22,6 @@ void md5_update(struct md5 *m, struct bytes in);
 /* The struct is used up. */
 void md5_final(struct md5 *m, uint8_t out[MD5_BYTES]);
 
-/* As Content-MD5 writes it, with a closing zero. */
-void md5_base64(const uint8_t digest[MD5_BYTES], char out[MD5_BASE64_BYTES + 1]);
 /* A Content-MD5 value; false when the text is not one. */
 bool md5_from_base64(struct bytes text, uint8_t digest[MD5_BYTES]);
 

@@ -277,10 +277,8 @@ void topology_sums_on(const struct topology *t, uint8_t disk_type, struct topolo
 {
     memset(out, 0, sizeof *out);
     TOPOLOGY_FOREACH_NODE(n, t) {
-        if (!n->up) {
-            out->nodes_down++;
+        if (!n->up)
             continue;
-        }
         out->nodes_up++;
         out->max_volumes += data_node_disks(n, disk_type).max_volumes;
         out->free_slots += data_node_free_slots_on(n, disk_type);

@@ -208,7 +208,7 @@ struct topo_usage topology_usage_on(struct topology *t, const char *collection, 
 
 /* Sums over nodes that are up.  Walks all nodes. */
 struct topology_sums {
-    uint32_t nodes_up, nodes_down;
+    uint32_t nodes_up;
     uint64_t max_volumes, free_slots, volumes;
 };
 void topology_sums(const struct topology *t, struct topology_sums *out);

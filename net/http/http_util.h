@@ -46,9 +46,6 @@ int http_date_parse(struct bytes text, uint64_t *unix_s);
 struct bytes http_mime_by_ext(struct bytes ext);
 /* The extension of a name, with its dot, or empty. */
 struct bytes http_name_ext(struct bytes name);
-/* By content, as browsers' sniffers do for the common kinds (html, xml, pdf, images, gzip, plain text, ...); else
- * application/octet-stream. */
-struct bytes http_mime_sniff(struct bytes head);
 
 /* What Accept-Encoding says; zeroed before the first line of it. */
 struct http_accepted {

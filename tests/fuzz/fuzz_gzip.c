@@ -31,7 +31,7 @@ static int inflate_slices(struct bytes in, uint64_t limit, size_t take, size_t c
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint64_t counted = 0, total;
+    uint64_t total;
     char *out = NULL;
     size_t n = 0;
     if (size < 2 || size > 65536)
@@ -39,8 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t limit = (uint64_t)data[1] << (data[1] & 7);
     struct bytes in = bytes_of(data + 2, size - 2);
     int rc = gzip_inflate_all(in, limit, &out, &n);
-    CHECK(gzip_inflated_bytes(in, limit, &counted) == rc);
-    CHECK(rc != 0 || (n == counted && n <= limit));
+    CHECK(rc != 0 || n <= limit);
     int sliced = inflate_slices(in, limit, 1 + (data[0] & 15), 1 + (data[0] >> 4), &total);
     CHECK(total <= limit && sliced == (rc == 0 ? 1 : rc) && (rc != 0 || total == n));
     free(out);

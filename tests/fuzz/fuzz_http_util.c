@@ -108,7 +108,6 @@ static void fuzz_names(struct bytes in)
     struct bytes ext = http_name_ext(in);
     CHECK(ext.n == 0 || (ext.p[0] == '.' && ext.p + ext.n == in.p + in.n));
     http_mime_by_ext(ext);
-    CHECK(http_mime_sniff(in).n > 0);
     if (name_is_safe(in))
         CHECK(in.n == 0 || memchr(in.p, '/', in.n) == NULL);
 }

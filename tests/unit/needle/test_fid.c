@@ -165,8 +165,8 @@ static void format_known(void **state)
     assert_string_equal(text, "3,010000000001");
     assert_int_equal(fid_format(&(struct fid){UINT32_MAX, UINT32_MAX, UINT64_MAX}, text), FID_TEXT_MAX - 1);
     assert_string_equal(text, "4294967295,ffffffffffffffffffffffff");
-    assert_int_equal(fid_format_key_cookie(0xabc, 0xd, text), 12);
-    assert_string_equal(text, "0abc0000000d");
+    assert_int_equal(fid_format(&(struct fid){3, 0xd, 0xabc}, text), 14);
+    assert_string_equal(text, "3,0abc0000000d");
 }
 
 static void round_trip(void **state)

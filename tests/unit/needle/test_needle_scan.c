@@ -12,6 +12,16 @@ struct dat {
     size_t records;
 };
 
+/* needle_resync_next() with a budget for this window alone. */
+static bool resync_once(uint8_t version, struct bytes window, size_t from, uint64_t pos, uint64_t file_bytes, size_t *found,
+                        size_t *resume)
+{
+    struct needle_resync r;
+
+    needle_resync_init(&r, window.n);
+    return needle_resync_next(&r, version, window, from, pos, file_bytes, found, resume);
+}
+
 static void dat_init(struct dat *d, uint8_t version, size_t max)
 {
     *d = (struct dat){.version = version, .p = must_alloc(max), .n = 8, .max = max};
@@ -167,7 +177,7 @@ static void zeros_are_no_records(void **state)
             assert_int_equal(item.kind, NEEDLE_SCAN_ZEROS);
             needle_scan_header(version, bytes_of(zeros, n), 8, 8 + n, &item);
             assert_int_equal(item.kind, NEEDLE_SCAN_ZEROS);
-            assert_false(needle_scan_resync(version, bytes_of(zeros, n), 0, 8, 8 + n, &found, &resume));
+            assert_false(resync_once(version, bytes_of(zeros, n), 0, 8, 8 + n, &found, &resume));
             assert_int_equal(resume, align8_up(n));
         }
         for (size_t at = 0; at < sizeof zeros; at += 8) { /* ones elsewhere do not help */
@@ -276,7 +286,7 @@ static void every_flipped_byte(void **state)
                     if (item.data.n > 0)
                         assert_false(flip >= data_at && flip < data_at + item.data.n);
                     at += item.record_bytes;
-                } else if (needle_scan_resync(version, view(&d, at), 8, at, d.n, &found, &resume)) {
+                } else if (resync_once(version, view(&d, at), 8, at, d.n, &found, &resume)) {
                     assert_true(found >= 8);
                     at += found;
                 } else {
@@ -310,9 +320,9 @@ static void resync_finds_the_next_record(void **state)
         d.n += garbage;
         dat_put_plain(&d, 2, 1 + rnd_below(&seed, 3000), &seed);
         dat_put_plain(&d, 3, 10, &seed);
-        assert_true(needle_scan_resync(d.version, view(&d, at), 0, at, d.n, &found, &resume));
+        assert_true(resync_once(d.version, view(&d, at), 0, at, d.n, &found, &resume));
         assert_int_equal(at + found, d.starts[1]);
-        assert_true(needle_scan_resync(d.version, view(&d, 0), at, 0, d.n, &found, &resume));
+        assert_true(resync_once(d.version, view(&d, 0), at, 0, d.n, &found, &resume));
         assert_int_equal(found, d.starts[1]);
         dat_release(&d);
     }
@@ -341,7 +351,7 @@ static void resync_over_tombstones(void **state)
                     memset(d.p + d.n, 0xee, 64);
                     d.n += 64;
                 }
-                ok = needle_scan_resync(version, view(&d, 8), 0, 8, d.n, &found, &resume);
+                ok = resync_once(version, view(&d, 8), 0, 8, d.n, &found, &resume);
                 assert_int_equal(ok, ending != 2);
                 if (ok && tombstones < 16)
                     assert_int_equal(8 + found, d.starts[0]);
@@ -369,7 +379,7 @@ static void resync_in_windows(void **state)
         for (;;) {
             size_t n = d.n - pos < length ? d.n - pos : length;
             assert_true(n > 0);
-            if (needle_scan_resync(d.version, bytes_of(d.p + pos, n), 0, pos, d.n, &found, &resume))
+            if (resync_once(d.version, bytes_of(d.p + pos, n), 0, pos, d.n, &found, &resume))
                 break;
             assert_true(resume > 0 || n == length); /* no progress only for want of window */
             if (resume == 0)
@@ -403,7 +413,7 @@ static void resync_behind_zeros(void **state)
                 }
                 seal_needle(version, &n, BYTES_LIT("data"));
                 dat_put(&d, &n, BYTES_LIT("data"));
-                assert_true(needle_scan_resync(version, view(&d, 8), 0, 8, d.n, &found, &resume));
+                assert_true(resync_once(version, view(&d, 8), 0, 8, d.n, &found, &resume));
                 assert_int_equal(8 + found, wanted);
                 dat_release(&d);
             }
@@ -497,7 +507,7 @@ static void honest_record_behind_false_ones(void **state)
         d.n += 64;
     }
     dat_put_plain(&d, 7, 1 << 20, &seed);
-    assert_true(needle_scan_resync(NEEDLE_V3, view(&d, 8), 0, 8, d.n, &found, &resume));
+    assert_true(resync_once(NEEDLE_V3, view(&d, 8), 0, 8, d.n, &found, &resume));
     assert_int_equal(8 + found, d.starts[0]);
     dat_release(&d);
 }
@@ -521,7 +531,7 @@ static void random_windows(void **state)
             assert_true(item.record_bytes > n && 8 + item.record_bytes <= file);
         if (item.kind == NEEDLE_SCAN_RECORD)
             assert_true(item.record_bytes <= n && item.record_bytes % 8 == 0);
-        if (!needle_scan_resync(version, bytes_of(p, n), 0, 8, file, &found, &resume))
+        if (!resync_once(version, bytes_of(p, n), 0, 8, file, &found, &resume))
             assert_true(resume <= align8_up(n) && resume % 8 == 0);
         needle_scan_step(version, bytes_of(p, n), 8, 4, &item); /* a file shorter than where we stand */
         free(p);

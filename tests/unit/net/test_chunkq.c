@@ -125,7 +125,8 @@ static void test_room(void **state)
     void *at = NULL;
     body_init(&all, pool, false);
     body_init(&one, pool, false);
-    assert_int_equal(body_reserve(&all, 6 * CHUNK_BYTES), 0);
+    for (int i = 0; i < 6; i++)
+        append_all(&all, p, CHUNK_BYTES, CHUNK_BYTES);
     append_all(&one, p, 100, 100);
     assert_int_equal(body_room(&one, &at), 0); /* the pool is empty: what was there stays */
     check_content(&one, 100);
@@ -206,42 +207,6 @@ static void test_small_body_needs_no_chunk(void **state)
     free(p);
 }
 
-static void test_reserve(void **state)
-{
-    (void)state;
-    struct body a, b;
-    char *p = make(6 * CHUNK_BYTES);
-    body_init(&a, pool, false);
-    body_init(&b, pool, false);
-    assert_int_equal(body_reserve(&a, 100), 0);
-    assert_int_equal(a.chunk_count, 0);
-    assert_int_equal(body_reserve_want(&a, 4 * CHUNK_BYTES + 1), 5);
-    assert_int_equal(body_reserve(&a, 4 * CHUNK_BYTES + 1), 0);
-    assert_int_equal(body_reserve_want(&a, 4 * CHUNK_BYTES + 1), 0);
-    assert_int_equal(chunk_pool_used_bytes(pool), 5 * CHUNK_BYTES);
-    assert_int_equal(body_pieces(&a), 0);
-    assert_int_equal(body_reserve(&b, 2 * CHUNK_BYTES), DFS_EAGAIN);
-    assert_int_equal(b.chunk_count, 0); /* all or none */
-    assert_int_equal(body_reserve(&b, 7 * CHUNK_BYTES), DFS_ETOOBIG);
-    assert_int_equal(body_reserve(&b, UINT64_MAX), DFS_ETOOBIG);
-    append_all(&a, p, 4 * CHUNK_BYTES + 1, 50000);
-    check_content(&a, 4 * CHUNK_BYTES + 1);
-    body_release(&a);
-
-    /* Less came than was announced, and the first bytes before the length was known. */
-    append_all(&b, p, 10, 10);
-    assert_int_equal(body_reserve(&b, 2 * CHUNK_BYTES), 0);
-    check_content(&b, 10);
-    append_all(&b, p + 10, 5, 5);
-    check_content(&b, 15);
-    assert_int_equal(body_pieces(&b), 1);
-    body_truncate(&b, 15);
-    assert_int_equal(chunk_pool_used_bytes(pool), CHUNK_BYTES);
-    body_release(&b);
-    body_release(&b);
-    free(p);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -250,7 +215,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_copy_out_and_truncate, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pool_runs_out_half_way, setup, teardown),
         cmocka_unit_test_setup_teardown(test_small_body_needs_no_chunk, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_reserve, setup, teardown),
     };
     return cmocka_run_group_tests_name("chunkq", tests, NULL, NULL);
 }

@@ -22,19 +22,15 @@ static void round_trip(size_t n, int level)
 {
     char *in = text_of(n), *packed = malloc(n + 100), *out = NULL;
     size_t packed_n = 0, out_n = 0;
-    uint64_t length = 0;
     assert_int_equal(gzip_compress(bytes_of(in, n), level, packed, n + 100, &packed_n), 0);
     assert_true(gzip_looks_like(bytes_of(packed, packed_n)));
     assert_int_equal(gzip_inflate_all(bytes_of(packed, packed_n), n, &out, &out_n), 0);
     assert_int_equal(out_n, n);
     assert_memory_equal(out, in, n);
     free(out);
-    assert_int_equal(gzip_inflated_bytes(bytes_of(packed, packed_n), n, &length), 0);
-    assert_int_equal(length, n);
     if (n > 0) {
         assert_int_equal(gzip_inflate_all(bytes_of(packed, packed_n), n - 1, &out, &out_n), DFS_ETOOBIG);
-        assert_int_equal(gzip_inflated_bytes(bytes_of(packed, packed_n), n - 1, &length), DFS_ETOOBIG);
-        assert_int_equal(gzip_inflated_bytes(bytes_of(packed, packed_n), 0, &length), DFS_ETOOBIG);
+        assert_int_equal(gzip_inflate_all(bytes_of(packed, packed_n), 0, &out, &out_n), DFS_ETOOBIG);
     }
     /* Room that does not do. */
     size_t same = 99;
@@ -124,14 +120,10 @@ static void test_bomb(void **state)
     (void)state;
     size_t n = 64u << 20, packed_n, got;
     char *zeros = calloc(1, n), *packed = malloc(1u << 20), *out;
-    uint64_t length;
     assert_non_null(zeros);
     assert_non_null(packed);
     assert_int_equal(gzip_compress(bytes_of(zeros, n), 1, packed, 1u << 20, &packed_n), 0);
     assert_int_equal(gzip_inflate_all(bytes_of(packed, packed_n), 8u << 20, &out, &got), DFS_ETOOBIG);
-    assert_int_equal(gzip_inflated_bytes(bytes_of(packed, packed_n), 8u << 20, &length), DFS_ETOOBIG);
-    assert_int_equal(gzip_inflated_bytes(bytes_of(packed, packed_n), n, &length), 0);
-    assert_int_equal(length, n);
     free(zeros);
     free(packed);
 }

@@ -265,35 +265,6 @@ static void test_names(void **state)
     assert_false(name_is_safe(bytes_of(longest, 201)));
 }
 
-static void test_sniff(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *in;
-        size_t n;
-        const char *type;
-    } row[] = {
-        {"", 0, "text/plain; charset=utf-8"},
-        {"hello", 5, "text/plain; charset=utf-8"},
-        {"  <!doctype html><p>", 20, "text/html; charset=utf-8"},
-        {"<html>", 6, "text/html; charset=utf-8"},
-        {"<aardvark>", 10, "text/plain; charset=utf-8"},
-        {"<?xml version", 13, "text/xml; charset=utf-8"},
-        {"%PDF-1.4", 8, "application/pdf"},
-        {"\x89PNG\r\n\x1a\n", 8, "image/png"},
-        {"\xff\xd8\xff\xe0", 4, "image/jpeg"},
-        {"GIF89a", 6, "image/gif"},
-        {"RIFF\0\0\0\0WEBPVP8 ", 16, "image/webp"},
-        {"\x1f\x8b\x08", 3, "application/x-gzip"},
-        {"PK\x03\x04", 4, "application/zip"},
-        {"\0\0\0\x18" "ftypmp42", 12, "video/mp4"},
-        {"a\0b", 3, "application/octet-stream"},
-        {"\0", 1, "application/octet-stream"},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(row); i++)
-        assert_bytes(http_mime_sniff(bytes_of(row[i].in, row[i].n)), row[i].type);
-}
-
 static void range_is(const char *value, uint64_t length, enum http_range_verdict want, const char *ranges)
 {
     struct http_range r[HTTP_RANGES_MAX];
@@ -512,7 +483,7 @@ int main(void)
         cmocka_unit_test(test_params_bounds),    cmocka_unit_test(test_params_bool_u64),
         cmocka_unit_test(test_date),             cmocka_unit_test(test_date_forms),
         cmocka_unit_test(test_mime_by_ext),      cmocka_unit_test(test_names),
-        cmocka_unit_test(test_sniff),            cmocka_unit_test(test_range),
+        cmocka_unit_test(test_range),
         cmocka_unit_test(test_etag), cmocka_unit_test(test_etag_crc),             cmocka_unit_test(test_disposition),
         cmocka_unit_test(test_disposition_name), cmocka_unit_test(test_value_param),
     };
