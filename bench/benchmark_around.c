@@ -8,8 +8,6 @@
 #include "bench/report/live.h"
 #include "bench/report/run_stats.h"
 
-#define MIB 1048576.0
-
 void bench_around_end(struct bench_run *run)
 {
     struct load_result both = {0};

@@ -20,8 +20,7 @@
 #define USUAL_NAME "benchmark_list.txt"
 #define ABOUT_SUFFIX ".about"
 
-static int fail(char *error, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-static int fail(char *error, int rc, const char *fmt, ...)
+int list_fail(char error[LIST_FILE_ERROR_MAX], int rc, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
@@ -81,17 +80,17 @@ int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes,
     f->fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (f->fd == -1) {
         saved = errno;
-        return fail(error, dfs_err_from_errno(saved), "cannot write list '%s': %s", path, strerror(saved));
+        return list_fail(error, dfs_err_from_errno(saved), "cannot write list '%s': %s", path, strerror(saved));
     }
     /* Locked before it is emptied: the loser of two runs must not destroy the winner's list. */
     if (flock(f->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        rc = fail(error, DFS_EBUSY, "another run is writing list '%s'; choose another file with -list", path);
+        rc = list_fail(error, DFS_EBUSY, "another run is writing list '%s'; choose another file with -list", path);
         goto close;
     }
     /* A pipe or a terminal is as good as a file, but cannot be emptied. */
     if (ftruncate(f->fd, 0) != 0 && errno != EINVAL) {
         saved = errno;
-        rc = fail(error, dfs_err_from_errno(saved), "cannot truncate list '%s': %s", path, strerror(saved));
+        rc = list_fail(error, dfs_err_from_errno(saved), "cannot truncate list '%s': %s", path, strerror(saved));
         goto close;
     }
     if (fstat(f->fd, &st) == 0 && S_ISREG(st.st_mode))
@@ -226,7 +225,7 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
 
     if (in == NULL) {
         int saved = errno;
-        return fail(error, dfs_err_from_errno(saved), "cannot read list '%s': %s", path, strerror(saved));
+        return list_fail(error, dfs_err_from_errno(saved), "cannot read list '%s': %s", path, strerror(saved));
     }
     while (rc == 0 && fgets(line, sizeof line, in) != NULL) {
         size_t n = strlen(line);
@@ -240,12 +239,12 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
             whole_lines = l->count;
     }
     if (rc == DFS_EINVAL)
-        fail(error, rc, "line %" PRIu64 " of list '%s' is not a file id: '%.*s'", number, path,
-             (int)strnlen(line, strcspn(line, "\r\n") < 60 ? strcspn(line, "\r\n") : 60), line);
+        list_fail(error, rc, "line %" PRIu64 " of list '%s' is not a file id: '%.*s'", number, path,
+                  (int)strnlen(line, strcspn(line, "\r\n") < 60 ? strcspn(line, "\r\n") : 60), line);
     else if (rc != 0)
-        fail(error, rc, "cannot read list '%s': %s", path, dfs_err_text(rc));
+        list_fail(error, rc, "cannot read list '%s': %s", path, dfs_err_text(rc));
     else if (ferror(in))
-        rc = fail(error, DFS_EIO, "cannot read list '%s': %s", path, strerror(errno));
+        rc = list_fail(error, DFS_EIO, "cannot read list '%s': %s", path, strerror(errno));
     fclose(in);
     if (rc == 0)
         look_beside(l, path, l->count > whole_lines);

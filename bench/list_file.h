@@ -41,6 +41,9 @@ int list_file_append(struct list_file *f, struct bytes lines);
 /* Idempotent. */
 void list_file_close(struct list_file *f);
 
+/* Formats one line into `error` and returns rc. */
+int list_fail(char error[LIST_FILE_ERROR_MAX], int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
 /* A list in memory. */
 struct list {
     struct fid *fids;

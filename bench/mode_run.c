@@ -17,7 +17,6 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define MIB 1048576.0
 #define SEED_BITS 53
 #define COMMAND_WORDS_MAX 256
 

@@ -1,8 +1,6 @@
 /* The formats are those of `weed benchmark`, down to the drifting columns: every width is a minimum. */
 #include "bench/report.h"
 
-#define MIB 1048576.0
-
 const int report_percentiles[REPORT_PERCENTILES] = {50, 66, 75, 80, 90, 95, 98, 99, 100};
 
 void report_version(FILE *out, const char *version)

@@ -16,6 +16,7 @@
 #include "conf/option_lenient.h"
 #include "conf/seaweedfs_options.h"
 #include "needle/check.h"
+#include "net/text/ascii.h"
 
 static const char *command_prefix(const struct option *o, enum command_id cmd)
 {
@@ -54,17 +55,9 @@ void option_spelling(const struct option *o, enum command_id cmd, char *out, siz
 /* Whether the comma list holds the name. */
 static bool list_has(const char *list, const char *name)
 {
-    size_t n = strlen(name);
-    const char *p = list;
-
-    while (p != NULL && *p != '\0') {
-        const char *end = strchr(p, ',');
-        size_t len = end != NULL ? (size_t)(end - p) : strlen(p);
-
-        if (len == n && memcmp(p, name, n) == 0)
+    for (struct bytes rest = bytes_str(list), one; bytes_split(&rest, ',', &one);)
+        if (one.n > 0 && bytes_eq(one, bytes_str(name)))
             return true;
-        p = end != NULL ? end + 1 : NULL;
-    }
     return false;
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdatomic.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Compares uint32_t values, or structs that begin with one. */
 static inline int order_by_u32(const void *a, const void *b)
@@ -19,6 +20,18 @@ static inline int order_by_u64(const void *a, const void *b)
     uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
 
     return (x > y) - (x < y);
+}
+
+/* Compares NUL-terminated texts, or structs that begin with one. */
+static inline int order_by_text(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* Compares pointers to such texts. */
+static inline int order_by_text_pointer(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 /* Raises *number to `least` if it is smaller. */

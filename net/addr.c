@@ -86,14 +86,9 @@ static bool next_host(struct bytes *list, char host[ADDR_HOST_MAX + 1])
     return true;
 }
 
-static bool starts_with(struct bytes text, struct bytes front)
-{
-    return text.n >= front.n && bytes_ieq(bytes_of(text.p, front.n), front);
-}
-
 static size_t scheme_length(struct bytes text)
 {
-    return starts_with(text, BYTES_LIT("http://")) ? 7 : starts_with(text, BYTES_LIT("https://")) ? 8 : 0;
+    return bytes_has_iprefix(text, BYTES_LIT("http://")) ? 7 : bytes_has_iprefix(text, BYTES_LIT("https://")) ? 8 : 0;
 }
 
 bool addr_is_public(struct bytes text)

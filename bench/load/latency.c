@@ -7,6 +7,7 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "needle/order.h"
 
 int latency_init(struct latency *l)
 {
@@ -131,12 +132,6 @@ struct latency_summary latency_coarse_summary(const struct latency *l)
     };
 }
 
-static int longer_order(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 /* Which sample, counted from 1 in order of size.  In whole millionths of a percent: 99.99 as a double is a little less than that,
  * and of ten thousand samples would be one too few. */
 static uint64_t percentile_rank(uint64_t count, double percent, bool up)
@@ -156,7 +151,7 @@ double latency_coarse_percentile_ms(struct latency *l, double percent)
         if (seen >= rank)
             return (double)i / 10;
     }
-    qsort(l->longer, l->longer_n, sizeof *l->longer, longer_order);
+    qsort(l->longer, l->longer_n, sizeof *l->longer, order_by_u32);
     return (double)l->longer[rank - seen - 1] / 10;
 }
 

@@ -11,6 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define MIB 1048576.0 /* bytes, as the divisor in reports */
+
 #define LATENCY_BUCKET_NS 100000u
 #define LATENCY_BUCKETS 10000u /* one second; longer samples are kept one by one */
 /* Fine buckets: below 2^8 ns exactly, then 256 for each power of two up to 2^44 ns (almost five hours; longer ones count as

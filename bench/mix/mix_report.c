@@ -3,8 +3,6 @@
 
 #include <inttypes.h>
 
-#define MIB 1048576.0
-
 void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind)
 {
     const struct load_kind_result *k = &r->kinds[kind];

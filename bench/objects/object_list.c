@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "bench/list_file.h"
 #include "needle/err.h"
 
 #define HEAD_MAX 2048u
@@ -20,20 +21,10 @@
 #define HEAD_FORMAT "# dfs objects: host=%s pid=%" PRIu64 " size=%" PRIu64 " count=%020" PRIu64 " seed=%" PRIu64 "%s%s\n"
 #define HEAD_PARSE "# dfs objects: host=%255s pid=%" SCNu64 " size=%" SCNu64 " count=%" SCNu64 " seed=%" SCNu64 "%n"
 
-static int fail(char *error, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-static int fail(char *error, int rc, const char *fmt, ...)
-{
-    va_list ap;
-    va_start(ap, fmt);
-    vsnprintf(error, LIST_FILE_ERROR_MAX, fmt, ap);
-    va_end(ap);
-    return rc;
-}
-
 static int fail_errno(char *error, const char *what, const char *path)
 {
     int saved = errno;
-    return fail(error, dfs_err_from_errno(saved), "cannot %s '%s': %s", what, path, strerror(saved));
+    return list_fail(error, dfs_err_from_errno(saved), "cannot %s '%s': %s", what, path, strerror(saved));
 }
 
 void object_list_init(struct object_list *l)
@@ -77,9 +68,9 @@ int object_list_locate(struct object_list *l, const char *dir, const char *run, 
     else if (home != NULL && home[0] != '\0')
         n = snprintf(folder, sizeof folder, "%s/.cache/dfs/bench", home);
     else
-        return fail(error, DFS_EINVAL, "HOME is not set: name a folder for lists with -listDir");
+        return list_fail(error, DFS_EINVAL, "HOME is not set: name a folder for lists with -listDir");
     if ((size_t)n + strlen(run) + 8 > sizeof l->path)
-        return fail(error, DFS_ETOOBIG, "the name of the folder of lists is too long");
+        return list_fail(error, DFS_ETOOBIG, "the name of the folder of lists is too long");
     rc = make_folders(folder, error);
     if (rc != 0)
         return rc;
@@ -118,10 +109,10 @@ int object_list_create(struct object_list *l, const char *masters, uint64_t size
 
     l->file.fd = open(l->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640);
     if (l->file.fd == -1 && errno == EEXIST && is_locked(l->path))
-        return fail(error, DFS_EBUSY, "a run of this name is under way, by '%s': give this one another -run-name", l->path);
+        return list_fail(error, DFS_EBUSY, "a run of this name is under way, by '%s': give this one another -run-name", l->path);
     if (l->file.fd == -1 && errno == EEXIST)
-        return fail(error, DFS_EEXIST, "'%s' lists objects of a run of this name: delete them with `dfs benchmark cleanup`, or "
-                    "give this one another -run-name", l->path);
+        return list_fail(error, DFS_EEXIST, "'%s' lists objects of a run of this name: delete them with `dfs benchmark cleanup`, "
+                         "or give this one another -run-name", l->path);
     if (l->file.fd == -1)
         return fail_errno(error, "write list", l->path);
     flock(l->file.fd, LOCK_EX | LOCK_NB);
@@ -138,7 +129,7 @@ int object_list_create(struct object_list *l, const char *masters, uint64_t size
     if (rc == 0 && lseek(l->file.fd, 0, SEEK_END) == -1)
         rc = DFS_EIO;
     if (rc != 0) {
-        fail(error, rc, "cannot write list '%s': %s", l->path, dfs_err_text(rc));
+        list_fail(error, rc, "cannot write list '%s': %s", l->path, dfs_err_text(rc));
         object_list_unlink(l); /* it lists nothing, and would keep the name */
     }
     return rc;
@@ -196,7 +187,7 @@ static int read_head(struct object_list *l, char *error)
         sscanf(head + end, " master=%1023s%n", l->masters, &more) == 1)
         end += more;
     if (end == 0 || head[end] != '\0')
-        return fail(error, DFS_EINVAL, "'%s' is no list of objects", l->path);
+        return list_fail(error, DFS_EINVAL, "'%s' is no list of objects", l->path);
     return 0;
 }
 
@@ -226,30 +217,31 @@ int object_list_open(struct object_list *l, bool alone, char error[LIST_FILE_ERR
 
     l->file.fd = open(l->path, O_RDONLY | O_CLOEXEC);
     if (l->file.fd == -1 && errno == ENOENT)
-        return fail(error, DFS_ENOTFOUND, "there is no '%s': no run of this name left objects (write with -no-cleanup)", l->path);
+        return list_fail(error, DFS_ENOTFOUND, "there is no '%s': no run of this name left objects (write with -no-cleanup)",
+                         l->path);
     if (l->file.fd == -1)
         return fail_errno(error, "read list", l->path);
     if (flock(l->file.fd, (alone ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0 && errno == EWOULDBLOCK)
-        return fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
+        return list_fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
     rc = read_head(l, error);
     if (rc != 0)
         return rc;
     l->ids.foreign = false; /* a last line that a kill cut off does not count */
     rc = list_read(&l->ids, l->path, error);
     if (rc == 0 && (rc = read_maybe(l)) != 0)
-        fail(error, rc, "cannot read list '%s': %s", l->path, dfs_err_text(rc));
+        list_fail(error, rc, "cannot read list '%s': %s", l->path, dfs_err_text(rc));
     if (rc == 0 && l->ids.count < l->count)
-        rc = fail(error, DFS_EINVAL, "'%s' is cut off: %zu of %" PRIu64 " ids", l->path, l->ids.count, l->count);
+        rc = list_fail(error, DFS_EINVAL, "'%s' is cut off: %zu of %" PRIu64 " ids", l->path, l->ids.count, l->count);
     return rc;
 }
 
 int object_list_open_plain(struct object_list *l, char error[LIST_FILE_ERROR_MAX])
 {
     if (is_locked(l->path))
-        return fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
+        return list_fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
     int rc = list_read(&l->ids, l->path, error);
     if (rc == 0 && l->ids.foreign)
-        return fail(error, DFS_EINVAL, "nothing says that `dfs benchmark` wrote the files of '%s': they stay", l->path);
+        return list_fail(error, DFS_EINVAL, "nothing says that `dfs benchmark` wrote the files of '%s': they stay", l->path);
     return rc;
 }
 

@@ -5,10 +5,9 @@
 #include <time.h>
 
 #include "bench/report/run_stats.h"
+#include "bench/report/second_table.h"
 #include "bench/report/spread.h"
 #include "net/sys/clock.h"
-
-#define MIB 1048576.0
 
 static void print_time_of_day(const struct objects_table *t)
 {
@@ -27,14 +26,6 @@ static void print_head(const struct objects_table *t)
             "last lat(s)", "avg lat(s)");
 }
 
-static void print_latency(FILE *out, double seconds)
-{
-    if (seconds < 0)
-        fprintf(out, " %11s", "-");
-    else
-        fprintf(out, " %11.6g", seconds);
-}
-
 /* The average is there as long as anything has finished at all, the last one only when this second had one. */
 static void print_line(struct objects_table *t, uint64_t sec, uint32_t in_flight, double avg, double cur, double last_s,
                        double avg_s)
@@ -43,8 +34,8 @@ static void print_line(struct objects_table *t, uint64_t sec, uint32_t in_flight
         print_head(t);
     print_time_of_day(t);
     fprintf(t->out, "%5" PRIu64 " %7u %9" PRIu64 " %9" PRIu64 " %9.6g %9.6g", sec, in_flight, t->started, t->finished, avg, cur);
-    print_latency(t->out, last_s);
-    print_latency(t->out, avg_s);
+    second_table_latency(t->out, last_s);
+    second_table_latency(t->out, avg_s);
     fputc('\n', t->out);
     fflush(t->out);
     t->lines++;

@@ -6,7 +6,6 @@
 #include "bench/report/run_stats.h"
 #include "needle/check.h"
 
-#define MIB 1048576.0
 #define MB 1e6
 
 void record_report_plan(FILE *out, const struct record_plan *p, uint32_t clients, double runtime_s)

@@ -10,7 +10,6 @@
 #include "needle/err.h"
 #include "net/text/number_text.h"
 
-#define MIB 1048576.0
 /* From requests of this size on, bytes say more than requests. */
 #define LARGE_REQUEST_BYTES 65536.0
 

@@ -6,7 +6,6 @@
 
 #include "bench/report/plot_page.h"
 
-#define MIB 1048576.0
 #define SIDE_MAX (2 * RUN_GRID_SIDE_MAX) /* of all runs together; more are left out */
 #define PANELS 3
 #define PANEL_WIDTH 251.0

@@ -3,7 +3,6 @@
 
 #include "bench/report/plot_page.h"
 
-#define MIB 1048576.0
 /* Longer series are drawn as the least and the most of each group of seconds, so that no stall gets lost. */
 #define GROUPS_MAX 700u
 #define DOT_PX_MIN 5.0       /* with a dot for each second where there is room for it */

@@ -6,6 +6,7 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/text/ascii.h"
 
 /* 2^128 has 39 digits. */
@@ -32,12 +33,6 @@ static void put_pair(struct jsonw *w, uint64_t bucket, uint64_t samples)
     jsonw_u64(w, samples);
 }
 
-static int by_number(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 /* Samples kept one by one, as buckets of their own. */
 static int put_longer(struct jsonw *w, const struct latency *l)
 {
@@ -51,7 +46,7 @@ static int put_longer(struct jsonw *w, const struct latency *l)
     if (sorted == NULL)
         return DFS_ENOMEM;
     memcpy(sorted, l->longer, l->longer_n * sizeof *sorted);
-    qsort(sorted, l->longer_n, sizeof *sorted, by_number);
+    qsort(sorted, l->longer_n, sizeof *sorted, order_by_u32);
     for (size_t i = 0, same; i < l->longer_n; i += same) {
         for (same = 1; i + same < l->longer_n && sorted[i + same] == sorted[i]; same++)
             ;

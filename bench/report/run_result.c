@@ -7,6 +7,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/utf8.h"
 
 void run_result_init(struct run_result *r)
 {
@@ -44,27 +45,13 @@ void run_result_release(struct run_result *r)
 
 #define REPLACEMENT "\xef\xbf\xbd"
 
-/* Length of the UTF-8 character at s, or 0 when it is none.  Reads no further than the closing zero. */
-static size_t character_length(const unsigned char *s)
-{
-    unsigned char c = s[0];
-    size_t len = c < 0x80 ? 1 : c >= 0xc2 && c <= 0xdf ? 2 : (c & 0xf0) == 0xe0 ? 3 : c >= 0xf0 && c <= 0xf4 ? 4 : 0;
-
-    for (size_t i = 1; i < len; i++)
-        if ((s[i] & 0xc0) != 0x80)
-            return 0;
-    if ((c == 0xe0 && s[1] < 0xa0) || (c == 0xed && s[1] > 0x9f) || (c == 0xf0 && s[1] < 0x90) || (c == 0xf4 && s[1] > 0x8f))
-        return 0;
-    return len;
-}
-
 /* Appends to out[*n], keeping a place for the closing zero; false: it does not fit. */
 static bool text_add(char *out, size_t cap, size_t *n, const char *text)
 {
     const unsigned char *s = (const unsigned char *)text;
 
     while (*s != '\0') {
-        size_t len = character_length(s);
+        size_t len = utf8_length(s, strnlen((const char *)s, 4));
         const char *from = len == 0 ? REPLACEMENT : *s < ' ' || *s == 0x7f ? " " : (const char *)s;
         size_t put = len == 0 ? sizeof REPLACEMENT - 1 : len;
         if (*n + put >= cap)

@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#define MIB 1048576.0
 #define SECOND_LEAST 0.5
 
 static void print_head(const struct second_table *t)
@@ -19,7 +18,7 @@ void second_table_begin(struct second_table *t, FILE *out, const char *title, bo
     *t = (struct second_table){.out = out, .title = title, .has_deletes = has_deletes};
 }
 
-static void print_latency(FILE *out, double seconds)
+void second_table_latency(FILE *out, double seconds)
 {
     if (seconds < 0)
         fprintf(out, " %11s", "-");
@@ -46,8 +45,8 @@ void second_table_line(struct second_table *t, const struct load_second *s)
     if (t->has_deletes)
         print_rate(t->out, s->kind_finished[LOAD_DELETE], s->seconds);
     fprintf(t->out, " %9.6g %7" PRIu64, (double)s->bytes / MIB / s->seconds, s->failed);
-    print_latency(t->out, s->latency_last_s);
-    print_latency(t->out, s->latency_avg_s);
+    second_table_latency(t->out, s->latency_last_s);
+    second_table_latency(t->out, s->latency_avg_s);
     fputc('\n', t->out);
     fflush(t->out);
     t->lines++;

@@ -20,5 +20,7 @@ struct second_table {
 void second_table_begin(struct second_table *t, FILE *out, const char *title, bool has_deletes);
 /* One second; what is shorter than half of one is none.  Overwrites stand with the writes. */
 void second_table_line(struct second_table *t, const struct load_second *s);
+/* Prints one latency column; a negative value, which means that there is none, as "-". */
+void second_table_latency(FILE *out, double seconds);
 
 #endif

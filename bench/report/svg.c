@@ -45,7 +45,7 @@ static bool room(struct svg *s, size_t n)
 
 static void put(struct svg *s, const char *text, size_t n)
 {
-    if (!room(s, n))
+    if (n == 0 || !room(s, n))
         return;
     memcpy(s->p + s->n, text, n);
     s->n += n;

@@ -11,7 +11,6 @@
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
-#define NS_PER_S 1000000000ull
 #define SET_POLLS 300
 #define POLLS_IN_A_DROP 20
 #define SET_PAUSE_MS 100u

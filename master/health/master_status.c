@@ -6,16 +6,10 @@
 
 #include "master/master.h"
 #include "needle/check.h"
+#include "needle/order.h"
 #include "needle/superblock.h"
 
 /* ---- /dir/status ---- */
-
-static int compare_ids(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return x < y ? -1 : x > y;
-}
 
 /* " 2 4 6 14 16-17": as SeaweedFS writes the ids of a server. */
 static void put_volume_ids(struct jsonw *w, const struct data_node *n)
@@ -26,7 +20,7 @@ static void put_volume_ids(struct jsonw *w, const struct data_node *n)
     for (uint32_t i = 0; ids != NULL && i < n->volume_count; i++)
         ids[i] = n->volumes[i]->id;
     if (ids != NULL)
-        qsort(ids, n->volume_count, sizeof *ids, compare_ids);
+        qsort(ids, n->volume_count, sizeof *ids, order_by_u32);
     for (uint32_t i = 0; ids != NULL && i < n->volume_count;) {
         uint32_t j = i;
 

@@ -7,16 +7,12 @@
 #include <string.h>
 
 #include "master/topology/placement.h"
+#include "needle/order.h"
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
 /* A replica needs its size plus 1/SPARE_PART of it, for its index and for concurrent writes. */
 #define SPARE_PART 8u
-
-static int compare_urls(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
 
 static bool grow(struct repair_nodes *ds)
 {
@@ -37,7 +33,7 @@ static bool grow(struct repair_nodes *ds)
 
 struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url)
 {
-    struct repair_node **found = tfind(url, &ds->by_url, compare_urls), *d;
+    struct repair_node **found = tfind(url, &ds->by_url, order_by_text), *d;
 
     if (found != NULL)
         return *found;
@@ -45,7 +41,7 @@ struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url)
     if (d == NULL)
         return NULL;
     snprintf(d->url, sizeof d->url, "%s", url);
-    if (tsearch(d, &ds->by_url, compare_urls) == NULL) {
+    if (tsearch(d, &ds->by_url, order_by_text) == NULL) {
         free(d);
         return NULL;
     }

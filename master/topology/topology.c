@@ -8,6 +8,7 @@
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/http/http_util.h"
 #include "net/sys/log.h"
 
@@ -123,11 +124,6 @@ void topology_release(struct topology *t)
 
 /* ---- nodes ---- */
 
-static int compare_texts(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 static char *find_text(void *const *tree, struct bytes text)
 {
     char key[ADDR_TEXT_MAX], **found;
@@ -136,7 +132,7 @@ static char *find_text(void *const *tree, struct bytes text)
         return NULL;
     memcpy(key, text.p, text.n);
     key[text.n] = '\0';
-    found = tfind(key, tree, compare_texts);
+    found = tfind(key, tree, order_by_text);
     return found != NULL ? *found : NULL;
 }
 
@@ -171,7 +167,7 @@ int topology_node(struct topology *t, const struct addr *addr, struct data_node 
         rc = data_node_new(addr, &n);
         if (rc != 0)
             return rc;
-        if (tsearch(n->url, &t->urls, compare_texts) == NULL) {
+        if (tsearch(n->url, &t->urls, order_by_text) == NULL) {
             data_node_free(n);
             return DFS_ENOMEM;
         }
@@ -199,7 +195,7 @@ void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uu
     size_t cap = count < DATA_NODE_UUIDS_MAX ? count : DATA_NODE_UUIDS_MAX;
 
     while (n->uuid_count > 0)
-        tdelete(n->uuids[--n->uuid_count].text, &t->uuids, compare_texts);
+        tdelete(n->uuids[--n->uuid_count].text, &t->uuids, order_by_text);
     free(n->uuids);
     n->uuids = cap > 0 ? calloc(cap, sizeof *n->uuids) : NULL;
     for (size_t i = 0; n->uuids != NULL && i < count && n->uuid_count < cap; i++) {
@@ -210,7 +206,7 @@ void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uu
             continue;
         memcpy(u->text, uuids[i], sizeof u->text);
         u->node = n;
-        kept = tsearch(u->text, &t->uuids, compare_texts);
+        kept = tsearch(u->text, &t->uuids, order_by_text);
         n->uuid_count += kept != NULL && *kept == u->text;
     }
 }

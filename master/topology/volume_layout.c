@@ -203,11 +203,6 @@ void volume_layout_update(struct topology *t, struct topo_volume *v)
 
 /* ---- picking ---- */
 
-static uint32_t at_most(uint32_t n, uint32_t max)
-{
-    return n < max ? n : max;
-}
-
 enum room_class { ROOMY, GUESSED_FULL, FULL };
 
 struct rank {
@@ -280,7 +275,7 @@ static struct rank begin_run(struct disk_entry *disk_entry, const struct wish *w
     uint32_t at = disk_entry->count > LAYOUT_VOLUMES_SEEN ? disk_entry->look_at : 0;
     struct best best = {0};
 
-    for (uint32_t i = at_most(disk_entry->count, LAYOUT_VOLUMES_SEEN); i > 0; i--, at++) {
+    for (uint32_t i = (uint32_t)min_u64(disk_entry->count, LAYOUT_VOLUMES_SEEN); i > 0; i--, at++) {
         at = at < disk_entry->count ? at : 0;
         consider(&best, disk_entry->volumes[at], disk_entry, rank_of(disk_entry->volumes[at], w->more_bytes));
     }
@@ -309,7 +304,7 @@ static void consider_disks(struct best *best, struct disk_index *set, const stru
 {
     struct disk_range range = disk_index_range(set, w->filter);
 
-    for (uint32_t i = at_most(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_room(best); i--) {
+    for (uint32_t i = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_room(best); i--) {
         struct disk_entry *disk_entry = disk_range_at(&range, (*range.turn)++);
 
         if (placement_filter_match(w->filter, disk_entry->node)) {
@@ -428,11 +423,11 @@ static uint32_t count_some(struct disk_index *set, const struct placement_filter
                            uint32_t enough, struct topo_volume **last)
 {
     struct disk_range range = disk_index_range(set, f);
-    uint32_t disks = at_most(range.count, LAYOUT_DISKS_SEEN), found = 0;
+    uint32_t disks = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN), found = 0;
 
     for (uint32_t i = 0; i < disks && found < enough; i++) {
         const struct disk_entry *disk_entry = disk_range_at(&range, *range.turn + i);
-        uint32_t share = at_most(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disks);
+        uint32_t share = (uint32_t)min_u64(disk_entry->count, LAYOUT_DISKS_SEEN * LAYOUT_VOLUMES_SEEN / disks);
 
         /* From the end, where the newest are.  If all disks are visited, a volume is seen once for each replica. */
         for (uint32_t k = 1; k <= share && found < enough; k++) {

@@ -9,19 +9,14 @@
 #include "net/http/multipart.h"
 #include "net/text/ascii.h"
 
-static bool begins(struct bytes v, struct bytes with)
-{
-    return v.n >= with.n && bytes_ieq(bytes_of(v.p, with.n), with);
-}
-
 static bool is_multipart(struct bytes type)
 {
-    return begins(type, BYTES_LIT("multipart/form-data"));
+    return bytes_has_iprefix(type, BYTES_LIT("multipart/form-data"));
 }
 
 static bool is_urlencoded(struct bytes type)
 {
-    return begins(type, BYTES_LIT("application/x-www-form-urlencoded"));
+    return bytes_has_iprefix(type, BYTES_LIT("application/x-www-form-urlencoded"));
 }
 
 bool http_has_form(const struct http_head *h)

@@ -7,9 +7,6 @@
 
 #include "needle/check.h"
 
-#define NS_PER_S 1000000000ull
-#define NS_PER_MS 1000000ull
-
 static uint64_t read_clock_ns(clockid_t id)
 {
     struct timespec ts;

@@ -5,6 +5,9 @@
 
 #include <stdint.h>
 
+#define NS_PER_MS UINT64_C(1000000)
+#define NS_PER_S UINT64_C(1000000000)
+
 struct clock_ops {
     uint64_t (*wall_ns)(void *arg);
     uint64_t (*mono_ns)(void *arg);

@@ -16,6 +16,7 @@
 #include "needle/bytes.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/eintr.h"
 #include "net/sys/memory.h"
 
@@ -451,11 +452,6 @@ int disk_lock_existing(const char *path, int *fd)
     return lock_opened(path, O_RDONLY, fd);
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 int disk_list(const char *folder, int (*fn)(const char *name, void *arg), void *arg)
 {
     char *names = NULL;
@@ -475,7 +471,7 @@ int disk_list(const char *folder, int (*fn)(const char *name, void *arg), void *
     const char *name = names;
     for (size_t i = 0; i < count; i++, name += strlen(name) + 1)
         sorted[i] = name;
-    qsort(sorted, count, sizeof *sorted, compare_names);
+    qsort(sorted, count, sizeof *sorted, order_by_text_pointer);
     for (size_t i = 0; i < count && rc == 0; i++)
         rc = fn(sorted[i], arg);
 out:

@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "net/sys/clock.h"
 #include "net/sys/memory.h"
 
-#define NS_PER_S UINT64_C(1000000000)
 #define STAT_START_FIELD 22u /* proc(5) */
 
 /* The first line of a file that begins with `prefix`, to be freed; NULL if there is none. */

@@ -63,6 +63,11 @@ static inline bool bytes_ieq(struct bytes a, struct bytes b)
     return true;
 }
 
+static inline bool bytes_has_iprefix(struct bytes b, struct bytes prefix)
+{
+    return b.n >= prefix.n && bytes_ieq(bytes_of(b.p, prefix.n), prefix);
+}
+
 /* Without the blanks around it. */
 static inline struct bytes bytes_trim(struct bytes b)
 {

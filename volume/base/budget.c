@@ -11,8 +11,6 @@
 #include "volume/engine/store.h"
 #include "volume/engine/store_health.h"
 
-#define NS_PER_MS 1000000ull
-#define NS_PER_S 1000000000ull
 /* The most that is charged at once, so that a large amount neither starves others nor ignores a change of the rate. */
 #define SLICE_BYTES (1u << 20)
 /* Unused time is credited up to this limit, because the work itself happens between two calls. */

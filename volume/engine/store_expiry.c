@@ -13,7 +13,6 @@
 
 #define GRACE_MAX_MINUTES 10u
 #define MINUTE_S 60u
-#define NS_PER_S 1000000000u
 /* Index entries to read between two checks of the clock. */
 #define SCAN_ENTRIES      64u
 

@@ -7,13 +7,9 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 
 /* ---- volumes that are being opened ---- */
-
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
 
 static uint32_t drop_repeated(char **names, uint32_t n)
 {
@@ -46,7 +42,7 @@ int heartbeat_unnamed_new(const struct volume_info *v, uint32_t n, struct heartb
         out->names[out->n++] = texts;
         texts += sizeof v->collection;
     }
-    qsort(out->names, out->n, sizeof *out->names, by_name);
+    qsort(out->names, out->n, sizeof *out->names, order_by_text_pointer);
     out->n = drop_repeated(out->names, out->n);
     if (out->n > HEARTBEAT_UNNAMED_MAX)
         out->n = 0;

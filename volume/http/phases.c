@@ -5,10 +5,10 @@
 #include <stdio.h>
 
 #include "net/http/access_log.h"
+#include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "volume/http/handlers.h"
 
-#define NS_PER_MS 1000000u
 #define LOG_EVERY_MS 100u
 
 static const char *const names[PHASES] = {"limit", "receive", "pacing", "queue", "read", "write", "flush", "replicas", "rest"};

@@ -287,12 +287,6 @@ static void done_compress(struct work *w)
     http_req_drop(r);
 }
 
-static bool has_prefix(struct bytes b, const char *prefix)
-{
-    size_t n = strlen(prefix);
-    return b.n >= n && bytes_ieq(bytes_of(b.p, n), bytes_of(prefix, n));
-}
-
 static bool has_suffix(struct bytes b, const char *suffix)
 {
     size_t n = strlen(suffix);
@@ -315,10 +309,10 @@ static bool is_compressible(struct bytes name, struct bytes mime)
     for (size_t i = 0; ext.n > 0 && i < ARRAY_LEN(yes); i++)
         if (bytes_ieq(ext, bytes_str(yes[i])))
             return true;
-    if (has_prefix(mime, "text/"))
+    if (bytes_has_iprefix(mime, BYTES_LIT("text/")))
         return true;
     struct bytes rest = mime, bare;
-    if (!bytes_split(&rest, ';', &bare) || !has_prefix(bare, "application/"))
+    if (!bytes_split(&rest, ';', &bare) || !bytes_has_iprefix(bare, BYTES_LIT("application/")))
         return false;
     return has_suffix(bare, "xml") || has_suffix(bare, "script") || has_suffix(bare, "json");
 }

@@ -32,7 +32,6 @@
 
 #define STEP_MIN (1u << 20)
 #define STEP_MAX (2u << 20)
-#define NS_PER_MS 1000000ull
 /* With somebody at the gate even a little dirt is not left to grow old. */
 #define PRESSED_AGE_MS 20u
 #define SLOW_FLUSH_NS 1000000000ull

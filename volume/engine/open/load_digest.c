@@ -6,8 +6,6 @@
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/version_id.h"
 
-#define NS_PER_S 1000000000ull
-
 struct replay {
     struct digest_state *digest_state; /* a scratch state */
     struct version_reader reader;

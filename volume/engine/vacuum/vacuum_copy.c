@@ -21,7 +21,6 @@
 #include "volume/engine/vacuum/vacuum_run.h"
 #include "volume/engine/volume_remove.h"
 
-#define NS_PER_S 1000000000ull
 #define PACE_SLEEP_MAX_MS 100u
 
 /* ---- the copy's files ---- */
