@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "master/admin_lock.h"
 #include "master/assign/assign.h"
@@ -84,10 +85,10 @@ struct master_server {
     struct chunk_pool *chunks; /* bodies of /submit */
     uint64_t submit_bytes;     /* admitted and not yet answered */
 
-    struct subscriber *subscribers;
+    LIST_HEAD(, subscriber) subscribers;
     uint32_t subscriber_count;
     struct location_news *news; /* for them, not sent yet; NULL without subscribers */
-    struct assign *waiting;     /* assigns that wait for a growth or for keys */
+    LIST_HEAD(, assign) waiting; /* assigns that wait for a growth or for keys */
     uint32_t waiting_count;
     struct vacuum_history vacuums;
     bool vacuum_disabled;

@@ -39,10 +39,6 @@
 
 enum taker { ORDINARY, PRIVILEGED, TAKERS };
 
-struct waiter_list {
-    struct chunk_waiter *first, *last;
-};
-
 struct chunk_pool {
     pthread_mutex_t lock;
     char *memory;
@@ -52,7 +48,7 @@ struct chunk_pool {
     uint8_t *holder;   /* enum taker of each chunk that is out */
     uint8_t *resident; /* its pages may be there */
     uint32_t used[TAKERS], promised[TAKERS];
-    struct waiter_list waiters[TAKERS];
+    TAILQ_HEAD(, chunk_waiter) waiters[TAKERS];
 
     uint64_t period_end_ms;
     uint32_t least_free; /* in this period: that many were never needed */
@@ -77,6 +73,8 @@ int chunk_pool_new(size_t bound_bytes, size_t reserved_bytes, struct chunk_pool 
     pool->reserved = (uint32_t)(reserved < count ? reserved : count - 1);
     pool->memory = MAP_FAILED;
     pthread_mutex_init(&pool->lock, NULL);
+    TAILQ_INIT(&pool->waiters[ORDINARY]);
+    TAILQ_INIT(&pool->waiters[PRIVILEGED]);
     pool->free_stack = malloc(count * sizeof *pool->free_stack);
     pool->holder = calloc(count, 1);
     pool->resident = calloc(count, 1);
@@ -103,7 +101,7 @@ void chunk_pool_free(struct chunk_pool *pool)
     if (pool == NULL)
         return;
     CHECK(pool->used[ORDINARY] + pool->used[PRIVILEGED] == 0);
-    CHECK(pool->waiters[ORDINARY].first == NULL && pool->waiters[PRIVILEGED].first == NULL);
+    CHECK(TAILQ_EMPTY(&pool->waiters[ORDINARY]) && TAILQ_EMPTY(&pool->waiters[PRIVILEGED]));
     if (pool->memory != MAP_FAILED) {
         ASAN_UNPOISON_MEMORY_REGION(pool->memory, (size_t)pool->count * CHUNK_BYTES);
         munmap(pool->memory, (size_t)pool->count * CHUNK_BYTES);
@@ -180,16 +178,7 @@ int chunk_get(struct chunk_pool *pool, bool privileged, void **out)
 
 static void unlink_locked(struct chunk_pool *pool, struct chunk_waiter *w)
 {
-    struct waiter_list *list = &pool->waiters[w->privileged];
-    if (w->prev != NULL)
-        w->prev->next = w->next;
-    else
-        list->first = w->next;
-    if (w->next != NULL)
-        w->next->prev = w->prev;
-    else
-        list->last = w->prev;
-    w->next = w->prev = NULL;
+    TAILQ_REMOVE(&pool->waiters[w->privileged], w, link);
     w->queued = false;
 }
 
@@ -210,7 +199,7 @@ static void wake_locked(struct chunk_pool *pool)
 {
     for (int t = PRIVILEGED; t >= ORDINARY; t--) {
         struct chunk_waiter *w;
-        while ((w = pool->waiters[t].first) != NULL && available_locked(pool, (enum taker)t) >= wanted(pool, w)) {
+        while ((w = TAILQ_FIRST(&pool->waiters[t])) != NULL && available_locked(pool, (enum taker)t) >= wanted(pool, w)) {
             unlink_locked(pool, w);
             w->promised = wanted(pool, w);
             pool->promised[t] += w->promised;
@@ -249,14 +238,7 @@ void chunk_pool_wait(struct chunk_pool *pool, struct chunk_waiter *w)
     w->run = w->msg.run;
     w->msg.run = run_waiter;
     pthread_mutex_lock(&pool->lock);
-    struct waiter_list *list = &pool->waiters[w->privileged];
-    w->next = NULL;
-    w->prev = list->last;
-    if (list->last != NULL)
-        list->last->next = w;
-    else
-        list->first = w;
-    list->last = w;
+    TAILQ_INSERT_TAIL(&pool->waiters[w->privileged], w, link);
     w->queued = true;
     wake_locked(pool); /* a chunk may have come back between DFS_EAGAIN and now */
     pthread_mutex_unlock(&pool->lock);

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <sys/uio.h>
 
 #include "needle/bytes.h"
@@ -38,7 +39,7 @@ void chunk_put(struct chunk_pool *pool, void *chunk);
 struct chunk_waiter {
     struct loop_msg msg;
     struct loop *loop;
-    struct chunk_waiter *next, *prev;
+    TAILQ_ENTRY(chunk_waiter) link;
     bool queued, posted, privileged;
     uint32_t want;
     struct chunk_pool *pool;          /* private from here on */

@@ -39,7 +39,7 @@ struct subscriber {
     bool greeted, dropped;
     const struct data_node *untold; /* the next server of its greeting */
     struct loop_timer greeting;
-    struct subscriber *next, *prev;
+    LIST_ENTRY(subscriber) link;
 };
 
 /* A client that misses one message would keep a wrong map for good: it is dropped and comes back for all of it. */
@@ -130,7 +130,7 @@ static void send_news(void *arg)
     l.new_vids = l.deleted_vids = news->ids;
     *(news->added ? &l.n_new_vids : &l.n_deleted_vids) = news->count;
     resp.volume_location = &l;
-    for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
+    for (struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link))
         if (s->greeted)
             send_to(s, &resp.base);
     news->count = 0;
@@ -177,12 +177,12 @@ static void announce_filer(struct subscriber *s, bool added)
     ring.filer_group = s->filer_group;
     ring.servers = servers;
     ring.version = (int64_t)clock_wall_ns();
-    for (struct subscriber *o = s->master->subscribers; o != NULL; o = o->next)
+    for (struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL; o = LIST_NEXT(o, link))
         if (strcmp(o->type, "filer") == 0 && strcmp(o->filer_group, s->filer_group) == 0 && (added || o != s) &&
             ring.n_servers < 256)
             servers[ring.n_servers++] = o->address;
     resp.lock_ring_update = &ring;
-    for (struct subscriber *o = s->master->subscribers; o != NULL; o = o->next) {
+    for (struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL; o = LIST_NEXT(o, link)) {
         if (!o->greeted || strcmp(o->filer_group, s->filer_group) != 0)
             continue;
         if (o != s)
@@ -202,7 +202,8 @@ static void greet(struct subscriber *s)
     }
     s->untold = s->master->topology.nodes;
     send_nodes(s);
-    for (const struct subscriber *o = s->master->subscribers; o != NULL && master_leads(s->master); o = o->next)
+    for (const struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL && master_leads(s->master);
+         o = LIST_NEXT(o, link))
         if (strcmp(o->type, "filer") == 0 && o->address[0] != '\0')
             send_cluster_node(s, o, true);
     announce_filer(s, true);
@@ -227,10 +228,7 @@ static void on_open(struct grpc_call *call)
     s->call = call;
     loop_timer_init(&s->greeting, m->loop, send_nodes, s);
     s->since_ns = (int64_t)clock_wall_ns();
-    s->next = m->subscribers;
-    if (s->next != NULL)
-        s->next->prev = s;
-    m->subscribers = s;
+    LIST_INSERT_HEAD(&m->subscribers, s, link);
     m->subscriber_count++;
     grpc_call_set_user(call, s);
 }
@@ -280,16 +278,11 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     (void)message;
     if (s == NULL)
         return;
-    if (s->prev != NULL)
-        s->prev->next = s->next;
-    else
-        s->master->subscribers = s->next;
-    if (s->next != NULL)
-        s->next->prev = s->prev;
+    LIST_REMOVE(s, link);
     s->master->subscriber_count--;
     if (s->greeted)
         announce_filer(s, false);
-    if (s->master->subscribers == NULL)
+    if (LIST_EMPTY(&s->master->subscribers))
         end_news(s->master);
     loop_timer_release(&s->greeting);
     free(s);
@@ -321,7 +314,7 @@ void keep_connected_leader_changed(struct master_server *m)
 {
     if (raft_view(m->raft)->leader[0] == '\0')
         return;
-    for (struct subscriber *s = m->subscribers; s != NULL; s = s->next)
+    for (struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link))
         if (s->greeted)
             greet(s);
 }
@@ -334,7 +327,7 @@ void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *cal
 
     nodes = calloc(cap, sizeof *nodes);
     list = calloc(cap, sizeof *list);
-    for (struct subscriber *s = m->subscribers; nodes != NULL && list != NULL && s != NULL; s = s->next) {
+    for (struct subscriber *s = LIST_FIRST(&m->subscribers); nodes != NULL && list != NULL && s != NULL; s = LIST_NEXT(s, link)) {
         MasterPb__ListClusterNodesResponse__ClusterNode *n = &nodes[resp.n_cluster_nodes];
 
         if (strcmp(s->type, type) != 0 || s->address[0] == '\0')
@@ -353,7 +346,7 @@ void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *cal
 
 bool keep_connected_filer(const struct master_server *m, const struct addr *named, struct addr *out)
 {
-    for (const struct subscriber *s = m->subscribers; s != NULL; s = s->next) {
+    for (const struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link)) {
         struct addr own, peer;
 
         if (strcmp(s->type, "filer") != 0 || addr_parse(bytes_str(s->address), &own) != 0 || own.port != named->port ||

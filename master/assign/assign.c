@@ -172,11 +172,7 @@ static void link_waiting(struct assign *a)
 {
     struct master_server *m = a->master;
 
-    a->next = m->waiting;
-    a->prev = NULL;
-    if (m->waiting != NULL)
-        m->waiting->prev = a;
-    m->waiting = a;
+    LIST_INSERT_HEAD(&m->waiting, a, link);
     m->waiting_count++;
     a->layout->users++;
 }
@@ -185,13 +181,7 @@ static void unlink_waiting(struct assign *a)
 {
     struct master_server *m = a->master;
 
-    if (a->prev != NULL)
-        a->prev->next = a->next;
-    else if (m->waiting == a)
-        m->waiting = a->next;
-    if (a->next != NULL)
-        a->next->prev = a->prev;
-    a->next = a->prev = NULL;
+    LIST_REMOVE(a, link);
     CHECK(m->waiting_count > 0 && a->layout->users > 0);
     m->waiting_count--;
     a->layout->users--;
@@ -452,8 +442,8 @@ void assign_cancel(struct assign *a)
 
 void assign_retry(struct master_server *m)
 {
-    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
-        next = a->next;
+    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
+        next = LIST_NEXT(a, link);
         if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION)
             try_again(a);
     }
@@ -461,8 +451,8 @@ void assign_retry(struct master_server *m)
 
 void assign_refuse_all(struct master_server *m)
 {
-    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
-        next = a->next;
+    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
+        next = LIST_NEXT(a, link);
         stop_waiting(a);
         a->done(a, refuse_to_serve(a));
     }
@@ -479,10 +469,10 @@ void assign_sweep(struct master_server *m)
     };
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    for (struct assign *a = m->waiting, *next; a != NULL; a = next) {
+    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
         const char *trouble;
 
-        next = a->next;
+        next = LIST_NEXT(a, link);
         if (a->needs == ASSIGN_NEEDS_ROOM && !volume_growth_hopeful(a->layout, &a->filter, now_ms)) {
             job_unwait(&a->growth_wait);
             try_again(a); /* with what there is */

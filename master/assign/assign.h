@@ -8,6 +8,8 @@
 #ifndef DFS_MASTER_ASSIGN_ASSIGN_H
 #define DFS_MASTER_ASSIGN_ASSIGN_H
 
+#include <sys/queue.h>
+
 #include "master/assign/volume_growth.h"
 #include "needle/fid.h"
 
@@ -59,7 +61,7 @@ struct assign {
     bool keyed; /* fid.key is taken */
     uint32_t rounds, held_rounds;
     uint64_t begin_ms, until_ms;
-    struct assign *next, *prev;
+    LIST_ENTRY(assign) link;
 };
 
 /* May be called again once it has ended, for another id.

@@ -9,34 +9,10 @@
 
 /* ---- lists of calls ---- */
 
-static void list_push(struct http_call **first, struct http_call **last, struct http_call *call)
-{
-    call->next = NULL;
-    call->prev = *last;
-    if (*last != NULL)
-        (*last)->next = call;
-    else
-        *first = call;
-    *last = call;
-}
-
-static void list_remove(struct http_call **first, struct http_call **last, struct http_call *call)
-{
-    if (call->prev != NULL)
-        call->prev->next = call->next;
-    else
-        *first = call->next;
-    if (call->next != NULL)
-        call->next->prev = call->prev;
-    else
-        *last = call->prev;
-    call->next = call->prev = NULL;
-}
-
 static void line_push(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    list_push(&peer->line_first, &peer->line_last, call);
+    TAILQ_INSERT_TAIL(&peer->line, call, link);
     peer->client->waiting++;
 }
 
@@ -44,19 +20,13 @@ static void line_push(struct client_peer *peer, struct http_call *call)
 static void line_push_front(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    call->prev = NULL;
-    call->next = peer->line_first;
-    if (call->next != NULL)
-        call->next->prev = call;
-    else
-        peer->line_last = call;
-    peer->line_first = call;
+    TAILQ_INSERT_HEAD(&peer->line, call, link);
     peer->client->waiting++;
 }
 
 static void line_remove(struct http_call *call)
 {
-    list_remove(&call->peer->line_first, &call->peer->line_last, call);
+    TAILQ_REMOVE(&call->peer->line, call, link);
     call->client->waiting--;
 }
 
@@ -68,11 +38,10 @@ static void call_end(struct http_call *call, int rc);
 
 static struct http_call *call_alloc(struct http_client *c)
 {
-    struct http_call *call = c->free_calls;
+    struct http_call *call = TAILQ_FIRST(&c->free_calls);
     if (call != NULL) {
-        c->free_calls = call->next;
+        TAILQ_REMOVE(&c->free_calls, call, link);
         c->free_call_count--;
-        call->next = NULL;
         return call;
     }
     call = calloc(1, sizeof *call);
@@ -106,8 +75,7 @@ static void call_free(struct http_call *call)
         call_destroy(call);
         return;
     }
-    call->next = c->free_calls;
-    c->free_calls = call;
+    TAILQ_INSERT_HEAD(&c->free_calls, call, link);
     c->free_call_count++;
 }
 
@@ -127,11 +95,12 @@ static void on_failed_timer(void *arg)
     struct http_client *c = arg;
     uint32_t n = 0;
     /* As many as are here now: a call that on_done starts and that fails at once comes with the next step. */
-    for (const struct http_call *call = c->failed_first; call != NULL; call = call->next)
+    for (const struct http_call *call = TAILQ_FIRST(&c->failed_calls); call != NULL; call = TAILQ_NEXT(call, link))
         n++;
-    while (n-- > 0 && c->failed_first != NULL)
-        call_end(c->failed_first, c->failed_first->rc); /* NOLINT(clang-analyzer-unix.Malloc): the last one has left the list */
-    if (c->failed_first != NULL && !loop_timer_pending(&c->failed_timer))
+    while (n-- > 0 && !TAILQ_EMPTY(&c->failed_calls))
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the last one has left the list */
+        call_end(TAILQ_FIRST(&c->failed_calls), TAILQ_FIRST(&c->failed_calls)->rc);
+    if (!TAILQ_EMPTY(&c->failed_calls) && !loop_timer_pending(&c->failed_timer))
         loop_timer_set(&c->failed_timer, 0);
 }
 
@@ -141,7 +110,7 @@ void client_call_fail_later(struct http_call *call, int rc)
     CHECK(call->conn == NULL);
     call->state = CALL_FAILED;
     call->rc = rc;
-    list_push(&c->failed_first, &c->failed_last, call);
+    TAILQ_INSERT_TAIL(&c->failed_calls, call, link);
     if (!loop_timer_pending(&c->failed_timer))
         loop_timer_set(&c->failed_timer, 0);
 }
@@ -155,14 +124,14 @@ static void call_detach(struct http_call *call)
         line_remove(call);
         break;
     case CALL_FAILED:
-        list_remove(&c->failed_first, &c->failed_last, call);
+        TAILQ_REMOVE(&c->failed_calls, call, link);
         break;
     case CALL_ON_CONN:
         client_conn_close(call->conn);
         break;
     case CALL_WAITING:
         wheel_cancel(&c->wheel, &call->again);
-        list_remove(&c->waiting_first, &c->waiting_last, call);
+        TAILQ_REMOVE(&c->waiting_calls, call, link);
         break;
     case CALL_FREE:
         CHECK(!"a call that was freed");
@@ -214,17 +183,17 @@ static bool peer_has_room(struct client_peer *peer)
 {
     if (peer->conns < peer->client->o.max_per_address)
         return true;
-    if (peer->idle == NULL)
+    if (LIST_EMPTY(&peer->idle))
         return false;
-    client_conn_close(peer->idle);
+    client_conn_close(LIST_FIRST(&peer->idle));
     return true;
 }
 
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
-    if (!call->fresh && peer->idle != NULL) {
-        client_conn_use(peer->idle, call);
+    if (!call->fresh && !LIST_EMPTY(&peer->idle)) {
+        client_conn_use(LIST_FIRST(&peer->idle), call);
         return true;
     }
     if (!peer_has_room(peer))
@@ -238,7 +207,7 @@ void client_peer_dispatch(struct client_peer *peer)
     struct http_call *call;
     if (peer->client->closing)
         return;
-    while ((call = peer->line_first) != NULL) {
+    while ((call = TAILQ_FIRST(&peer->line)) != NULL) {
         line_remove(call);
         if (!call_place(call)) {
             line_push_front(peer, call);
@@ -299,7 +268,7 @@ void client_call_wait(struct http_call *call)
         call->waits++;
         c->stats.waits++;
     }
-    list_push(&c->waiting_first, &c->waiting_last, call);
+    TAILQ_INSERT_TAIL(&c->waiting_calls, call, link);
     wheel_set(&c->wheel, &call->again, call->wait_ms);
 }
 
@@ -307,11 +276,11 @@ static void on_again(struct wheel_node *node)
 {
     struct http_call *call = CONTAINER_OF(node, struct http_call, again);
 
-    list_remove(&call->client->waiting_first, &call->client->waiting_last, call);
+    TAILQ_REMOVE(&call->client->waiting_calls, call, link);
     call->sent_bytes = 0;
     call->wait_ms = 0;
     call->status = 0;
-    if (call->peer->line_first != NULL || !call_place(call))
+    if (!TAILQ_EMPTY(&call->peer->line) || !call_place(call))
         line_push(call->peer, call);
 }
 
@@ -351,6 +320,7 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
             if (peer == NULL)
                 return DFS_ENOMEM;
             peer->client = c;
+            TAILQ_INIT(&peer->line);
             peer->addr = *addr;
             peer->host_n = addr_format(addr, peer->host_text);
             if (addr_sockets(addr, false, &peer->to) != 0)
@@ -411,7 +381,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     if ((rc = client_request_build(call, req)) != 0)
         goto fail;
     /* Those in line come first: a call that is started while one ends must not overtake them. */
-    if (peer->line_first != NULL || !call_place(call)) {
+    if (!TAILQ_EMPTY(&peer->line) || !call_place(call)) {
         if (c->waiting >= c->o.max_waiting) {
             rc = DFS_EBUSY;
             goto fail;
@@ -455,6 +425,9 @@ int http_client_new(const struct http_client_options *o, struct http_client **ou
         return DFS_ENOMEM;
     }
     c->o = *o;
+    TAILQ_INIT(&c->failed_calls);
+    TAILQ_INIT(&c->waiting_calls);
+    TAILQ_INIT(&c->free_calls);
     wheel_init(&c->wheel, o->loop);
     loop_timer_init(&c->failed_timer, o->loop, on_failed_timer, c);
     *out = c;
@@ -472,12 +445,12 @@ static void cancel_all(struct http_client *c)
 {
     for (uint32_t i = 0; i < CLIENT_PEER_BUCKETS; i++)
         for (struct client_peer *peer = c->buckets[i]; peer != NULL; peer = peer->next)
-            while (peer->line_first != NULL)
-                call_end(peer->line_first, DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
-    while (c->failed_first != NULL)
-        call_end(c->failed_first, DFS_ECANCELLED);
-    while (c->waiting_first != NULL)
-        call_end(c->waiting_first, DFS_ECANCELLED);
+            while (!TAILQ_EMPTY(&peer->line))
+                call_end(TAILQ_FIRST(&peer->line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+    while (!TAILQ_EMPTY(&c->failed_calls))
+        call_end(TAILQ_FIRST(&c->failed_calls), DFS_ECANCELLED);
+    while (!TAILQ_EMPTY(&c->waiting_calls))
+        call_end(TAILQ_FIRST(&c->waiting_calls), DFS_ECANCELLED);
     while (c->all_conns != NULL) {
         struct http_call *call = c->all_conns->call;
         if (call != NULL)
@@ -500,15 +473,15 @@ void http_client_free(struct http_client *c)
     http_client_stop(c);
     wheel_release(&c->wheel);
     loop_timer_release(&c->failed_timer);
-    while (c->free_calls != NULL) {
-        struct http_call *call = c->free_calls;
-        c->free_calls = call->next;
+    while (!TAILQ_EMPTY(&c->free_calls)) {
+        struct http_call *call = TAILQ_FIRST(&c->free_calls);
+        TAILQ_REMOVE(&c->free_calls, call, link);
         call_destroy(call);
     }
-    while (c->free_conns != NULL) {
-        struct client_conn *conn = c->free_conns;
-        c->free_conns = conn->next;
-        client_conn_free(conn);
+    while (!LIST_EMPTY(&c->free_conns)) {
+        struct client_conn *conn = LIST_FIRST(&c->free_conns);
+        LIST_REMOVE(conn, link);
+        free(conn);
     }
     for (uint32_t i = 0; i < CLIENT_PEER_BUCKETS; i++)
         while (c->buckets[i] != NULL) {

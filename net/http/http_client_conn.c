@@ -18,9 +18,9 @@ static void on_timeout(struct wheel_node *node);
 
 static struct client_conn *conn_alloc(struct http_client *c)
 {
-    struct client_conn *conn = c->free_conns;
+    struct client_conn *conn = LIST_FIRST(&c->free_conns);
     if (conn != NULL) {
-        c->free_conns = conn->next;
+        LIST_REMOVE(conn, link);
         c->free_conn_count--;
         memset(conn, 0, sizeof *conn);
     } else if ((conn = calloc(1, sizeof *conn)) == NULL) {
@@ -32,46 +32,25 @@ static struct client_conn *conn_alloc(struct http_client *c)
     return conn;
 }
 
-void client_conn_free(struct client_conn *conn)
-{
-    free(conn);
-}
-
 static void conn_recycle(struct client_conn *conn)
 {
     struct http_client *c = conn->client;
     free(conn->stash);
     conn->stash = NULL;
     if (c->free_conn_count == CLIENT_FREE_CONNS_MAX) {
-        client_conn_free(conn);
+        free(conn);
         return;
     }
-    conn->next = c->free_conns;
-    c->free_conns = conn;
+    LIST_INSERT_HEAD(&c->free_conns, conn, link);
     c->free_conn_count++;
 }
 
 void client_conn_idle(struct client_conn *conn)
 {
-    conn->prev = NULL;
-    conn->next = conn->peer->idle;
-    if (conn->next != NULL)
-        conn->next->prev = conn;
-    conn->peer->idle = conn;
+    LIST_INSERT_HEAD(&conn->peer->idle, conn, link);
     conn->state = CONN_IDLE;
     conn->used = true;
     wheel_set(&conn->client->wheel, &conn->timeout, conn->client->o.idle_timeout_ms);
-}
-
-static void idle_remove(struct client_conn *conn)
-{
-    if (conn->prev != NULL)
-        conn->prev->next = conn->next;
-    else
-        conn->peer->idle = conn->next;
-    if (conn->next != NULL)
-        conn->next->prev = conn->prev;
-    conn->next = conn->prev = NULL;
 }
 
 static void all_add(struct client_conn *conn)
@@ -112,7 +91,7 @@ void client_conn_close(struct client_conn *conn)
     bool given_up = conn->call != NULL && !conn->answer_begun;
     client_conn_detach(conn);
     if (conn->state == CONN_IDLE)
-        idle_remove(conn);
+        LIST_REMOVE(conn, link);
     sock_close(&conn->sock, given_up);
     wheel_cancel(&conn->client->wheel, &conn->timeout);
     all_remove(conn);
@@ -221,7 +200,7 @@ static void conn_bind(struct client_conn *conn, struct http_call *call)
 void client_conn_use(struct client_conn *conn, struct http_call *call)
 {
     CHECK(conn->state == CONN_IDLE && conn->call == NULL);
-    idle_remove(conn);
+    LIST_REMOVE(conn, link);
     wheel_cancel(&conn->client->wheel, &conn->timeout);
     conn->client->stats.reused++;
     conn_bind(conn, call);

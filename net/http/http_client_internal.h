@@ -13,6 +13,8 @@
 #ifndef DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 #define DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 
+#include <sys/queue.h>
+
 #include "net/http/http_client.h"
 #include "net/sys/sock.h"
 #include "net/wheel.h"
@@ -34,7 +36,7 @@ struct http_call {
     struct http_client *client;
     struct client_peer *peer;
     struct client_conn *conn;
-    struct http_call *next, *prev; /* the line, the failed list, the waiting list, the free list (next only) */
+    TAILQ_ENTRY(http_call) link; /* the line, the failed list, the waiting list, the free list */
     enum call_state state;
     int rc;                        /* CALL_FAILED */
     const struct http_call_ops *ops;
@@ -70,7 +72,7 @@ struct client_conn {
     struct http_client *client;
     struct client_peer *peer;
     struct http_call *call;
-    struct client_conn *next, *prev; /* the peer's idle list; the free list (next only) */
+    LIST_ENTRY(client_conn) link; /* the peer's idle list; the free list */
     struct client_conn *all_next, *all_prev;
     uint32_t first, tried; /* connecting: which of the peer's addresses came first, and how many had their turn */
     enum conn_state state;
@@ -104,18 +106,17 @@ struct client_peer {
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
     uint32_t conns;
-    struct client_conn *idle; /* most recently used first */
-    struct http_call *line_first, *line_last;
+    LIST_HEAD(, client_conn) idle; /* most recently used first */
+    TAILQ_HEAD(, http_call) line;
 };
 
 struct http_client {
     struct http_client_options o;
     struct wheel wheel;
     struct loop_timer failed_timer;
-    struct http_call *failed_first, *failed_last;
-    struct http_call *waiting_first, *waiting_last;
-    struct http_call *free_calls;
-    struct client_conn *free_conns, *all_conns;
+    TAILQ_HEAD(, http_call) failed_calls, waiting_calls, free_calls;
+    LIST_HEAD(, client_conn) free_conns;
+    struct client_conn *all_conns;
     struct client_peer *last_peer;
     struct client_peer *buckets[CLIENT_PEER_BUCKETS];
     char *read_buf;
@@ -151,8 +152,6 @@ void client_conn_close(struct client_conn *conn);
 /* The call ends with a code, and the connection with it. */
 void client_conn_fail(struct client_conn *conn, int rc);
 void client_conn_resume(struct client_conn *conn);
-/* Takes the memory of a free connection back. */
-void client_conn_free(struct client_conn *conn);
 
 /* ---- http_client_answer.c ---- */
 

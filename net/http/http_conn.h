@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 
@@ -63,7 +64,7 @@ enum wait_queue {
 };
 
 struct conn_list {
-    struct http_conn *first, *last;
+    TAILQ_HEAD(, http_conn) conns;
     uint32_t timeout_ms; /* 0: none */
 };
 
@@ -123,7 +124,7 @@ union conn_peer {
 
 struct http_conn {
     struct http_lane *lane;
-    struct http_conn *prev, *next; /* in lane->waiting[queue] */
+    TAILQ_ENTRY(http_conn) link; /* in lane->waiting[queue] */
     struct http_conn *ready_next;
     struct http_exchange *x; /* NULL between requests */
     uint64_t since_ms;       /* when it joined its queue */

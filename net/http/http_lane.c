@@ -34,29 +34,13 @@ void lane_closed(struct http_lane *lane, uint32_t row)
 
 void lane_forget(struct http_conn *c)
 {
-    struct conn_list *list = &c->lane->waiting[c->queue];
-    if (c->prev != NULL)
-        c->prev->next = c->next;
-    else
-        list->first = c->next;
-    if (c->next != NULL)
-        c->next->prev = c->prev;
-    else
-        list->last = c->prev;
-    c->prev = c->next = NULL;
+    TAILQ_REMOVE(&c->lane->waiting[c->queue].conns, c, link);
 }
 
 static void append(struct http_conn *c, enum wait_queue q)
 {
-    struct conn_list *list = &c->lane->waiting[q];
     c->queue = (uint8_t)q;
-    c->prev = list->last;
-    c->next = NULL;
-    if (list->last != NULL)
-        list->last->next = c;
-    else
-        list->first = c;
-    list->last = c;
+    TAILQ_INSERT_TAIL(&c->lane->waiting[q].conns, c, link);
 }
 
 void lane_add(struct http_conn *c)
@@ -69,7 +53,7 @@ void lane_wait(struct http_conn *c, enum wait_queue q)
     struct http_lane *lane = c->lane;
     uint64_t now = loop_now_ms(lane->loop);
     /* Already the youngest, or as of the same millisecond: the order holds without moving. */
-    if (c->queue != q || (c->since_ms != now && c->next != NULL)) {
+    if (c->queue != q || (c->since_ms != now && TAILQ_NEXT(c, link) != NULL)) {
         lane_forget(c);
         append(c, q);
     }
@@ -81,7 +65,7 @@ void lane_wait(struct http_conn *c, enum wait_queue q)
 /* False when nobody in the list is overdue any more. */
 static bool expire_first(struct http_lane *lane, enum wait_queue q, uint64_t now)
 {
-    struct http_conn *c = lane->waiting[q].first;
+    struct http_conn *c = TAILQ_FIRST(&lane->waiting[q].conns);
     if (c == NULL || now - c->since_ms < lane->waiting[q].timeout_ms)
         return false;
     conn_expire(c);
@@ -99,7 +83,7 @@ static void on_sweep(void *arg)
             continue;
         while (burst > 0 && expire_first(lane, (enum wait_queue)q, now))
             burst--;
-        anyone |= lane->waiting[q].first != NULL;
+        anyone |= !TAILQ_EMPTY(&lane->waiting[q].conns);
     }
     if (anyone)
         loop_timer_set(&lane->sweep, burst > 0 ? lane->sweep_ms : 0);
@@ -252,9 +236,9 @@ static void run_drain(struct loop_msg *msg)
 {
     struct http_lane *lane = CONTAINER_OF(msg, struct http_lane, drain_msg);
     lane->draining = true;
-    struct http_conn *c = lane->waiting[WAIT_REQUEST].first;
+    struct http_conn *c = TAILQ_FIRST(&lane->waiting[WAIT_REQUEST].conns);
     while (c != NULL) {
-        struct http_conn *next = c->next;
+        struct http_conn *next = TAILQ_NEXT(c, link);
         conn_drain(c);
         c = next;
     }
@@ -266,6 +250,8 @@ void lane_init(struct http_lane *lane, struct http_server *s, struct loop *loop)
     lane->server = s;
     lane->loop = loop;
     lane->id_seed = rand_u64();
+    for (int q = 0; q < WAIT_QUEUES; q++)
+        TAILQ_INIT(&lane->waiting[q].conns);
     lane->waiting[WAIT_REQUEST].timeout_ms = o->idle_timeout_ms;
     lane->waiting[WAIT_HEAD].timeout_ms = o->head_timeout_ms;
     lane->waiting[WAIT_BODY].timeout_ms = o->body_timeout_ms;
@@ -280,7 +266,7 @@ void lane_init(struct http_lane *lane, struct http_server *s, struct loop *loop)
 static void kill_all(struct http_lane *lane)
 {
     for (int q = 0; q < WAIT_QUEUES; q++)
-        for (struct http_conn *c = lane->waiting[q].first; c != NULL; c = c->next) {
+        for (struct http_conn *c = TAILQ_FIRST(&lane->waiting[q].conns); c != NULL; c = TAILQ_NEXT(c, link)) {
             conn_kill(c, false);
             lane_make_ready(c); /* which keeps it from being freed while we walk */
         }
@@ -293,7 +279,7 @@ bool lane_release(struct http_lane *lane)
     kill_all(lane);
     bool held = false;
     for (int q = 0; q < WAIT_QUEUES; q++)
-        held |= lane->waiting[q].first != NULL;
+        held |= !TAILQ_EMPTY(&lane->waiting[q].conns);
     CHECK(held || (lane->kept_bytes == 0 && lane->big_heads == 0));
     loop_timer_release(&lane->sweep);
     while (lane->spare_buffers != NULL) {
