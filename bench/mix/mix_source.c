@@ -80,8 +80,6 @@ static int remember(struct mix_source *s, const struct load_op *op)
     index = s->free_count > 0 ? s->free_ones[--s->free_count] : s->object_count++;
     s->objects[index] = (struct mix_object){.fid = op->fid, .size_bytes = op->size_bytes};
     revive(s, index);
-    s->written++;
-    s->written_bytes += op->size_bytes;
     return 0;
 }
 

@@ -32,7 +32,6 @@ struct mix_source {
     size_t *live, live_count;   /* indices of objects; both arrays have object_cap places */
     size_t *free_ones, free_count;
     uint64_t next;              /* operations that were given */
-    uint64_t written, written_bytes;
 };
 
 /* "70:25:5"; each up to 1000000 and not all 0.  False: it is no such text. */

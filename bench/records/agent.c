@@ -292,11 +292,9 @@ int mode_agent(const struct mode_options *o, int argc, char **argv)
         loop_join(a.loop);
     }
     loop_timer_release(&a.lease);
-    if (a.server != NULL)
-        http_server_free(a.server);
+    http_server_free(a.server);
     /* Whoever asks from here on is told at once that nobody listens; what was written is deleted first. */
     agent_session_free(a.session);
-    if (a.loop != NULL)
-        loop_free(a.loop);
+    loop_free(a.loop);
     return rc == 0 ? 0 : 1;
 }

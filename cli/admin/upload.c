@@ -25,7 +25,6 @@
 #define TOOL "upload"
 #define DEPTH_MAX 64
 #define PATH_BYTES_MAX 4096
-#define NAME_BYTES_MAX 255u
 #define MODIFIED_S_MAX ((1ll << 40) - 1) /* what a needle can hold */
 #define FILE_BYTES_MAX (1ull << 31) /* without chunks */
 #define STREAM_BYTES (1u << 20)     /* of a file without chunks that are in memory */

@@ -14,7 +14,6 @@
 #include "net/grpc/grpc.h"
 #include "net/http/cluster_key.h"
 
-struct topology;
 struct topo_volume;
 
 #define TOPOLOGY_NAME_MAX    LABEL_MAX

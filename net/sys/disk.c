@@ -364,8 +364,6 @@ int disk_space(const char *folder, struct disk_space *out)
         return failed();
     out->total_bytes = (uint64_t)v.f_blocks * v.f_frsize;
     out->free_bytes = (uint64_t)v.f_bavail * v.f_frsize;
-    /* File systems that make inodes as they go say that they have none. */
-    out->files_free = v.f_files == 0 ? UINT64_MAX : v.f_favail;
     return 0;
 }
 

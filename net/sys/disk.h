@@ -109,7 +109,6 @@ uint64_t disk_read_ahead_bytes(dev_t dev);
 
 struct disk_space {
     uint64_t total_bytes, free_bytes; /* free to us (f_bavail) */
-    uint64_t files_free;
 };
 int disk_space(const char *folder, struct disk_space *out);
 

@@ -177,8 +177,7 @@ void store_stop(struct store *s)
     s->stopped = true;
     close_volumes(s);
     /* What waits there is told that the store is closing; what runs may still need a writer. */
-    if (s->admin != NULL)
-        work_pool_free(s->admin);
+    work_pool_free(s->admin);
     s->admin = NULL;
     for (uint32_t i = 0; i < s->location_count; i++)
         disk_location_join_calls(s->locations[i]);
@@ -198,8 +197,7 @@ void store_free(struct store *s)
     for (uint32_t i = 0; i < s->location_count; i++)
         disk_location_free(s->locations[i]);
     free(s->taken);
-    if (s->chunks != NULL)
-        chunk_pool_free(s->chunks);
+    chunk_pool_free(s->chunks);
     pthread_cond_destroy(&s->loaded);
     pthread_mutex_destroy(&s->lock);
     free(s);

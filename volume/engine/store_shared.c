@@ -23,8 +23,7 @@ void shared_release(struct store_shared *s)
         epoch_unregister(s->epoch, s->loops[i]->slot);
         free(s->loops[i]);
     }
-    if (s->epoch != NULL)
-        epoch_free(s->epoch);
+    epoch_free(s->epoch);
     write_cache_release(&s->write_cache);
     pthread_mutex_destroy(&s->lock);
     pthread_mutex_destroy(&s->preallocating);

@@ -159,8 +159,7 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
         int err = errno;
         bool dat = fd >= 0, rest = idx_fd >= 0;
 
-        if (map != NULL)
-            needle_map_free(map);
+        needle_map_free(map);
         disk_close(&fd);
         disk_close(&idx_fd);
         take_back(v, dat, rest);

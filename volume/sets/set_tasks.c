@@ -208,7 +208,6 @@ void set_tasks_stop(struct set_tasks *h)
 {
     loop_timer_release(&h->timer);
     loop_timer_release(&h->again);
-    if (h->pool != NULL)
-        work_pool_free(h->pool);
+    work_pool_free(h->pool);
     h->pool = NULL;
 }

@@ -377,8 +377,7 @@ void set_updates_start(struct set_updates *in)
 
 void set_updates_stop(struct set_updates *in)
 {
-    if (in->pool != NULL)
-        work_pool_free(in->pool);
+    work_pool_free(in->pool);
     in->pool = NULL;
 }
 

@@ -713,8 +713,7 @@ int upload_end(struct upload *u)
 
 void upload_release(struct upload *u)
 {
-    if (u->form != NULL)
-        multipart_free(u->form);
+    multipart_free(u->form);
     u->form = NULL;
     stage_free(u->stage);
     u->stage = NULL;

@@ -345,7 +345,7 @@ static void preallocation_keeps_the_size(void **state)
 
     struct disk_space space = {0};
     assert_int_equal(disk_space(dir, &space), 0);
-    assert_true(space.total_bytes >= space.free_bytes && space.free_bytes > 0 && space.files_free > 0);
+    assert_true(space.total_bytes >= space.free_bytes && space.free_bytes > 0);
     assert_int_equal(disk_space("/nowhere/at/all", &space), DFS_ENOTFOUND);
 }
 

@@ -22,7 +22,6 @@
 struct append_batch;
 struct append_queue;
 struct disk_location;
-struct needle_write;
 struct volume;
 
 /* Starts the writer thread, which takes from loc->inbox.  DFS_ENOMEM, DFS_ENOTHREAD. */

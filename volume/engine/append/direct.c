@@ -74,8 +74,7 @@ void direct_free(struct direct *d)
     if (d == NULL)
         return;
     CHECK(d->bytes_under_way == 0);
-    if (d->threads != NULL)
-        work_pool_free(d->threads);
+    work_pool_free(d->threads);
     free(d->memory);
     free(d);
 }

@@ -251,8 +251,7 @@ static void free_pool(struct work_pool **pool)
     struct work_pool *p = *pool;
 
     *pool = NULL; /* its last work items then free what they release themselves */
-    if (p != NULL)
-        work_pool_free(p);
+    work_pool_free(p);
 }
 
 void disk_location_free(struct disk_location *loc)
@@ -263,10 +262,8 @@ void disk_location_free(struct disk_location *loc)
     free_pool(&loc->maintenance);
     free_pool(&loc->readers);
     free_pool(&loc->syncers);
-    if (loc->appends != NULL)
-        append_queue_free(loc->appends);
-    if (loc->writeback != NULL)
-        writeback_free(loc->writeback);
+    append_queue_free(loc->appends);
+    writeback_free(loc->writeback);
     writer_inbox_free(loc->inbox);
     disk_close(&loc->lock_fd);
     disk_close(&loc->dir_fd);

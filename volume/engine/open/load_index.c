@@ -104,8 +104,7 @@ int load_new_map(struct load *l, bool empty)
     struct needle_map_checkpoint c = {0};
     int rc;
 
-    if (l->map != NULL)
-        needle_map_free(l->map);
+    needle_map_free(l->map);
     l->map = NULL;
     l->map_rows = 0;
     l->rows_applied = 0;
