@@ -42,7 +42,7 @@ FAILURE_LINES = 6  # lines for each failed step at the end of the run, which may
 FAILURE_CHARS = 300
 WENT_WELL = re.compile(r'PASS |ok |# .*: [\d.]+ s$|\[ +(RUN|OK) +\]|  (CC|AR|LD|TEST|FUZZ|TIDY|PROTO) |\s*$')
 # A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler.
-WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|Refused)\b|SUMMARY: |\S+ (runtime )?error: ')
+WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|NoResponse)\b|SUMMARY: |\S+ (runtime )?error: ')
 SLOWEST = 10
 
 

@@ -10,7 +10,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks
 from kit.container import output
 from kit.manual import commands
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 
 MODULES = 'virtio_pci virtio_scsi sd_mod 9pnet_virtio 9p overlay crc32c_generic raid10 xfs'
 UNPACK = f'''
@@ -40,21 +40,21 @@ for disk in b c d e; do echo none >/sys/block/sd$disk/queue/scheduler; done
 '''
 
 c = Checks()
-folder = pathlib.Path(temp_folder())
+directory = pathlib.Path(temp_dir())
 kernel = re.search(r'Depends: (\S+)', output('apt-cache', 'depends', 'linux-image-amd64'))[1]
-output('apt-get', 'download', '-qq', kernel, 'busybox-static', 'kmod', 'mdadm', 'udev', cwd=folder)
-(folder / 'init').write_text(INIT)
-(folder / 'steps').write_text(commands('docs/deployment.md', '1. Create the RAID array') +
+output('apt-get', 'download', '-qq', kernel, 'busybox-static', 'kmod', 'mdadm', 'udev', cwd=directory)
+(directory / 'init').write_text(INIT)
+(directory / 'steps').write_text(commands('docs/deployment.md', '1. Create the RAID array') +
                               commands('docs/deployment.md', '2. Set read-ahead and the I/O scheduler') +
                               commands('docs/deployment.md', '3. Create the file system'))
-output('sh', '-ec', UNPACK, cwd=folder)
+output('sh', '-ec', UNPACK, cwd=directory)
 disks = []
 for name in 'abcde':
-    output('truncate', '-s', '300M', folder / name)
+    output('truncate', '-s', '300M', directory / name)
     disks += ['-drive', f'file={name},id={name},if=none,format=raw,cache=unsafe', '-device', f'scsi-hd,drive={name}']
 _, text = run(['qemu-system-x86_64', '-accel', 'tcg', '-m', '768', '-nographic', '-nic', 'none', '-no-reboot', '-kernel', 'kernel',
                '-initrd', 'initrd.cpio', '-append', 'console=ttyS0 quiet panic=-1', '-device', 'virtio-scsi-pci', *disks,
-               '-virtfs', 'local,path=/usr,mount_tag=usr,security_model=none,readonly=on'], 900, folder)
+               '-virtfs', 'local,path=/usr,mount_tag=usr,security_model=none,readonly=on'], 900, directory)
 print(text)
 for wanted in ('md0 : active raid10', '512K chunks 2 near-copies [4/4]', 'ARRAY /dev/md0', 'read_ahead_kb:1024',
                '/dev/md0 /data/dfs xfs rw,noatime', 'sunit=1024,swidth=2048'):

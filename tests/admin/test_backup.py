@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""dfs backup and dfs restore: what is fetched, what survives a kill, and a store that is lost whole.
+"""Tests `dfs backup` and `dfs restore`: what is fetched, what survives a kill, and recovery from the loss of the whole cluster.
 scale: every
 it waits
 tier: quick"""
@@ -17,9 +17,9 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
-from kit.files import folder_digest
+from kit.files import directory_digest
 from kit.node import Server
-from kit.system import run, temp_folder, weed_binary
+from kit.system import run, temp_dir, weed_binary
 from kit.tls import Site
 from kit.wait import wait_for
 
@@ -28,16 +28,16 @@ checks = Checks()
 seed = seed_of('backup')
 
 
-def try_backup(s, folder, *options, wrap=()):
-    return run([*wrap, o.dfs, 'backup', '-master=' + ','.join(n.full for n in s.nodes), folder, *options],
+def try_backup(s, directory, *options, wrap=()):
+    return run([*wrap, o.dfs, 'backup', '-master=' + ','.join(n.full for n in s.nodes), directory, *options],
                env={'LSAN_OPTIONS': 'detect_leaks=0'} if wrap else None)
 
 
-def backup(s, folder, *options):
+def backup(s, directory, *options):
     """The bytes that were fetched."""
     said = []
     try:
-        s.wait('a backup', lambda: said.append(try_backup(s, folder, *options)) or said[-1][0] == 0)
+        s.wait('a backup', lambda: said.append(try_backup(s, directory, *options)) or said[-1][0] == 0)
     except RuntimeError as e:
         raise RuntimeError(f'{e}\n{said[-1:]}') from None
     return sum(int(n) for _, text in said for n in re.findall(r'(\d+) bytes\.', text))
@@ -59,32 +59,32 @@ def vacuum(s, volume_id):
 
 
 def all_is_lost(c):
-    rng, folder = random.Random(seed), temp_folder() + '/backup'
+    rng, directory = random.Random(seed), temp_dir() + '/backup'
     with ReplicaCluster(o.dfs, masters=3).up() as s:
         files = s.put_many(30, rng, most_bytes=20000)
         first, second, *_ = files
         volume_id = volume_of(first)
-        c.ok('the first run fetches all', backup(s, folder) > sum(map(len, files.values())))
+        c.ok('the first run fetches all', backup(s, directory) > sum(map(len, files.values())))
         files |= s.put_many(2, rng, query='collection=photos')
         delete(s, first)
         files[first] = 404
-        c.ok('the second what is new', backup(s, folder) < 15000)
+        c.ok('the second what is new', backup(s, directory) < 15000)
         vacuum(s, volume_id)
         files[second] = rng.randbytes(len(files[second]))
         s.wait('an overwrite', lambda: s.servers()[0].write(second, files[second]) in (201, 204))
-        c.ok('a vacuum costs little', backup(s, folder) < 35000)
-        source = s.at(json.loads(pathlib.Path(folder, f'{volume_id}.backup').read_text())['Server'])
-        c.equal('and gives the same records', dat.content(pathlib.Path(folder, f'{volume_id}.dat')), source.content(volume_id))
+        c.ok('a vacuum costs little', backup(s, directory) < 35000)
+        source = s.at(json.loads(pathlib.Path(directory, f'{volume_id}.backup').read_text())['Server'])
+        c.equal('and gives the same records', dat.content(pathlib.Path(directory, f'{volume_id}.dat')), source.content(volume_id))
         files |= s.put_many(2, rng)
         source.end()
-        c.ok('so does another copy', backup(s, folder) < 15000)
+        c.ok('so does another copy', backup(s, directory) < 15000)
         lost = [s.assign('000', f'collection=late&count={n}')[0] for n in (50_000_000, 1)]
     with ReplicaCluster(o.dfs, masters=3) as s:
-        restore = [o.dfs, 'restore', folder, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
+        restore = [o.dfs, 'restore', directory, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
         says(c, 'a part is restored', run([*restore, f'-volumes={volume_id}']), 0, '1 volume is restored')
         says(c, 'and the rest', done := run(restore), 0, 'volumes are restored')
         says(c, 'its advice leaves dfs.ini aside', done, 0, 'dfs server -conf /dev/null -dir ')
-        os.chmod(label := pathlib.Path(folder, 'dfs.backup'), 0)
+        os.chmod(label := pathlib.Path(directory, 'dfs.backup'), 0)
         plain = ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] if os.geteuid() == 0 else []
         says(c, 'a backup of another user', run([*plain, *restore]), 1, 'no permission')
         label.chmod(0o640)
@@ -96,19 +96,19 @@ def all_is_lost(c):
         s.wait('second copies', lambda: s.ask_leader('/vol/repair') and all(len(s.full(v)) == 2 for v in set(map(volume_of, files))))
         for v in s.converge().servers():
             s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
-        says(c, 'the new store does not spoil the old backup', try_backup(s, folder), 1, 'another cluster')
+        says(c, 'the new store does not spoil the old backup', try_backup(s, directory), 1, 'another cluster')
         s.end()
         says(c, 'nor a restore the new store', run(restore), 1, 'an empty directory')
 
 
 def a_kill_before_each_rename(c):
-    rng, folder = random.Random(seed), temp_folder()
+    rng, directory = random.Random(seed), temp_dir()
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         first, *_ = s.put_many(5, rng, '000')
         server, volume_id = s.servers()[0], volume_of(first)
         name = f'{volume_id}.dat'
         for vacuumed, kills in ((False, (2, 5)), (True, range(2, 7))):
-            backup(s, folder)
+            backup(s, directory)
             old = server.content(volume_id)
             if vacuumed:
                 delete(s, first)
@@ -116,7 +116,7 @@ def a_kill_before_each_rename(c):
             s.put_many(2, rng, '000')
             new = server.content(volume_id)
             for n in kills:
-                copy, data = shutil.copytree(folder, temp_folder() + '/copy'), temp_folder()
+                copy, data = shutil.copytree(directory, temp_dir() + '/copy'), temp_dir()
                 killed = try_backup(s, copy, wrap=['strace', '-o/dev/null', f'-einject=/^rename:signal=KILL:when={n}'])
                 c.equal(f'killed at {n}', killed[0], -9)
                 says(c, 'it can be restored', run([o.dfs, 'restore', copy, '-dir=' + data]), 0, 'restored')
@@ -128,86 +128,86 @@ def a_kill_before_each_rename(c):
 
 
 def rot_and_absence(c):
-    rng, folder = random.Random(seed), temp_folder()
+    rng, directory = random.Random(seed), temp_dir()
     with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
         fid, *_ = s.put_many(3, rng, '000')
         dropped = s.put(b'x', '000', 'collection=old')
-        server, path = s.listed(volume_of(fid))[0], pathlib.Path(folder, f'{volume_of(fid)}.dat')
-        backup(s, folder)
-        used, empty = temp_folder(), temp_folder()
+        server, path = s.listed(volume_of(fid))[0], pathlib.Path(directory, f'{volume_of(fid)}.dat')
+        backup(s, directory)
+        used, empty = temp_dir(), temp_dir()
         pathlib.Path(used, 'letter').touch()
         c.equal('other files are told of, once', ['is not a backup' in try_backup(s, x)[1] for x in (used, used, empty)], [True, False, False])
-        sound = path.read_bytes()
+        intact = path.read_bytes()
         dat.flip_bit(path, dat.last_records(path)[key_of(fid)])
-        says(c, 'rot in the backup is found', run([o.dfs, 'check', folder]), 1, fid)
-        says(c, 'and told by a restore', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'restored as it is')
-        says(c, 'fix leaves a backup alone', run([o.dfs, 'fix', folder]), 1, '-verify')
-        backup(s, folder, '-verify')
-        c.ok('-verify repairs it', path.read_bytes() == sound)
+        says(c, 'rot in the backup is found', run([o.dfs, 'check', directory]), 1, fid)
+        says(c, 'and told by a restore', run([o.dfs, 'restore', directory, '-dir=' + temp_dir()]), 1, 'restored as it is')
+        says(c, 'fix leaves a backup alone', run([o.dfs, 'fix', directory]), 1, '-verify')
+        backup(s, directory, '-verify')
+        c.ok('-verify repairs it', path.read_bytes() == intact)
         dat.flip_bit(server.dats()[volume_of(fid)], dat.last_records(path)[key_of(fid)])
-        backup(s, folder, '-verify')
-        c.ok('rot in the store does not spread', path.read_bytes() == sound)
-        says(c, 'a first run tells of it', try_backup(s, temp_folder()), 1, '1 file is corrupt')
+        backup(s, directory, '-verify')
+        c.ok('bit rot in the cluster does not spread', path.read_bytes() == intact)
+        says(c, 'a first run tells of it', try_backup(s, temp_dir()), 1, '1 file is corrupt')
         with open(server.dats()[volume_of(fid)], 'r+b') as f:  # the cookie too, by which a record is known again
             cookie = bytes.fromhex(fid[-8:])
-            f.seek(sound.index(cookie))
+            f.seek(intact.index(cookie))
             f.write(bytes([cookie[0] ^ 1]))
-        says(c, 'rot in its mark is refused', try_backup(s, folder, '-verify'), 1, 'intact in the backup')
-        c.ok('and does not spread', path.read_bytes() == sound)
+        says(c, 'rot in its mark is refused', try_backup(s, directory, '-verify'), 1, 'intact in the backup')
+        c.ok('and does not spread', path.read_bytes() == intact)
         with open(server.dats()[volume_of(fid)], 'r+b') as f:
-            f.write(sound)
+            f.write(intact)
         c.equal('a collection goes', ask(s[0].master, '/col/delete?collection=old')[0], 204)
-        kept = pathlib.Path(folder, f'old_{volume_of(dropped)}.dat')
-        backup(s, folder)
+        kept = pathlib.Path(directory, f'old_{volume_of(dropped)}.dat')
+        backup(s, directory)
         c.ok('its volume stays', kept.exists())
-        s.wait('that -prune removes it', lambda: try_backup(s, folder, '-prune')[0] == 0 and not kept.exists())
+        s.wait('that -prune removes it', lambda: try_backup(s, directory, '-prune')[0] == 0 and not kept.exists())
         server.end()
         s.wait('its absence', lambda: not s.listed(volume_of(fid)))
-        says(c, 'a volume that is away', try_backup(s, folder, '-prune'), 1, 'NOT complete')
-        c.ok('is not pruned', path.read_bytes() == sound)
-        before = folder_digest(server.data)
+        says(c, 'a volume that is away', try_backup(s, directory, '-prune'), 1, 'NOT complete')
+        c.ok('is not pruned', path.read_bytes() == intact)
+        before = directory_digest(server.data)
         says(c, 'a data folder takes no backup', try_backup(s, server.data), 1, 'it is a data directory')
-        says(c, 'and is none', run([o.dfs, 'restore', server.data, '-dir=' + temp_folder()]), 1, 'dfs.backup')
-        c.equal('it is as it was', folder_digest(server.data), before)
+        says(c, 'and is none', run([o.dfs, 'restore', server.data, '-dir=' + temp_dir()]), 1, 'dfs.backup')
+        c.equal('it is as it was', directory_digest(server.data), before)
 
 
 def rot_that_no_record_shows(c):
-    folder = temp_folder()
+    directory = temp_dir()
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid, server = s.assign('000')
         s.wait('a write', lambda: ask(server.volume, '/' + fid, 'PUT', b'x', {'Content-Type': 'image/x-mine'})[0] == 201)
-        path, note = (pathlib.Path(folder, f'{volume_of(fid)}.{x}') for x in ('dat', 'backup'))
+        path, note = (pathlib.Path(directory, f'{volume_of(fid)}.{x}') for x in ('dat', 'backup'))
 
         def grows(what, *options):
             s.put(b'more', '000')
-            backup(s, folder, *options)
+            backup(s, directory, *options)
             says(c, what, restore(), 0, 'restored')
 
         def restore():
-            return run([o.dfs, 'restore', folder, '-dir=' + temp_folder()])
-        backup(s, folder)
+            return run([o.dfs, 'restore', directory, '-dir=' + temp_dir()])
+        backup(s, directory)
         note.write_text(json.dumps({k: v for k, v in json.loads(note.read_text()).items() if 'Crc' not in k}))
         grows('a backup from before the CRCs')
         grows('it is built anew', '-verify')
         grows('and added to')
-        sound = path.read_bytes()
+        intact = path.read_bytes()
         for old, new in (b'x-mine', b'x-mind'), (bytes.fromhex(fid[-8:]), b'\1\2\3\4'):
-            path.write_bytes(sound.replace(old, new))
+            path.write_bytes(intact.replace(old, new))
             says(c, 'a restore tells of it', restore(), 1, 'has changed in the backup')
-            says(c, 'and so does -verify', try_backup(s, folder, '-verify'), 0, 'has changed in the backup')
-            c.ok('which mends it', path.read_bytes() == sound)
+            says(c, 'and so does -verify', try_backup(s, directory, '-verify'), 0, 'has changed in the backup')
+            c.ok('which repairs it', path.read_bytes() == intact)
 
 
 def a_lone_server_hides_volumes(c):
     """Its master does not list them, and has no set by which to miss them."""
-    folder, disk = temp_folder(), pathlib.Path(temp_folder(), 'disk')
+    directory, disk = temp_dir(), pathlib.Path(temp_dir(), 'disk')
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         server.options = [*server.options, f'-dir={server.data},{disk}']
         s.up(0)
         for n in range(4):
             s.put(b'x', '000', f'collection=c{n}')
-        backup(s, folder)
+        backup(s, directory)
         server.end()
         path = next(disk.glob('*.dat'))
         for kind, spoil in (('broken', lambda: path.write_bytes(b'\xff' * 200)), ('broken', path.unlink),
@@ -216,46 +216,46 @@ def a_lone_server_hides_volumes(c):
             s.wait('its absence', lambda: 'server_down' in s[0].get('/cluster/health').get('Kinds', ()))
             server.start()
             s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
-            says(c, f'{kind}: a first run', try_backup(s, temp_folder()), 1, 'of the cluster cannot be read')
-            c.ok('nothing is pruned', try_backup(s, folder, '-prune')[0] == 1 and pathlib.Path(folder, path.name).exists())
+            says(c, f'{kind}: a first run', try_backup(s, temp_dir()), 1, 'of the cluster cannot be read')
+            c.ok('nothing is pruned', try_backup(s, directory, '-prune')[0] == 1 and pathlib.Path(directory, path.name).exists())
             if spoil != path.unlink:  # which leaves no bytes to purge
                 c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
             server.end()
-    pathlib.Path(folder, path.name).with_suffix('.vif').unlink()
-    says(c, 'a restore does without a .vif', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, '4 volumes are restored')
-    pathlib.Path(folder, path.name).unlink()
-    says(c, 'and warns of a start too early', run([o.dfs, 'restore', folder, '-dir=' + temp_folder()]), 1, 'before you start a server')
+    pathlib.Path(directory, path.name).with_suffix('.vif').unlink()
+    says(c, 'a restore does without a .vif', run([o.dfs, 'restore', directory, '-dir=' + temp_dir()]), 1, '4 volumes are restored')
+    pathlib.Path(directory, path.name).unlink()
+    says(c, 'and warns of a start too early', run([o.dfs, 'restore', directory, '-dir=' + temp_dir()]), 1, 'before you start a server')
 
 
 def with_keys_and_tls(c):
-    site, folder = Site(o.dfs), temp_folder()
+    site, directory = Site(o.dfs), temp_dir()
     server = site.server('-master.growth.copy1=1')
     path = site.put(server.master, b'secret')
     server.end()
-    keys = temp_folder()
+    keys = temp_dir()
     run([o.dfs, 'key', 'new'], cwd=keys)
     with open(site.path('security.toml'), 'a') as f:
         f.write(pathlib.Path(keys, 'security.toml').read_text())
-    shutil.copy(keys + '/cluster.key', site.folder)
-    for cwd, start in ((site.folder, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data]))):
+    shutil.copy(keys + '/cluster.key', site.directory)
+    for cwd, start in ((site.directory, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data]))):
         s = start()
-        command = [o.dfs, 'backup', '-verify', '-master=' + s.full, folder]
+        command = [o.dfs, 'backup', '-verify', '-master=' + s.full, directory]
         wait_for('a backup', lambda command=command, cwd=cwd: (r := run(command, cwd=cwd))[0] == 0 and ' 0 volumes' not in r[1])
-        c.equal('none without the settings', run(command, cwd=folder)[0], 1)
+        c.equal('none without the settings', run(command, cwd=directory)[0], 1)
         s.end()
-    says(c, 'the file is there', run([o.dfs, 'show', folder, path]), 0, 'live')
+    says(c, 'the file is there', run([o.dfs, 'show', directory, path]), 0, 'live')
 
 
 def from_seaweedfs(c):
-    folder = temp_folder()
+    directory = temp_dir()
     with ReplicaCluster(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
         server = s.volume_nodes[0].become_weed(weed_binary())
         s.up(0)
         for size in (50000, 100):
             volume_id = volume_of(s.put(random.Random(seed).randbytes(size), '000'))
-            backup(s, folder)
-            c.equal('the same records', dat.content(pathlib.Path(folder, f'{volume_id}.dat')), server.content(volume_id))
-        c.ok('what has not changed is not fetched', backup(s, folder) < 5000)
+            backup(s, directory)
+            c.equal('the same records', dat.content(pathlib.Path(directory, f'{volume_id}.dat')), server.content(volume_id))
+        c.ok('what has not changed is not fetched', backup(s, directory) < 5000)
 
 
 run_cases(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,

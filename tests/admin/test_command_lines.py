@@ -17,7 +17,7 @@ from kit.checks import Checks, arguments
 from kit.client import get, get_json, nodes_of
 from kit.node import Server
 from kit.process import Process
-from kit.system import free_port, run, temp_folder
+from kit.system import free_port, run, temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -40,8 +40,8 @@ class Daemon(Process):
     """Any dfs command line in a folder of its own."""
 
     def __init__(self, words, name='daemon', folder=None, env=None):
-        self.folder = folder or temp_folder()
-        super().__init__([o.dfs, *words], self.folder, name, env)
+        self.directory = folder or temp_dir()
+        super().__init__([o.dfs, *words], self.directory, name, env)
 
     def wait_http(self, addr, path='/dir/assign', want=200):
         def there():
@@ -53,7 +53,7 @@ class Daemon(Process):
 
 def ends(name, status, words, says=None, folder=None, env=None):
     """The command ends by itself with that status, and says so."""
-    got, text = run([o.dfs, *words], cwd=folder or temp_folder(), env=env)
+    got, text = run([o.dfs, *words], cwd=folder or temp_dir(), env=env)
     c.ok(name, got == status, f'exit {got}, want {status}: {text[-400:]}')
     if says is not None:
         c.ok(name + f', says {says!r}', says in text, text[-400:])
@@ -73,7 +73,7 @@ def runs(name, words, folder=None):
 # The two commands that everything began with: folders relative to where they are run, 60,000 MB volumes on any disk.
 mport, vport = (9666, 9555) if all(is_free(p) for p in (9666, 9555, 19666, 19555)) else (free_port(), free_port())
 grpc = [] if mport == 9666 else [f'-master.port.grpc={free_port()}', f'-volume.port.grpc={free_port()}']
-folder = temp_folder()
+folder = temp_dir()
 line = (f'server -master.peers "127.0.0.1:{mport}" -ip 127.0.0.1 -ip.bind 127.0.0.1 -master.port {mport} -dir ./data '
         f'-volume.port {vport} -master.volumeSizeLimitMB 60000 -master.volumePreallocate')
 d = Daemon([*shlex.split(line), *grpc], 'seed', folder)
@@ -92,7 +92,7 @@ shutil.rmtree(os.path.join(folder, 'data'), ignore_errors=True)
 
 # Master and volume server apart, options as `-x v` and as `--x=v`.
 m, mg, v, vg = (free_port() for _ in range(4))
-folder = temp_folder()
+folder = temp_dir()
 dm = Daemon(['master', '-mdir', 'm', '-ip', '127.0.0.1', '--port', str(m), f'--port.grpc={mg}', '-volumeSizeLimitMB=64'],
             'master', folder)
 dm.wait_http(f'127.0.0.1:{m}', '/cluster/healthz')
@@ -121,7 +121,7 @@ c.equal('apart: master ends with', dm.end(), 0)
 # Help, versions, mistakes.
 for words in (['server', '-h'], ['server', '-help'], ['help', 'server'], ['help', 'version'], ['help', 'help'],
               ['master', '--help'], ['volume', '-h'], ['benchmark', '-h'], ['upload', '-h'], ['version'], ['help'], ['help', '-h'], ['-h']):
-    status, text = run([o.dfs, *words], cwd=temp_folder())
+    status, text = run([o.dfs, *words], cwd=temp_dir())
     c.ok(' '.join(words) + ' is exit 0', status == 0 and len(text) > 10, f'{status} {text[:200]}')
 c.ok('server -h names both port options', all(w in run([o.dfs, 'server', '-h'])[1] for w in ('-master.port', '-volume.port')))
 ends('an unknown command', 2, ['serve'], 'did you mean server')
@@ -159,14 +159,14 @@ for peers in (f'127.0.0.1:{p}', 'none', ''):
 
 # F19: words that are no options; quotes that systemd leaves.
 ends('F19 a stray word', 2, ['master', '#', 'comment', '-ip=127.0.0.1', f'-port={p}', '-mdir=mm'], '#')
-f = temp_folder()
+f = temp_dir()
 os.mkdir(os.path.join(f, 'vv'))
 runs('F19 quotes round a folder', ['volume', f'-dir="{f}/vv"', f'-port={p}', f'-port.grpc={g}', '-ip=127.0.0.1',
                                    '-master=127.0.0.1:1'], f)
 c.ok('F19 the quotes are not part of it', os.path.exists(os.path.join(f, 'vv', 'vol_dir.uuid')), os.listdir(f))
 
 # F20: the last of a repeated option wins, =false undoes, growth by environment.
-f = temp_folder()
+f = temp_dir()
 m, mg, v, vg = (free_port() for _ in range(4))
 dm = Daemon(['master', '-mdir=/nonexistent', '-volumePreallocate', '-volumeSizeLimitMB=1024', '-mdir=d20', '-volumeSizeLimitMB=10',
              '-volumePreallocate=false', '-raftBootstrap=false', '-resumeState=true', '-ip=127.0.0.1', '-ip.bind=127.0.0.1',
@@ -185,7 +185,7 @@ c.equal('F20 volume server', dv.end(), 0)
 c.equal('F20 master', dm.end(), 0)
 
 # F21: lists, numbers, files of options.
-f = temp_folder()
+f = temp_dir()
 for x in ('fa', 'fb'):
     os.mkdir(os.path.join(f, x))
 common = [f'-port={v}', f'-port.grpc={vg}', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master=127.0.0.1:1']
@@ -221,7 +221,7 @@ for word in ('-filer.port=8888', '-filer.dir=x', '-s3.port=8333', '-webdav.port=
          'dfs does not provide' if 'webdav' in word else 'dfs has no ', folder=f)
 
 # A container engine makes a folder where the file to mount is missing.
-f = temp_folder()
+f = temp_dir()
 os.makedirs(f + '/dfs.ini')
 for daemon in ('server', 'master', 'volume'):
     ends(f'{daemon}: a folder named dfs.ini', 2, [daemon], "'dfs.ini': it is a directory", folder=f)
@@ -230,7 +230,7 @@ for daemon in ('server', 'master', 'volume'):
 
 # Standard files that are closed or full: nothing printed goes into other files, and what is lost shows in the status.
 s = Server(o.dfs, options=['-volume.max=20'])
-f = temp_folder()
+f = temp_dir()
 with open(f + '/a.txt', 'w') as h:
     h.write('hello')
 
@@ -277,7 +277,7 @@ c.ok('disk=HDD', 'fid' in s.assign('disk=HDD'))
 c.equal('the server ends', s.end(), 0)
 
 # dfs.ini, found in the working folder or named; a mistake in it is named with its line.
-f = temp_folder()
+f = temp_dir()
 with open(f + '/dfs.ini', 'w') as h:
     h.write(f'[common]\nip = 127.0.0.1\n[master]\nport = {m}\nport.grpc={mg}\nvolumeSizeLimitMB = 77\n'
             f'[volume]\nport = {v}\nport.grpc = {vg}\nmax = 5\n')
@@ -301,7 +301,7 @@ ends('dfs.ini: a bad value for a daemon that is not started', 2, ['master', '-co
 ends('dfs.ini: not there', 2, ['server', '-conf', 'none.ini', '-dir', 'data'], 'none.ini', folder=f)
 
 # Names with and without the daemon's prefix, and SeaweedFS's.
-f = temp_folder()
+f = temp_dir()
 d = Daemon(['server', '-dir=data', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', f'-master.port={m}', f'-master.port.grpc={mg}',
             f'-volume.port={v}', f'-volume.port.grpc={vg}', '-volumeSizeLimitMB=33', '-max=6', '-defaultReplicaPlacement=000',
             '-volume.index=leveldb', '-garbageThreshold=0.4', '-images.fix.orientation=true', '-pulseSeconds=1',

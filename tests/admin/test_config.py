@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`dfs config check` on files as people save them, reloading, what systemd is told, and the shells' completion.
+"""Tests `dfs config check` on files as people save them, reloading, notifications to systemd, and shell completion.
 scale: every
 tier: quick"""
 import ctypes
@@ -17,40 +17,40 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import get, get_json
 from kit.node import Server
 from kit.strace import thread_names
-from kit.system import ROOT, free_port, run, temp_folder
+from kit.system import ROOT, free_port, run, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
-folder = temp_folder()
-ini = pathlib.Path(folder, 'dfs.ini')
+directory = temp_dir()
+ini = pathlib.Path(directory, 'dfs.ini')
 ini.touch(0o600)
 PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH, ANY_THREAD = 0x4206, 0x4207, 17, 0x40000000
 KEY = 'a-key-that-nobody-may-see'
 CLEAN = f'; B\xfcro\n[common]\ndir = disk\n[master]\ngarbageThreshold = 0.5\nkey = {KEY}\n[volume]\ndirtyMB = 1024\nminFreeSpace = 2.5\n'
-os.mkdir(f'{folder}/disk')
+os.mkdir(f'{directory}/disk')
 
 
 def check(text, *words):
     ini.write_bytes(text if isinstance(text, bytes) else text.encode())
-    return run([o.dfs, 'config', 'check', *words], cwd=folder)
+    return run([o.dfs, 'config', 'check', *words], cwd=directory)
 
 
 def values_and_sources(c):
-    run([o.dfs, 'key', 'new'], cwd=folder)
+    run([o.dfs, 'key', 'new'], cwd=directory)
     status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8')
     c.ok('no key is shown', status == 0 and KEY not in text, text)
     for row in ('master.garbageThreshold 0.5 reload dfs.ini:5', 'volume.dirtyMB 8 restart command line, which overrides dfs.ini:8',
                 'volume.port 8080 restart default', 'master.dir disk restart derived from other options',
                 'jwt.signing.key (hidden) reload dfs.ini:11'):
         c.ok(row, row in re.sub(' +', ' ', text).splitlines(), text)
-    pathlib.Path(folder, 'security.toml').unlink(missing_ok=True)
+    pathlib.Path(directory, 'security.toml').unlink(missing_ok=True)
     c.equal('the daemon may be named last', check(CLEAN, '-port', '81', 'volume'), check(CLEAN, 'volume', '-port=81'))
     c.ok('a second line is no second disk', "dfs.ini:10: note: 'dir' is also set at dfs.ini:3" in check(CLEAN + 'dir = disk2')[1])
-    c.ok('a folder that would be made is named', "directory 'disk;disk2' does not exist" in check('dir = disk;disk2')[1])
+    c.ok('a directory that would be made is named', "directory 'disk;disk2' does not exist" in check('dir = disk;disk2')[1])
     for line, doubt in (('minFreeSpace = 1,5GiB', True), ('max = 1,000', True), ('minFreeSpace = 2, 5', False), ('max = 100,200', False)):
         status, text = check('[volume]\ndir = disk,.\n' + line)
-        c.equal(f'two folders, and {line}', (status, 'is read as two values' in text), (0, doubt))
+        c.equal(f'two directories, and {line}', (status, 'is read as two values' in text), (0, doubt))
     status, text = check('dir = disk,./disk\nlogFile = no/log\naccessLog = none/log\n[volume]\nport = 9333')
     c.equal('what would end a start', (status, re.findall(r'dfs.ini:(\d)', text)), (2, ['1', '2', '3', '5']))
 
@@ -120,29 +120,29 @@ class Service(Server):
 
 
 def reloading(c):
-    s = Service(f'{folder}/notify')
+    s = Service(f'{directory}/notify')
     s.wait_ready()
     changed = 'scrubDays = 2\nbackgroundMBps = 3\ndefaultReplication = 002\nasideHours = 2\ndirtyMB = 8\nrack = r9\n'
     for _ in range(2):
         c.equal('what waits is named', s.reload(changed), 'STATUS=options reloaded; a restart is needed for rack, volume.dirtyMB')
     c.equal('the status is sent after the whole reload', s.log_at_status.count('security settings reloaded'), 2)
     c.equal('the rest is taken, once', (s.scrub_days(), s.log_text().count("scrubDays is now '2'")), (2, 1))
-    wait_for('a master that wants three copies', lambda: 'fid' not in s.assign())
+    wait_for('a master that wants three replicas', lambda: 'fid' not in s.assign())
     for wrong in ('scrubDays = 5\nscrubDais = 1\n', None):
         c.ok(f'{wrong!r} changes nothing', 'not reloaded' in s.reload(wrong) and s.scrub_days() == 2)
     c.ok('the log has the line', s.says('dfs.ini:2: unknown option'))
-    s.reload(f'slowMs = 1\naccessLog = {folder}/access')
+    s.reload(f'slowMs = 1\naccessLog = {directory}/access')
     c.ok('a slow request is logged', eventually(lambda: s.put(bytes(4 << 20)) and 'slow' in s.log_text().split("slowMs is now '1'")[1]))
-    wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(folder, 'access').read_text())
+    wait_for('the access log', lambda: s.assign() and '/dir/assign' in pathlib.Path(directory, 'access').read_text())
     c.equal('a line that is gone is the default again', (s.reload('logLevel = error'), s.scrub_days()), ('STATUS=options reloaded', 14))
-    logged = pathlib.Path(folder, 'access').stat().st_size
+    logged = pathlib.Path(directory, 'access').stat().st_size
     s.assign()
     c.equal('a quiet end', (s.end(), s.hear(), 'stopped cleanly' in s.log_text()), (0, 'STOPPING=1', False))
-    c.ok('the access log was switched off', pathlib.Path(folder, 'access').stat().st_size == logged)
+    c.ok('the access log was switched off', pathlib.Path(directory, 'access').stat().st_size == logged)
 
 
 def one_loop_stands_still(c):
-    s = Service('@' + folder, WATCHDOG_USEC='200000')
+    s = Service('@' + directory, WATCHDOG_USEC='200000')
     ptrace = ctypes.CDLL(None).ptrace
     for name in ('dfs-master', 'vs-control'):
         c.equal('signs of life', [s.hear(), s.hear()], ['WATCHDOG=1'] * 2)
@@ -163,7 +163,7 @@ def one_loop_stands_still(c):
 
 
 def which_store_a_tool_asks(c):
-    s, here = Server(o.dfs, temp_folder()), temp_folder()
+    s, here = Server(o.dfs, temp_dir()), temp_dir()
     fid, nobody = s.put(b'kept')[1:], free_port()
     host, port = s.master.split(':')
     pathlib.Path(here, 'dfs.ini').write_text(f'[common]\nip = {host}\n[master]\nport = {port}\n')
@@ -185,15 +185,15 @@ def completion(c):
     lines = {'conf\tch\tvol\t': 'config check volume', 'server -volume.durab\tpa\t': 'server -volume.durability paced',
              'volume -durability=pa\t-conf dfs.i\t': 'volume -durability=paced -conf dfs.ini', 'cluster tr\t': 'cluster transfer'}
     stand_in = f'dfs() {{ if [ $1 = help ]; then {o.dfs} "$@"; else echo "$*" >>typed; fi; }}'
-    os.symlink(f'{ROOT}/conf/package/completion.zsh', f'{folder}/_dfs')
+    os.symlink(f'{ROOT}/conf/package/completion.zsh', f'{directory}/_dfs')
     for shell, load in (('bash --norc', f'. {ROOT}/conf/package/completion.bash'),
                         ('zsh -f', 'fpath+=($PWD); autoload compinit; compinit -u -D; zstyle "*" insert-tab false')):
         keys = '\n'.join([load, stand_in, 'echo -n >typed', *('dfs ' + x for x in lines), 'exit\n'])
         keyboard, terminal = os.openpty()
         os.write(keyboard, keys.encode())
-        subprocess.run(['setsid', '--ctty', '--wait', *shell.split()], stdin=terminal, stdout=terminal, stderr=terminal, cwd=folder,
-                       env={**os.environ, 'HOME': folder, 'TERM': 'dumb'}, timeout=PATIENCE_S, check=True)
-        c.equal(shell, pathlib.Path(folder, 'typed').read_text().splitlines(), list(lines.values()))
+        subprocess.run(['setsid', '--ctty', '--wait', *shell.split()], stdin=terminal, stdout=terminal, stderr=terminal, cwd=directory,
+                       env={**os.environ, 'HOME': directory, 'TERM': 'dumb'}, timeout=PATIENCE_S, check=True)
+        c.equal(shell, pathlib.Path(directory, 'typed').read_text().splitlines(), list(lines.values()))
 
 
 run_cases(c, [values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,

@@ -18,7 +18,7 @@ from kit.container import Container, output
 from kit.manual import commands
 from kit.network import Namespaces
 from kit.release import BEFORE_SETS, released_program
-from kit.system import ROOT, temp_folder, weed_binary
+from kit.system import ROOT, temp_dir, weed_binary
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -152,8 +152,8 @@ def s3(c):
     c.equal('the list', first.type(rclone + 'lsf dfs:first').split(), ['by-rclone', 'by-s3cmd'])
     c.equal('nothing without a key', ask(f'{first.host}:8333', '/first/by-s3cmd')[0], 403)
     c.equal('the filer is not reached from outside', ask(f'{first.host}:8888', '/', timeout=2)[0], 0)
-    copies = [p.name for n in nodes for folder in ('/data/dfs', '/disk2') for p in n.path(folder).glob('first_*.dat')]
-    c.equal('the bucket has two copies', {copies.count(name) for name in copies}, {2})
+    replicas = [p.name for n in nodes for directory in ('/data/dfs', '/disk2') for p in n.path(directory).glob('first_*.dat')]
+    c.equal('the bucket has two replicas', {replicas.count(name) for name in replicas}, {2})
     first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-s3')
     wait_for('the names after a kill', has_objects, 180)
     first.type(commands('docs/s3.md', 'Back up the names'))
@@ -164,10 +164,10 @@ def s3(c):
 
 
 def watchdog(c):
-    node, folder = nodes[1], '/etc/systemd/system/dfs-server.service.d'
-    node.type(f'mkdir {folder}; printf "[Service]\\nWatchdogSec=8\\nLimitCORE=0\\n" >{folder}/short.conf; systemctl daemon-reload; '
+    node, directory = nodes[1], '/etc/systemd/system/dfs-server.service.d'
+    node.type(f'mkdir {directory}; printf "[Service]\\nWatchdogSec=8\\nLimitCORE=0\\n" >{directory}/short.conf; systemctl daemon-reload; '
               'systemctl restart dfs-server; sleep 12')
-    c.equal('a sound daemon is left alone', node.show('NRestarts'), '0')
+    c.equal('a healthy daemon is left alone', node.show('NRestarts'), '0')
     node.type('systemctl kill -s STOP dfs-server')
     wait_for('a new start', lambda: node.show('NRestarts') == '1' and node.show('ActiveState') == 'active')
 
@@ -201,13 +201,13 @@ def from_released_units(units, ignored):
     c.ok('the package names what hides it', 'hides the unit' in node.type(INSTALL))
     node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
-    c.equal('old units, new program: the same folders and ports', places(), before)
+    c.equal('old units, new program: the same directories and ports', places(), before)
     switch = commands('docs/upgrading.md', 'From units that were installed by hand').replace('dfs-server', units)
-    c.ok('a line that had no effect is refused', "holds this node's data" in node.attempt(switch.replace(units, units.split()[0]))[1])
+    c.ok('a line that had no effect is rejected', "holds this node's data" in node.attempt(switch.replace(units, units.split()[0]))[1])
     node.path(INI).write_text(options)
     node.type(switch)
     wait_for('the file under the new units', lambda: read(node, fid, b'old'))
-    c.equal('new units: the same folders and ports', (places(), set(node.show('Type', units).split())), (before, {'notify'}))
+    c.equal('new units: the same directories and ports', (places(), set(node.show('Type', units).split())), (before, {'notify'}))
 
 
 def from_the_last_release(c):
@@ -217,7 +217,7 @@ def from_the_last_release(c):
 
 with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(4)
-    packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_folder(), version, cwd=ROOT) for version in '12']
+    packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), version, cwd=ROOT) for version in '12']
     first, *_ = nodes = [Container(network) for _ in range(3)]
     three_nodes()
     run_cases(c, [reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])

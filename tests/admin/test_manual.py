@@ -10,7 +10,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.manual import commands, shell, wait_until_ready
-from kit.system import ROOT, temp_folder
+from kit.system import ROOT, temp_dir
 
 o = arguments(__doc__)
 FIRST_ID = "grep -o '[0-9]*,[0-9a-f]\\{9,\\}' | head -1"
@@ -32,12 +32,12 @@ SUBSTITUTIONS = {
 
 def follow(c, *steps):
     """Runs the steps in one shell, which stops at the first command that fails.  A step is (name, script, patterns for its output ...)."""
-    folder = temp_folder()
-    os.symlink(o.dfs, folder + '/dfs')
+    directory = temp_dir()
+    os.symlink(o.dfs, directory + '/dfs')
     script = ''.join(f'{step[1]}\necho "<end of step>"\n' for step in steps)
     for old, new in SUBSTITUTIONS.items():
         script = script.replace(old, new)
-    *outputs, rest = shell('set -e; TOP=$PWD; export TMPDIR=$TOP HOME=$TOP; mkdir backup srv etc\n' + script, folder).split('<end of step>')
+    *outputs, rest = shell('set -e; TOP=$PWD; export TMPDIR=$TOP HOME=$TOP; mkdir backup srv etc\n' + script, directory).split('<end of step>')
     for (name, _, *patterns), output in zip(steps, outputs):
         c.ok(name, all(re.search(pattern, output, re.M) for pattern in patterns), output)
     c.ok('every command succeeds', len(outputs) == len(steps), rest)

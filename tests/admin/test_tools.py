@@ -16,15 +16,15 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, volumes_of
-from kit.files import folder_digest
+from kit.files import directory_digest
 from kit.node import Server
-from kit.system import FIXTURES, run, temp_folder
+from kit.system import FIXTURES, run, temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
 rng = random.Random(seed_of('tools'))
-work = pathlib.Path(temp_folder())
+work = pathlib.Path(temp_dir())
 TREE = {'a.txt': b'text ' * 999, 'sub/a.txt': b'other', 'sub/deep/' + 'n' * 200: rng.randbytes(3 << 20), 'ü "q".bin': rng.randbytes(99),
         'nil': b'', 'epoch': b'1970', 'before': b'1969', 'future': b'2037'}
 TIMES = {**{name: 1577836800 + 1000 * i for i, name in enumerate(TREE)}, 'epoch': 0, 'before': -86400, 'future': 2140000000}
@@ -36,16 +36,16 @@ def dfs(what, status, words, *argv):
     return got[1]
 
 
-def tree(folder):
-    return {str(p.relative_to(folder)): p.read_bytes() for p in folder.rglob('*') if p.is_file()}
+def tree(directory):
+    return {str(p.relative_to(directory)): p.read_bytes() for p in directory.rglob('*') if p.is_file()}
 
 
-def times(folder):
-    return {name: (folder / name).stat().st_mtime for name in TREE}
+def times(directory):
+    return {name: (directory / name).stat().st_mtime for name in TREE}
 
 
-def export(folder):
-    p = subprocess.run([o.dfs, 'export', folder], capture_output=True)
+def export(directory):
+    p = subprocess.run([o.dfs, 'export', directory], capture_output=True)
     with tarfile.open(fileobj=io.BytesIO(p.stdout)) as tar:
         return p.returncode, {m.name: tar.extractfile(m).read() for m in tar}
 
@@ -102,7 +102,7 @@ ask(other.volume, f'/{fid}?ts=1600000000', 'PUT', b'replaced')
 dfs('a replaced file', 0, '', 'download', there, '-list=list2', '-dir=replaced')
 c.equal('has its new time', times(work / 'replaced'), {**TIMES, 'a.txt': 1600000000})
 c.equal('that server ends', other.end(), 0)
-old = temp_folder()
+old = temp_dir()
 shutil.copytree(os.path.join(FIXTURES, 'volumes/v2-ttl'), old + '/data', copy_function=shutil.copyfile)
 other = Server(o.dfs, old)
 wait_for('a volume of version 2', lambda: ask(other.volume, '/5,ff01020304?mtime=1000', 'PUT', b'x')[0] in (201, 204))
@@ -116,7 +116,7 @@ for options in ([], ['-overwrite']):
 for path in ('../out', f'{work}/out', 'sub/../../out', 'link/out'):
     (work / 'list').write_text(json.dumps([{'fileName': 'x', 'fid': fids['a.txt'], 'path': path}]))
     dfs(f'{path} is refused', 1, path, *DOWNLOAD)
-c.ok('nothing has left the folder', not (work / 'out').exists())
+c.ok('nothing has left the directory', not (work / 'out').exists())
 
 ODD = {os.fsdecode(b'%41' + x): x for x in (b'\xe4', b'\xf6')}
 (work / 'odd').mkdir()
@@ -164,21 +164,21 @@ DAMAGE = {
     'rot': lambda p: dat.flip_bit(p, dat.last_records(p)[dat.key_of(fid)]),
 }
 for what, spoil in DAMAGE.items():
-    folder = shutil.copytree(s.data, work / what)
-    spoil(folder / NAME)
-    before, rot = tree(folder), what == 'rot'
-    dfs(f'{what}: check', 1, fid if rot else 'dfs fix', 'check', folder)
-    dfs(f'{what}: show', 0, 'WRONG' if rot else 'correct', 'show', folder, fid)
-    c.ok(f'{what}: export has the rest', export(folder) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
-    c.ok(f'{what}: they change nothing', tree(folder) == before)
+    directory = shutil.copytree(s.data, work / what)
+    spoil(directory / NAME)
+    before, rot = tree(directory), what == 'rot'
+    dfs(f'{what}: check', 1, fid if rot else 'dfs fix', 'check', directory)
+    dfs(f'{what}: show', 0, 'WRONG' if rot else 'correct', 'show', directory, fid)
+    c.ok(f'{what}: export has the rest', export(directory) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
+    c.ok(f'{what}: they change nothing', tree(directory) == before)
     for tool in ('fix', 'check'):
-        dfs(f'{what}: then {tool}', int(rot), f'{7 - rot} files are intact', tool, folder)
-(folder / NAME).write_bytes(b'no volume')
-dfs('no superblock', 1, 'cannot be opened', 'check', folder)
+        dfs(f'{what}: then {tool}', int(rot), f'{7 - rot} files are intact', tool, directory)
+(directory / NAME).write_bytes(b'no volume')
+dfs('no superblock', 1, 'cannot be opened', 'check', directory)
 
 for name in ('mixed', 'v2-mixed', 'vacuumed-idx16'):
-    folder = shutil.copytree(pathlib.Path(__file__).parents[1] / 'fixtures/volumes' / name, work / name)
-    before = folder_digest(folder)
-    dfs(f"SeaweedFS's {name}", 0, 'intact', 'check', folder)
-    c.equal('is left as it is', folder_digest(folder), before)
+    directory = shutil.copytree(pathlib.Path(__file__).parents[1] / 'fixtures/volumes' / name, work / name)
+    before = directory_digest(directory)
+    dfs(f"SeaweedFS's {name}", 0, 'intact', 'check', directory)
+    c.equal('is left as it is', directory_digest(directory), before)
 c.done()

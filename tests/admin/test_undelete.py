@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""dfs undo and dfs purge: through vacuum, restart, repair and a move; dropped collections; a disk that runs low.
+"""Tests `dfs undo` and `dfs purge` across vacuum, restart, repair and a move, with dropped collections, and on a nearly full disk.
 scale: every
 it waits
 tier: quick"""
@@ -23,7 +23,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.network import preloaded
 from kit.process import Process
-from kit.system import preload, run, small_disk, temp_folder, weed_binary
+from kit.system import preload, run, small_disk, temp_dir, weed_binary
 from kit.tokens import certificates, cluster_key, write_toml
 from kit.wait import PATIENCE_S
 
@@ -78,10 +78,10 @@ def boxed(s, data):
 
 
 def everywhere(s, fid):
-    return s.wait('copies that answer', lambda: 503 not in (got := [v.read(fid) for v in s.converge().listed(volume_of(fid))]) and got)
+    return s.wait('replicas that respond', lambda: 503 not in (got := [v.read(fid) for v in s.converge().listed(volume_of(fid))]) and got)
 
 
-def attic_bytes(v):
+def trash_bytes(v):
     return sum(x['attic_bytes'] for x in v.get('/status')['DiskStatuses'])
 
 
@@ -111,7 +111,7 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         a, b = (v.restart() for v in s.volume_nodes)
         s.converge()
         s.wait('the space is shown',
-               lambda: 3 * MB < attic_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
+               lambda: 3 * MB < trash_bytes(a) < 4 * MB and b'dfs_volume_attic_bytes 3' in ask(a.volume, '/metrics')[2])
         a.kill()
         heirs = [s.add_server().start()]
         s.wait('the repair', lambda: set(s.full(volume_of(small))) == {b, *heirs})
@@ -124,8 +124,8 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         c.equal('but not for another cookie', everywhere(s, small[:-8] + '00000001?readDeleted=true'), [404] * 2)
         expect(c, 'a dry run says what it would replace', dfs(s, 'undo', '-dry', *files), 0, 'would be restored', 'in place of')
         c.equal('and does nothing', everywhere(s, small), [404] * 2)
-        for box in pathlib.Path(min(heirs, key=lambda v: v.volume).data).glob('dfs.attic/*.box'):
-            box.write_bytes(box.read_bytes().replace(files[small], bytes(100)))
+        for segment in pathlib.Path(min(heirs, key=lambda v: v.volume).data).glob('dfs.attic/*.box'):
+            segment.write_bytes(segment.read_bytes().replace(files[small], bytes(100)))
         expect(c, 'undo, though one box is damaged', dfs(s, 'undo', *files), 0, small + ' is restored')
         c.equal('all is back on both', [f for f, data in files.items() if everywhere(s, f) != [data] * 2], [])
         c.equal('whose files agree', s.differences(volume_of(small)), {})
@@ -137,8 +137,8 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
 
 def since_a_time_with_keys_and_tls(c):
     with ReplicaCluster(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
-        write_toml(s[0].folder, certificates(s[0].folder) | cluster_key(s[0].folder))  # for the next start
-        keys = f'-security={s[0].folder}/security.toml'
+        write_toml(s[0].directory, certificates(s[0].directory) | cluster_key(s[0].directory))  # for the next start
+        keys = f'-security={s[0].directory}/security.toml'
         early, gone, changed = (s.put(noise(n), '000') for n in (100, 101, 102))
         other = s.put(b'other', '000', 'collection=other')
         delete(s, early)
@@ -163,7 +163,8 @@ def since_a_time_with_keys_and_tls(c):
         for words in [], ['x'], ['-since=25:00'], ['-since=2999-01-01'], ['-since=2020-02-30'], ['-collection=a', gone]:
             expect(c, f'undo {words}', dfs(s, 'undo', *words), 2)
         expect(c, 'purge of nothing', dfs(s, 'purge'), 2)
-        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no online server'), ('-collection=x', 'no online server'):
+        for word, text in (early[:-8] + '00000001', 'id is wrong'), ('99,0100000001', 'no online server'), ('-collection=x',
+                                                                                                            'no online server'):
             expect(c, f'undo {word}', dfs(s, 'undo', keys, word), 1, text)
 
 
@@ -191,31 +192,31 @@ def a_vacuum_comes_in_between(c):
         c.equal('as it was', [fid for fid in fids[:150] if v.read(fid) != fid.encode()], [])
 
 
-def a_refused_write_stays_away(c):
+def a_rejected_write_stays_away(c):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         s.put(b'there')
         fid = s.converge().assign()[0]
         a, b = s.volume_nodes
         s[0].freeze()  # or b might be out of the set before the write
         b.kill()
-        c.ok('it is refused, but was stored', a.write(fid, noise(100)) >= 500 and files_with(s, noise(100)))
+        c.ok('it is rejected, but was stored', a.write(fid, noise(100)) >= 500 and files_with(s, noise(100)))
         s[0].thaw()
         a.restart()
         b.start()
         expect(c, 'undo', dfs(s.converge(), 'undo', fid), 1, 'no such version')
         vacuum_away(s, noise(100))
-        c.equal('no box has it', files_with(s, noise(100)), [])
+        c.equal('no trash segment has it', files_with(s, noise(100)), [])
 
 
-def a_sister_is_away_for_a_moment(c):
+def a_peer_is_away_for_a_moment(c):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         fid = s.put(b'first')
         write(s, fid, b'second')
         a, b = s.converge().volume_nodes
         b.end()
         s.wait('its absence', lambda: b.volume not in nodes_of(s[0].master) and a.read(fid) == b'second')
-        tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.folder, 'undo')
-        s.wait('a refusal', lambda: tool.output() or tool.p.poll() is not None)
+        tool = Process([o.dfs, 'undo', '-master=' + s.masters, fid], a.directory, 'undo')
+        s.wait('a rejection', lambda: tool.output() or tool.p.poll() is not None)
         b.start()
         expect(c, 'undo waits for it', (tool.p.wait(PATIENCE_S), tool.log_text()), 0, 'trying again', fid + ' is restored')
         c.equal('on both', everywhere(s, fid), [b'first'] * 2)
@@ -244,8 +245,8 @@ def a_dropped_collection_comes_back(c):
         s.settled()
         s.wait('its drop', lambda: dropped(b))
         expect(c, 'when it is back', dfs(s, 'undo', '-collection=pics'), 0, 'with 1 file in 1 replica')
-        s.wait('the second copy', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
-        c.equal('the copy that was behind does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
+        s.wait('the second replica', lambda: dfs(s, 'cluster', '-now', 'repair') and len(s.full(volume_of(kept))) == 2)
+        c.equal('the replica that was stale does not count', everywhere(s, kept) + everywhere(s, gone), [noise(100)] * 2 + [404] * 2)
         write(s, kept, b'new')
         drop()
         s.wait('both', lambda: dropped(b))
@@ -271,7 +272,7 @@ def a_dropped_collection_has_lost_a_server(c, fate):
 def a_drop_is_under_way(c):
     with ReplicaCluster(o.dfs) as s:
         slow, quick = s.volume_nodes
-        switch = pathlib.Path(slow.folder, 'slow')
+        switch = pathlib.Path(slow.directory, 'slow')
         slow.env = preloaded(slow, preload('slow_disk'), SLOW_DISK=str(switch))
         s.up()
         fids = [s.put(b'x', '000', f'collection=pics&dataNode={v.volume}') for v in s.volume_nodes]
@@ -287,7 +288,7 @@ def a_drop_is_under_way(c):
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
 
-def a_drop_is_as_old_as_its_first_copy(c):
+def a_drop_is_as_old_as_its_first_replica(c):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         s.put(b'x', '001', 'collection=pics')
         away, stays = sorted(s.converge().volume_nodes, key=lambda v: v.volume)
@@ -303,9 +304,9 @@ def a_drop_is_as_old_as_its_first_copy(c):
 
 
 def a_volume_that_opens_slowly_stays(c):
-    """Meanwhile its server asks the master for the set of the copy that it has dropped."""
+    """Meanwhile its server asks the master for the set of the replica that it has dropped."""
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
-        switch = pathlib.Path(s[0].folder, 'slow')
+        switch = pathlib.Path(s[0].directory, 'slow')
         for v in s.volume_nodes:
             v.env = preloaded(v, preload('slow_disk'), SLOW_OPEN=str(switch))
         fid = s.up().put(b'x', '001', 'collection=pics')
@@ -315,13 +316,13 @@ def a_volume_that_opens_slowly_stays(c):
         expect(c, 'undo', dfs(s, 'undo', '-since=1h'), 0, 'in 2 replicas')
         switch.unlink()
         c.equal('both have it', everywhere(s, fid), [b'x'] * 2)
-        c.equal('none was set aside', [v for v in s.volume_nodes if 'is quarantined' in v.log_text()], [])
+        c.equal('none was quarantined', [v for v in s.volume_nodes if 'is quarantined' in v.log_text()], [])
 
 
 def purge_names_a_second_dat(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
-        fid, other = s.put(noise(100), '000'), temp_folder()
+        fid, other = s.put(noise(100), '000'), temp_dir()
         second = shutil.copy(v.dats()[volume_of(fid)], other)
         delete(s, fid)
         v.end()
@@ -333,7 +334,7 @@ def purge_names_a_second_dat(c):
         expect(c, 'without it', dfs(s, 'purge', fid), 0)
 
 
-def purge_reaches_every_copy(c):
+def purge_reaches_every_replica(c):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         secret, spared, live = (s.put(noise(n)) for n in (100, 101, 102))
         chunked = put_chunked(s, [noise(103), noise(104)])
@@ -365,34 +366,34 @@ def the_oldest_make_room(c):
         reserve, fids = shutil.disk_usage(disk).used, []
         for n in 14, 13, 2:
             fids.append(boxed(s, noise(n * MB)))
-            s.wait('the room of the old .dat', lambda: shutil.disk_usage(disk).used < reserve + attic_bytes(v) + MB)
-        s.wait('all three are kept', lambda: attic_bytes(v) // MB == 29)
-        c.equal('no write is refused', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
+            s.wait('the room of the old .dat', lambda: shutil.disk_usage(disk).used < reserve + trash_bytes(v) + MB)
+        s.wait('all three are kept', lambda: trash_bytes(v) // MB == 29)
+        c.equal('no write is rejected', {v.write(s.assign('000')[0], noise(MB)) for _ in range(42)}, {201})
         c.equal('the newest is left', [dfs(s, 'undo', f)[0] for f in fids], [1, 1, 0])
 
 
 def a_snapshot_holds_the_room(c):
     with small_disk('32m') as disk, ReplicaCluster(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
         v, = s.volume_nodes
-        v.data, attic = disk, pathlib.Path(disk, 'dfs.attic')
+        v.data, trash = disk, pathlib.Path(disk, 'dfs.attic')
         s.up(0)
         for n in range(4):
             boxed(s, noise(MB + n))
-        snapshot = shutil.copytree(attic, f'{disk}/snapshot', copy_function=os.link)
+        snapshot = shutil.copytree(trash, f'{disk}/snapshot', copy_function=os.link)
         v.freeze()  # while the free space changes it cannot tell what a removal has freed
         pathlib.Path(disk, 'other').write_bytes(bytes(shutil.disk_usage(disk).free - 4 * MB))
         v.thaw()
-        s.wait('the removal of two trash segments', lambda: len(os.listdir(attic)) <= 2)
+        s.wait('the removal of two trash segments', lambda: len(os.listdir(trash)) <= 2)
         c.ok('the log says why no more are removed', v.says('is low on space') and v.says('frees no space'))
-        c.equal('two have gone', len(os.listdir(attic)), 2)
+        c.equal('two have gone', len(os.listdir(trash)), 2)
         shutil.rmtree(snapshot)
-        s.wait('that the rest makes room', lambda: not os.listdir(attic))
+        s.wait('that the rest makes room', lambda: not os.listdir(trash))
 
 
 def the_clock_jumps_a_month(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
-        clock = pathlib.Path(v.folder, 'clock')
+        clock = pathlib.Path(v.directory, 'clock')
         clock.write_bytes(bytes(8))
         v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         fids = [boxed(s.up(0), noise(100)), s.put(noise(101), '000')]
@@ -407,7 +408,7 @@ def the_clock_jumps_a_month(c):
             v.restart()
 
 
-def the_attic_cannot_be_written(c):
+def the_trash_cannot_be_written(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
@@ -420,15 +421,15 @@ def a_move_counts_what_it_cannot_take(c):
     with ReplicaCluster(o.dfs).up() as s:
         source = first(s, boxed(s, noise(100)))
         target, = set(s.volume_nodes) - {source}
-        box, = pathlib.Path(source.data).glob('dfs.attic/*.box')
-        box.unlink()
-        box.symlink_to(box)
+        segment, = pathlib.Path(source.data).glob('dfs.attic/*.box')
+        segment.unlink()
+        segment.symlink_to(segment)
         s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', source.volume)[0] == 0)
         s.wait('its end', lambda: all(s.full(x) == [target] for x in s.sets()))
         c.ok('it is told', 'cannot copy the trash' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
 
 
-def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
+def it_ends_with_its_days_and_seaweedfs_opens_the_directory(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         v, = s.volume_nodes
         kept, gone, options = s.put(b'kept', '000'), s.put(noise(100), '000'), v.options
@@ -438,17 +439,17 @@ def it_ends_with_its_days_and_seaweedfs_opens_the_folder(c):
         expect(c, 'dfs fix', run([o.dfs, 'fix', v.data]), 0)
         v.become_weed(weed_binary()).start()
         s.wait('SeaweedFS', lambda: v.read(kept) == b'kept' and 'cannot purge' in dfs(s, 'purge', '-all')[1])
-        c.ok('the box is still there', files_with(s, noise(100)))
+        c.ok('the trash segment is still there', files_with(s, noise(100)))
         v.kill().dfs, v.options = o.dfs, [*options, '-undoDays=0.00001']
         v.start()
         s.wait('its end', lambda: not files_with(s, noise(100)) and v.read(gone + '?readDeleted=true') == 404)
 
 
 run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in ('drained', 'wiped')),
-                   it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_refused_write_stays_away,
-                   a_dropped_collection_comes_back, purge_reaches_every_copy,
-                   the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_folder, a_snapshot_holds_the_room,
-                   the_clock_jumps_a_month, the_attic_cannot_be_written, a_vacuum_comes_in_between,
-                   a_drop_is_under_way, a_drop_is_as_old_as_its_first_copy, purge_names_a_second_dat,
-                   a_move_counts_what_it_cannot_take, a_sister_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
+                   it_holds_through_vacuum_restart_repair_and_a_move, since_a_time_with_keys_and_tls, a_rejected_write_stays_away,
+                   a_dropped_collection_comes_back, purge_reaches_every_replica,
+                   the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_directory, a_snapshot_holds_the_room,
+                   the_clock_jumps_a_month, the_trash_cannot_be_written, a_vacuum_comes_in_between,
+                   a_drop_is_under_way, a_drop_is_as_old_as_its_first_replica, purge_names_a_second_dat,
+                   a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
 checks.done()

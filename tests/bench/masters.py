@@ -93,7 +93,7 @@ def assign_us(node):
 
 
 def single(dfs):
-    """(seconds from the start of `dfs server` in an empty folder to the first id, MiB of `dfs master`, its us an assign)."""
+    """(seconds from the start of `dfs server` in an empty directory to the first id, MiB of `dfs master`, its us an assign)."""
     with Cluster(dfs, 1, 'server').start() as g:
         until(lambda: 'fid' in g[0].assign())
         first_s = time.monotonic() - g[0].started

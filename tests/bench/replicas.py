@@ -21,11 +21,11 @@ from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import COOKIE, plant
 from kit.node import Master
 from kit.process import Process
-from kit.system import free_port, temp_folder, weed_binary
+from kit.system import free_port, temp_dir, weed_binary
 from kit.wait import wait_for
 
 MB = 1 << 20
-FILL_MBPS = 50
+BACKFILL_MBPS = 50
 
 
 class Pair(Running):
@@ -34,12 +34,12 @@ class Pair(Running):
     def __init__(self, kind):
         super().__init__(kind, None, '')
         program = DFS if kind == 'dfs' else weed_binary()
-        self.folder = temp_folder()
+        self.directory = temp_dir()
         more = ['-peers=none', '-telemetry=false'] if kind != 'dfs' else []
-        self.master = Master(program, self.folder, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
-        self.servers = [Process([program, 'volume', '-dir', temp_folder(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
+        self.master = Master(program, self.directory, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
+        self.servers = [Process([program, 'volume', '-dir', temp_dir(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
                                      f'-port={free_port()}', f'-port.grpc={free_port()}', f'-master={self.master.full}'],
-                                    self.folder, name) for name in 'ab']
+                                    self.directory, name) for name in 'ab']
         wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
         self.write(1024, 1000)
 
@@ -48,7 +48,7 @@ class Pair(Running):
 
     def write(self, size, n, connections=16):
         os.sync()  # what the one before has left unflushed
-        setup = types.SimpleNamespace(dfs=DFS, data=self.folder, master=self.master.master)
+        setup = types.SimpleNamespace(dfs=DFS, data=self.directory, master=self.master.master)
         result = clients.dfs_benchmark(setup, self, 'write', size, n, connections)
         if result['failed']:
             raise RuntimeError(result['error'])
@@ -56,7 +56,7 @@ class Pair(Running):
 
     def system_calls(self, n=1000):
         """Of both volume servers for one write.  Waiting and waking are left out: their number goes by timing."""
-        table = os.path.join(self.folder, 'calls')
+        table = os.path.join(self.directory, 'calls')
         with subprocess.Popen(['strace', '-f', '-c', '-U', 'calls,name', '-e', 'trace=!futex,epoll_wait,epoll_pwait2,poll', '-o', table,
                                *(f'-p{p.pid}' for p in self.servers)], stderr=subprocess.PIPE) as strace:
             for _ in self.servers:
@@ -177,25 +177,25 @@ def one_needle_rows():
         yield Row('data transferred for that', 4, counted(s, 'sent_bytes') / MB, unit=' MB', detail=f"{counted(s, 'versions'):.0f} record")
 
 
-def one_fill(size):
+def one_backfill(size):
     """The part of the allowed rate that it reached; a client's p99 meanwhile, and at rest."""
-    with store(f'-backgroundMBps={FILL_MBPS}', servers=3, delay='1s') as s:
-        count = 6 * FILL_MBPS * MB // size
+    with store(f'-backgroundMBps={BACKFILL_MBPS}', servers=3, delay='1s') as s:
+        count = 6 * BACKFILL_MBPS * MB // size
         total = count * plant(s.volume_nodes, 1, count, size)
         os.sync()
         agreed(s.up(), 1)
         source, gone, target = s.volume_nodes
         at_rest = client_p99_ms(s, source)
         gone.end()
-        s.wait('the copy to begin', lambda: 1 in target.dats())
+        s.wait('the backfill to begin', lambda: 1 in target.dats())
         meanwhile = client_p99_ms(s, source)
-        return total / logged_s(s, 'was backfilled from') / (FILL_MBPS * MB), meanwhile, at_rest
+        return total / logged_s(s, 'was backfilled from') / (BACKFILL_MBPS * MB), meanwhile, at_rest
 
 
 def fill_rows():
     for name, size in ('1 KB', 1024), ('200 KB', 200000):
-        parts, meanwhile, at_rest = zip(*(one_fill(size) for _ in range(3)))
-        yield Row(f'backfill of {name} files, rate : the limit of {FILL_MBPS} MiB/s', 0.8, statistics.median(parts), False)
+        parts, meanwhile, at_rest = zip(*(one_backfill(size) for _ in range(3)))
+        yield Row(f'backfill of {name} files, rate : the limit of {BACKFILL_MBPS} MiB/s', 0.8, statistics.median(parts), False)
         for what, a, b in zip(('reads', 'writes'), zip(*meanwhile), zip(*at_rest)):
             yield ratio_row(f'p99 latency of {what} in that volume, during the backfill : idle', 2, a, b, 'ms')
 

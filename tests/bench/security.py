@@ -19,7 +19,7 @@ from servers import ROOT, Running, Setup, start_nginx
 from kit.bad_clients import FULL, BadClients, bound_mb
 from kit.client import get
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.tls import BYTES, Site, exchange
 
 CIPHER = 'TLS_AES_128_GCM_SHA256'
@@ -42,8 +42,8 @@ def on_cores(cores):
         os.sched_setaffinity(0, before)
 
 
-def write_list(folder, lines):
-    path = os.path.join(folder, 'list.txt')
+def write_list(directory, lines):
+    path = os.path.join(directory, 'list.txt')
     with open(path, 'w') as f:
         f.writelines(line.lstrip('/') + '\n' for line in lines)
     return path
@@ -56,7 +56,7 @@ def takes_sigint(pid):
 
 @contextlib.contextmanager
 def load(url, connections, script, *arguments):
-    """wrk runs beside the block; afterwards the dict has what it measured.  The first argument is a file in a folder of the run."""
+    """wrk runs beside the block; afterwards the dict has what it measured.  The first argument is a file in a directory of the run."""
     env, result = clients.wrk_env(os.path.dirname(arguments[0])), {}
     with subprocess.Popen(clients.wrk_argv(script, url, connections, clients.LIMIT_S, arguments, threads=1), env={**os.environ, **env},
                           stdout=subprocess.DEVNULL) as wrk:
@@ -109,16 +109,16 @@ def token(key, fid):
 
 
 def store_with(dfs, read_key=None, size=1024):
-    folder = temp_folder()
-    key_file = os.path.join(folder, 'cluster.key')
+    directory = temp_dir()
+    key_file = os.path.join(directory, 'cluster.key')
     with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as f:
         f.write(os.urandom(32).hex() + '\n')
-    s = Server(dfs, folder, ['-volume.max=60'],
+    s = Server(dfs, directory, ['-volume.max=60'],
                    env={'WEED_JWT_SIGNING_READ_KEY': read_key, 'WEED_CLUSTER_KEY_FILE': key_file} if read_key else {})
     paths = [s.put(os.urandom(size)) for _ in range(FILES)]
     if get(f'http://{s.volume}{paths[0]}')[0] != (401 if read_key else 200):
         raise RuntimeError('the store does not ask for tokens as it was told to')
-    return Running('dfs', s, f'http://{s.volume}'), write_list(folder, [f'{p} {token(read_key, p[1:])}' if read_key else p for p in paths])
+    return Running('dfs', s, f'http://{s.volume}'), write_list(directory, [f'{p} {token(read_key, p[1:])}' if read_key else p for p in paths])
 
 
 def token_row(setup):
@@ -130,7 +130,7 @@ def token_row(setup):
 def tls_row(setup, size, name, target):
     site = Site(setup.dfs)
     s = site.server()
-    names = write_list(site.folder, [site.put(s.master, os.urandom(size + i)) for i in range(FILES)])
+    names = write_list(site.directory, [site.put(s.master, os.urandom(size + i)) for i in range(FILES)])
     kernel = json.loads(site.ask(s.volume, '/status')[1])['Tls']['Kernel']
     ours, nginx = Running('dfs', s, f'https://{s.volume}'), start_nginx(setup, size, FILES, site.path('tls'))
     for server in (ours, nginx):
@@ -159,7 +159,7 @@ def bad_client_rows(dfs):
     with on_cores(OURS):
         s = site.server('-idleTimeout=600', f'-volume.loops={len(OURS)}')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)
-    names, bad = write_list(site.folder, paths), BadClients(site, s, FULL)
+    names, bad = write_list(site.directory, paths), BadClients(site, s, FULL)
     exchange(writer, paths[0])
 
     def reader_beside(action):

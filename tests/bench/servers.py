@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(ROOT, 'tests'))
 import commands  # noqa: E402
 from kit.client import get, get_json  # noqa: E402
 from kit.process import Process  # noqa: E402
-from kit.system import temp_folder  # noqa: E402
+from kit.system import temp_dir  # noqa: E402
 from kit.wait import wait_for  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
@@ -35,7 +35,7 @@ class Setup:
     def folder(self):
         """A folder of this run alone; the one before is gone."""
         if self.data is None:
-            self.data = temp_folder('dfs-bench-')
+            self.data = temp_dir('dfs-bench-')
         for name in os.listdir(self.data):
             path = os.path.join(self.data, name)
             if os.path.isdir(path):

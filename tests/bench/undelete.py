@@ -14,7 +14,7 @@ from servers import ROOT
 
 from kit.client import vacuum, volumes_of
 from kit.cluster import ReplicaCluster
-from kit.system import temp_folder
+from kit.system import temp_dir
 
 a = argparse.ArgumentParser(description=__doc__)
 a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
@@ -79,7 +79,7 @@ def table_rows(count, size):
         v.start()
         s.wait('a checkpoint', lambda: v.read('1,7fffffff00000001') == 404 and pathlib.Path(v.data, '1.ckp').exists())
         v.end()
-        saved = shutil.copytree(v.data, temp_folder() + '/saved')
+        saved = shutil.copytree(v.data, temp_dir() + '/saved')
         for days in 0, 7:
             medians = map(statistics.median, zip(*(measure(s, saved, days) for _ in range(RUNS))))
             yield ' '.join([f'| {count:,} of {size:,} bytes | {days} |', *(f'{x:,.0f} |' for x in medians)])

@@ -29,13 +29,13 @@ SECONDS = '2'
 ALL = '300'  # of what ends when each object is read once, however slow the machine is
 
 s = Server(o.dfs, options=['-master.volumeSizeLimitMB=20000', '-master.growth=2', '-volume.max=20', '-volume.durability=none'])
-lists = os.path.join(s.folder, 'lists')
+lists = os.path.join(s.directory, 'lists')
 COMMON = ['-master', s.full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
 
 
 def bench(*words, expect=0, name=None, timeout=400):
     p = subprocess.run([o.dfs, 'benchmark', *words, *COMMON[:4]] if words[0] == 'cleanup' else
-                       [o.dfs, 'benchmark', *words, *COMMON], capture_output=True, text=True, timeout=timeout, cwd=s.folder)
+                       [o.dfs, 'benchmark', *words, *COMMON], capture_output=True, text=True, timeout=timeout, cwd=s.directory)
     c.ok(f'{name or " ".join(words[:3])}: exit {expect}', p.returncode == expect, f'exit {p.returncode}: {p.stdout[-1500:]}{p.stderr[-800:]}')
     return p.stdout, p.stderr
 
@@ -110,9 +110,9 @@ def write_two_names():
     c.ok('write: the head of its list',
          m and (int(m.group(1)), int(m.group(2)), int(m.group(3)), m.group(4)) == (SIZE, made, seed, s.full), head)
     c.equal('write: an id a line', len(set(lines)), made)
-    doc = json.load(open(os.path.join(s.folder, 'a.json')))
+    doc = json.load(open(os.path.join(s.directory, 'a.json')))
     c.equal('write: JSON has the same', [(p['name'], p['completed'], p['failed']) for p in doc['phases']], [('write', made, 0)])
-    c.ok('write: CSV has lines', len(open(os.path.join(s.folder, 'a.csv')).readlines()) >= 2)
+    c.ok('write: CSV has lines', len(open(os.path.join(s.directory, 'a.csv')).readlines()) >= 2)
     c.ok('write: durability is named', re.search(r'^Server durability: +none$', a, re.M), a)
     bench('objects', SECONDS, 'write', '-run-name', 'a', expect=1, name='a second write of the name is refused')
     c.equal('and wrote nothing', live(), made)
@@ -145,7 +145,7 @@ def read_cold(made):
 
 def under_way(*argv):
     """A run of which a second is over."""
-    p = subprocess.Popen([o.dfs, 'benchmark', *argv], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.folder)
+    p = subprocess.Popen([o.dfs, 'benchmark', *argv], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.directory)
     while not re.match(r' +[1-9]\d* ', p.stdout.readline() or ' 1 '):
         pass
     return p
@@ -181,7 +181,7 @@ def interrupt_late(line):
     before = live()
     for seconds in ('1', '2', '4', '8'):  # until it did not come too late
         p = subprocess.Popen([o.dfs, 'benchmark', 'objects', seconds, 'write', '-run-name', 'late', '-b', '4k', '-json', 'late.json', *COMMON,
-                              '-idleWait', '10s'], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.folder)
+                              '-idleWait', '10s'], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.directory)
         a = ''
         while not a.splitlines()[-1:] or not a.splitlines()[-1].startswith(line):
             more = p.stdout.readline()
@@ -195,7 +195,7 @@ def interrupt_late(line):
     a += rest
     c.ok(f'SIGTERM behind "{line}": reported, cleaned up, no success', p.returncode == 1 and in_order(a, WRITE + OURS) and
          re.search(r'^Removed %d objects$' % field(a, 'Total writes made:'), a, re.M) and live() == before, a + err)
-    doc = json.load(open(os.path.join(s.folder, 'late.json')))
+    doc = json.load(open(os.path.join(s.directory, 'late.json')))
     c.equal('and its JSON is whole', (doc['good'], doc['phases'][0]['completed'], doc['phases'][0]['ended_early']),
             (False, field(a, 'Total writes made:'), ''))
 
@@ -301,9 +301,9 @@ def mix():
     c.ok('mix: all three kinds, most of them reads', len(counts) == 3 and counts[0] > counts[1] > counts[2] > 0, a)
     c.ok('mix: says how it counts', 'coordinated omission is avoided' in a, a)
     c.equal('mix: nothing is left', (live(), os.listdir(lists)), (before, []))
-    doc = json.load(open(os.path.join(s.folder, 'm.json')))
+    doc = json.load(open(os.path.join(s.directory, 'm.json')))
     c.equal('mix: JSON has the same', [p['completed'] for p in doc['phases']], counts)
-    with open(os.path.join(s.folder, 'sizes'), 'w') as f:
+    with open(os.path.join(s.directory, 'sizes'), 'w') as f:
         f.write('# made up\n1000 1\n3000 1\n')
     put, gets = answered('PUT'), answered('GET')
     a, _ = bench('mix', '-runtime', '1s', '-n', '50', '-sizes', 'sizes', '-mix', '50:50:0', '-t', '8')
@@ -356,7 +356,7 @@ def interrupt_early():
     os.kill(v.pid, signal.SIGSTOP)
     for words in (['objects', '60', 'write', '-run-name', 'early'], ['mix', '-n', '0', '-run-name', 'early']):
         p = subprocess.Popen([o.dfs, 'benchmark', *words, *COMMON[2:], '-master', m.full], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                             text=True, cwd=s.folder)
+                             text=True, cwd=s.directory)
         wait_for('the list', lambda: 'early.fids' in os.listdir(lists))
         p.send_signal(signal.SIGTERM)
         a, err = p.communicate(timeout=100)

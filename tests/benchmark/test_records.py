@@ -31,12 +31,12 @@ RUN = '1s'
 ALL = '100s'  # of what ends when each record is written once, however slow the machine is
 
 s = Server(o.dfs, options=['-master.volumeSizeLimitMB=20000', '-master.growth=2', '-volume.max=40', '-volume.durability=none'])
-lists = os.path.join(s.folder, 'lists')
+lists = os.path.join(s.directory, 'lists')
 COMMON = ['-master', s.full, '-listDir', lists, '-idleWait', '0', '-seed', str(seed)]
 
 
 def records(*words, expect=0, name=None, timeout=240):
-    p = subprocess.run([o.dfs, 'benchmark', 'records', *words, *COMMON], capture_output=True, text=True, timeout=timeout, cwd=s.folder)
+    p = subprocess.run([o.dfs, 'benchmark', 'records', *words, *COMMON], capture_output=True, text=True, timeout=timeout, cwd=s.directory)
     c.ok(f'{name or " ".join(words[:4])}: exit {expect}', p.returncode == expect, f'exit {p.returncode}: {p.stdout[-1500:]}{p.stderr[-800:]}')
     return p.stdout, p.stderr
 
@@ -174,7 +174,7 @@ row = [x for x in out.splitlines() if re.fullmatch(r'\d+( \| \d+){6}', x)]
 c.ok('ops: the row again on one line', len(row) == 1 and
      all(abs(int(x) - float(r[1])) <= 0.51 for x, r in zip(row[0].split(' | '), table)), (row, table))
 puts, gets = answered('PUT') - before[0], answered('GET') - before[1]
-with open(os.path.join(s.folder, 'ops.json')) as f:
+with open(os.path.join(s.directory, 'ops.json')) as f:
     doc = json.load(f)
 c.equal('ops: phases of the report', [p['name'] for p in doc['phases']],
         ['write', 'rewrite', 'read', 'reread', 'random read', 'random write', 'mixed read', 'mixed write'])
@@ -209,12 +209,12 @@ c.equal('refused: nothing was written', answered('PUT') - before, 0)
 reads = answered('GET')
 p = subprocess.Popen([o.dfs, 'benchmark', 'records', '-rw', 'randread', '-numjobs', '2', '-size', SIZE, '-runtime', '300s',
                       '-collection', 'int', '-json', 'int.json', *COMMON], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                     cwd=s.folder)
+                     cwd=s.directory)
 wait_for('reads', lambda: answered('GET') > reads + 50)
 p.send_signal(signal.SIGINT)
 out, err = p.communicate(timeout=60)
 c.equal('SIGINT: exit 1', p.returncode, 1)
-with open(os.path.join(s.folder, 'int.json')) as f:
+with open(os.path.join(s.directory, 'int.json')) as f:
     doc = json.load(f)
 c.equal('SIGINT: the report says so', (doc['good'], doc['phases'][0]['ended_early']), (False, 'interrupted'))
 c.ok('SIGINT: the block is there, and why it is short', 'interrupted' in out and block(out, 'read') is not None, out)
@@ -222,7 +222,7 @@ c.equal('SIGINT: what was written is deleted', stored('int')[1], 2 * NEEDLES)
 
 reads = answered('GET')
 p = subprocess.Popen([o.dfs, 'benchmark', 'records', '-rw', 'randread', '-size', SIZE, '-runtime', '300s', '-run-name', 'killed', *COMMON],
-                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=s.folder)
+                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=s.directory)
 wait_for('reads', lambda: answered('GET') > reads + 50)
 p.kill()
 p.wait()
@@ -235,7 +235,7 @@ class Agent(Process):
     def __init__(self, number):
         self.port = free_port()
         self.address = f'127.0.0.1:{self.port}'
-        super().__init__([o.dfs, 'benchmark', 'agent', '-listen', self.address, '-master', s.full], s.folder, f'agent{number}')
+        super().__init__([o.dfs, 'benchmark', 'agent', '-listen', self.address, '-master', s.full], s.directory, f'agent{number}')
         wait_for('the agent', lambda: self.state() is not None)
 
     def state(self, session=''):
@@ -261,7 +261,7 @@ out, err = records('-rw', 'randread', '-procs', '1,3', '-clients', both, '-size'
                    'grid.csv', '-svg', 'grid.svg', '-label', 'two agents', name='grid')
 titles = re.findall(r'^randread 4 KiB: (.*)\nclients \\ processes +1 +3\n1 +([\d.]+) +([\d.]+)\n2 +([\d.]+) +([\d.]+)$', out, re.M)
 c.equal('grid: three tables, rows clients, columns processes', [t[0] for t in titles], ['BW (MiB/s)', 'IOPS', 'latency (us)'])
-with open(os.path.join(s.folder, 'grid.json')) as f:
+with open(os.path.join(s.directory, 'grid.json')) as f:
     doc = json.load(f)
 names = [f'{x} x {y}' for x in ('1 client', '2 clients') for y in ('1 process', '3 processes')]
 c.equal('grid: a phase for each cell', [p['name'] for p in doc['phases']], names)
@@ -274,7 +274,7 @@ for i, (x, y) in enumerate((x, y) for x in range(2) for y in range(2)):
     iops = float(titles[1][1 + 2 * x + y])
     c.ok(f'grid: {p["name"]}: the cell is the phase', near(iops, p['completed'] / p['seconds'], 0.02), (iops, p['completed'], p['seconds']))
 for name in ('grid.csv', 'grid.svg'):
-    c.ok(f'grid: {name} was written', os.path.getsize(os.path.join(s.folder, name)) > 100)
+    c.ok(f'grid: {name} was written', os.path.getsize(os.path.join(s.directory, name)) > 100)
 c.equal('grid: both are idle again', [a.state()['state'], b.state()['state']], ['idle', 'idle'])
 records('-rw', 'write', '-procs', '2', '-clients', both, '-size', SIZE, '-runtime', ALL, '-collection', 'gw', name='grid of writes')
 kept, tombstones = stored('gw')
@@ -324,7 +324,7 @@ def start(collection, *words):
     puts = answered('PUT')
     p = subprocess.Popen([o.dfs, 'benchmark', 'records', '-rw', 'randread', '-procs', '2', '-clients', both, '-size', SIZE, '-runtime',
                           '120s', '-collection', collection, *COMMON, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                         cwd=s.folder)
+                         cwd=s.directory)
     wait_for('all records', lambda: answered('PUT') == puts + 4 * NEEDLES and a.state()['state'] == 'running')
     time.sleep(0.5)
     return p

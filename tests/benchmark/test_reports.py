@@ -25,7 +25,7 @@ o = arguments(__doc__)
 c = Checks()
 seed = seed_of('reports')
 s = Server(o.dfs, options=['-master.volumeSizeLimitMB=20000', '-master.growth=2', '-volume.max=20', '-volume.durability=none'])
-lists = os.path.join(s.folder, 'lists')
+lists = os.path.join(s.directory, 'lists')
 SVG = '{http://www.w3.org/2000/svg}'
 STEADINESS = {'worst_second', 'seconds_at_zero', 'last_third_to_first_third'}
 RESOURCES = {'server_disk_read_bytes', 'server_sent_bytes', 'dirty_bytes', 'idle_s', 'cpu_user_s', 'cpu_system_s', 'client_cpu_share'}
@@ -52,19 +52,19 @@ def argv_of(name, words, more=()):
 
 
 def benchmark(name, words, more=(), expect=0):
-    p = subprocess.run(argv_of(name, words, more), capture_output=True, text=True, timeout=200, cwd=s.folder)
+    p = subprocess.run(argv_of(name, words, more), capture_output=True, text=True, timeout=200, cwd=s.directory)
     c.ok(f'{name}: exit {expect}', p.returncode == expect, f'exit {p.returncode}: {p.stdout[-1000:]}{p.stderr[-800:]}')
     return p.stdout, p.stderr
 
 
 def plot(*words, expect=0, name):
-    p = subprocess.run([o.dfs, 'benchmark', 'plot', *words], capture_output=True, text=True, timeout=60, cwd=s.folder)
+    p = subprocess.run([o.dfs, 'benchmark', 'plot', *words], capture_output=True, text=True, timeout=60, cwd=s.directory)
     c.ok(f'plot, {name}: exit {expect}', p.returncode == expect, f'exit {p.returncode}: {p.stderr}')
     return p.stderr
 
 
 def path(name):
-    return os.path.join(s.folder, name)
+    return os.path.join(s.directory, name)
 
 
 def texts_of(name):
@@ -200,7 +200,7 @@ def refused():
     plot('objects.json', expect=2, name='no picture')
     plot('objects.json', 'mix.json', '-csv', 'not.csv', expect=2, name='the seconds of two')
     for option in ('-json', '-csv', '-svg'):
-        p = subprocess.run(argv_of('plain', MODES[0][1], [option, '/dev/full']), capture_output=True, text=True, timeout=200, cwd=s.folder)
+        p = subprocess.run(argv_of('plain', MODES[0][1], [option, '/dev/full']), capture_output=True, text=True, timeout=200, cwd=s.directory)
         c.ok(f'plain, {option} to a full disk: exit 1, one line says where and why', p.returncode == 1 and
              re.search("^dfs benchmark: cannot write .*'/dev/full': No space left on device$", p.stderr, re.M), p.stderr)
 
@@ -210,7 +210,7 @@ def named_twice():
     for name, words, _ in MODES[:2]:
         writes = requests_of()['POST']
         p = subprocess.run(argv_of(name, words, ['-json', 'twice', '-svg', './twice']), capture_output=True, text=True, timeout=200,
-                           cwd=s.folder)
+                           cwd=s.directory)
         c.ok(f'{name}, one file for two: exit 1, nothing done', p.returncode == 1 and 'named twice' in p.stderr and
              requests_of()['POST'] == writes, p.stderr)
 
@@ -223,7 +223,7 @@ def on_terminal(argv, out_too=False, columns='80', term='xterm'):
     out_r, out_w = (None, err_w) if out_too else os.pipe()
     p = subprocess.Popen(['stty', 'cols', columns], stdin=err_w)
     p.wait(20)
-    p = subprocess.Popen(argv, stdout=out_w, stderr=err_w, stdin=subprocess.DEVNULL, cwd=s.folder, env={**os.environ, 'TERM': term})
+    p = subprocess.Popen(argv, stdout=out_w, stderr=err_w, stdin=subprocess.DEVNULL, cwd=s.directory, env={**os.environ, 'TERM': term})
     for fd in {err_w, out_w}:
         os.close(fd)
     got = {fd: b'' for fd in (err_r, out_r) if fd is not None}
@@ -302,9 +302,9 @@ def bar():
 def store_dies():
     """What was measured before is told, and the report says that it was no good."""
     p = subprocess.Popen(argv_of('ops', ['records', '-ops', '-r', '4', '-size', '512m', '-numjobs', '2'], ['-json', 'died.json']),
-                         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.folder)
+                         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.directory)
     plain = subprocess.Popen(argv_of('plain', ['-n', '100000000', '-deletePercent', '50', '-list', 'died.txt'], ['-json', 'plain_died.json']),
-                             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.folder)
+                             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.directory)
     deletes = requests_of()['DELETE']
     wait_for('deletes', lambda: requests_of()['DELETE'] > deletes + 100)
     puts = metric(s.volume, 'SeaweedFS_volumeServer_request_total', {'type': 'PUT'}) or 0
@@ -338,7 +338,7 @@ def no_master():
         argv = [x if x != s.full else f'127.0.0.1:{free_port()}' for x in
                 argv_of(name, words, ['-json', name + '.json', '-svg', name + '.svg'])]
         sizes = [os.path.getsize(path(name + x)) for x in ('.json', '.svg')]
-        p = subprocess.run(argv, capture_output=True, text=True, timeout=100, cwd=s.folder)
+        p = subprocess.run(argv, capture_output=True, text=True, timeout=100, cwd=s.directory)
         c.ok(f'no master, {name}: exit 1, one line says so', p.returncode == 1 and p.stderr.count('\n') == 1 and 'no response' in p.stderr,
              p.stdout[-300:] + p.stderr)
         c.equal(f'no master, {name}: the reports of the last run stay', [os.path.getsize(path(name + x)) for x in ('.json', '.svg')], sizes)
@@ -347,7 +347,7 @@ def no_master():
 
 def plain_interrupted():
     p = subprocess.Popen(argv_of('plain', ['-n', '100000000', '-size', '100', '-deletePercent', '50', '-list', 'int.txt'],
-                                 ['-json', 'int.json']), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.folder)
+                                 ['-json', 'int.json']), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=s.directory)
     before = requests_of()
     wait_for('writes', lambda: requests_of()['POST'] > before['POST'] + 200)
     p.send_signal(signal.SIGTERM)
@@ -364,7 +364,7 @@ def plain_interrupted():
 def same_name():
     """A second run of a name is refused while the first is under way, and so are its cleanup and its reading."""
     p = subprocess.Popen(argv_of('objects', ['objects', '60', 'write', '-b', '4k', '-run-name', 'same', *LISTED]), stdout=subprocess.PIPE,
-                         stderr=subprocess.PIPE, text=True, cwd=s.folder)
+                         stderr=subprocess.PIPE, text=True, cwd=s.directory)
     while not re.match(r' +1 ', p.stdout.readline() or ' 1 '):
         pass
     _, err = benchmark('objects', ['objects', '1', 'write', '-run-name', 'same', *LISTED], expect=1)
@@ -386,7 +386,7 @@ def seeded():
 
     def first(*more):
         p = subprocess.run(argv_of('plain', ['-readOnly', '-n', '1', '-list', 'absent.txt'], [*more, '-json', 'seed.json']),
-                           capture_output=True, text=True, timeout=60, cwd=s.folder)
+                           capture_output=True, text=True, timeout=60, cwd=s.directory)
         m = re.search(r'\b1\d{3}\b', p.stderr)
         with open(path('seed.json')) as f:
             return m and m.group(0), json.load(f)['options']['seed']
@@ -407,7 +407,7 @@ def bench_page():
         f.writelines(json.dumps(record) + '\n' for record in records)
         page.write('## From another run\n')
     argv = ['python3', os.path.join(HERE, '../bench/bench.py'), '--report-only', '--records', 'records.jsonl', '--results', 'page.md']
-    subprocess.run(argv, check=True, capture_output=True, timeout=60, cwd=s.folder)
+    subprocess.run(argv, check=True, capture_output=True, timeout=60, cwd=s.directory)
     with open(path('page.md')) as f:
         page = f.read()
     c.ok('make bench: nothing of an earlier run stays', 'another run' not in page, page)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Requests beyond -concurrentUploadLimitMB and -concurrentDownloadLimitMB wait for their turn: first come, first served, for as long as
--inflightUploadDataTimeout and -inflightDownloadDataTimeout say; who goes away leaves the line.
+"""Requests beyond -concurrentUploadLimitMB and -concurrentDownloadLimitMB wait in a first-come, first-served queue for as long as
+-inflightUploadDataTimeout and -inflightDownloadDataTimeout allow.  A client that disconnects leaves the queue.
 scale: every
 tier: quick"""
 import os
@@ -30,8 +30,8 @@ def upload(addr, path, size, sent, more=''):
     return begin(addr, f'PUT {path} HTTP/1.1\r\nHost: x\r\nContent-Type: a/b\r\nContent-Length: {size}{more}', bytes(sent))
 
 
-def answer(x):
-    """The status of the next answer; 0 when the connection ended without one."""
+def response(x):
+    """The status of the next response; 0 when the connection ended without one."""
     out = b''
     while b'\r\n\r\n' not in out:
         b = x.recv(1)
@@ -41,7 +41,7 @@ def answer(x):
     return int(out.split()[1])
 
 
-def has_answer(x, seconds):
+def has_response(x, seconds):
     x.settimeout(seconds)
     try:
         return x.recv(1, socket.MSG_PEEK) != b''
@@ -66,24 +66,24 @@ asks = upload(s.volume, paths[1], MB, 0, '\r\nExpect: 100-continue')
 small = upload(s.volume, paths[2], 1000, 1000)
 gone = upload(s.volume, paths[3], MB, MB // 2)
 last = upload(s.volume, paths[4], 1000, 1000)
-c.ok('beyond the limit nobody is refused, and nobody asked for a byte', not any(has_answer(x, 0.3) for x in (asks, small, last)))
+c.ok('beyond the limit nobody is rejected, and nobody asked for a byte', not any(has_response(x, 0.3) for x in (asks, small, last)))
 c.equal('what waits does not count', in_flight('upload'), 2 * MB)
 c.ok('reads go on', ask(s.volume, '/status')[0] == 200)
 gone.close()
 first.sendall(bytes(MB))
-c.equal('the first is stored', answer(first), 201)
-c.equal('then the next is asked for its body', answer(asks), 100)
+c.equal('the first is stored', response(first), 201)
+c.equal('then the next is asked for its body', response(asks), 100)
 asks.sendall(bytes(MB))
-c.equal('all have had their turn, over one that went away', [answer(x) for x in (asks, small, last)], [201] * 3)
+c.equal('all have had their turn, over one that went away', [response(x) for x in (asks, small, last)], [201] * 3)
 wait_for('the count to come back to nothing', lambda: in_flight('upload') == 0)
 c.equal('nothing is left of the one that went', ask(s.volume, paths[3])[0], 404)
 chunked = begin(s.volume, f'PUT {paths[5]} HTTP/1.1\r\nHost: x\r\nContent-Type: a/b\r\nTransfer-Encoding: chunked',
                 b'180000\r\n' + bytes(0x180000) + b'\r\n')
 wait_for('a chunked upload to count as what it holds', lambda: in_flight('upload') == 0x180000)
 small = upload(s.volume, paths[6], MB, MB)
-c.ok('who comes next waits for it', not has_answer(small, 0.3))
+c.ok('who comes next waits for it', not has_response(small, 0.3))
 chunked.sendall(b'0\r\n\r\n')
-c.equal('both are stored', (answer(chunked), answer(small)), (201, 201))
+c.equal('both are stored', (response(chunked), response(small)), (201, 201))
 
 # ---- downloads: clients that do not read hold what they were promised
 big = s.put(os.urandom(24 * MB))
@@ -102,10 +102,10 @@ def download(path):
 slow = download(big)
 wait_for('a download that is not read', lambda: in_flight('download') == 24 * MB)
 waits = download(little)
-c.ok('the next one waits', not has_answer(waits, 0.3))
+c.ok('the next one waits', not has_response(waits, 0.3))
 c.equal('HEAD does not', ask(s.volume, little, 'HEAD')[0], 200)
 slow.close()
-c.equal('and is answered when the first has gone', answer(waits), 200)
+c.equal('and is served when the first has gone', response(waits), 200)
 for x in (first, asks, small, last, chunked, waits):
     x.close()
 c.equal('it ends with', s.end(), 0)
@@ -130,13 +130,13 @@ s = Server(o.dfs, options=['-volume.max=20', '-master.volumeSizeLimitMB=64', '-v
 first = upload(s.volume, '/' + s.assign()['fid'], MB, 1)
 wait_for('it', lambda: in_flight('upload') == MB)
 waits = upload(s.volume, '/' + s.assign()['fid'], 10, 10)
-c.ok('waiting', not has_answer(waits, 0.3))
+c.ok('waiting', not has_response(waits, 0.3))
 s.p.send_signal(signal.SIGTERM)
-c.equal('a stop sends those away who wait', answer(waits), 503)
+c.equal('a stop sends those away who wait', response(waits), 503)
 first.close()
 c.equal('and ends with', s.end(), 0)
 
-# ---- a replica answers for a server that has its hands full
+# ---- a replica responds for a server that is at its limit
 m = Master(o.dfs, options=['-volumeSizeLimitMB=64'])
 vs = [VolumeServer(o.dfs, m.full, name=f'v{i}', options=['-max=20', '-concurrentDownloadLimitMB=1']) for i in range(2)]
 a = m.assign('replication=001')

@@ -7,14 +7,14 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.node import Server
-from kit.system import HERE, free_port, run, temp_folder
+from kit.system import HERE, free_port, run, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
 port = free_port()
 s = Server(o.dfs, options=['-volume.fileSizeLimitMB=8', '-volume.max=120', '-master.volumeSizeLimitMB=64',
                            f'-metricsPort={port}'])
-status, text = run(['bash', os.path.join(HERE, '../http/curl.sh')], 240, temp_folder(),
+status, text = run(['bash', os.path.join(HERE, '../http/curl.sh')], 240, temp_dir(),
                    {'M': s.master, 'V': s.volume, 'MV': f'127.0.0.1:{port}', 'BM': s.full, 'PROG': o.dfs, 'DIR': s.data})
 seen = 0
 for line in text.splitlines():

@@ -10,7 +10,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import get, vacuum
-from kit.ledger import Ledger, Storm
+from kit.expected import ExpectedFiles, Storm
 from kit.node import Server
 from kit.system import FIXTURES
 from kit.wait import eventually
@@ -29,7 +29,7 @@ c.equal('DELETE of a manifest without chunks: the size of what it stands for', (
 path = s.put(b'no manifest', query='cm=true&type=replicate')
 c.equal('what another server stored as a chunk manifest, and is none, is given as it is',
         get(f'http://{s.volume}{path}')[::2], (200, b'no manifest'))
-ledger = Ledger()
+ledger = ExpectedFiles()
 storm = Storm(s.master, ledger, seed_of('http/test_golden'), threads=6)
 for _ in range(3 if full else 6):
     time.sleep(0.7)
@@ -41,7 +41,7 @@ c.equal('all that was acknowledged reads back', ledger.wrong(s.volume)[:3], [])
 c.equal('SIGTERM ends it with', s.end(), 0)
 c.ok('it says that it stopped cleanly', 'stopped cleanly' in s.log_text(), s.log_text()[-500:])
 
-s2 = Server(o.dfs, folder=s.folder, ports=s.ports, name='again',
+s2 = Server(o.dfs, directory=s.directory, ports=s.ports, name='again',
             options=['-volume.fileSizeLimitMB=8', '-volume.max=100', '-master.volumeSizeLimitMB=64'])
 s2.wait_loaded()
 c.equal('after the restart all reads back', ledger.wrong(s2.volume)[:3], [])

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The processes that scale images: their memory together, their sandbox and OOM score; and a server in a container whose seccomp
-profile refuses newer system calls.
+profile rejects newer system calls.
 scale: full
 tier: quick"""
 import concurrent.futures
@@ -20,7 +20,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -132,12 +132,12 @@ os.execv({dfs!r}, [{dfs!r}, *sys.argv[1:]])
 '''
 
 
-def refusing(names, error):
+def rejecting(names, error):
     """A program that runs dfs under a seccomp filter which fails those calls, and with SIGCHLD ignored as some supervisors leave it."""
     column = ('x86_64', 'aarch64').index(platform.machine())
     rules = [x for name in names for x in ((0x15, 0, 1, CALLS[name][column]), (6, 0, 0, 0x50000 | error))]
     code = b''.join(struct.pack('HBBI', *x) for x in ((0x20, 0, 0, 0), *rules, (6, 0, 0, 0x7fff0000)))
-    path = os.path.join(temp_folder(), 'dfs')
+    path = os.path.join(temp_dir(), 'dfs')
     with open(path, 'w') as f:
         f.write(WRAPPER.format(python=sys.executable, code=code, dfs=os.path.abspath(o.dfs)))
     os.chmod(path, 0o755)
@@ -148,7 +148,7 @@ large = os.urandom(5 << 20)
 for error in (errno.ENOSYS, errno.EPERM) if platform.machine() in ('x86_64', 'aarch64') else ():
     for names in (set(CALLS) - {'prctl'}, {'prctl'}):
         what = f'{errno.errorcode[error]} from {"prctl" if "prctl" in names else "newer calls"}'
-        s = Server(refusing(names, error), options=['-volume.durability=paced'])
+        s = Server(rejecting(names, error), options=['-volume.durability=paced'])
         c.equal(f'{what}: an image is scaled', thumbnail(s, store(s, 'c.png', png(200, 200))), SCALED)
         c.ok(f'{what}: a large file is stored and read', ask(s.volume, '/' + store(s, 'large', large))[2] == large)
         c.equal(f'{what}: the log says whether the sandbox is missing', 'without a sandbox' in s.log_text(), 'prctl' in names)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Pictures in the size that is asked for: all formats, however they are stored; what is no picture, too large or damaged; clients that
-go away; many at once.
+"""Tests image resizing: all formats, however they are stored; files that are not images, too large or damaged; clients that disconnect; and
+many requests at once.
 scale: asan
 tier: quick"""
 import contextlib
@@ -22,7 +22,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, raw
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -65,8 +65,8 @@ def size_of(data):
 def store(name, data, query='', headers=None, kind='image/png'):
     fid = s.assign()['fid']
     body, more = form(data, name, kind)
-    status, _, answer = ask(s.volume, f'/{fid}{query}', 'POST', body, {**more, **(headers or {})})
-    c.ok(f'{name} is stored', status in (200, 201), (status, answer[:200]))
+    status, _, response = ask(s.volume, f'/{fid}{query}', 'POST', body, {**more, **(headers or {})})
+    c.ok(f'{name} is stored', status in (200, 201), (status, response[:200]))
     return fid
 
 
@@ -75,10 +75,10 @@ def scaled(fid, query, **kw):
 
 
 # Each format, made of the one before.
-picture, ends = png(400, 200), {'jpg': 'jpeg', 'gif': 'gif', 'webp': 'webp', 'png': 'png'}
+image, ends = png(400, 200), {'jpg': 'jpeg', 'gif': 'gif', 'webp': 'webp', 'png': 'png'}
 for ending, kind in ends.items():
-    _, head, made = scaled(store('a.' + ending, picture), 'width=300')
-    c.equal(f'a picture for .{ending}', (head['content-type'], *size_of(made)), ('image/' + kind, kind, 300, 150))
+    _, head, made = scaled(store('a.' + ending, image), 'width=300')
+    c.equal(f'an image for .{ending}', (head['content-type'], *size_of(made)), ('image/' + kind, kind, 300, 150))
     fid = store('b.' + ending, made, kind='image/' + kind)
     for query, want in (('width=100', (100, 50)), ('height=50', (100, 50)), ('width=60&height=60', (60, 60)),
                         ('width=60&height=60&mode=fit', (60, 30)), ('width=50&height=40&mode=fill', (50, 40)),
@@ -89,7 +89,7 @@ for ending, kind in ends.items():
     whole = scaled(fid, 'width=100')
     c.equal(f'{ending}: HEAD', scaled(fid, 'width=100', method='HEAD')[1]['content-length'], str(len(whole[2])))
     part = scaled(fid, 'width=100', headers={'Range': 'bytes=10-19'})
-    c.equal(f'{ending}: a range of the new picture', (part[0], part[2]), (206, whole[2][10:20]))
+    c.equal(f'{ending}: a range of the new image', (part[0], part[2]), (206, whole[2][10:20]))
     c.equal(f'{ending}: not modified', scaled(fid, 'width=100', headers={'If-None-Match': whole[1]['etag']})[0], 304)
 
 # It looks like the whole one: each thing where it was, in its colour, and nothing to be seen where nothing was.
@@ -114,7 +114,7 @@ def halves(left, right, kind, before=b''):
             chunk(b'IDAT', zlib.compress((b'\0' + bytes(left) * 200 + bytes(right) * 200) * 200)) + chunk(b'IEND', b''))
 
 
-fid = store('c.png', picture)
+fid = store('c.png', image)
 for query, want in (('width=100', [LEFT] * 50 + [RIGHT] * 50), ('crop_x1=0&crop_y1=0&crop_x2=190&crop_y2=200&width=10', [LEFT] * 10),
                     ('crop_x1=210&crop_y1=0&crop_x2=400&crop_y2=200&width=10', [RIGHT] * 10)):
     got = pixels(scaled(fid, query)[2])
@@ -126,13 +126,13 @@ c.ok('what is transparent does not darken what is beside it', got[0] == (255,) *
      all(min(p[:3]) > 250 for p in got if p[3] > 0), got)
 got = pixels(scaled(store('c.png', halves(LEFT, RIGHT, 2, chunk(b'tRNS', struct.pack('>HHH', *RIGHT)))), 'width=100')[2])
 c.equal('a colour that stands for nothing', (got[0][3], got[-1][3]), (255, 0))
-for name, data, seen in (('all of it is seen', picture, 0), ('half of it', half_seen, 1)):
+for name, data, seen in (('all of it is seen', image, 0), ('half of it', half_seen, 1)):
     gif = scaled(store('c.gif', data), 'width=100')[2]
     at = gif.find(b'\x21\xf9\x04')
     c.equal(f'as GIF, {name}', gif[at + 3] & 1 if at != -1 else 0, seen)
 
 # A camera that was held upright says so beside the pixels, as it says which colours it means.
-jpeg = scaled(store('c.jpg', picture), 'width=300')[2]
+jpeg = scaled(store('c.jpg', image), 'width=300')[2]
 exif = b'\xff\xe1\0\x22Exif\0\0II*\0\x08\0\0\0\1\0\x12\1\3\0\1\0\0\0\6\0\0\0\0\0\0\0'
 profile = b'\xff\xe2\0\x20ICC_PROFILE\0\1\1' + b'sixteen bytes...'
 got = scaled(store('c.jpg', jpeg[:20] + exif + profile + jpeg[20:]), 'width=100')[2]
@@ -144,7 +144,7 @@ c.equal('who sends no more may still wait for it', out[9:12], b'200')
 # However it is stored.
 big = png(1200, 900, noise=1)
 c.equal('large: 3 MB', size_of(scaled(store('d.png', big), 'width=120')[2]), ('png', 120, 90))
-fid = store('e.png', gzip.compress(picture), headers={'Content-Encoding': 'gzip'})
+fid = store('e.png', gzip.compress(image), headers={'Content-Encoding': 'gzip'})
 for headers in ({}, {'Accept-Encoding': 'gzip'}):
     status, head, body = scaled(fid, 'width=100', headers=headers)
     c.equal(f'stored as gzip, asked with {headers}', (head.get('content-encoding'), size_of(body)), (None, ('png', 100, 50)))
@@ -155,25 +155,25 @@ manifest = json.dumps({'name': 'f.png', 'mime': 'image/png', 'size': len(big), '
 c.equal('in chunks', size_of(scaled(store('f.png', manifest, '?cm=true'), 'width=120')[2]), ('png', 120, 90))
 
 # What cannot be scaled comes as it is.
-for name, data in (('no picture', b'<svg width="400"/>'), ('empty', b''), ('damaged', picture[:60] + b'xxxx' + picture[64:]),
-                   ('cut', big[:5000]), ('only a head', picture[:40])):
+for name, data in (('no picture', b'<svg width="400"/>'), ('empty', b''), ('damaged', image[:60] + b'xxxx' + image[64:]),
+                   ('cut', big[:5000]), ('only a head', image[:40])):
     status, _, body = scaled(store('g.png', data), 'width=100')
     c.ok(f'{name}: as it is', (status, body) == (200, data), (status, body[:100]))
 bomb = (b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', 60000, 60000, 1, 0, 0, 0, 0)) +
         chunk(b'IDAT', zlib.compress(bytes(7501 * 60000), 9)) + chunk(b'IEND', b''))
 status, head, body = scaled(store('h.png', bomb), 'width=100')
 c.equal('450 million bytes in a small file', (status, head.get('x-dfs-reason'), body == bomb), (200, 'pixels', True))
-fid = store('h.png', picture + bytes(65 << 20))
+fid = store('h.png', image + bytes(65 << 20))
 for query, want in (('width=100', 'size'), ('', None)):
     status, head, body = scaled(fid, query)
-    c.equal(f'65 MB behind a picture: ?{query}', (status, head.get('x-dfs-reason'), len(body)), (200, want, len(picture) + (65 << 20)))
-fid = store('i.txt', picture, kind='text/plain')
-c.equal('another ending: as it is', scaled(fid, 'width=100')[2], picture)
+    c.equal(f'65 MB behind an image: ?{query}', (status, head.get('x-dfs-reason'), len(body)), (200, want, len(image) + (65 << 20)))
+fid = store('i.txt', image, kind='text/plain')
+c.equal('another ending: as it is', scaled(fid, 'width=100')[2], image)
 for wish in ('width=abc', 'width=-5', 'width=0&height=0', 'width=99999999999999999999', 'mode=fill'):
-    c.equal(f'{wish}: as it is', scaled(store('j.png', picture), wish)[2], picture)
+    c.equal(f'{wish}: as it is', scaled(store('j.png', image), wish)[2], image)
 
-# Many at once, and clients that go away: the server stays small, and all others are answered.
-fid, answers = store('k.png', big), []
+# Many at once, and clients that go away: the server stays small, and all others are served.
+fid, responses = store('k.png', big), []
 
 
 def client(n):
@@ -187,7 +187,7 @@ def client(n):
         if status != 503:  # no memory for it now: ask again
             break
         time.sleep(0.2)
-    answers.append((status, size_of(body)))
+    responses.append((status, size_of(body)))
 
 
 threads = [threading.Thread(target=client, args=(n,)) for n in range(40)]
@@ -195,8 +195,8 @@ for t in threads:
     t.start()
 for t in threads:
     t.join()
-c.equal('many at once', set(answers), {(200, ('png', 50, 38))})
-c.equal('all of them', len(answers), 30)
+c.equal('many at once', set(responses), {(200, ('png', 50, 38))})
+c.equal('all of them', len(responses), 30)
 c.ok('the server itself stays small', o.scale != 'full' or s.rss_mb() < 300, f'{s.rss_mb():.0f} MB')
 
 # Nobody works for clients that have gone: others would wait for that.
@@ -217,7 +217,7 @@ def children():
 
 wait_for('the processes to end', lambda: not children())
 fid, before = store('l.png', png(4500, 4500)), worked()
-c.equal('a picture that takes time', scaled(fid, 'width=50', timeout=120)[0], 200)
+c.equal('an image that takes time', scaled(fid, 'width=50', timeout=120)[0], 200)
 one = worked() - before
 gone = [socket.create_connection(s.volume.split(':')) for _ in range(30)]
 for x in gone:
@@ -229,17 +229,17 @@ c.equal('who comes after those who left', scaled(fid, 'width=51', timeout=120)[0
 c.ok('what they asked for is not made', worked() - before - one < 15 * one, (one, worked() - before))
 c.equal('SIGTERM ends the server', s.end(), 0)
 
-# A server without the library, which a wrapper hides from it: pages go on to show their pictures.
+# A server without the library, which a wrapper hides from it: pages go on to show their images.
 library = re.search(r'libgd\.so\.3 .*=> (\S+)', subprocess.run(['/sbin/ldconfig', '-p'], capture_output=True, text=True).stdout).group(1)
-wrapper = os.path.join(temp_folder(), 'dfs')
+wrapper = os.path.join(temp_dir(), 'dfs')
 with open(wrapper, 'w') as f:
     f.write(f"""#!/bin/sh
 exec unshare -m sh -c 'mount --bind /dev/null {library} && exec {o.dfs} "$@"' dfs "$@"
 """)
 os.chmod(wrapper, 0o755)
 s = Server(wrapper)
-status, head, body = scaled(store('m.png', picture), 'width=100')
-c.equal('without libgd', (status, head.get('x-dfs-reason'), body == picture), (200, 'image', True))
+status, head, body = scaled(store('m.png', image), 'width=100')
+c.equal('without libgd', (status, head.get('x-dfs-reason'), body == image), (200, 'image', True))
 c.ok('the log says so', s.says('libgd'))
 c.equal('SIGTERM ends that server', s.end(), 0)
 c.done()

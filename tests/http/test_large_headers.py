@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Requests near the limits of a request head, on their way through replicas, a proxying volume server and the master's /submit.
-They succeed whole or fail with 4xx, never with 5xx.
+"""Sends requests near the header limits through replicas, a proxying volume server and the master's /submit.  They succeed completely or
+fail with 4xx, never with 5xx.
 scale: every
 tier: quick"""
 import http.client
@@ -12,7 +12,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, get_json
 from kit.node import Master, VolumeServer
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 
 http.client._MAXHEADERS = 1000  # Python's own limit is below the server's
 o = arguments(__doc__)
@@ -31,7 +31,7 @@ def reads_back(what, fid, sent):
         status, head, body = ask(s.volume, '/' + fid)
         c.ok(f'{what}: read at {s.name}', (status, body) == (200, b'data') and all(head.get(k[8:].lower()) == v for k, v in sent.items()),
              (status, body))
-    got = run([o.dfs, 'download', f'-master={m.full}', f'-dir={temp_folder()}', fid])
+    got = run([o.dfs, 'download', f'-master={m.full}', f'-dir={temp_dir()}', fid])
     c.ok(f'{what}: dfs download', got[0] == 0, got)
 
 

@@ -12,7 +12,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, metric
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.node import Server
 from kit.wait import wait_for
 
@@ -28,7 +28,7 @@ s.put(b'x')
 before = s.rss_mb('VmRSS')
 block = random.Random(SEED).randbytes(1 << 20)
 for size_mb, clients in ((8, 64), (32, 24)):
-    done, ledger = [], Ledger()
+    done, ledger = [], ExpectedFiles()
 
     def upload(i):
         a = s.assign()

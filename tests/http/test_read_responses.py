@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Answers to GET and HEAD as caches, browsers, download managers and proxies read them (RFC 9110 and 9112): the forms of a file and
-their tags, conditions, ranges, headers that are said once, methods, and ids in every spelling.
+"""Tests responses to GET and HEAD as caches, browsers, download managers and proxies read them (RFC 9110 and 9112): a file's representations
+and their tags, conditions, ranges, headers that may appear only once, methods, and ids in every spelling.
 scale: every
 tier: quick"""
 import contextlib
@@ -19,7 +19,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, raw, wrong_cookie
 from kit.node import Master, Server, VolumeServer
-from kit.system import free_port, temp_folder
+from kit.system import free_port, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
@@ -32,7 +32,7 @@ def new_id(s):
 
 
 def put(s, data, mime='application/octet-stream', name='a.bin', head=(), query='', headers=None):
-    """Path and answer of an upload."""
+    """Path and response of an upload."""
     p = new_id(s)
     body, h = form(data, name, mime, head=head)
     status, _, b = ask(s.volume, p + query, 'POST', body, {**h, **(headers or {})})
@@ -255,7 +255,7 @@ def methods(c, s):
         c.ok('and its preflight', 'PUT' in h.get('access-control-allow-methods', '') and h.get('access-control-allow-origin') == '*' and
              'authorization' in h.get('access-control-allow-headers', '').lower(), h)
     out = raw(s.volume, b'GET / HTTP/1.1\r\n\r\n')[0]
-    c.ok('a refused request, too', out.startswith(b'HTTP/1.1 400 ') and b'Access-Control-Allow-Origin: *\r\n' in out, out)
+    c.ok('a rejected request, too', out.startswith(b'HTTP/1.1 400 ') and b'Access-Control-Allow-Origin: *\r\n' in out, out)
     status, h, _ = ask(s.public, p, 'POST', *form(b'x'))
     c.ok('405 says what there is', status == 405 and 'GET' in h.get('allow', ''), (status, h))
 
@@ -264,7 +264,7 @@ def connections(c, s):
     p, _ = put(s, b'0123456789')
     for request, closes, said in (('HTTP/1.1\r\nHost: x', False, None), ('HTTP/1.1\r\nHost: x\r\nConnection: x, Close', True, b'close'),
                                   ('HTTP/1.0', True, b'close'), ('HTTP/1.0\r\nConnection: Keep-Alive', False, b'keep-alive')):
-        more = '' if closes else f'GET {p} HTTP/1.0\r\n\r\n'  # which a connection that is open answers, and closes
+        more = '' if closes else f'GET {p} HTTP/1.0\r\n\r\n'  # which an open connection responds to, and then closes
         out, _ = raw(s.volume, f'GET {p} {request}\r\n\r\n{more}'.encode())
         head = out.split(b'\r\n\r\n')[0]
         m = re.search(rb'\r\nConnection: (\S+)', head)
@@ -306,17 +306,17 @@ def elsewhere(c, s):
 
 def tools(c, s):
     """Our own client checks what came by its tag, which is that of what is stored."""
-    folder = temp_folder()
+    directory = temp_dir()
     for name, mime in (('beer.txt', 'text/plain'), ('beer.bin', 'application/octet-stream')):
         p, _ = put(s, TEXT, mime, name)
-        r = subprocess.run([o.dfs, 'download', f'-master={s.master}', f'-dir={folder}', p[1:]], capture_output=True, text=True, timeout=60)
-        with contextlib.suppress(OSError), open(os.path.join(folder, name), 'rb') as f:
+        r = subprocess.run([o.dfs, 'download', f'-master={s.master}', f'-dir={directory}', p[1:]], capture_output=True, text=True, timeout=60)
+        with contextlib.suppress(OSError), open(os.path.join(directory, name), 'rb') as f:
             c.equal(f'download of {name}', (r.returncode, f.read() == TEXT), (0, True))
         c.equal(f'{name}: it says', (r.returncode, r.stdout, r.stderr), (0, name + '\n', ''))
     paths = [put(s, TEXT)[0] for _ in range(4)]
     spelled = [paths[0], paths[1].replace(',', '%2C')[1:], paths[2][1:].replace(',', '/'), paths[3][1:] + '.txt']
     for tool in ('download', 'delete'):
-        r = subprocess.run([o.dfs, tool, f'-master={s.master}', *spelled], cwd=folder, capture_output=True, text=True, timeout=60)
+        r = subprocess.run([o.dfs, tool, f'-master={s.master}', *spelled], cwd=directory, capture_output=True, text=True, timeout=60)
         c.equal(f'{tool} knows ids in every spelling', (r.returncode, r.stderr), (0, ''))
     c.equal('they are gone', [ask(s.volume, p)[0] for p in paths], [404] * 4)
 

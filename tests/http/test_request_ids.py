@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Every answer says what its request is called: as the client named it, else by a name that no other request has.  So a line in a
-client's log leads to one in another's.
+"""Every response carries a request id: the one that the client sent, or else a unique one.  So a line in a client's log can be matched with
+one in another log.
 scale: every
 tier: quick"""
 import os
@@ -47,7 +47,7 @@ for name, value in (('a long one', 'x' * 129), ('one with blanks', 'a b'), ('one
     c.ok(f'{name} is not said again: it gets one of ours', got and got != value and re.fullmatch('[0-9A-F]{16}', got), got)
 c.equal('the longest', ask(s.volume, p, headers={ID: 'x' * 128})[1].get(ID), 'x' * 128)
 out = raw(s.volume, b'GET / HTTP/1.1\r\nbroken\r\n\r\n')[0]
-c.ok('what is no request at all is answered with one, too', b' 400 ' in out[:20] and b'X-Amz-Request-Id: ' in out, out)
+c.ok('what is no request at all gets one, too', b' 400 ' in out[:20] and b'X-Amz-Request-Id: ' in out, out)
 q = s.put(b'x')
 ask(s.volume, q, 'PUT', b'y', {'Seaweed-X-Amz-Request-Id': 'stored', 'Seaweed-Color': 'red'})
 out = raw(s.volume, f'GET {q} HTTP/1.0\r\nX-Amz-Request-Id: asked\r\n\r\n'.encode())[0].lower()

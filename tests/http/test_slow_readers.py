@@ -15,7 +15,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, metric, raw
 from kit.node import Master, VolumeServer
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
@@ -80,9 +80,9 @@ def manifest(v, chunks, path=None):
     return put(v, text, path + '?cm=true', {'Content-Type': 'application/json'})
 
 
-folder = temp_folder()
-m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=256', '-growth=2', '-pulseSeconds=1'])
-va, vb = (VolumeServer(o.dfs, m.full, folder=folder, name=f'v{i}', options=['-max=20', '-pulseSeconds=1', f'-poolMB={POOL_MB}'])
+folder = temp_dir()
+m = Master(o.dfs, directory=folder, options=['-volumeSizeLimitMB=256', '-growth=2', '-pulseSeconds=1'])
+va, vb = (VolumeServer(o.dfs, m.full, directory=folder, name=f'v{i}', options=['-max=20', '-pulseSeconds=1', f'-poolMB={POOL_MB}'])
           for i in range(2))
 a, b = va.volume, vb.volume
 block = os.urandom(4 << 20)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""How writes and deletes are refused: SeaweedFS's filer, gateways and mount decide by the number and by words whether they ask for
-another volume, keep a delete for later, or give up and tell their user.
+"""Tests the errors of writes and deletes.  SeaweedFS's filer, gateways and mount decide by the status and the text whether to ask for
+another volume, keep a delete for later, or give up and report the error.
 scale: every
 tier: quick"""
 import json
@@ -24,8 +24,8 @@ s = Server(o.dfs, options=['-volume.max=20', '-master.volumeSizeLimitMB=64', '-m
 v = Peer(f'127.0.0.1:{s.vgrpc}')
 
 
-def refused(name, answer, reason, words=TRIES_A_WRITE_AGAIN):
-    status, headers, body = answer
+def rejected(name, response, reason, words=TRIES_A_WRITE_AGAIN):
+    status, headers, body = response
     try:
         text = json.loads(body)['error'].lower()
     except (ValueError, KeyError, TypeError):
@@ -34,11 +34,11 @@ def refused(name, answer, reason, words=TRIES_A_WRITE_AGAIN):
          status >= 500 and any(w in text for w in words) and headers.get('x-dfs-reason') == reason, (status, headers, body))
 
 
-def writes_refused(name, path, reason):
+def writes_rejected(name, path, reason):
     body, head = form(b'hello')
-    refused(f'{name}, a form', ask(s.volume, path, 'POST', body, head), reason)
-    refused(f'{name}, a raw body', ask(s.volume, path, 'PUT', b'hello'), reason)
-    refused(f'{name}, a copy from a SeaweedFS server', ask(s.volume, path + '?type=replicate', 'POST', body, head), reason)
+    rejected(f'{name}, a form', ask(s.volume, path, 'POST', body, head), reason)
+    rejected(f'{name}, a raw body', ask(s.volume, path, 'PUT', b'hello'), reason)
+    rejected(f'{name}, a copy from a SeaweedFS server', ask(s.volume, path + '?type=replicate', 'POST', body, head), reason)
 
 
 def results(paths):
@@ -49,9 +49,9 @@ def results(paths):
 path = s.put(b'hello')
 vid = int(split_fid(path)[0])
 v.unary(VOLUME + 'VolumeMarkReadonly', message({1: vid}))
-writes_refused('a volume that was sealed', f'/{vid},{7000:x}deadbeef', 'readonly')
-writes_refused('a volume that is not here', f'/31234,{7000:x}deadbeef', 'volume')
-refused('a delete in a sealed volume', ask(s.volume, path, 'DELETE'), 'readonly', KEEPS_A_DELETE)
+writes_rejected('a volume that was sealed', f'/{vid},{7000:x}deadbeef', 'readonly')
+writes_rejected('a volume that is not here', f'/31234,{7000:x}deadbeef', 'volume')
+rejected('a delete in a sealed volume', ask(s.volume, path, 'DELETE'), 'readonly', KEEPS_A_DELETE)
 c.equal('the file is still there', ask(s.volume, path)[2], b'hello')
 
 (status, text), (lost_status, lost), (_, gone) = results([path, f'/31234,{7000:x}deadbeef', f'/{vid},{7001:x}deadbeef'])
@@ -64,15 +64,15 @@ c.equal('writable again', ask(s.volume, f'/{vid},{7000:x}deadbeef', 'PUT', b'x')
 
 v.unary(VOLUME + 'SetState', message({1: message({1: 1})}))
 writes = ask(s.volume, f'/{vid},{7002:x}deadbeef', 'PUT', b'x')
-refused('maintenance', writes, 'maintenance')
+rejected('maintenance', writes, 'maintenance')
 v.unary(VOLUME + 'SetState', message({1: message({1: 0})}))
 
-# What no other volume could take either is the client's to mend: 4xx, and no word that sends it round.
-for name, answer in (('a wrong cookie', ask(s.volume, wrong_cookie(path), 'PUT', b'x')),
+# What no other volume could take either is the client's to fix: 4xx, and no word that sends it round.
+for name, response in (('a wrong cookie', ask(s.volume, wrong_cookie(path), 'PUT', b'x')),
                      ('a file over the limit', ask(s.volume, path, 'PUT', bytes(1 << 21))),
                      ('no file id', ask(s.volume, '/1,zz', 'PUT', b'x')),
                      ('a time that is none', ask(s.volume, path + '?ts=x', 'PUT', b'x'))):
-    c.ok(f'{name}: 4xx without such words', 400 <= answer[0] < 500 and not re.search(b'try again|unavailable', answer[2]), answer)
+    c.ok(f'{name}: 4xx without such words', 400 <= response[0] < 500 and not re.search(b'try again|unavailable', response[2]), response)
 
 # A file over the limit is called that, however it comes; one of just that size is stored.
 for size, want in ((1 << 20, {201}), ((1 << 20) + 1, {413}), (5 << 20, {413})):

@@ -10,7 +10,7 @@ from kit.checker import DONE, GONE, Replica, Volume
 from kit.wait import PATIENCE_S
 from kit.workload import version_in
 
-FOLDER_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'vol_dir.uuid'}
+DIRECTORY_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
 FINDINGS_TOLD, LINES_TOLD = 3, 20
 
@@ -18,10 +18,10 @@ FINDINGS_TOLD, LINES_TOLD = 3, 20
 def leftovers(server):
     volumes = server.dats()
     return [f'{server}: {name}' for name in os.listdir(server.data)
-            if name not in FOLDER_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and int(m[1]) in volumes)]
+            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and int(m[1]) in volumes)]
 
 
-def copies_of(s, server):
+def replicas_of(s, server):
     """A replica is a .dat, whatever the masters say.  SeaweedFS has no quarantine: a replaced replica is unmounted, and its files stay."""
     if server.dfs == s.dfs:
         return server.made_dats()
@@ -33,14 +33,14 @@ def look_at_disks(s, h):
     """Reads every replica into the history.  A lookup must name exactly the servers that hold one."""
     h.unrest, h.volumes = s.not_converged(), []
     h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
-    dats, said, sets = {v: copies_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
+    dats, said, sets = {v: replicas_of(s, v) for v in s.servers()}, {v: v.sets() for v in s.servers()}, s.sets()
     for volume_id in sorted(set(sets).union(*dats.values())):
-        holders, copies = [v for v in dats if volume_id in dats[v]], []
+        holders, replicas = [v for v in dats if volume_id in dats[v]], []
         for v in holders:
             digest = said[v].get(volume_id, {}).get('Digest')
-            copies.append(Replica(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
+            replicas.append(Replica(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
         replication = dat.replication(dats[holders[0]][volume_id]) if holders else sets[volume_id]['Replication']
-        h.volumes.append(Volume(volume_id, replication, copies, any(v.dfs != s.dfs for v in holders)))
+        h.volumes.append(Volume(volume_id, replication, replicas, any(v.dfs != s.dfs for v in holders)))
         if set(listed := s.listed(volume_id)) != set(holders):
             h.unrest += f' volume {volume_id} lies on {holders}, and a look-up names {listed};'
 
@@ -52,9 +52,9 @@ def read_everything(caller):
             fids[dat.volume_of(r.fid)].add(r.fid)
     h.last_reads = []
     for volume in h.volumes:
-        for copy in volume.copies:
+        for replica in volume.replicas:
             for fid in fids[volume.id]:
-                served, record = caller.peek(servers[copy.server], fid), copy.content.get(dat.key_of(fid))
+                served, record = caller.peek(servers[replica.server], fid), replica.content.get(dat.key_of(fid))
                 stored = served._replace(outcome=DONE, version=version_in(fid, record.data) if record else GONE, said='on its disk')
                 h.last_reads += [served, stored]
 
@@ -65,7 +65,7 @@ def audit(caller, seconds=checker.SETTLE_S):
     rules = [rule for rule in checker.END_RULES if rule is not checker.wrong_at_the_end]
     while True:
         late = time.monotonic() > began + seconds * h.stretch
-        with contextlib.suppress(FileNotFoundError):  # a copy was set aside just now
+        with contextlib.suppress(FileNotFoundError):  # a replica was quarantined just now
             look_at_disks(caller.s, h)
             if late or not checker.violations(h, rules):
                 break

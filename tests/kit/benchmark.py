@@ -4,7 +4,7 @@ import signal
 
 from kit.client import volumes_of
 from kit.process import Process
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S
 
 FILES_MAX = 5000000
@@ -26,9 +26,9 @@ class Benchmark(Process):
     """It writes until finish()."""
 
     def __init__(self, cluster):
-        self.g, self.folder = cluster, temp_folder()
+        self.g, self.directory = cluster, temp_dir()
         self.command = [cluster.dfs, 'benchmark', '-server=' + cluster.masters, '-list=list', '-size=100']
-        super().__init__([*self.command, f'-n={FILES_MAX}', '-writeOnly'], self.folder, 'write')
+        super().__init__([*self.command, f'-n={FILES_MAX}', '-writeOnly'], self.directory, 'write')
         self.goes_on()
 
     def files(self):
@@ -44,7 +44,7 @@ class Benchmark(Process):
         self.p.send_signal(signal.SIGINT)
         self.p.wait(PATIENCE_S)
         (written,) = complete_and_failed(self.log_text())
-        reader = Process([*self.command, f'-n={written[0]}', '-readOnly', '-readSequentially'], self.folder, 'read')
+        reader = Process([*self.command, f'-n={written[0]}', '-readOnly', '-readSequentially'], self.directory, 'read')
         reader.p.wait(10 * PATIENCE_S)
         (read,) = complete_and_failed(reader.log_text())
         return [written, read]

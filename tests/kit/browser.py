@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import PATIENCE_S
 
 FLAGS = ['--headless', '--remote-debugging-pipe', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
@@ -23,12 +23,12 @@ class Browser:
     """One tab, until the `with` is left.  `events` has all that it has reported."""
 
     def __init__(self, *flags):
-        folder = temp_folder()
-        argv = [os.environ.get('CHROMIUM', 'chromium'), *FLAGS, *flags, f'--user-data-dir={folder}', *['--no-sandbox'] * (os.geteuid() == 0)]
-        self.log = pathlib.Path(folder, 'log')
+        directory = temp_dir()
+        argv = [os.environ.get('CHROMIUM', 'chromium'), *FLAGS, *flags, f'--user-data-dir={directory}', *['--no-sandbox'] * (os.geteuid() == 0)]
+        self.log = pathlib.Path(directory, 'log')
         self.p = subprocess.Popen(['sh', '-c', 'exec "$@" about:blank 3<&0 4>&1 </dev/null >"$0" 2>&1', self.log, *argv],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True,
-                                  env={**os.environ, 'HOME': folder, 'TMPDIR': folder})
+                                  env={**os.environ, 'HOME': directory, 'TMPDIR': directory})
         self.ids, self.unread, self.events, self.tab = itertools.count(1), b'', [], {}
 
     def __enter__(self):
@@ -58,10 +58,10 @@ class Browser:
         number = next(self.ids)
         self.p.stdin.write(json.dumps({'id': number, 'method': method, 'params': params, **self.tab}).encode() + b'\0')
         self.p.stdin.flush()
-        answer = next(m for m in iter(self.receive, None) if m.get('id') == number)
-        if 'error' in answer or 'exceptionDetails' in answer['result']:
-            raise RuntimeError(f'{method} {params}: {answer}')
-        return answer['result']
+        response = next(m for m in iter(self.receive, None) if m.get('id') == number)
+        if 'error' in response or 'exceptionDetails' in response['result']:
+            raise RuntimeError(f'{method} {params}: {response}')
+        return response['result']
 
     def reported(self, method):
         return [e['params'] for e in self.events if e['method'] == method]
@@ -122,6 +122,6 @@ class Browser:
     def enter(self):
         return self.load(lambda: self.press('Enter'))
 
-    def picture(self, path):
+    def screenshot(self, path):
         whole = {**self.call('Page.getLayoutMetrics')['cssContentSize'], 'scale': 1}
         pathlib.Path(path).write_bytes(base64.b64decode(self.call('Page.captureScreenshot', captureBeyondViewport=True, clip=whole)['data']))

@@ -13,20 +13,20 @@ GRACE_S = 10  # requests may fail so long after a fault
 DETECTION_S = 15  # `dfs status` may exit 0 for so long after a fault began
 SETTLE_S = 60  # then all must be in order
 GONE, GARBAGE = 'nothing', 'garbage'  # in place of the number of a version
-# The outcomes of a request.  DECLINED is no failure: the volume is full, or the server has no copy to write to.
-DONE, STALE, DECLINED, FAILED, UNANSWERED = 'done', 'marked stale', 'declined', 'failed', 'unanswered'
+# The outcomes of a request.  DECLINED is no failure: the volume is full, or the server has no replica to write to.
+DONE, STALE, DECLINED, FAILED, NO_RESPONSE = 'done', 'marked stale', 'declined', 'failed', 'unanswered'
 WALL_CLOCK = time.time() - time.monotonic()
 
-# Times are time.monotonic(): `asked` before the request, `answered` after its answer, `started` before the process began.
-Grant = collections.namedtuple('Grant', 'answered node key count volume collection')
-Status = collections.namedtuple('Status', 'asked started node leads term last applied digest ceiling max_volume plans')
-Holding = collections.namedtuple('Holding', 'server volume collection copies')
+# Times are time.monotonic(): `asked` before the request, `responded` after its response, `started` before the process began.
+Grant = collections.namedtuple('Grant', 'responded node key count volume collection')
+Status = collections.namedtuple('Status', 'asked started node leads term last applied digest high_water max_volume plans')
+Holding = collections.namedtuple('Holding', 'server volume collection replicas')
 Write = collections.namedtuple('Write', 'fid statuses')
 Call = collections.namedtuple('Call', 'server term known_term carried_out')
 WRITTEN = (200, 201, 204)
 
 Replica = collections.namedtuple('Replica', 'server center rack content digest')  # the digest as the server tells it, or None
-Volume = collections.namedtuple('Volume', 'id replication copies legacy')
+Volume = collections.namedtuple('Volume', 'id replication replicas legacy')
 # A run of `dfs status` that exited 0, and the requests made right after it: `ended` is the end of the last, `failure` one that failed or None,
 # and `stretch` the factor of the time limits at that moment.
 Green = collections.namedtuple('Green', 'began ended failure stretch', defaults=(1,))
@@ -52,7 +52,7 @@ class History:
     def __init__(self):
         # For MASTER_RULES.
         self.grants, self.statuses, self.writes, self.calls = [], [], [], []
-        self.copies = set()  # every Holding that was seen
+        self.replicas = set()  # every Holding that was seen
         self.logged_leaders = []  # (term, node), including leaders whose term was too short for a status request
         self.last = []  # the Status of each master at the end
         # For REPLICA_RULES.
@@ -85,15 +85,15 @@ def keys_twice(h):
 
 def volumes_twice(h):
     """no volume id twice"""
-    servers = collections.Counter(c.volume for c in h.copies)
-    return [*several((x.volume, x.collection) for x in [*h.grants, *h.copies]).items(),
-            *(c for c in h.copies if servers[c.volume] > c.copies)]
+    servers = collections.Counter(c.volume for c in h.replicas)
+    return [*several((x.volume, x.collection) for x in [*h.grants, *h.replicas]).items(),
+            *(c for c in h.replicas if servers[c.volume] > c.replicas)]
 
 
-def above_ceiling(h):
-    """all that was handed out is below the ceiling of every later leader"""
+def above_high_water(h):
+    """all that was handed out is below the high-water mark of every later leader"""
     grants = sorted(h.grants)
-    times = [g.answered for g in grants]
+    times = [g.responded for g in grants]
     key_ends = [0, *itertools.accumulate((g.key + g.count for g in grants), max)]
     volumes = [0, *itertools.accumulate((g.volume for g in grants), max)]
     out, before, not_yet_elected = [], {}, collections.defaultdict(float)
@@ -101,9 +101,9 @@ def above_ceiling(h):
         if s.node in before and before[s.node].term < s.term:
             not_yet_elected[s.node] = before[s.node].asked
         before[s.node] = s
-        # A leader may have been deposed without knowing it: it answers only for what came before its election.
+        # A leader may have been deposed without knowing it: it vouches only for what came before its election.
         n = bisect.bisect(times, s.asked if s in h.last else max(s.started, not_yet_elected[s.node]))
-        if s.leads and (key_ends[n] > s.ceiling or volumes[n] > s.max_volume):
+        if s.leads and (key_ends[n] > s.high_water or volumes[n] > s.max_volume):
             out.append(f'keys below {key_ends[n]} and volume {volumes[n]} before {s}')
     return out
 
@@ -144,7 +144,7 @@ def may_be_read(writes, read):
     if read.outcome == STALE:
         return {w.version for w in begun} - {GONE}
     last = max((w.began for w in begun if w.outcome == DONE and w.ended < read.began), default=-math.inf)
-    return {w.version for w in begun if w.ended >= last or w.outcome == UNANSWERED} | ({GONE} if last == -math.inf else set())
+    return {w.version for w in begun if w.ended >= last or w.outcome == NO_RESPONSE} | ({GONE} if last == -math.inf else set())
 
 
 def misreads(h, reads):
@@ -170,7 +170,7 @@ def wrong_reads(h):
 
 def failures_in_calm(h):
     """requests fail only during a fault and 10 s after"""
-    return [Finding(str(r), r.fid, at=r.ended) for r in h.requests if r.outcome in (FAILED, UNANSWERED, STALE) and
+    return [Finding(str(r), r.fid, at=r.ended) for r in h.requests if r.outcome in (FAILED, NO_RESPONSE, STALE) and
             not any(began <= r.ended and r.began <= ended + GRACE_S * h.stretch for began, ended in h.faults)]
 
 
@@ -203,10 +203,10 @@ def unequal_records(h):
     """the records of all replicas are equal byte for byte"""
     fids = {dat.key_of(r.fid): r.fid for r in h.last_reads}
     for v in h.volumes:
-        if v.legacy:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each copy is only read
+        if v.legacy:  # SeaweedFS stamps its own times, and what a failed write has left there may stay: each replica is only read
             continue
-        for key in set().union(*(c.content for c in v.copies)):
-            found = {c.server: c.content.get(key) for c in v.copies}
+        for key in set().union(*(c.content for c in v.replicas)):
+            found = {c.server: c.content.get(key) for c in v.replicas}
             if len(set(found.values())) > 1:
                 yield Finding(f'volume {v.id}: {found}', fids.get(key), v.id)
 
@@ -214,23 +214,23 @@ def unequal_records(h):
 def wrong_digests(h):
     """each stored digest equals the one computed from the files"""
     for v in h.volumes:
-        for c in v.copies:
-            if c.digest != dat.digest(c.content) and not (c.digest is None and (v.legacy or len(v.copies) == 1)):
+        for c in v.replicas:
+            if c.digest != dat.digest(c.content) and not (c.digest is None and (v.legacy or len(v.replicas) == 1)):
                 yield Finding(f'volume {v.id} at {c.server}: {c.digest}, computed {dat.digest(c.content)}', volume=v.id)
 
 
-def is_placed(replication, copies):
+def is_placed(replication, replicas):
     """xyz: z + 1 replicas in one rack, y in other racks of its data center, and x in other data centers, one in each."""
     x, y, z = map(int, replication)
-    return len(copies) == x + y + z + 1 and any(
-        len({c.server for c in copies if (c.center, c.rack) == (main.center, main.rack)}) == z + 1 and
-        len({c.rack for c in copies if c.center == main.center}) == y + 1 and len({c.center for c in copies}) == x + 1 for main in copies)
+    return len(replicas) == x + y + z + 1 and any(
+        len({c.server for c in replicas if (c.center, c.rack) == (main.center, main.rack)}) == z + 1 and
+        len({c.rack for c in replicas if c.center == main.center}) == y + 1 and len({c.center for c in replicas}) == x + 1 for main in replicas)
 
 
 def misplaced(h):
     """no volume is under-replicated, over-replicated or misplaced"""
-    return [Finding(f'volume {v.id}, {v.replication}: {[c[:3] for c in v.copies]}', volume=v.id)
-            for v in h.volumes if not is_placed(v.replication, v.copies)]
+    return [Finding(f'volume {v.id}, {v.replication}: {[c[:3] for c in v.replicas]}', volume=v.id)
+            for v in h.volumes if not is_placed(v.replication, v.replicas)]
 
 
 def leftovers(h):
@@ -243,7 +243,7 @@ def unrest(h):
     return [Finding(h.unrest)] if h.unrest else []
 
 
-MASTER_RULES = (keys_twice, volumes_twice, above_ceiling, two_leaders, states_differ, not_written, stale_calls, unequal_end)
+MASTER_RULES = (keys_twice, volumes_twice, above_high_water, two_leaders, states_differ, not_written, stale_calls, unequal_end)
 END_RULES = (wrong_at_the_end, unequal_records, wrong_digests, misplaced, leftovers, unrest)
 REPLICA_RULES = (ids_twice, wrong_reads, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
 

@@ -12,12 +12,12 @@ from kit.wait import PATIENCE_S, eventually
 BINARY = {'Content-Type': 'application/octet-stream'}
 
 
-class Refused(Exception):
-    """Nothing answered: whether the request was done is unknown."""
+class NoResponse(Exception):
+    """No response arrived: whether the request was done is unknown."""
 
 
 class Client:
-    """One connection that is kept alive; a request that finds it closed is sent once more if it was never answered."""
+    """One connection that is kept alive; a request that finds it closed is sent once more if it never got a response."""
 
     def __init__(self, addr, timeout=PATIENCE_S):
         self.addr, self.timeout, self.c = addr, timeout, None
@@ -28,7 +28,7 @@ class Client:
             self.c = None
 
     def __call__(self, method, path, body=None, headers=None):
-        """(status, headers with lower-case names, body); Refused when nothing answered."""
+        """(status, headers with lower-case names, body); NoResponse when nothing responded."""
         fresh = self.c is None
         try:
             if fresh:
@@ -43,15 +43,15 @@ class Client:
             self.close()
             if not fresh and method in ('GET', 'HEAD'):
                 return self(method, path, body, headers)
-            raise Refused(f'{method} {self.addr}{path}: {e!r}') from e
+            raise NoResponse(f'{method} {self.addr}{path}: {e!r}') from e
 
 
 def ask(addr, path, method='GET', body=None, headers=None, timeout=PATIENCE_S):
-    """One request on a connection of its own; status 0 when nothing answered."""
+    """One request on a connection of its own; status 0 when nothing responded."""
     c = Client(addr, timeout)
     try:
         return c(method, path, body, headers)
-    except Refused:
+    except NoResponse:
         return 0, {}, b''
     finally:
         c.close()
@@ -81,7 +81,7 @@ def raw(addr, data, seconds=PATIENCE_S, half_close=False):
 
 
 def get(url, timeout=PATIENCE_S, method='GET', data=None, headers=None):
-    """(status, headers, body) of one request; status 0 when nothing answered."""
+    """(status, headers, body) of one request; status 0 when nothing responded."""
     r = urllib.request.Request(url, data=data, method=method, headers=headers or {})
     try:
         with urllib.request.urlopen(r, timeout=timeout) as f:

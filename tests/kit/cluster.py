@@ -55,7 +55,7 @@ class Cluster:
         """Adds a volume server and does not start it.  `place` is a rack such as 'r1' or 'dc2/r1'."""
         node = VolumeServer(self.dfs, options=self.server_options, env=self.env, name=f'v{len(self.volume_nodes) + 1}', host=host)
         node.center, node.rack = ['dc1', *place.split('/')][-2:]
-        node.data = os.path.join(node.folder, 'data')
+        node.data = os.path.join(node.directory, 'data')
         os.mkdir(node.data)
         return self.enlist(self.volume_nodes, node)
 
@@ -123,10 +123,10 @@ class Cluster:
                 n.start()
         return self
 
-    def up(self, level=2):
-        """Starts every node, and waits until the Raft log has that feature level (0: any).  Level 2 needs two volume servers."""
+    def up(self, feature_version=2):
+        """Starts every node, and waits until the Raft log has that feature version (0: any).  Version 2 needs two volume servers."""
         self.start().settled()
-        self.wait(f'level {level}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= level)
+        self.wait(f'level {feature_version}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= feature_version)
         return self
 
     def end(self):
@@ -216,17 +216,17 @@ class Cluster:
         """The servers that a lookup names."""
         return [self.at(x['url']) for x in self.ask_leader(f'/dir/lookup?volumeId={volume_id}').get('locations') or []]
 
-    def copies(self):
+    def replica_status(self):
         return self.ask_leader('/cluster/status').get('Copies', {})
 
-    def is_settled(self, copies):
-        return copies.get('Settled')
+    def is_settled(self, replica_status):
+        return replica_status.get('Settled')
 
     def not_converged(self):
         """Why the cluster has not converged, or ''.  The servers are asked too: the leader may not yet know that one went down."""
-        copies = self.copies()
-        if not self.is_settled(copies):
-            return f'the leader says {copies}'
+        replica_status = self.replica_status()
+        if not self.is_settled(replica_status):
+            return f'the leader says {replica_status}'
         said = {v.volume: v.sets() for v in self.servers()}
         for x in self.sets().values():
             for url in x['Full']:

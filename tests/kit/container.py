@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 from kit.process import Process
-from kit.system import ROOT, run, temp_folder
+from kit.system import ROOT, run, temp_dir
 from kit.wait import wait_for
 
 ENVIRONMENT = ['PATH=/usr/local/bin:/usr/sbin:/usr/bin', 'HOME=/srv', 'LANG=C.UTF-8', 'DEBIAN_FRONTEND=noninteractive',
@@ -21,8 +21,8 @@ def output(*argv, **how):
 
 def remove_cgroup(top):
     wait_for('the end of a container', lambda: 'populated 0' in pathlib.Path(top, 'cgroup.events').read_text())
-    for folder, _, _ in os.walk(top, topdown=False):
-        os.rmdir(folder)
+    for directory, _, _ in os.walk(top, topdown=False):
+        os.rmdir(directory)
 
 
 class Container(contextlib.ExitStack):
@@ -31,7 +31,7 @@ class Container(contextlib.ExitStack):
     def __init__(self, network):
         super().__init__()
         network.enter_context(self)
-        self.host, self.folder = network.new_host(), temp_folder()
+        self.host, self.directory = network.new_host(), temp_dir()
         network.connect(self)
         own = re.search(r'^0::(.*)', pathlib.Path('/proc/self/cgroup').read_text(), re.M)[1]
         cgroup = tempfile.mkdtemp(prefix='dfs-test-', dir=output('findmnt', '-fnt', 'cgroup2', '-o', 'TARGET') + own)
@@ -39,7 +39,7 @@ class Container(contextlib.ExitStack):
         self.callback(remove_cgroup, cgroup)
         self.process = Process(['sh', '-c', f'echo $$ >{cgroup}/cgroup.procs && exec "$@"', 'sh', *self.wrap, 'setpriv', '--pdeathsig=KILL',
                                 'unshare', '--mount', '--pid', '--uts', '--ipc', '--cgroup', '--kill-child',
-                                'sh', os.path.join(ROOT, 'tests/kit/container_boot.sh'), temp_folder()], self.folder, 'boot')
+                                'sh', os.path.join(ROOT, 'tests/kit/container_boot.sh'), temp_dir()], self.directory, 'boot')
         self.callback(self.process.kill)
         self.init = pathlib.Path(cgroup, 'init.scope/cgroup.procs')
         wait_for('systemd', self.has_booted)
@@ -68,7 +68,7 @@ class Container(contextlib.ExitStack):
         return self.type(f'systemctl show --value -p {what} {unit}')
 
     def add_disk(self, name, size):
-        image = os.path.join(self.folder, 'disk')
+        image = os.path.join(self.directory, 'disk')
         output('truncate', '-s', size, image)
         device = self.enter_context(open(output('losetup', '--find', '--show', image), 'rb'))
         output('losetup', '--detach', device.name)  # takes effect when its last user is gone, however the test ends

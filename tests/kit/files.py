@@ -18,7 +18,7 @@ def row_offset(row):
 
 
 def records_of(data):
-    """The path of every record that the indexes of a folder were ever told of, deleted ones too, with the cookie that it has."""
+    """The path of every record that the indexes of a directory were ever told of, deleted ones too, with the cookie that it has."""
     out = set()
     for idx in glob.glob(os.path.join(data, '*.idx')):
         vid = os.path.basename(idx)[:-4].rsplit('_', 1)[-1]
@@ -39,5 +39,5 @@ def sha256_of(path):
     return h.hexdigest()
 
 
-def folder_digest(d):
+def directory_digest(d):
     return {f: sha256_of(os.path.join(d, f)) for f in sorted(os.listdir(d)) if os.path.isfile(os.path.join(d, f))}

@@ -20,7 +20,7 @@ class FixedCluster(Cluster):
         for i in (1, 2, 3):
             node = self.add(f'127.184.0.{i}')
             node.use_ports([MASTER_PORT, VOLUME_PORT, MASTER_PORT + GRPC_OFFSET, VOLUME_PORT + GRPC_OFFSET])
-            self.security = '-security=' + write_toml(node.folder, security)
+            self.security = '-security=' + write_toml(node.directory, security)
             node.options.append(self.security)
             node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')
         self.write_lists()

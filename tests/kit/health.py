@@ -28,7 +28,7 @@ class HealthCheck:
         return status, body.decode(errors='replace')
 
     def status(self, *options):
-        return run([self.cluster.dfs, 'status', '-master=' + self.cluster.masters, *options], cwd=self.site and self.site.folder)
+        return run([self.cluster.dfs, 'status', '-master=' + self.cluster.masters, *options], cwd=self.site and self.site.directory)
 
     def objection(self, addr, scope, verdict, kinds, ready):
         """'' when that server says so in all its ways.  A disk of a busy machine may be slow at any time."""

@@ -16,7 +16,7 @@ class HttpProxy:
     def __init__(self, dfs, master, name, options=(), **more):
         self.ports = [free_port(), free_port()]
         self.seen = []  # (method, path, headers, body) of each request
-        self.request = self.answer = None  # (method, path, headers, body) -> the same; (method, path, status, headers, body) -> the last 3
+        self.request = self.response = None  # (method, path, headers, body) -> the same; (method, path, status, headers, body) -> the last 3
         self.http = http.server.ThreadingHTTPServer(('127.0.0.1', self.ports[0]), self._handler())
         threading.Thread(target=self.http.serve_forever, daemon=True).start()
         TcpProxy(('127.0.0.1', self.ports[1]), ('127.0.0.2', self.ports[1]))
@@ -48,8 +48,8 @@ class HttpProxy:
                     return
                 finally:
                     c.close()
-                if between.answer:
-                    got = between.answer(method, path, *got)
+                if between.response:
+                    got = between.response(method, path, *got)
                 self.send_response(got[0])
                 for k, v in got[1].items():
                     if k not in ('content-length', 'connection', 'transfer-encoding', 'date', 'server'):

@@ -4,7 +4,7 @@ import os
 import re
 import time
 
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 
 
 def write_private(path, text, mode=0o600):
@@ -42,8 +42,8 @@ class Keys:
     """A directory in which `dfs key new` has run.  `env` makes tokens outlast a slow machine."""
 
     def __init__(self, dfs):
-        self.dfs, self.folder = dfs, temp_folder()
-        self.file, self.toml = self.folder + '/cluster.key', self.folder + '/security.toml'
+        self.dfs, self.directory = dfs, temp_dir()
+        self.file, self.toml = self.directory + '/cluster.key', self.directory + '/security.toml'
         self.option = '-security=' + self.toml
         self.env = {f'WEED_JWT_SIGNING{use}_EXPIRES_AFTER_SECONDS': '600' for use in ('', '_READ')}
         status, self.said = self.command('new')
@@ -51,4 +51,4 @@ class Keys:
         self.key = keys_in(self.file)[0]
 
     def command(self, verb):
-        return run([self.dfs, 'key', verb], cwd=self.folder)
+        return run([self.dfs, 'key', verb], cwd=self.directory)

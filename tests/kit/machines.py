@@ -7,7 +7,7 @@ import shutil
 import struct
 
 from kit.network import Namespaces, preloaded, sh
-from kit.system import preload, run, small_disk, temp_folder
+from kit.system import preload, run, small_disk, temp_dir
 
 DISK_MB = 128
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
@@ -21,7 +21,7 @@ class Machines(contextlib.ExitStack):
         self.network, self.images = network, {}
         self.shims = preload('node_faults') + ' ' + preload('shift_clock')
         self.mounts = isinstance(network, Namespaces)
-        self.faults = pathlib.Path(temp_folder()) if self.mounts else network.faults
+        self.faults = pathlib.Path(temp_dir()) if self.mounts else network.faults
 
     def populate(self, store, masters, places):
         for _ in range(masters):
@@ -31,23 +31,23 @@ class Machines(contextlib.ExitStack):
 
     def equip(self, node):
         self.network.connect(node)
-        node.data = node.mdir = self.new_disk(node) if self.mounts else temp_folder()
-        clock = pathlib.Path(node.folder, 'clock')
+        node.data = node.mdir = self.new_disk(node) if self.mounts else temp_dir()
+        clock = pathlib.Path(node.directory, 'clock')
         clock.write_bytes(bytes(8))
         node.env = {**(node.env or {}), **preloaded(node, self.shims, FAULTS=str(self.faults), NODE_HOST=node.host, SHIFT_CLOCK=str(clock))}
 
     def new_disk(self, node):
         """ext4 on an image in memory; without a loop device, that memory itself."""
         memory = self.enter_context(small_disk(f'{DISK_MB + 1}m'))
-        image, folder = pathlib.Path(memory, 'image'), os.path.join(memory, 'disk')
-        os.mkdir(folder)
+        image, mount_point = pathlib.Path(memory, 'image'), os.path.join(memory, 'disk')
+        os.mkdir(mount_point)
         if (shutil.which('mkfs.ext4') and run(['mkfs.ext4', '-q', '-m0', '-b4096', '-N2000', image, f'{DISK_MB}M'])[0] == 0 and
-                run(['mount', '-o', 'loop', image, folder])[0] == 0):
-            os.rmdir(os.path.join(folder, 'lost+found'))
+                run(['mount', '-o', 'loop', image, mount_point])[0] == 0):
+            os.rmdir(os.path.join(mount_point, 'lost+found'))
             self.images[node] = image
         else:
             image.unlink(missing_ok=True)
-        return folder
+        return mount_point
 
     def cut_power(self, nodes):
         """Each disk stops at once, and its image is mounted again as it stands.  How many lost a file that was not flushed."""

@@ -35,11 +35,11 @@ def commands(page, heading, position=0):
     return typed({(b.heading, b.position): b.text for b in blocks(page)}[heading, position])
 
 
-def shell(script, folder):
+def shell(script, directory):
     """Runs a script in `folder`, which is also first in its PATH, and returns its output.  The script has its own loopback network, so it
     can use the default ports, and no process outlives it.  Needs root."""
     return run(['unshare', '--net', '--pid', '--kill-child', '--mount-proc', 'bash', '-c',
-                f'ip link set lo up\nPATH=$PWD:$PATH\n{script}\nkill $(jobs -p); wait'], PATIENCE_S, folder)[1]
+                f'ip link set lo up\nPATH=$PWD:$PATH\n{script}\nkill $(jobs -p); wait'], PATIENCE_S, directory)[1]
 
 
 def wait_until_ready(scheme='http'):

@@ -214,8 +214,8 @@ def run_master_nemesis(c, dfs, network, seed, seconds=0, faults=None):
         w.judge(c)
         h = w.history
         c.ok('the logs tell of the leaders', h.logged_leaders)
-        c.ok('volumes were made, and calls of old terms refused', {x.carried_out for x in h.calls} == {True, False})
+        c.ok('volumes were made, and calls of old terms rejected', {x.carried_out for x in h.calls} == {True, False})
         print(f'# seed {seed}, {time.monotonic() - began:.0f} s, {sum(nemesis.counts.values())} faults, '
               f'term {max(s.term for s in h.statuses)}, {max(s.last for s in h.statuses)} entries, '
-              f'{len({x.volume for x in h.copies})} volumes, '
+              f'{len({x.volume for x in h.replicas})} volumes, '
               f'{sum(len(x.statuses) > 1 for x in h.writes)} writes retried: {dict(nemesis.counts)}', flush=True)

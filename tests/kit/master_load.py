@@ -58,13 +58,13 @@ class Load:
                 ask(self.any_node().master, f'/vol/grow?count=2&replication=001&collection={name}', timeout=ASK_S)
 
     def half_made(self):
-        copies = self.w.copies()
-        servers = collections.Counter(c.volume for c in copies)
-        return [c for c in copies if servers[c.volume] < c.copies]
+        replicas = self.w.replicas()
+        servers = collections.Counter(c.volume for c in replicas)
+        return [c for c in replicas if servers[c.volume] < c.replicas]
 
     def delete_grown(self):
         """Whether there was nothing left to delete."""
-        names = {c.collection for c in self.w.copies() if c.collection.startswith('grown')}
+        names = {c.collection for c in self.w.replicas() if c.collection.startswith('grown')}
         for name in names:
             ask(self.any_node().master, f'/col/delete?collection={name}')
         return not names

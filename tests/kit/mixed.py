@@ -36,7 +36,7 @@ def call(server, method, *requests):
             raise RpcError(f'{e.code().name}: {e.details()}') from None
 
 
-def refusal(server, method, *requests):
+def rejection(server, method, *requests):
     """Its text, or ''."""
     try:
         call(server, method, *requests)
@@ -45,8 +45,8 @@ def refusal(server, method, *requests):
         return str(e)
 
 
-def content_of(answers):
-    return b''.join(a.get(1, [b''])[0] for a in answers)
+def content_of(responses):
+    return b''.join(a.get(1, [b''])[0] for a in responses)
 
 
 def file_of(server, volume_id, suffix):
@@ -61,7 +61,7 @@ class MixedCluster(ReplicaCluster):
         if master == 'weed':
             self[0].dfs, self[0].options = WEED, WEED_MASTER
         elif 'weed' in servers:
-            self[0].options.append('-pulseSeconds=5')  # as its servers beat
+            self[0].options.append('-pulseSeconds=5')  # as its servers send heartbeats
         for v, kind in zip(self.volume_nodes, servers):
             if kind == 'weed':
                 v.become_weed(WEED)
@@ -72,13 +72,13 @@ class MixedCluster(ReplicaCluster):
     def leader(self, among=None):
         return self[0]
 
-    def up(self, level=2):
+    def up(self, feature_version=2):
         """The master first: a SeaweedFS server that finds none waits for seconds."""
         self[0].start()
         self.wait('the master', lambda: self[0].status().get('IsLeader'))
         self.bring_up(*self.volume_nodes)
         if self[0].dfs == self.dfs and len(self.volume_nodes) > 1:
-            self.wait(f'level {level}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= level)
+            self.wait(f'level {feature_version}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= feature_version)
         return self
 
     def bring_up(self, *servers):
@@ -93,7 +93,7 @@ class MixedCluster(ReplicaCluster):
 
     def weed(self, *words, text=''):
         done = subprocess.run([WEED, *words], input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=4 * PATIENCE_S, cwd=self[0].folder, check=False)
+                              timeout=4 * PATIENCE_S, cwd=self[0].directory, check=False)
         return done.stdout
 
     def shell(self, *commands, options=()):

@@ -14,7 +14,7 @@ import os
 import pathlib
 import subprocess
 
-from kit.system import preload, run, small_disk, temp_folder
+from kit.system import preload, run, small_disk, temp_dir
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 os.environ['PATH'] += ':/usr/sbin'
@@ -108,7 +108,7 @@ class Preload(Network):
 
     def __init__(self):
         super().__init__()
-        self.shim, self.faults = preload('node_faults'), pathlib.Path(temp_folder())
+        self.shim, self.faults = preload('node_faults'), pathlib.Path(temp_dir())
 
     def connect(self, node):
         node.env = {**(node.env or {}), **preloaded(node, self.shim, FAULTS=str(self.faults), NODE_HOST=node.host)}

@@ -8,13 +8,13 @@ import time
 from kit import dat
 from kit.client import BINARY, ask, get, json_of, nodes_of
 from kit.process import Process
-from kit.system import free_port, temp_folder
+from kit.system import free_port, temp_dir
 from kit.wait import PATIENCE_S
 
 STATUS_TIMEOUT_S = 3
 
 
-def empty_folder(path):
+def empty_directory(path):
     for entry in os.scandir(path):
         (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
 
@@ -27,12 +27,12 @@ class Node(Process):
     `master` and `volume` are the HTTP addresses, and `full` is HOST:PORT.GRPC_PORT.  `mdir` is the master's directory and `data` the
     volumes'.  `peers` are the masters' addresses in the form of `full`."""
 
-    def __init__(self, dfs, name, kind='master', options=(), env=None, host='127.0.0.1', folder=None, ports=None):
-        super().__init__(None, folder or temp_folder(), name, env)
+    def __init__(self, dfs, name, kind='master', options=(), env=None, host='127.0.0.1', directory=None, ports=None):
+        super().__init__(None, directory or temp_dir(), name, env)
         self.dfs, self.kind, self.options, self.host = dfs, kind, list(options), host
         self.peers, self.wrap, self.started = [], [], 0.0
         self.supervised = False  # set by Cluster: kill() fails if the daemon has already exited
-        self.mdir, self.data = os.path.join(self.folder, 'm'), os.path.join(self.folder, 'data')
+        self.mdir, self.data = os.path.join(self.directory, 'm'), os.path.join(self.directory, 'data')
         self.use_ports(ports or [free_port() for _ in range(4 if kind == 'server' else 2)])
 
     def use_ports(self, ports):
@@ -80,7 +80,7 @@ class Node(Process):
 
     def wipe(self):
         """Kills the daemon and empties its directory, which may be a mount point.  A `dfs server` keeps its volumes."""
-        empty_folder(self.kill().data if self.kind == 'volume' else self.kill().mdir)
+        empty_directory(self.kill().data if self.kind == 'volume' else self.kill().mdir)
         return self
 
     def get(self, path, timeout=PATIENCE_S):
@@ -124,8 +124,8 @@ class Node(Process):
 class Master(Node):
     """A `dfs master` outside a Cluster, started at once."""
 
-    def __init__(self, dfs, folder=None, options=(), env=None, name='master', ports=None, wait=True):
-        super().__init__(dfs, name, 'master', options, env, folder=folder, ports=ports)
+    def __init__(self, dfs, directory=None, options=(), env=None, name='master', ports=None, wait=True):
+        super().__init__(dfs, name, 'master', options, env, directory=directory, ports=ports)
         self.start()
         if wait:
             self.wait('the master', lambda: get(f'http://{self.master}/cluster/healthz', 2)[0] == 200)
@@ -134,8 +134,8 @@ class Master(Node):
 class Server(Node):
     """A `dfs server` outside a Cluster, started at once, with the master's state in the default place."""
 
-    def __init__(self, dfs, folder=None, options=(), env=None, name='server', wait=True, ports=None):
-        super().__init__(dfs, name, 'server', options, env, folder=folder, ports=ports)
+    def __init__(self, dfs, directory=None, options=(), env=None, name='server', wait=True, ports=None):
+        super().__init__(dfs, name, 'server', options, env, directory=directory, ports=ports)
         self.mdir = None
         self.start()
         if wait:
@@ -158,10 +158,10 @@ class Server(Node):
 class VolumeServer(Node):
     """A `dfs volume`.  Given the addresses of its masters it is started at once, and by default waits until the first one knows it."""
 
-    def __init__(self, dfs, master=None, folder=None, options=(), env=None, name='volume', ports=None, wait=True, data=None,
+    def __init__(self, dfs, master=None, directory=None, options=(), env=None, name='volume', ports=None, wait=True, data=None,
                  host='127.0.0.1'):
-        super().__init__(dfs, name, 'volume', options, env, host, folder, ports)
-        self.data = data or os.path.join(self.folder, name)
+        super().__init__(dfs, name, 'volume', options, env, host, directory, ports)
+        self.data = data or os.path.join(self.directory, name)
         self.center = self.rack = self.weed = None
         if master is not None:
             self.peers = [master]

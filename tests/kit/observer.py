@@ -9,7 +9,7 @@ import traceback
 from kit import checker
 from kit.checker import WRITTEN, Call, Grant, History, Holding, Status, Write
 from kit.client import ask, json_of, split_fid, volumes_of
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.wait import PATIENCE_S, eventually
 
 RETRY_AFTER_S = 1
@@ -24,7 +24,7 @@ class Observer:
     def __init__(self, cluster):
         self.g, self.history = cluster, History()
         self.watched = {}  # {node: length of its log when the watch began}
-        self.files = {}  # {volume server: Ledger}
+        self.files = {}  # {volume server: ExpectedFiles}
         self.threads, self.errors, self.over = [], [], threading.Event()
 
     def __enter__(self):
@@ -74,7 +74,7 @@ class Observer:
         path, data = '/' + a['fid'], json.dumps(a).encode()
         status = ask(a['url'], path, 'PUT', data, {'Content-Type': 'application/octet-stream'})[0]
         if keep and status in WRITTEN:
-            self.files.setdefault(a['url'], Ledger()).wrote(path, data)
+            self.files.setdefault(a['url'], ExpectedFiles()).wrote(path, data)
         return status
 
     def write(self, a):
@@ -86,12 +86,12 @@ class Observer:
 
     def granted(self, node, count=1, collection=''):
         """Asks until there is an id."""
-        answers = []
+        responses = []
         try:
-            self.g.wait(f'an id from {node}', lambda: answers.append(self.assign(node, count, collection)) or 'fid' in answers[-1])
+            self.g.wait(f'an id from {node}', lambda: responses.append(self.assign(node, count, collection)) or 'fid' in responses[-1])
         except RuntimeError as e:
-            raise RuntimeError(f'{e}\nthe last answer: {answers[-1]}') from None
-        return answers[-1]
+            raise RuntimeError(f'{e}\nthe last answer: {responses[-1]}') from None
+        return responses[-1]
 
     def use(self, collection='', nodes=None):
         """A file by way of each master, and an entry in the log for each; the last assign."""
@@ -100,11 +100,11 @@ class Observer:
             self.write(a)
         return a
 
-    def copies(self):
+    def replicas(self):
         """What the volume servers hold now."""
         found = {Holding(n.volume, number, v['Collection'], 1 + sum(v['ReplicaPlacement'].values()))
                  for n in self.g.servers() for number, v in volumes_of(n.volume).items()}
-        self.history.copies |= found
+        self.history.replicas |= found
         return found
 
     def call_as_deposed(self, node):
@@ -132,7 +132,7 @@ class Observer:
             self.history.logged_leaders += [(int(term), n.name) for term in terms]
 
     def unreadable(self):
-        return [x for server, ledger in list(self.files.items()) for x in ledger.wrong(server, 1)][:5]
+        return [x for server, expected in list(self.files.items()) for x in expected.wrong(server, 1)][:5]
 
     def stop(self):
         self.over.set()
@@ -148,7 +148,7 @@ class Observer:
         """The end of every case: the checker's verdict, all files read back, all nodes ended."""
         self.stop()
         eventually(self.at_rest)
-        self.copies()
+        self.replicas()
         self.read_calls()
         self.read_leaders()
         h = self.history

@@ -22,8 +22,8 @@ class Process:
     """A program that runs in `folder` and appends its output to NAME.log there.  It is started at once unless argv is None.
     `p` is the Popen of the latest start.  `running` is true from a start until kill() or end(), even if the program has exited."""
 
-    def __init__(self, argv, folder, name, env=None):
-        self.folder, self.name, self.env = folder, name, env
+    def __init__(self, argv, directory, name, env=None):
+        self.directory, self.name, self.env = directory, name, env
         self.p, self.log_path, self.running, self.frozen = None, None, False, False
         if argv:
             self.spawn(argv)
@@ -32,12 +32,12 @@ class Process:
         return self.name
 
     def spawn(self, argv):
-        path = os.path.join(self.folder, self.name + '.log')
+        path = os.path.join(self.directory, self.name + '.log')
         with open(path, 'ab') as log:
             self.log_start = log.tell()
             if path != self.log_path:
                 self.log_origin, self.log_path = self.log_start, path
-            self.p = subprocess.Popen(argv, cwd=self.folder, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+            self.p = subprocess.Popen(argv, cwd=self.directory, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
                                       env=daemon_environment(self.env))
         kill_at_exit(self.p)
         self.argv, self.running = argv, True

@@ -14,17 +14,17 @@ def released_program(commit=COMMIT, measured=False):
     optimised as this program is; any other is built quickly."""
     quickly = commit != COMMIT and not measured
     variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
-    folder = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
-    program = os.environ.get(variable) or os.path.join(folder, 'dfs')
-    os.makedirs(folder, exist_ok=True)
-    with open(folder + '.lock', 'w') as lock:
+    directory = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
+    program = os.environ.get(variable) or os.path.join(directory, 'dfs')
+    os.makedirs(directory, exist_ok=True)
+    with open(directory + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # scripts and cases that run side by side want the same release
         if not os.path.exists(program):
             sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
             if sources.returncode != 0:
                 raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
-            subprocess.run(['tar', '-x', '-C', folder], input=sources.stdout, check=True)
+            subprocess.run(['tar', '-x', '-C', directory], input=sources.stdout, check=True)
             level = ['OPT=-Og'] if quickly else []
-            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=folder, env={**os.environ, 'MAKEFLAGS': ''},
+            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=directory, env={**os.environ, 'MAKEFLAGS': ''},
                            stdout=subprocess.DEVNULL, check=True)
     return os.path.abspath(program)

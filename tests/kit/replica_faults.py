@@ -395,24 +395,24 @@ class ReplicaNemesis(Nemesis):
             self.outlast_detection()
 
 
-def settled_beside_seaweedfs(s, weed, copies):
+def settled_beside_seaweedfs(s, weed, replicas):
     """With SeaweedFS in a replica set, an inconsistency stays when nothing shows which version is correct.  A replaced replica with files
     that may have been deleted since stays too, until an operator follows the advice of the status."""
-    for volume_id, url in re.findall(r'Volume (\d+) keeps its replica on (\S+): it has more files', ' '.join(copies.get('Story', []))):
+    for volume_id, url in re.findall(r'Volume (\d+) keeps its replica on (\S+): it has more files', ' '.join(replicas.get('Story', []))):
         say(f'the copy of volume {volume_id} on {s.at(url)} is removed by hand')
-        subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].folder, timeout=PATIENCE_S,
+        subprocess.run([weed, 'shell', '-master=' + s.masters], capture_output=True, text=True, cwd=s[0].directory, timeout=PATIENCE_S,
                        input=f'lock\nvolume.delete -volumeId {volume_id} -node {s.at(url).full}\nunlock\n', check=False)
-    return copies.get('Settled') or (copies.get('Differing') and not any(
-        copies[x] for x in ('Lacking', 'Unavailable', 'Filling', 'Surplus', 'Misplaced', 'Unchecked', 'Moving', 'CorruptRecords')))
+    return replicas.get('Settled') or (replicas.get('Differing') and not any(
+        replicas[x] for x in ('Lacking', 'Unavailable', 'Filling', 'Surplus', 'Misplaced', 'Unchecked', 'Moving', 'CorruptRecords')))
 
 
-def keep_evidence(s, history, folder):
+def keep_evidence(s, history, directory):
     """The logs, the disks and all requests."""
     for node in s.everybody():
         with contextlib.suppress(shutil.Error):  # files come and go
-            shutil.copytree(node.data, folder / node.name, ignore=shutil.ignore_patterns('filler', '*ballast'), dirs_exist_ok=True)
-        (folder / f'{node}.log').write_text(node.log_text())
-    (folder / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
+            shutil.copytree(node.data, directory / node.name, ignore=shutil.ignore_patterns('filler', '*ballast'), dirs_exist_ok=True)
+        (directory / f'{node}.log').write_text(node.log_text())
+    (directory / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
 
 
 def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0, stretches=True, weed=None, release=None, evidence=None):
@@ -429,7 +429,8 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             s.volume_nodes[2].become_weed(weed).env = None
             s.is_settled = functools.partial(settled_beside_seaweedfs, s, weed)
             for node in s.nodes:
-                node.options += ['-pulseSeconds=5', '-repairDelay=70s']  # as it beats; a copy of its that was replaced needs an operator
+                node.options += ['-pulseSeconds=5',
+                                 '-repairDelay=70s']  # as it sends heartbeats; one of its replicas that was replaced needs an operator
         for node in s.everybody() if release else ():
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
         caller = Caller(s, TIMEOUT_S)
@@ -453,7 +454,7 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
                 c.ok('the store comes through every fault', False, e)
             judge(c, caller, audit(caller, checker.SETTLE_S - checker.DETECTION_S - OBSERVED_S))
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
-        c.equal('every placement had files', {v.replication for v in h.volumes if v.copies and v.copies[0].content}, set(placements))
+        c.equal('every placement had files', {v.replication for v in h.volumes if v.replicas and v.replicas[0].content}, set(placements))
         c.ok('dfs status exited 0 at times', h.greens)
         c.equal('all end well', s.end(), {})
         counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,

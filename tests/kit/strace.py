@@ -22,8 +22,8 @@ class Strace:
     """System calls of a running process, all its threads."""
     LINE = re.compile(r'^(?:\[pid +)?(\d+)\]? +(\d+\.\d+) (\w+)\((.*)$')
 
-    def __init__(self, pid, calls, folder, extra=()):
-        self.path = os.path.join(folder, f'strace-{time.monotonic_ns()}')
+    def __init__(self, pid, calls, directory, extra=()):
+        self.path = os.path.join(directory, f'strace-{time.monotonic_ns()}')
         self.p = subprocess.Popen(['strace', '-f', '-ttt', '-y', '-s', '80', '-e', 'trace=' + calls, '-o', self.path, *extra,
                                    '-p', str(pid)], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         end = time.monotonic() + PATIENCE_S

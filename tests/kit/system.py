@@ -51,7 +51,7 @@ _temporary = []
 _running = []
 
 
-def temp_folder(name='dfs-test-'):
+def temp_dir(name='dfs-test-'):
     d = tempfile.mkdtemp(prefix=name)
     _temporary.append(d)
     return d
@@ -100,7 +100,7 @@ def built_preload(name):
 
 def preload(name):
     """Returns a value for LD_PRELOAD.  It is a temporary copy, because the path of the source tree may contain a blank."""
-    return shutil.copy(built_preload(name), temp_folder())
+    return shutil.copy(built_preload(name), temp_dir())
 
 
 @contextlib.contextmanager
@@ -119,10 +119,10 @@ def small_disk(size='64m', extra=''):
         shutil.rmtree(d, ignore_errors=True)
 
 
-def venv_with(folder, package, version):
-    """The folder below build/ of a Python environment that has that one package, made when it is not there; an error when that
+def venv_with(directory, package, version):
+    """The directory below build/ of a Python environment that has that one package, made when it is not there; an error when that
     fails: the suite needs what it names."""
-    venv = os.path.join(ROOT, 'build', folder)
+    venv = os.path.join(ROOT, 'build', directory)
     stamp = os.path.join(venv, f'{package}-{version}')
     os.makedirs(os.path.dirname(venv), exist_ok=True)
     with open(venv + '.lock', 'w') as lock:

@@ -11,17 +11,17 @@ class TcpProxy:
 
     def __init__(self, at, to):
         self.to, self.lock, self.ends = to, threading.Lock(), []
-        self.mend()
+        self.heal()
         self.listener = socket.create_server(at)
         threading.Thread(target=self._accept, daemon=True).start()
 
     def break_after(self, n, up=True, silent=False):
-        """So many more bytes that way (up: from who connects), and then nothing gets through until mend(): connections are cut and
+        """So many more bytes that way (up: from who connects), and then nothing gets through until heal(): connections are cut and
         refused, or, when silent, taken and told nothing."""
         with self.lock:
             self.left, self.up, self.silent = n, up, silent
 
-    def mend(self):
+    def heal(self):
         """Connections to come work again; one that lost a byte never does."""
         with self.lock:
             self.left = self.up = self.silent = None

@@ -9,7 +9,7 @@ import struct
 import subprocess
 
 from kit.node import Server
-from kit.system import preload, temp_folder
+from kit.system import preload, temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
 BYTES = {'Content-Type': 'application/octet-stream'}
@@ -25,12 +25,12 @@ class Site:
     """A directory with a security.toml.  Programs started in it use TLS, with the certificate of the first node."""
 
     def __init__(self, dfs, *nodes):
-        self.dfs, self.folder = dfs, temp_folder()
+        self.dfs, self.directory = dfs, temp_dir()
         self.cert(*nodes or ['127.0.0.1'])
         self.trust = self.context()
 
     def path(self, *names):
-        return os.path.join(self.folder, *names)
+        return os.path.join(self.directory, *names)
 
     def cert(self, *words, days_ago=0):
         env = None
@@ -38,10 +38,10 @@ class Site:
             with open(self.path('shift'), 'wb') as f:
                 f.write(struct.pack('q', -days_ago * 86400))
             env = {**os.environ, 'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': self.path('shift')}
-        subprocess.run([self.dfs, 'cert', *words], cwd=self.folder, env=env, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([self.dfs, 'cert', *words], cwd=self.directory, env=env, check=True, stdout=subprocess.DEVNULL)
 
     def context(self, shows=None, protocols=None):
-        """shows: the folder of the client's certificate."""
+        """shows: the directory of the client's certificate."""
         context = ssl.create_default_context(cafile=self.path('certs/ca.crt'))
         if shows:
             context.load_cert_chain(self.path(shows, 'node.crt'), self.path(shows, 'node.key'))
@@ -63,7 +63,7 @@ class Site:
         return http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=context or self.trust)
 
     def ask(self, addr, path, method='GET', body=None, headers=None, context=None):
-        """(status, body) on a connection of its own; status 0 when nothing answered."""
+        """(status, body) on a connection of its own; status 0 when nothing responded."""
         with contextlib.closing(self.client(addr, context)) as client:
             return exchange(client, path, method, body, headers)
 
@@ -80,7 +80,7 @@ class Site:
         return '/' + a['fid']
 
     def server(self, *options, env=None):
-        s = Server(self.dfs, self.folder, options, env, wait=False)
+        s = Server(self.dfs, self.directory, options, env, wait=False)
         probe = self.context('tls')  # the port may demand a client certificate, and the server's may be for another name
         probe.check_hostname = False
         s.wait('the server', lambda: self.ask(s.volume, '/readyz', context=probe)[0] == 200)

@@ -49,24 +49,24 @@ def write_private(path, text):
     return path
 
 
-def write_toml(folder, sections):
-    return write_private(os.path.join(folder, 'security.toml'), ''.join(
+def write_toml(directory, sections):
+    return write_private(os.path.join(directory, 'security.toml'), ''.join(
         f'[{name}]\n' + ''.join(f'{k} = {json.dumps(v)}\n' for k, v in pairs.items()) for name, pairs in sections.items()))
 
 
-def cluster_key(folder):
+def cluster_key(directory):
     """Its section."""
-    return {'cluster': {'key_file': write_private(os.path.join(folder, 'cluster.key'), os.urandom(32).hex() + '\n')}}
+    return {'cluster': {'key_file': write_private(os.path.join(directory, 'cluster.key'), os.urandom(32).hex() + '\n')}}
 
 
-def certificates(folder, https=False):
-    """The sections for mutual TLS, with ca.crt, node.crt and node.key made in the folder."""
+def certificates(directory, https=False):
+    """The sections for mutual TLS, with ca.crt, node.crt and node.key made in the directory."""
     for name, more in (('ca', []), ('node', ['-CA', 'ca.crt', '-CAkey', 'ca.key', '-addext', 'basicConstraints=CA:false',
                                              '-addext', 'subjectAltName=IP:127.0.0.1'])):
         subprocess.run(['openssl', 'req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '90',
                         '-subj', '/CN=' + name, '-keyout', name + '.key', '-out', name + '.crt', *more],
-                       cwd=folder, check=True, capture_output=True)
-    ca, pair = {'ca': f'{folder}/ca.crt'}, {'cert': f'{folder}/node.crt', 'key': f'{folder}/node.key'}
+                       cwd=directory, check=True, capture_output=True)
+    ca, pair = {'ca': f'{directory}/ca.crt'}, {'cert': f'{directory}/node.crt', 'key': f'{directory}/node.key'}
     sections = {'grpc': ca, 'grpc.client': pair,
                 **{'grpc.' + x: {**pair, 'allowed_commonNames': 'node'} for x in ('master', 'volume', 'filer', 's3')}}
     if https:

@@ -8,8 +8,8 @@ import threading
 import time
 
 from kit import dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Request
-from kit.client import BINARY, Client, Refused, json_of
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Green, History, Request
+from kit.client import BINARY, Client, NoResponse, json_of
 from kit.system import run
 from kit.wait import PATIENCE_S
 
@@ -41,9 +41,9 @@ class Caller:
         with contextlib.closing(Client(f'{node.host}:{node.port}', self.timeout * self.history.stretch)) as client:
             try:
                 status, headers, body = client(*request)
-            except Refused as e:
+            except NoResponse as e:
                 status, headers, body = 0, {}, repr(e.__cause__).encode()
-                outcome = FAILED if isinstance(e.__cause__, ConnectionRefusedError) else UNANSWERED
+                outcome = FAILED if isinstance(e.__cause__, ConnectionRefusedError) else NO_RESPONSE
         said = f"{status} {'' if 200 <= status < 300 else body[:300].decode(errors='replace').strip()}"
         return Request(kind, fid, node.name, began, time.monotonic(), outcome, None, said), status, headers, body
 
@@ -83,7 +83,7 @@ class Caller:
 
     def delete(self, server, fid, listed=True):
         r, status, headers, _ = self.ask('write', fid, server, 'DELETE', '/' + fid)
-        if status == 404 and server.dfs == server.weed:  # it has only looked at its own copy, and told no other
+        if status == 404 and server.dfs == server.weed:  # it has only looked at its own replica, and told no other
             return self.note(r._replace(kind='read', outcome=DONE, version=GONE, said='404 to a delete'))
         reason = headers.get('x-dfs-reason')
         return self.note_write(r._replace(version=GONE), reason, status == 202 or (status == 404 and reason != 'volume'), listed)

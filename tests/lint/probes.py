@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""Lint fails when a wall is broken, and make refuses an unfit C-Raft.  Closes with one line: N passed, N failed.
+"""Lint fails when a dependency rule is broken, and make rejects an unsuitable C-Raft.  The last line is: N passed, N failed.
 
-Each probe adds a few lines to a small tree that lint passes, and lint then has to fail with the message of that wall.
-"""
+Each probe adds a few lines to a small tree that lint passes, and lint then has to fail with the message of that rule."""
 import os
 import pathlib
 import shutil
@@ -26,8 +25,8 @@ def include(name):
     return f'#include "{name}"\n'
 
 
-def ring(folders):
-    return {f'{folder}/ring{i}.c': function(f'ring{i}', f'ring{(i + 1) % len(folders)}') for i, folder in enumerate(folders)}
+def ring(directories):
+    return {f'{directory}/ring{i}.c': function(f'ring{i}', f'ring{(i + 1) % len(directories)}') for i, directory in enumerate(directories)}
 
 
 def probes():
@@ -70,7 +69,7 @@ def add(tree, files):
             subprocess.run(['cc', '-fno-builtin', '-c', '-o', obj, source], check=True)
 
 
-def make_sound_tree(tree):
+def make_intact_tree(tree):
     """Lint itself, the engine's outer headers, and calls that are allowed."""
     shutil.copytree(ROOT / 'tests/lint', tree / 'tests/lint')
     (tree / 'tests/kit').symlink_to(ROOT / 'tests/kit')
@@ -79,42 +78,42 @@ def make_sound_tree(tree):
                'volume/extra.h': include('volume/engine/store.h'), 'net/sys/clock.c': function('now', 'clock_gettime')})
 
 
-def make_judges_raft(folder, version, fits):
-    pathlib.Path(folder, 'raft.pc').write_text(f'Name: raft\nDescription: a probe\nVersion: {version}\n')
-    p = subprocess.run(['make', '-s', '-C', ROOT, 'raft-check', f'B={folder}/build'], capture_output=True, text=True,
-                       env={'PATH': os.environ['PATH'], 'PKG_CONFIG_PATH': folder})
+def make_judges_raft(directory, version, fits):
+    pathlib.Path(directory, 'raft.pc').write_text(f'Name: raft\nDescription: a probe\nVersion: {version}\n')
+    p = subprocess.run(['make', '-s', '-C', ROOT, 'raft-check', f'B={directory}/build'], capture_output=True, text=True,
+                       env={'PATH': os.environ['PATH'], 'PKG_CONFIG_PATH': directory})
     good = p.returncode == 0 if fits else p.returncode != 0 and f'found {version}' in p.stderr
     print(f'ok   C-Raft {version}' if good else f'FAIL C-Raft {version}: exit {p.returncode}\n{p.stderr}')
     return good
 
 
-def finds_dead_links(folder):
-    pathlib.Path(folder, 'a.md').write_text('# A `title`, here\n[1](#a-title-here) [2](a.md) [3](b.md) [4](a.md#code) `[5](c.md)`\n'
+def finds_dead_links(directory):
+    pathlib.Path(directory, 'a.md').write_text('# A `title`, here\n[1](#a-title-here) [2](a.md) [3](b.md) [4](a.md#code) `[5](c.md)`\n'
                                             '```\n# code\n```\n')
-    found = list(links.dead(folder, ['a.md']))
+    found = list(links.dead(directory, ['a.md']))
     good = found == ['a.md:2: b.md: no such file', 'a.md:2: a.md#code: no such heading']
     print('ok   dead links' if good else f'FAIL dead links: {found}')
     return good
 
 
-def finds_wrong_captions(folder):
-    pathlib.Path(folder, 'tests').mkdir()
-    pathlib.Path(folder, 'tests', 't.py').write_text("commands('b.md', 'A')\n# commands('b.md', 'A', 1)\n")
+def finds_wrong_captions(directory):
+    pathlib.Path(directory, 'tests').mkdir()
+    pathlib.Path(directory, 'tests', 't.py').write_text("commands('b.md', 'A')\n# commands('b.md', 'A', 1)\n")
     captions = ['*Tested by `tests/t.py`.*', '*Tested by `tests/t.py`.*', '*Tested by `tests/missing.py`.*', '', '*Example.*']
-    pathlib.Path(folder, 'b.md').write_text('# A\n' + ''.join(f'```\n# code\n```\n{caption}\n' for caption in captions))
-    found = list(lint.examples.wrong_captions(folder, ['b.md']))
+    pathlib.Path(directory, 'b.md').write_text('# A\n' + ''.join(f'```\n# code\n```\n{caption}\n' for caption in captions))
+    found = list(lint.examples.wrong_captions(directory, ['b.md']))
     good = [line.split(':')[1] for line in found] == ['6', '10', '14']
     print('ok   captions' if good else f'FAIL captions: {found}')
     return good
 
 
-def finds_unknown_words(folder):
-    dfs = pathlib.Path(folder, 'dfs')
+def finds_unknown_words(directory):
+    dfs = pathlib.Path(directory, 'dfs')
     dfs.write_text('#!/bin/sh\nprintf "usage: dfs key [OPTION ...] new | add\\ncommands:\\n  key  text\\n\\n  -file file\\n"\n')
     dfs.chmod(0o755)
-    pathlib.Path(folder, 'c.md').write_text('`dfs key add -file=k`, `dfs lock`\n```\ncd /; ./dfs key old\n```\n')
-    pathlib.Path(folder, 'c.1').write_text('.Bd -literal\ndfs key new \\e\n -path k\n.Ed\n')
-    found = [line.rpartition(': ')[2] for line in lint.examples.unknown_words(folder, ['c.md', 'c.1'], dfs)]
+    pathlib.Path(directory, 'c.md').write_text('`dfs key add -file=k`, `dfs lock`\n```\ncd /; ./dfs key old\n```\n')
+    pathlib.Path(directory, 'c.1').write_text('.Bd -literal\ndfs key new \\e\n -path k\n.Ed\n')
+    found = [line.rpartition(': ')[2] for line in lint.examples.unknown_words(directory, ['c.md', 'c.1'], dfs)]
     good = found == ['no such subcommand', 'no such command', 'no option -path']
     print('ok   unknown words' if good else f'FAIL unknown words: {found}')
     return good
@@ -123,10 +122,10 @@ def finds_unknown_words(folder):
 def main():
     results = []
     with tempfile.TemporaryDirectory() as tmp:
-        sound = pathlib.Path(tmp, 'sound')
-        make_sound_tree(sound)
+        intact = pathlib.Path(tmp, 'sound')
+        make_intact_tree(intact)
         for i, (what, files, message) in enumerate([('nothing is broken', {}, ' 0 failed'), *probes()]):
-            tree = shutil.copytree(sound, sound.with_name(str(i)), symlinks=True)
+            tree = shutil.copytree(intact, intact.with_name(str(i)), symlinks=True)
             add(tree, files)
             p = subprocess.run([sys.executable, tree / 'tests/lint/lint.py', '--build', 'build', '--only', CHECKS],
                                capture_output=True, text=True)

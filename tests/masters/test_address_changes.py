@@ -20,7 +20,7 @@ from kit.cluster import Cluster
 from kit.network import Namespaces, sh
 from kit.process import Process
 from kit.release import released_program
-from kit.system import free_port, preload, run, temp_folder
+from kit.system import free_port, preload, run, temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -28,7 +28,7 @@ checks = Checks()
 if not Namespaces.possible():
     checks.skip_all('network namespaces cannot be created')
 network, lock, records = Namespaces(), threading.Lock(), {}
-etc = pathlib.Path(temp_folder())
+etc = pathlib.Path(temp_dir())
 OLD = released_program('184e384')
 HUB, HUB_V6 = network.NET + '1', '2001:db8::1'
 
@@ -66,7 +66,7 @@ def machine(ipv4=True):
 
 @contextlib.contextmanager
 def daemon(m, *words, env=None, dfs=o.dfs, directory=None):
-    p = Process([*m.wrap, dfs, *words], directory or temp_folder(), words[0], env)
+    p = Process([*m.wrap, dfs, *words], directory or temp_dir(), words[0], env)
     try:
         yield p
     finally:
@@ -90,7 +90,7 @@ def accepts(host, port):
 def a_wildcard_covers_both_families(c, wildcard):
     m = machine()
     sh(*m.wrap, 'sh', '-c', 'echo 1 >/proc/sys/net/ipv6/bindv6only')
-    log = pathlib.Path(temp_folder(), 'access.log')
+    log = pathlib.Path(temp_dir(), 'access.log')
     with daemon(m, 'server', f'-ip={m.host}', f'-ip.bind={wildcard}', f'-master.ip.admin={wildcard}', '-master.port.admin=9334',
                 '-volume.port.public=8081', '-metricsPort=9100', f'-master.peers={m.host}:9333,{m.host}:9433', '-master.found=1',
                 f'-whiteList={HUB}', f'-accessLog={log}'):
@@ -139,7 +139,7 @@ def an_upgrade_without_ip(c, layout):
             f'127.0.0.1:{x}' for x in ports if x != port or layout == 'peers list all')] for port in ports]
     elif layout == 'gRPC on loopback':
         lines = [['master', *bind], ['volume', '-master=127.0.0.1:9333']]
-    master, directories, seen = f'{m.host}:9333', [temp_folder() for _ in lines], []
+    master, directories, seen = f'{m.host}:9333', [temp_dir() for _ in lines], []
     servers = [f'{m.host}:{8080 + i}' for i in range(len(lines))] * (layout != 'gRPC on loopback')
     replication = f'00{max(len(servers) - 1, 0)}'
     for dfs in (OLD, o.dfs):
@@ -158,7 +158,7 @@ def an_upgrade_without_ip(c, layout):
 
 
 def only_loopback_clients_may_write(c):
-    m, path = machine(), pathlib.Path(temp_folder(), 'file')
+    m, path = machine(), pathlib.Path(temp_dir(), 'file')
     path.write_text('data')
     with daemon(m, 'server', '-ip.bind=0.0.0.0', '-whiteList=127.0.0.0/8,::1'):
         c.ok('they can', wait_for('an upload', lambda: run([*m.wrap, o.dfs, 'upload', str(path)])[0] == 0))
@@ -248,7 +248,7 @@ def a_stale_name_leads_a_heartbeat_stream_to_another_master(c):
 
 def volume_servers_exchange_their_ip_options(c):
     m, *machines = (machine() for _ in range(3))
-    master, directories, files = f'{m.host}:9333', [temp_folder(), temp_folder()], []
+    master, directories, files = f'{m.host}:9333', [temp_dir(), temp_dir()], []
     with daemon(m, 'master', f'-ip={m.host}'):
         for order in (directories, directories[::-1]):
             with contextlib.ExitStack() as stack:
@@ -325,7 +325,7 @@ def all_addresses_change(c, recover):
             n.host, n.port = '127.0.9.1', free_port()
             n.raft, n.master, n.full, n.volume = n.port + 1, f'{n.host}:{n.port}', f'{n.host}:{n.port}.{n.grpc}', f'{n.host}:{n.vport}'
         g.write_lists()
-        status, text = run(g[0].command_line(), cwd=g[0].folder)
+        status, text = run(g[0].command_line(), cwd=g[0].directory)
         c.ok('the advice is for one master', status == 1 and 'only one of the masters' in text and '-master.recover' in text, text)
         if recover != 'all at once':
             g.leader([g[0].start('-recover')])

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The master as clients of SeaweedFS read it: methods, spellings of ids, the public address, sizes, Ping, and statuses and words by
-which they decide whether to come again; and what it says before its servers are back.
+"""Tests the master as SeaweedFS's clients see it: methods, spellings of ids, the public address, sizes, Ping, the statuses and texts by
+which they decide whether to retry, and its responses before its volume servers have reconnected.
 scale: every
 tier: quick"""
 import json
@@ -36,7 +36,7 @@ def look(where, method='GET', body=None, head=None):
     return status, {k.lower(): v for k, v in h.items()}, text
 
 
-def refusal(peer, method, fields):
+def rejection(peer, method, fields):
     """(code, text) of a call that must fail."""
     try:
         return Code.OK, str(peer.unary(MASTER + method, message(fields)))
@@ -87,18 +87,18 @@ def no_ttl_may_be_said_with_a_zero():
     c.equal('is no ttl', {x['ttl'] for x in layouts}, {''})
 
 
-def sizes_count_every_copy(peer):
+def sizes_count_every_replica(peer):
     data = bytes(range(256)) * 4096
     a = m.assign('collection=twice&replication=001')
     body, head = form(data)
-    c.equal('a file with two copies', ask(a['url'], '/' + a['fid'], 'POST', body, head)[0], 201)
+    c.equal('a file with two replicas', ask(a['url'], '/' + a['fid'], 'POST', body, head)[0], 201)
 
     def statistics(replication='001'):
         a = peer.unary(MASTER + 'Statistics', message({1: replication, 2: 'twice'}))
         return {name: a.get(n, [0])[0] for n, name in ((4, 'total'), (5, 'used'), (6, 'files'), (7, 'free'), (8, 'logical'))}
     wait_for('the sizes', lambda: statistics()['used'] > 2 * len(data))
     s = statistics()
-    c.equal('used: both copies', s['used'], 2 * s['logical'])
+    c.equal('used: both replicas', s['used'], 2 * s['logical'])
     c.ok('logical: one', len(data) < s['logical'] < len(data) + 1000, s)
     c.equal('a file is one', s['files'], 1)
     c.equal('total: all slots', s['total'], 12 * 64 * MB)
@@ -137,7 +137,7 @@ def pings_ask_who_is_named(peer):
         'Ping': grpc.unary_unary_rpc_method_handler(ping, same, same)})])
     filer.start()
     target = {1: f'some-name:8888.{port}', 2: 'filer'}
-    c.equal('a filer that nobody knows is not dialled', refusal(peer, 'Ping', target)[0], Code.INVALID_ARGUMENT)
+    c.equal('a filer that nobody knows is not dialled', rejection(peer, 'Ping', target)[0], Code.INVALID_ARGUMENT)
     done = threading.Event()
 
     def requests():
@@ -151,15 +151,15 @@ def pings_ask_who_is_named(peer):
     stream.cancel()
     filer.stop(None)
     for fields in ({1: '127.0.0.1:1', 2: 'volumeServer'}, {1: plain.volume, 2: 'filer'}, {1: m.master, 2: 'x'}, {1: '?', 2: 'filer'}):
-        code, text = refusal(peer, 'Ping', fields)
+        code, text = rejection(peer, 'Ping', fields)
         c.ok(f'{fields}: no member', code == Code.INVALID_ARGUMENT and 'unknown ping target' in text, (code, text))
 
 
-def refusals_say_whether_to_come_again(peer):
+def errors_say_whether_to_retry(peer):
     for fields in ({4: 'zz'}, {2: 'xyz'}, {5: 'nowhere'}, {6: 'nowhere'}, {7: 'nobody'}, {10: 'ssd'}, {3: '../x'}):
-        code, text = refusal(peer, 'Assign', fields)
+        code, text = rejection(peer, 'Assign', fields)
         c.ok(f'Assign {fields}: no', code == Code.INVALID_ARGUMENT and 'try again' not in text, (code, text))
-    code, text = refusal(peer, 'Assign', {2: '100'})
+    code, text = rejection(peer, 'Assign', {2: '100'})
     c.ok('nor where no server can be had', code == Code.FAILED_PRECONDITION and 'no free volumes' in text, (code, text))
     status, h, _ = look('/dir/assign?replication=100')
     c.equal('and over HTTP', (status, h.get('x-dfs-reason'), h.get('retry-after')), (406, 'slots', None))
@@ -171,7 +171,7 @@ def a_master_that_has_just_started_does_not_say_no(fid, m):
     plain.end()
     wait_for('the master to miss it', lambda: plain.volume not in m.nodes())
     m.end()
-    again = Master(o.dfs, folder=m.folder, ports=m.ports, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1'],
+    again = Master(o.dfs, directory=m.directory, ports=m.ports, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1'],
                    name='again')
     for path in (f'/dir/lookup?volumeId={fid}', '/' + fid, '/collection/info?collection=nope', '/col/delete?collection=twice'):
         status, h, text = look(path)
@@ -179,9 +179,9 @@ def a_master_that_has_just_started_does_not_say_no(fid, m):
              (status, h, text))
     with Peer(f'127.0.0.1:{m.grpc}') as peer:
         for method, fields in (('LookupVolume', {1: fid}), ('CollectionDelete', {1: 'twice'}), ('CollectionList', {})):
-            code, text = refusal(peer, method, fields)
+            code, text = rejection(peer, method, fields)
             c.ok(method, code == Code.UNAVAILABLE and 'try again' in text, (code, text))
-    v = VolumeServer(o.dfs, m.full, folder=plain.folder, ports=plain.ports, options=['-max=6', '-pulseSeconds=1'], name='plain')
+    v = VolumeServer(o.dfs, m.full, directory=plain.directory, ports=plain.ports, options=['-max=6', '-pulseSeconds=1'], name='plain')
     wait_for('the other, too', lambda: public.volume in again.nodes())
     wait_for('the file', lambda: look(f'/dir/lookup?volumeId={fid}')[0] == 200)
     c.equal('what does not exist is not found then', look('/dir/lookup?volumeId=4000000')[0], 404)
@@ -194,9 +194,9 @@ with Peer(f'127.0.0.1:{m.grpc}') as p:
     one = the_public_address_is_told()
     ids_are_known_in_every_spelling(one)
     no_ttl_may_be_said_with_a_zero()
-    sizes_count_every_copy(p)
+    sizes_count_every_replica(p)
     pings_ask_who_is_named(p)
-    refusals_say_whether_to_come_again(p)
+    errors_say_whether_to_retry(p)
 m, plain = a_master_that_has_just_started_does_not_say_no(one, m)
 for server in (plain, public, m):
     c.equal(f'{server.name} ends', server.end(), 0)

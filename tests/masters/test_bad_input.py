@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a group of masters makes of bad lists, keys, folders, disks and bytes: a line with the cause, and nothing half started.
+"""Masters that get bad peer lists, keys, directories, disks or bytes print one line with the cause, and leave nothing half started.
 scale: asan
 it waits
 tier: quick"""
@@ -30,10 +30,10 @@ SEED = seed_of('bad input')
 LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its checksum: master/raft/raftlog.h
 
 
-def refused(c, what, node, status, words, *options):
-    got, text = run(node.command_line(*options), PATIENCE_S, node.folder)
+def rejected(c, what, node, status, words, *options):
+    got, text = run(node.command_line(*options), PATIENCE_S, node.directory)
     lines = [x for x in text.splitlines() if not re.match(r'I\d', x)]
-    c.ok(f'{what} is refused in one line', got == status and len(lines) == 1 and re.search(words, lines[0]), (got, text))
+    c.ok(f'{what} is rejected in one line', got == status and len(lines) == 1 and re.search(words, lines[0]), (got, text))
 
 
 def tells(c, g, node, what, words):
@@ -55,11 +55,11 @@ def bad_lists(c, kind):
             ('itself by two names', [n.full, f'localhost:{n.port}', *rest], 'localhost'),
             ('ten masters', [x.full for x in Cluster(o.dfs, 10).nodes], r'\b9\b')):
         n.peers = peers
-        refused(c, what, n, 2, words)
+        rejected(c, what, n, 2, words)
     g.write_lists()
-    refused(c, 'more founders than masters', n, 2, 'found', '-found=4')
-    refused(c, 'the HTTP port for Raft', n, 2, 'raftPort', f'-raftPort={n.port}')
-    c.equal('nothing was made', os.listdir(n.folder), [])
+    rejected(c, 'more founders than masters', n, 2, 'found', '-found=4')
+    rejected(c, 'the HTTP port for Raft', n, 2, 'raftPort', f'-raftPort={n.port}')
+    c.equal('nothing was made', os.listdir(n.directory), [])
 
 
 def one_is_unlike(c, how):
@@ -71,7 +71,7 @@ def one_is_unlike(c, how):
         g.start()
         for n in (g[1], odd):
             tells(c, g, n, f'the other {how}', 'key' if how == 'key' else 'list')
-        c.ok('no cluster is founded', g.holds(lambda: not any(n.status().get('IsLeader') for n in g.nodes), 1.5))
+        c.ok('no cluster is bootstrapped', g.holds(lambda: not any(n.status().get('IsLeader') for n in g.nodes), 1.5))
         c.ok('no key is shown', not any('secret-' in n.log_text() + str(n.status()) for n in g.nodes))
         g.write_lists()
         odd.restart()
@@ -92,14 +92,14 @@ def an_even_number(c, count, next_one):
         w.judge(c)
 
 
-def a_copied_folder(c):
+def a_copied_directory(c):
     with Cluster(o.dfs, 3).start() as g, Observer(g).watch() as w:
         g.volume_server()
         g.settled()
         w.use()
         shutil.copytree(g[0].kill().mdir, g[1].wipe().mdir, dirs_exist_ok=True)
         g[0].start()
-        refused(c, 'a copy', g[1], 1, re.escape(g[0].master))
+        rejected(c, 'a copy', g[1], 1, re.escape(g[0].master))
         w.use()
         g[1].wipe().start()
         g.settled()
@@ -110,7 +110,7 @@ def files_of(node):
     return {p: p.read_bytes() for p in pathlib.Path(node.mdir).rglob('*') if p.is_file()}
 
 
-def a_newer_folder(c):
+def a_newer_directory(c):
     with Cluster(o.dfs, 1).start() as g:
         g.leader()
         g.end()
@@ -119,14 +119,14 @@ def a_newer_folder(c):
         for path, newer in ((state, json.dumps({**json.loads(ours[state]), 'format': 99}).encode()),
                             (log, LOG_OF_FORMAT_99 + ours[log][len(LOG_OF_FORMAT_99):])):
             path.write_bytes(newer)
-            refused(c, 'its ' + path.name, g[0], 1, 'newer')
+            rejected(c, 'its ' + path.name, g[0], 1, 'newer')
             c.ok('and left as it is', files_of(g[0]) == {**ours, path: newer})
             path.write_bytes(ours[path])
 
 
 def the_raft_port_is_in_use(c, kind):
     with Cluster(o.dfs, 3, kind) as g, socket.create_server((g[0].host, g[0].raft)):
-        refused(c, 'a member', g[0], 1, f'{g[0].raft}.*raftPort')
+        rejected(c, 'a member', g[0], 1, f'{g[0].raft}.*raftPort')
         g[0].peers = []
         g.leader([g[0].start(f'-raftPort={g[0].raft}')])
         c.equal('a single master does not need it', g.end(), {})
@@ -154,7 +154,7 @@ DAMAGES = {
 }
 
 
-def a_damaged_folder(c, count):
+def a_damaged_directory(c, count):
     with Cluster(o.dfs, count, 'server').start() as g, Observer(g) as w:
         g.settled()
         w.use()
@@ -168,12 +168,12 @@ def a_damaged_folder(c, count):
         w.judge(c)
 
 
-def refuses_ids(c, w, when):
+def rejects_ids(c, w, when):
     def reason():
         for n in w.g.nodes:
             network.fill(n)
         return 'space' in w.assign(w.g[0], KEY_BLOCK).get('error', '')
-    c.ok(f'{when}: ids are refused with the reason', w.g.wait('a refusal that names the disk', reason))
+    c.ok(f'{when}: ids are rejected with the reason', w.g.wait('a rejection that names the disk', reason))
 
 
 def full_disks(c):
@@ -183,13 +183,13 @@ def full_disks(c):
             for _ in range(count):
                 network.fill(network.add(g))
             g.start()
-            refuses_ids(c, w, f'{count} at the first start')
+            rejects_ids(c, w, f'{count} at the first start')
             network.heal()
             g.settled()
             a = w.use()
             fill_until_felt(network, w, g.nodes)
             for when in ('later', 'after a restart'):
-                refuses_ids(c, w, f'{count} {when}')
+                rejects_ids(c, w, f'{count} {when}')
                 g.wait('lookups', lambda: all(n.get('/dir/lookup?volumeId=' + a['fid']).get('locations') for n in g.nodes))
                 c.equal(f'{count} {when}: reads go on', w.unreadable(), [])
                 for n in g.nodes if when == 'later' else []:
@@ -242,7 +242,7 @@ def bad_bytes_at_the_raft_port(c):
             strangers[0].options = ['-ip.bind=127.0.0.2']
             counted = g[0].status(PATIENCE_S)['Group']['RefusedConnections']
             strangers[0].start('-key=the-key-of-strangers', '-found=1')
-            g.wait('the refusal of a stranger', lambda: g[0].group().get('RefusedConnections', 0) > counted)
+            g.wait('the rejection of a stranger', lambda: g[0].group().get('RefusedConnections', 0) > counted)
             c.equal('nobody connects to the address that a stranger names', select.select([named], [], [], 1.5)[0], [])
         c.equal('leader, term and members are as before', standing(), before)
         w.use()
@@ -251,8 +251,9 @@ def bad_bytes_at_the_raft_port(c):
 
 with make_network() as network:
     run_cases(checks, [
-        full_disks, (a_damaged_folder, 1), (a_damaged_folder, 3), bad_bytes_at_the_raft_port, (one_is_unlike, 'list'), (one_is_unlike, 'key'),
-        (an_even_number, 2, 'third'), (an_even_number, 4, 'fifth'), a_copied_folder, a_newer_folder,
+        full_disks, (a_damaged_directory, 1), (a_damaged_directory, 3), bad_bytes_at_the_raft_port, (one_is_unlike, 'list'),
+                       (one_is_unlike, 'key'),
+        (an_even_number, 2, 'third'), (an_even_number, 4, 'fifth'), a_copied_directory, a_newer_directory,
         *((case, kind) for case in (bad_lists, the_raft_port_is_in_use) for kind in ('master', 'server')),
-    ] if o.scale == 'full' else [(a_damaged_folder, 3), bad_bytes_at_the_raft_port, (bad_lists, 'master'), a_newer_folder], 6)
+    ] if o.scale == 'full' else [(a_damaged_directory, 3), bad_bytes_at_the_raft_port, (bad_lists, 'master'), a_newer_directory], 6)
 checks.done()

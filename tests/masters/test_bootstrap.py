@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Masters make one group from their lists alone: however many, in whatever order, with a past, and killed at each step on the way.
+"""Masters bootstrap one Raft cluster from their peer lists alone: in any number and order, with earlier state, and killed at each step.
 scale: every
 it waits"""
 import json
@@ -59,7 +59,7 @@ def with_the_state_of_a_release(c, count, its_turn):
         with open(os.path.join(old.mdir, 'state'), 'w') as f:
             json.dump(past, f)
         for n in g.nodes:
-            g.wait('an answer', n.start().status)
+            g.wait('a response', n.start().status)
         g.settled()
         w.use()
         c.equal('the cluster is the same', {g.wait('its status', n.status)['TopologyId'] for n in g.nodes}, {past['cluster_id']})
@@ -90,7 +90,7 @@ def a_single_master_gets_peers(c, order):
 
 def told_to_found_without_one(c):
     with Cluster(o.dfs, 3, 'server') as g, Observer(g).watch() as w:
-        g.wait('an answer', g[0].start('-found=2').status)
+        g.wait('a response', g[0].start('-found=2').status)
         c.ok('one is not two', nobody_leads(g, 1.5))
         g[1].start('-found=2')
         w.use()
@@ -122,7 +122,7 @@ def joins_with_deaths(c, who, flush):
                 for n in dead:
                     n.abort().env = None
         if who == 'all':
-            w.watch()  # a founder that dies before its log is on the disk leaves no cluster, and the next one counts terms anew
+            w.watch()  # a bootstrapping master that dies before its log is on the disk leaves no cluster, and the next one restarts the terms
         spared = [n for n in victims if n.env]
         for n in spared:
             n.abort().env = None

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Masters with many volume servers (tests/scale/fleet), and what a real server sends once it has told its list.
+"""Tests masters with many volume servers (tests/scale/fleet), and what a real server sends after its first full list of volumes.
 scale: asan
 """
 import os
@@ -19,7 +19,7 @@ c = Checks()
 BUILD = next(d for d in (os.path.dirname(o.dfs), os.path.join(os.path.dirname(o.dfs), 'build/release'))
              if os.path.exists(os.path.join(d, 'tests/scale/fleet')))
 SERVERS = 72  # more than a master looks at for an assign, or tells of a new volume at once
-PATIENT = '-pulseSeconds=60'  # the servers beat each second, and none is taken for dead when the machine stands still
+PATIENT = '-pulseSeconds=60'  # the servers send heartbeats each second, and none is taken for dead when the machine stands still
 
 
 def servers_of(master, query=''):
@@ -81,11 +81,11 @@ def lists_and_news(c):
 
 
 def many_volumes_change_at_once(c):
-    volumes = 20000  # of a server: more than the planner puts on its docket for being touched
+    volumes = 20000  # of a server: more than the planner puts on its work queue for being touched
 
     def counted(unavailable):
-        copies = g[0].status().get('Copies', {})
-        return (copies.get('Volumes'), copies.get('Unavailable')) == (2 * volumes, unavailable)
+        replicas = g[0].status().get('Copies', {})
+        return (replicas.get('Volumes'), replicas.get('Unavailable')) == (2 * volumes, unavailable)
 
     with Cluster(o.dfs, 1, 'master', [PATIENT]).start() as g, Fleet(BUILD, g, 2, volumes, pulse_s=1) as fleet:
         fleet.wait_known()
@@ -101,25 +101,25 @@ def a_real_server_sends_changes(c):
     m = Master(o.dfs, options=[PATIENT])
     v = VolumeServer(o.dfs, m.full, options=['-pulseSeconds=1', '-max=50'])
 
-    def beats(kind):
+    def heartbeats(kind):
         return metric(m.master, 'SeaweedFS_master_received_heartbeats', {'type': kind})
 
     def lists_for_a_file():
-        lists, files = beats('Volumes'), files_of(m.master)
+        lists, files = heartbeats('Volumes'), files_of(m.master)
         ask(v.volume, '/' + m.assign()['fid'], 'PUT', b'x')
         wait_for('the file', lambda: files_of(m.master) == files + 1)
-        total = beats('total')
-        wait_for('the next beat', lambda: beats('total') > total)
-        return beats('Volumes') - lists
+        total = heartbeats('total')
+        wait_for('the next heartbeat', lambda: heartbeats('total') > total)
+        return heartbeats('Volumes') - lists
 
     # A volume that is made just at a pulse may cost one list.
     c.ok('a real server tells of a file without its list', any(lists_for_a_file() == 0 for _ in range(3)))
     get_json(f'http://{m.master}/vol/grow?count=20&collection=' + 'long' * 30)
-    copies = metric(m.master, 'dfs_master_volume_copies')
+    replicas = metric(m.master, 'dfs_master_volume_copies')
     m.kill()
-    m = Master(o.dfs, m.folder, [PATIENT], ports=m.ports)
+    m = Master(o.dfs, m.directory, [PATIENT], ports=m.ports)
     c.ok('a list so long that it stands in line is taken',
-         copies > 20 and eventually(lambda: metric(m.master, 'dfs_master_volume_copies') == copies), copies)
+         replicas > 20 and eventually(lambda: metric(m.master, 'dfs_master_volume_copies') == replicas), replicas)
     c.equal('both end', (v.end(), m.end()), (0, 0))
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Any master takes any request, by HTTP and gRPC: with a leader, while it changes, and without one.  `dfs cluster`.
+"""Any master accepts any request, by HTTP and gRPC: with a leader, during an election, and without a leader.  Also tests `dfs cluster`.
 scale: every
 tier: quick"""
 import http.client
@@ -81,11 +81,11 @@ def waiting_assigns_move(c):
     c.equal('assigns that wait at a deposed leader get ids of the next', len(set(fids) - {None}), 7)
 
 
-def same_answers(c):
+def same_responses(c):
     leader, follower = steady.leader(), steady.followers()[0]
     fid = put(steady, follower, 'collection=same')
 
-    def answer(node, *request):
+    def response(node, *request):
         status, headers, body = ask(node.master, *request)
         return status, {k: v for k, v in headers.items() if k not in ('date', 'x-amz-request-id')}, body
     for request in (['/dir/assign?replication=9'], ['/dir/assign?rack=none', 'HEAD'], ['/dir/assign?ttl=x', 'PATCH'], ['/vol/grow'],
@@ -93,7 +93,7 @@ def same_answers(c):
                     ['/dir/lookup?volumeId=999&pretty=y'], ['/dir/lookup?volumeId=x'], ['/dir/lookup?fileId=' + fid],
                     ['/vol/lookup?volumeId=1,999'], ['/999,01637037d6'], ['/999,01637037d6', 'PUT', b'body'], [f'/{fid}?a=b'],
                     ['/col/delete?collection=none'], ['/delete?fid=999,01637037d6'], ['/submit', 'POST', b'no form']):
-        c.equal(f'as the leader: {request[:2]}', answer(follower, *request), answer(leader, *request))
+        c.equal(f'as the leader: {request[:2]}', response(follower, *request), response(leader, *request))
 
     def but_for_key(node, query):
         return re.sub(rb',[0-9a-f]{9,}', b'', ask(node.master, '/dir/assign?collection=same&' + query)[2])
@@ -114,8 +114,8 @@ def same_answers(c):
                                 ('RaftRemoveServer', message({1: leader.master})), ('Ping', message({1: 'x:1', 2: 'filer'}))):
             calls = (x.begin(MASTER + method, request) for x in (p, at_leader))
             c.equal(f'as the leader: {method}', *((x.code(), x.details(), x.code() == Code.OK and x.result()) for x in calls))
-        answers = [fields_of(m) for m in p.stream(MASTER + 'StreamAssign', map(message, [{1: 1}, {2: '9'}, {1: 3}, {1: 4}]))]
-        c.equal('StreamAssign keeps its order, past a refusal', [a.get(4) for a in answers], [[1], None, [3], [4]])
+        responses = [fields_of(m) for m in p.stream(MASTER + 'StreamAssign', map(message, [{1: 1}, {2: '9'}, {1: 3}, {1: 4}]))]
+        c.equal('StreamAssign keeps its order, past a rejection', [a.get(4) for a in responses], [[1], None, [3], [4]])
         c.equal('many at once', set(p.many(MASTER + 'Assign', b'', 300)), {Code.OK})
         c.equal('one hop by gRPC', p.code(MASTER + 'Assign', message({1070: 1})), Code.ABORTED)
         c.equal('Ping of a member, and of no other master',
@@ -123,8 +123,8 @@ def same_answers(c):
                 [Code.OK, Code.INVALID_ARGUMENT])
 
 
-def golden_answers(c):
-    cases = os.path.join(volume.folder, 'golden.jsonl')
+def golden_responses(c):
+    cases = os.path.join(volume.directory, 'golden.jsonl')
     with open(os.path.join(FIXTURES, 'golden.jsonl')) as of_leader, open(cases, 'w') as f:
         f.write(of_leader.read().replace('"IsLeader": true', '"IsLeader": false'))
     c.add_runner('golden', [sys.executable, os.path.join(FIXTURES, 'golden.py'), '--master', steady.followers()[0].master,
@@ -153,14 +153,14 @@ def lock_and_subscribers_follow(c):
 
 def server_without_leader(c):
     """It may have lost one that is not the follower's, and know no other."""
-    leader, beats = steady.leader(), queue.Queue()
-    beats.put(message({1: '127.0.0.1', 2: free_port(), 1050: message({3: 'former'})}))
+    leader, heartbeats = steady.leader(), queue.Queue()
+    heartbeats.put(message({1: '127.0.0.1', 2: free_port(), 1050: message({3: 'former'})}))
     with peer_of(steady.followers()[0]) as p:
-        answers = p.stream(MASTER + 'SendHeartbeat', iter(beats.get, None))
-        next(answers)
-        beats.put(message({1050: b''}))
-        beats.put(None)
-        c.ok('a volume server that has lost its leader is told the masters again', any(leader.full.encode() in a for a in answers))
+        responses = p.stream(MASTER + 'SendHeartbeat', iter(heartbeats.get, None))
+        next(responses)
+        heartbeats.put(message({1050: b''}))
+        heartbeats.put(None)
+        c.ok('a volume server that has lost its leader is told the masters again', any(leader.full.encode() in a for a in responses))
 
 
 def vacuum_moves(c):
@@ -217,7 +217,7 @@ def leader_stops(c):
     c.ok('the status misses it', status == 3 and f'{leader.master} does not respond' in text, text)
 
 
-def white_list(c):
+def allowlist(c):
     def status_from(source, node, headers=None, path='/dir/status'):
         client = http.client.HTTPConnection(node.master, timeout=PATIENCE_S, source_address=(source, 0))
         client.request('GET', path, headers=headers or {})
@@ -244,10 +244,10 @@ def full_disk(c):
         node = g.start().settled()
         ask(node.volume, '/' + put(g, node, 'collection=full'), 'DELETE')
 
-        def refused():
+        def rejected():
             run(['dd', 'if=/dev/zero', f'of={disk}/filler', 'bs=64k', 'count=300', 'oflag=append', 'conv=notrunc'])
             return 'error' in node.assign('collection=full&count=1000000')
-        g.wait('ids to be refused', refused)
+        g.wait('ids to be rejected', rejected)
         with peer_of(node) as p:
             c.equal('a single master with a full disk locks', p.code(MASTER + 'LeaseAdminToken', message({3: 'shell'})), Code.OK)
         c.equal('vacuums', node.get('/vol/vacuum?garbageThreshold=0.01')['Vacuum']['Vacuumed'], 1)
@@ -284,20 +284,20 @@ def leader_freezes_then_none(c):
                     {(503, '1', True)})
             c.equal('by gRPC, too', {(x.code(), 'try again' in x.details()) for x in by_grpc}, {(Code.UNAVAILABLE, True)})
         c.ok('the metrics say that the majority is lost', g.wait('both to be missed', lambda: alarms(last) == [0, 1, -1]))
-        c.ok('and count who was refused', metric(last.master, 'dfs_master_passed_on_failed_total') >= 2)
+        c.ok('and count who was rejected', metric(last.master, 'dfs_master_passed_on_failed_total') >= 2)
         c.ok('and still know the volumes', g.wait('a writable one', lambda: metric(last.master, 'SeaweedFS_master_volume_layout_writable')))
         waiting = pool.submit(ask, last.master, '/dir/assign')
         g.wait('it to wait', lambda: waiting.done() or metric(last.master, 'dfs_master_passing_on'))
-        c.equal('a stop answers what waits', (g.end(), waiting.result()[0], v.end()), ({}, 503, 0))
+        c.equal('a stop responds to what waits', (g.end(), waiting.result()[0], v.end()), ({}, 503, 0))
 
 
-aside = pool.submit(run_cases, c, [leader_freezes_then_none])
+background = pool.submit(run_cases, c, [leader_freezes_then_none])
 volume = None
 with Cluster(o.dfs, 3, options=STEADY).start() as steady:
     steady.settled()
-    run_cases(c, [waiting_assigns_move, golden_answers, same_answers, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
+    run_cases(c, [waiting_assigns_move, golden_responses, same_responses, lock_and_subscribers_follow, server_without_leader, vacuum_moves,
                   commands, leader_stops])
     c.equal('all end', (steady.end(), volume.end()), ({}, 0))
-run_cases(c, [white_list, full_disk])
-aside.result()
+run_cases(c, [allowlist, full_disk])
+background.result()
 c.done()

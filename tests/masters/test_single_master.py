@@ -21,7 +21,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, get, get_json, metric, volumes_of
 from kit.node import Master, Server, VolumeServer, was_silent
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -44,12 +44,12 @@ def no_volume_is_made_while_others_load():
     options = ['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=1024']
     s = Server(o.dfs, options=options)
     done = subprocess.run([o.dfs, 'benchmark', '-server', s.master, '-n', '30000', '-size', '600', '-c', '32', '-writeOnly',
-                           '-collection=', '-list', os.path.join(s.folder, 'list')], capture_output=True, timeout=300)
+                           '-collection=', '-list', os.path.join(s.directory, 'list')], capture_output=True, timeout=300)
     c.equal('30000 files are written', done.returncode, 0)
     s.end()
     for f in glob.glob(s.data + '/*.idx') + glob.glob(s.data + '/*.ckp'):
         os.unlink(f)  # so that loading takes a while
-    s = Server(o.dfs, folder=s.folder, ports=s.ports, options=options, wait=False, name='again')
+    s = Server(o.dfs, directory=s.directory, ports=s.ports, options=options, wait=False, name='again')
     wait_for('the master', lambda: get(f'http://{s.master}/cluster/healthz', 2)[0] == 200)
     threads, out = together(s.master, ['/dir/assign'] * 4)
     for t in threads:
@@ -184,7 +184,7 @@ def a_stop_answers_who_waits(m, v):
     v.kill()
     wait_for('the server to be missed', lambda: not m.nodes())
     m.end()
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, name='again')
+    m = Master(o.dfs, directory=m.directory, ports=m.ports, name='again')
     threads, out = together(m.master, ['/dir/assign?collection=x'] * 5)
     wait_for('them to wait', lambda: metric(m.master, 'dfs_master_assigns_total') == 5)
     c.equal('a restarted master waits for the server that it knew', out, [None] * 5)
@@ -329,7 +329,7 @@ def a_damaged_state_repeats_no_id():
     last = int(a['fid'].split(',')[1][:-8], 16) + 2999999
     fid = f"{a['fid'].split(',')[0]},{last:x}{a['fid'][-8:]}"
     c.equal('a file', ask(v.volume, '/' + fid, 'PUT', b'old')[0], 201)
-    state = os.path.join(m.folder, 'm', 'state')
+    state = os.path.join(m.directory, 'm', 'state')
     for name, damage in (('zeros', lambda b: bytes(len(b))), ('cut', lambda b: b[:len(b) // 2])):  # more in test_sequencer.c
         v.end()
         m.end()
@@ -337,10 +337,10 @@ def a_damaged_state_repeats_no_id():
             before = f.read()
         with open(state, 'wb') as f:
             f.write(damage(before))
-        m = Master(o.dfs, folder=m.folder, ports=m.ports, options=['-volumeSizeLimitMB=64', '-growth=1'], name=f'm-{name}')
+        m = Master(o.dfs, directory=m.directory, ports=m.ports, options=['-volumeSizeLimitMB=64', '-growth=1'], name=f'm-{name}')
         threads, out = together(m.master, ['/dir/assign'] * 3)
         wait_for('them to wait', lambda: metric(m.master, 'dfs_master_assigns_total') == 3)
-        v = VolumeServer(o.dfs, m.full, folder=v.folder, ports=v.ports, data=v.data, options=['-max=50'], name=f'v-{name}')
+        v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, data=v.data, options=['-max=50'], name=f'v-{name}')
         for t in threads:
             t.join()
         fids = [json.loads(x[2])['fid'] for x in out]
@@ -360,7 +360,7 @@ def a_damaged_state_repeats_no_id():
 
 def bench(master, *more):
     """(exit code, failed requests, the first trouble)"""
-    done = subprocess.run([o.dfs, 'benchmark', '-master', master, '-writeOnly', '-list', os.path.join(temp_folder(), 'list'), *more],
+    done = subprocess.run([o.dfs, 'benchmark', '-master', master, '-writeOnly', '-list', os.path.join(temp_dir(), 'list'), *more],
                           capture_output=True, text=True, timeout=300)
     failed = [int(x.split()[-1]) for x in done.stdout.splitlines() if x.startswith('Failed requests:')]
     return done.returncode, failed, done.stderr[:300]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Masters lose their folders, are replaced, come from a backup or meet another cluster, and no id is handed out twice.
+"""No id is issued twice when masters lose their directories, are replaced, are restored from a backup or meet another cluster.
 scale: asan
 it waits"""
 import os
@@ -11,7 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
 from kit.observer import Observer
-from kit.system import temp_folder
+from kit.system import temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -30,8 +30,8 @@ def no_id_from(w, nodes, seconds=2):
 
 
 def backup_of(node):
-    """A function that puts the folder back as it is now."""
-    copy = shutil.copytree(node.kill().mdir, os.path.join(temp_folder(), 'm'))
+    """A function that puts the directory back as it is now."""
+    copy = shutil.copytree(node.kill().mdir, os.path.join(temp_dir(), 'm'))
     return lambda: shutil.copytree(copy, node.wipe().mdir, dirs_exist_ok=True)
 
 
@@ -123,9 +123,9 @@ def the_lost_majority_returns(c, survivor_is):
         g.settled()
         w.use('after')
         c.ok('volume ids leap', w.history.grants[-1].volume >= first.volume + 1000, w.history.grants[-1])
-        c.equal("every id since is the new group's", [x for x in w.history.grants if x.answered > last.answered and x.key < last.key], [])
+        c.equal("every id since is the new group's", [x for x in w.history.grants if x.responded > last.responded and x.key < last.key], [])
         c.equal('they have joined', {cluster_id(g, n) for n in g.nodes}, {recovered})
-        c.ok('with their logs set aside', all(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in lost))
+        c.ok('with their logs quarantined', all(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in lost))
         w.judge(c)
 
 
@@ -158,7 +158,7 @@ def clusters_meet(c, used):
         g.start().settled()
         now = {cluster_id(g, n) for n in g.nodes}
         c.ok('one stays: the used one, if there is one', len(now) == 1 and now <= set(ids[:1] if used == 'one used' else ids), (now, ids))
-        c.equal('two logs are set aside', sum(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in g.nodes), 2)
+        c.equal('two logs are quarantined', sum(os.path.exists(os.path.join(n.mdir, 'raft', 'log.aside')) for n in g.nodes), 2)
         g.volume_server()
         w.use('after')
         w.judge(c)
@@ -166,20 +166,20 @@ def clusters_meet(c, used):
 
 def used_clusters_meet(c):
     with Cluster(o.dfs, 1, 'server').start() as g, Cluster(o.dfs, 1, 'server').start() as other:
-        both, witnesses = [g[0], other[0]], [Observer(g), Observer(other)]
-        for w, volumes in zip(witnesses, (2, 3)):
+        both, observers = [g[0], other[0]], [Observer(g), Observer(other)]
+        for w, volumes in zip(observers, (2, 3)):
             for i in range(volumes):
                 w.write(w.granted(w.g[0], collection=f'c{i}'))
         ids = [cluster_id(g, n) for n in both]
         for n in both:
             n.peers = [x.full for x in both]
             n.restart()
-        for w in witnesses:
+        for w in observers:
             n = w.g[0]
             w.g.wait('word of both counts of volumes', lambda: 'volumes' in n.told() and {'2', '3'} <= set(re.findall(r' (\d+)\b', n.told())))
             c.equal('each goes on with its own volume server', w.use('after')['url'], n.volume)
         c.equal('they do not merge', [cluster_id(g, n) for n in both], ids)
-        for w in witnesses:
+        for w in observers:
             w.judge(c)
 
 
@@ -200,7 +200,7 @@ def from_a_backup(c, count, restored):
         w.judge(c)
 
 
-def ceiling(g, node):
+def high_water(g, node):
     return int(g.wait('a status', node.group)['KeyCeiling'])
 
 
@@ -219,9 +219,9 @@ def the_only_voter_from_a_backup(c):
         g.start().settled()
         w.granted(voter, count=5000000)
         standby = g.others(g.settled())[0]
-        counted = ceiling(g, standby)
+        counted = high_water(g, standby)
         put_back()
-        g.start().wait('it to count on behind its standby', lambda: ceiling(g, voter) > counted)
+        g.start().wait('it to count on behind its standby', lambda: high_water(g, voter) > counted)
         g.settled()
         w.use()
         w.judge(c)

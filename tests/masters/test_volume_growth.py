@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What is handed out can be written to, and there is room for collections to come.
+"""Assigned ids can be written to, and volume growth leaves room for future collections.
 scale: full
 it waits"""
 import os
@@ -40,7 +40,7 @@ def a_store_has_room_for_many_collections():
 def busy_writers_leave_room():
     s = Server(o.dfs, options=['-volume.max=8'])
     for i in range(5):
-        status, text = benchmark(o.dfs, s.full, '-n=3000', '-size=1000', f'-collection=b{i}', '-list=l', cwd=s.folder)
+        status, text = benchmark(o.dfs, s.full, '-n=3000', '-size=1000', f'-collection=b{i}', '-list=l', cwd=s.directory)
         c.equal(f'a busy collection {i} is written and read', (status, complete_and_failed(text)), (0, [(3000, 0), (3000, 0)]))
     c.ok('and there are volumes left for others', made(s) <= 7, made(s))
     c.equal('the server ends', s.end(), 0)
@@ -51,7 +51,7 @@ def each_server_takes_its_share():
     servers = [VolumeServer(o.dfs, m.full, options=['-max=20'], name=f'v{i}') for i in range(3)]
     c.ok('an id', 'fid' in m.assign('collection=x'))
     c.ok('one volume first', was_silent(m) or sum(len(volumes_of(v.volume)) for v in servers) == 1)
-    status, text = benchmark(o.dfs, m.full, '-n', '20000', '-size', '100', '-collection', 'x', '-list', 'l', cwd=m.folder)
+    status, text = benchmark(o.dfs, m.full, '-n', '20000', '-size', '100', '-collection', 'x', '-list', 'l', cwd=m.directory)
     c.equal('many write to it', (status, complete_and_failed(text)), (0, [(20000, 0), (20000, 0)]))
     have = [len(volumes_of(v.volume)) for v in servers]
     c.ok('then each server has one', was_silent(m) or have == [1] * 3, have)
@@ -87,14 +87,14 @@ def ids_taken_far_ahead_are_written():
             c.equal(f'{p.name} ends', p.end(), 0)
 
 
-def refusals_name_the_cause():
+def errors_name_the_cause():
     """From the first heartbeat on."""
     with small_disk('48m') as d:
-        fill_folder = os.path.join(d, 'full')
+        fill_directory = os.path.join(d, 'full')
         with open(os.path.join(d, 'else'), 'wb') as f:
             f.write(b'\1' * (40 << 20))
         m = Master(o.dfs)
-        v = VolumeServer(o.dfs, m.full, data=fill_folder, options=['-minFreeSpace=20'], wait=False)
+        v = VolumeServer(o.dfs, m.full, data=fill_directory, options=['-minFreeSpace=20'], wait=False)
         wait_for('the server', m.nodes)
         a = m.assign()
         c.ok('a disk that is full', 'is low on space' in a.get('error', '') and 'MB free' in a['error'], a)
@@ -105,8 +105,8 @@ def refusals_name_the_cause():
         why = m.assign('collection=b').get('error', '')
         c.ok('and when its slots are taken both causes are told', '1 had no free slot' in why and '1 had no room' in why, why)
         shutil.move(other.data, other.data + '.away')
-        wait_for('the loss of a folder to be told', lambda: 'is missing' in m.assign('collection=b').get('error', ''))
-        c.ok('a folder that is gone', True)
+        wait_for('the loss of a directory to be told', lambda: 'is missing' in m.assign('collection=b').get('error', ''))
+        c.ok('a directory that is gone', True)
         shutil.move(other.data + '.away', other.data)
         for p in (v, other, m):
             c.equal(f'{p.name} ends', p.end(), 0)
@@ -116,10 +116,10 @@ def refusals_name_the_cause():
     shutil.move(v.data, v.data + '.away')
     v.wait('the loss to be seen', lambda: v.status()['DiskStatuses'][0]['offline'])
     c.ok('the loss is logged', v.says('is not the one that was opened'))
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, name='again')
+    m = Master(o.dfs, directory=m.directory, ports=m.ports, name='again')
     wait_for('the server', m.nodes)
     a = m.assign()
-    c.ok('a folder that was gone before the first heartbeat', 'is missing' in a.get('error', ''), a)
+    c.ok('a directory that was gone before the first heartbeat', 'is missing' in a.get('error', ''), a)
     v.end()
     m.end()
     m = Master(o.dfs)
@@ -133,13 +133,13 @@ def servers_that_load_hold_up_what_is_theirs():
     c.ok('a volume', 'fid' in m.assign('collection=old'))
     v.end()
     m.end()
-    gate = os.path.join(v.folder, 'gate')
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, name='again')
+    gate = os.path.join(v.directory, 'gate')
+    m = Master(o.dfs, directory=m.directory, ports=m.ports, name='again')
     other = VolumeServer(o.dfs, m.full, name='other')
     slow = {'LD_PRELOAD': preload('slow_loader'), 'SLOW_LOADER': gate}
     open(gate, 'w').close()
     began = time.monotonic()
-    v = VolumeServer(o.dfs, m.full, folder=v.folder, ports=v.ports, name='v', env=slow)
+    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow)
     lost = VolumeServer(o.dfs, m.full, options=['-ip=no-such-host.invalid'], name='lost', wait=False)
     wait_for('all', lambda: len(m.nodes()) == 3)
     before = time.monotonic()
@@ -162,7 +162,7 @@ def servers_that_load_hold_up_what_is_theirs():
     # One that takes longer is not waited for for ever.
     v.end()
     open(gate, 'w').close()
-    v = VolumeServer(o.dfs, m.full, folder=v.folder, ports=v.ports, name='v', env=slow)
+    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow)
     c.ok('one is made in the end', 'fid' in m.assign('collection=old'))
     os.unlink(gate)
     for p in (v, other, lost, m):
@@ -173,6 +173,6 @@ a_store_has_room_for_many_collections()
 busy_writers_leave_room()
 each_server_takes_its_share()
 ids_taken_far_ahead_are_written()
-refusals_name_the_cause()
+errors_name_the_cause()
 servers_that_load_hold_up_what_is_theirs()
 c.done()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""What a master believes: a lost or an old state gives no number out twice, whoever is away meanwhile; a server of another cluster is not
-taken, nor a volume that is no copy of ours; folders that know of no cluster go on; all of it can be mended on purpose.
+"""Tests which servers and volumes a master accepts.  With lost or old state it issues no id twice, whoever is offline meanwhile.  It rejects
+a server of another cluster, and a volume that is not a replica of its own.  Directories without a cluster id keep working.  An operator can
+resolve each of these cases.
 scale: every
 it waits"""
 import json
@@ -41,10 +42,10 @@ class Fixture:
     def again(self, i):
         """The volume server that was ended."""
         v = self.v[i]
-        self.v[i] = VolumeServer(o.dfs, self.m.full, folder=v.folder, ports=v.ports, options=VOLUMES, name=v.name)
+        self.v[i] = VolumeServer(o.dfs, self.m.full, directory=v.directory, ports=v.ports, options=VOLUMES, name=v.name)
 
     def master_again(self):
-        self.m = Master(o.dfs, folder=self.m.folder, ports=self.m.ports, options=MASTER, name=self.m.name)
+        self.m = Master(o.dfs, directory=self.m.directory, ports=self.m.ports, options=MASTER, name=self.m.name)
 
     def lost(self):
         """Files that are not readable wherever the master says."""
@@ -61,7 +62,7 @@ class Fixture:
 
 
 def mark(v):
-    """What the folder says of its cluster."""
+    """What the directory says of its cluster."""
     try:
         with open(os.path.join(v.data, 'dfs.cluster')) as f:
             return f.read().split()
@@ -69,7 +70,7 @@ def mark(v):
         return None
 
 
-def refused(m):
+def rejected(m):
     return json.loads(ask(m.master, '/dir/status')[2])['Refused']
 
 
@@ -80,8 +81,8 @@ def greatest(cluster):
 def a_first_start_asks_no_questions(a):
     fid = a.store(b'first')
     c.equal('the first volume is number 1', fid.split(',')[0], '1')
-    c.ok('without caution', 'new volumes wait' not in a.m.log_text())
-    wait_for('all folders to know their cluster', lambda: all((mark(v) or ['', ''])[1] == greatest(a) for v in a.v))
+    c.ok('without a safety margin', 'new volumes wait' not in a.m.log_text())
+    wait_for('all directories to know their cluster', lambda: all((mark(v) or ['', ''])[1] == greatest(a) for v in a.v))
     c.equal('which is one', len({mark(v)[0] for v in a.v}), 1)
 
 
@@ -101,29 +102,29 @@ def nothing_is_given_out_twice(a, what, change):
     c.ok(f'{what}: the log says so', 'new volumes wait' in a.m.log_text(), a.m.log_text()[-1500:])
     a.again(1)
     wait_for('all files', lambda: not a.lost())
-    c.equal(f'{what}: nobody is refused', refused(a.m), [])
+    c.equal(f'{what}: nobody is rejected', rejected(a.m), [])
 
 
 def the_state_is_lost_or_old(a):
-    folder = os.path.join(a.m.folder, 'm')
-    nothing_is_given_out_twice(a, 'the folder is lost', lambda: shutil.rmtree(folder))
-    nothing_is_given_out_twice(a, 'the file is lost', lambda: os.unlink(folder + '/raft/log'))
-    shutil.copytree(folder, folder + '.backup')
-    nothing_is_given_out_twice(a, 'a backup is put back', lambda: shutil.copytree(folder + '.backup', folder, dirs_exist_ok=True))
+    directory = os.path.join(a.m.directory, 'm')
+    nothing_is_given_out_twice(a, 'the folder is lost', lambda: shutil.rmtree(directory))
+    nothing_is_given_out_twice(a, 'the file is lost', lambda: os.unlink(directory + '/raft/log'))
+    shutil.copytree(directory, directory + '.backup')
+    nothing_is_given_out_twice(a, 'a backup is put back', lambda: shutil.copytree(directory + '.backup', directory, dirs_exist_ok=True))
 
 
-def a_server_of_another_cluster_is_refused(a):
+def a_server_of_another_cluster_is_rejected(a):
     b = Fixture('b', 1)
     for i in range(4):
         b.store(b'%d of b' % i, f'collection=b{i}')
-    wait_for('the folder to know its cluster', lambda: mark(b.v[0]))
+    wait_for('the directory to know its cluster', lambda: mark(b.v[0]))
     b.end()
     theirs = mark(b.v[0])
-    v = VolumeServer(o.dfs, a.m.full, folder=b.v[0].folder, ports=b.v[0].ports, options=VOLUMES, name='b0', wait=False)
-    wait_for('the refusal', lambda: refused(a.m))
+    v = VolumeServer(o.dfs, a.m.full, directory=b.v[0].directory, ports=b.v[0].ports, options=VOLUMES, name='b0', wait=False)
+    wait_for('the rejection', lambda: rejected(a.m))
     c.ok('the server logs the rejection', v.says('rejects this server'))
     time.sleep(3)  # as many as there may be
-    r = refused(a.m)
+    r = rejected(a.m)
     c.ok('the status names it', len(r) == 1 and r[0]['Url'] == v.volume and theirs[0] in r[0]['Reason'], r)
     c.ok('and the page for people', b'rejected and not in use; see /dir/status' in ask(a.m.master, '/')[2])
     c.equal('the log once', a.m.log_text().count(f'{v.volume} is rejected'), 1)
@@ -131,7 +132,7 @@ def a_server_of_another_cluster_is_refused(a):
     c.ok('it is no part of the cluster', v.volume not in a.m.nodes())
     c.equal('its files are whole', [f for f, d in b.files.items() if ask(v.volume, '/' + f)[2] != d], [])
     c.equal('and so are ours', a.lost(), [])
-    c.equal('the folder stays whose it is', mark(v), theirs)
+    c.equal('the directory stays whose it is', mark(v), theirs)
     v.end()
     return b, v
 
@@ -139,9 +140,9 @@ def a_server_of_another_cluster_is_refused(a):
 def who_joins_on_purpose_brings_what_has_a_free_number(a, b, v):
     ours = {int(f.split(',')[0]) for f in a.files}
     os.unlink(os.path.join(v.data, 'dfs.cluster'))
-    v = VolumeServer(o.dfs, a.m.full, folder=v.folder, ports=v.ports, options=VOLUMES, name='b0')
+    v = VolumeServer(o.dfs, a.m.full, directory=v.directory, ports=v.ports, options=VOLUMES, name='b0')
     clash = sorted({int(f.split(',')[0]) for f in b.files} & ours)
-    wait_for('its volumes to be judged', lambda: sorted(r['Id'] for r in refused(a.m)) == clash)
+    wait_for('its volumes to be judged', lambda: sorted(r['Id'] for r in rejected(a.m)) == clash)
     c.ok('some numbers are taken', clash)
     c.ok('which is on the page for people', b' accepted and %d rejected; ' % len(clash) in ask(a.m.master, '/')[2])
     c.equal('our files are read from us', a.lost(), [])
@@ -149,38 +150,38 @@ def who_joins_on_purpose_brings_what_has_a_free_number(a, b, v):
     a.v[0].end()  # what it has is not to be had from the stranger
     fid = next(f for f in a.files if int(f.split(',')[0]) == clash[0])
     wait_for('the master to miss it', lambda: a.v[0].volume not in a.m.nodes())
-    time.sleep(2.5)  # beats of the stranger
+    time.sleep(2.5)  # heartbeats of the stranger
     places = json.loads(ask(a.m.master, '/dir/lookup?volumeId=' + fid)[2]).get('locations') or []
     c.ok('no place is named that has other files', v.volume not in [p['url'] for p in places], places)
     a.again(0)
     wait_for('all files', lambda: not a.lost())
     status, _, text = ask(a.m.master, f'/col/delete?collection=b{clash[0] - 1}')
     c.ok('a collection of the stranger alone is not ours to delete', status >= 400, (status, text))
-    c.equal('its folder does not get our name', mark(v), None)
+    c.equal('its directory does not get our name', mark(v), None)
     c.equal('b0 ends', v.end(), 0)
     return v
 
 
 def in_whatever_order_they_come_back(a, v):
-    """What was taken in once, while nobody was there to contradict, would pass for a copy for ever."""
+    """What was taken in once, while nobody was there to contradict, would pass for a replica for ever."""
     for master_too in (False, True):
         for p in a.v:
             p.end()
         if master_too:
             a.m.end()
             a.master_again()
-        v = VolumeServer(o.dfs, a.m.full, folder=v.folder, ports=v.ports, options=VOLUMES, name='b0')
-        time.sleep(2.5)  # beats of the stranger alone
+        v = VolumeServer(o.dfs, a.m.full, directory=v.directory, ports=v.ports, options=VOLUMES, name='b0')
+        time.sleep(2.5)  # heartbeats of the stranger alone
         for i in range(len(a.v)):
             a.again(i)
         what = 'all but the stranger' + ' and the master' * master_too
         wait_for(f'all files after a restart of {what}', lambda: not a.lost())
-        c.ok(f'after a restart of {what} its volumes are refused', refused(a.m))
+        c.ok(f'after a restart of {what} its volumes are rejected', rejected(a.m))
         c.equal('and it has no name of ours', mark(v), None)
         c.equal('b0 ends', v.end(), 0)
 
 
-def folders_without_a_cluster_go_on(a):
+def directories_without_a_cluster_go_on(a):
     """As older versions and SeaweedFS leave them."""
     for p in (*a.v, a.m):
         p.end()
@@ -190,7 +191,7 @@ def folders_without_a_cluster_go_on(a):
     for i in range(2):
         a.again(i)
     wait_for('all files', lambda: not a.lost())
-    wait_for('the folders to be named', lambda: all(mark(v) for v in a.v))
+    wait_for('the directories to be named', lambda: all(mark(v) for v in a.v))
     a.store(b'goes on', 'collection=on')
 
 
@@ -206,7 +207,7 @@ def a_number_that_somebody_chose_holds_up_nobody(a):
     a.store(b'beside it', 'collection=beside')
 
 
-def copies_may_be_configured_one_after_the_other(a):
+def replicas_may_be_configured_one_after_the_other(a):
     fid = a.store(b'twice', 'collection=twice&replication=001')
     vid = fid.split(',')[0]
 
@@ -217,18 +218,18 @@ def copies_may_be_configured_one_after_the_other(a):
     for v, want in zip(a.v, (['001'], ['010'])):
         with Peer(f'127.0.0.1:{v.grpc}') as peer:
             peer.unary(VOLUME + 'VolumeConfigure', message({1: int(vid), 2: '010'}))
-        time.sleep(2.5)  # two beats
-        wait_for(f'both copies, as {want}', lambda: known() == (2, want))
-    c.equal('nobody was refused', refused(a.m), [])
+        time.sleep(2.5)  # two heartbeats
+        wait_for(f'both replicas, as {want}', lambda: known() == (2, want))
+    c.equal('nobody was rejected', rejected(a.m), [])
 
 
 a = Fixture('a')
 a_first_start_asks_no_questions(a)
-copies_may_be_configured_one_after_the_other(a)
+replicas_may_be_configured_one_after_the_other(a)
 the_state_is_lost_or_old(a)
-b, stranger = a_server_of_another_cluster_is_refused(a)
+b, stranger = a_server_of_another_cluster_is_rejected(a)
 in_whatever_order_they_come_back(a, who_joins_on_purpose_brings_what_has_a_free_number(a, b, stranger))
-folders_without_a_cluster_go_on(a)
+directories_without_a_cluster_go_on(a)
 a_number_that_somebody_chose_holds_up_nobody(a)
 a.end()
 c.done()

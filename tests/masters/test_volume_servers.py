@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Volume servers under a group of masters: a stream to each, takeover with the volumes in hand, calls of old leaders, volumes that
-a leader left unfinished, logs that were lost or recovered, clients that lose a node.
+"""Tests volume servers under a Raft cluster: a stream to each master, a new leader that already knows the volumes, calls from former
+leaders, volumes that a leader left unfinished, lost or recovered Raft logs, and clients that lose a node.
 scale: every
 tier: quick"""
 import concurrent.futures
@@ -17,7 +17,7 @@ from kit.client import ask, get_json, metric, volumes_of
 from kit.cluster import Cluster
 from kit.grpc_client import VOLUME, Code, Peer, message
 from kit.node import VolumeServer
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
@@ -33,7 +33,7 @@ def streams(v):
 
 
 def kept(v):
-    """[cluster, volume id, term] of its folder."""
+    """[cluster, volume id, term] of its directory."""
     path = os.path.join(v.data, 'dfs.cluster')
     if not os.path.exists(path):
         return []
@@ -43,7 +43,7 @@ def kept(v):
 
 def server(g, masters=None, like=None, options=('-max=20',)):
     """Once it has a stream to each master that runs."""
-    v = VolumeServer(o.dfs, masters or g.masters, like and like.folder, options, ports=like and like.ports, wait=False)
+    v = VolumeServer(o.dfs, masters or g.masters, like and like.directory, options, ports=like and like.ports, wait=False)
     g.wait('its streams', lambda: streams(v) == len(g.awake()))
     return v
 
@@ -54,9 +54,9 @@ def write(g, query=''):
     return int(a['fid'].split(',')[0]), ask(a['url'], '/' + a['fid'], 'PUT', b'bytes')[0]
 
 
-def call(v, method, volume_id, mandate):
+def call(v, method, volume_id, fencing_token):
     with Peer(f'127.0.0.1:{v.grpc}') as p:
-        return p.code(VOLUME + method, message({1: volume_id}), metadata=[('dfs-mandate', mandate)] if mandate else None)
+        return p.code(VOLUME + method, message({1: volume_id}), metadata=[('dfs-mandate', fencing_token)] if fencing_token else None)
 
 
 def takeover_and_fence(c):
@@ -71,7 +71,7 @@ def takeover_and_fence(c):
         gone = g.leader().kill()
         c.equal('without a leader it stays ready', ask(v.volume, '/readyz')[0], 200)
         c.equal('the next leader hands out what there is', (write(g)[1], set(volumes_of(v.volume))), (201, had))
-        g.wait('the new term in the folder', lambda: kept(v) and int(kept(v)[2]) > old['Term'])
+        g.wait('the new term in the directory', lambda: kept(v) and int(kept(v)[2]) > old['Term'])
         gone.start()
         g.wait('a stream to the master that is back', lambda: streams(v) == 3)
         g.settled()
@@ -79,21 +79,21 @@ def takeover_and_fence(c):
         g.wait('the list to follow', lambda: len(status(v)['Masters']) == (3 if gone is first else 2))
         c.equal('the masters end well', g.end(), {})
     v.kill()
-    v = VolumeServer(o.dfs, g.masters, v.folder, ports=v.ports, wait=False)
+    v = VolumeServer(o.dfs, g.masters, v.directory, ports=v.ports, wait=False)
     g.wait('the server', lambda: vid in volumes_of(v.volume) and not volumes_of(v.volume)[vid]['Loading'])
     c.equal('without any master it is not ready', ask(v.volume, '/readyz')[0], 503)
     cluster, _, term = kept(v)
     stale = f"{cluster} {old['Term']}"
     changing = ['AllocateVolume', 'VolumeDelete', 'VolumeMount', 'VolumeUnmount', 'VolumeMarkReadonly', 'VolumeMarkWritable',
                 'VolumeConfigure', 'VacuumVolumeCompact', 'VacuumVolumeCommit', 'VacuumVolumeCleanup', 'VolumeServerLeave']
-    c.equal('after a restart it refuses the old term', {call(v, x, vid, stale) for x in changing}, {Code.FAILED_PRECONDITION})
+    c.equal('after a restart it rejects the old term', {call(v, x, vid, stale) for x in changing}, {Code.FAILED_PRECONDITION})
     c.equal('and another cluster', call(v, 'VolumeDelete', vid, '0' * 36 + ' 9999'), Code.FAILED_PRECONDITION)
     c.equal('and counts that', metric(v.volume, 'dfs_volume_fenced_calls_total'), len(changing) + 1)
-    c.equal('nonsense is no mandate', call(v, 'VolumeDelete', vid, cluster + ' ' + '0' * 99), Code.INVALID_ARGUMENT)
+    c.equal('nonsense is no fencing token', call(v, 'VolumeDelete', vid, cluster + ' ' + '0' * 99), Code.INVALID_ARGUMENT)
     c.equal('anybody may look', call(v, 'VolumeStatus', vid, stale), Code.OK)
-    c.equal('a caller without a mandate is served', call(v, 'AllocateVolume', 900, None), Code.OK)
+    c.equal('a caller without a fencing token is served', call(v, 'AllocateVolume', 900, None), Code.OK)
     later = int(term) + 5
-    c.equal('a later term is on the disk before the answer', (call(v, 'AllocateVolume', 901, f'{cluster} {later}'), kept(v)[2]),
+    c.equal('a later term is on the disk before the response', (call(v, 'AllocateVolume', 901, f'{cluster} {later}'), kept(v)[2]),
             (Code.OK, str(later)))
     c.equal('it ends well', v.end(), 0)
     c.equal('the log names what was carried out', re.findall(r'executing (\w+) of term (\d+)', v.log_text()),
@@ -122,7 +122,7 @@ def unfinished(masters):
         g.wait('the plan of that one to be closed', lambda: g.leader().group()['OpenPlans'] < 4)
         c.ok(f'{masters}: the others wait for the server', g.leader().group()['OpenPlans'] > 0)
         if masters > 1:
-            b.ports = None  # its folder is found at another address
+            b.ports = None  # its directory is found at another address
         b = server(g, like=b, options=['-max=1'])
         g.wait('all plans to be closed', lambda: g.leader().group()['OpenPlans'] == 0)
         whole = set(volumes_of(b.volume))
@@ -168,7 +168,7 @@ def lost_logs(c):
         g.start().settled()
         g.wait('a term above the lost ones', lambda: status(v)['Term'] > 500)
         s = g.leader().status()
-        c.ok('a group that lost all logs takes the id, with caution', s['TopologyId'] == cluster and s['MaxVolumeId'] > 1000, s)
+        c.ok('a group that lost all logs takes the id, with a safety margin', s['TopologyId'] == cluster and s['MaxVolumeId'] > 1000, s)
         c.equal('and goes on with the volume', write(g), (vid, 201))
 
         g.settled()
@@ -176,7 +176,7 @@ def lost_logs(c):
             n.kill()
         g[0].start('-recover')
         recovered = g.wait('the server to change over', lambda: kept(v)[0] != cluster and kept(v)[0])
-        c.equal('the old id is refused then', call(v, 'VolumeDelete', vid, f'{cluster} 9999'), Code.FAILED_PRECONDITION)
+        c.equal('the old id is rejected then', call(v, 'VolumeDelete', vid, f'{cluster} 9999'), Code.FAILED_PRECONDITION)
         g[0].kill()
         g[1].start()
         g[2].start()
@@ -188,7 +188,7 @@ def lost_logs(c):
 
 
 def two_leaders(c):
-    """Masters that know nothing of each other: the cluster's, one on a copy of its folder, and a new one."""
+    """Masters that know nothing of each other: the cluster's, one on a copy of its directory, and a new one."""
     with Cluster(o.dfs, 3) as g:
         ours, copy, new = g.nodes
         for n in g.nodes:
@@ -206,8 +206,8 @@ def two_leaders(c):
         g.start().wait('the copy to take the server', lambda: streams(v) == 2)
         c.ok('a new master does not take the id of a cluster that has a leader',
              new.says('is rejected') and new.status()['TopologyId'] != kept(v)[0])
-        refusal = copy.get('/vol/grow?count=1')
-        c.ok('the copy makes no volume', 'rejected AllocateVolume' in refusal.get('error', ''), refusal)
+        rejection = copy.get('/vol/grow?count=1')
+        c.ok('the copy makes no volume', 'rejected AllocateVolume' in rejection.get('error', ''), rejection)
         c.equal('and does not outbid the leader', status(v)['Term'], term)
         ours.kill()
         g.wait('the copy to go on once the leader is gone', lambda: status(v)['Term'] > term)
@@ -218,12 +218,12 @@ def clients(c):
     with Cluster(o.dfs, 3, 'server', ['-volume.max=30', '-master.defaultReplication=001']).start() as g:
         g.settled()
         vid, _ = write(g)
-        c.ok('three fresh nodes start without caution', vid < 1000, vid)
-        folder = temp_folder()
+        c.ok('three fresh nodes start without a safety margin', vid < 1000, vid)
+        directory = temp_dir()
 
         def requests(method):
             return sum(metric(n.volume, 'SeaweedFS_volumeServer_request_total', {'type': method}) or 0 for n in g.awake())
-        load = pool.submit(benchmark, o.dfs, g.masters, f'-list={temp_folder()}/list', '-n=1500', '-c=4', '-replication=001', cwd=folder)
+        load = pool.submit(benchmark, o.dfs, g.masters, f'-list={temp_dir()}/list', '-n=1500', '-c=4', '-replication=001', cwd=directory)
         g.wait('writes', lambda: requests('POST') > 50 or load.done())
         gone = g.leader().kill()
         code, out = load.result()
@@ -238,7 +238,7 @@ def clients(c):
         masters = ','.join(n.master for n in (g.leader().freeze(), *g.awake()))
         c.equal('replicas are looked up past a frozen leader', ask(first['url'], '/' + first['fid'], 'PUT', b'bytes')[0], 201)
         upload = pool.submit(run, [o.dfs, 'upload', f'-master={masters}', __file__], 40)
-        download = run([o.dfs, 'download', f'-master={masters}', f'-dir={folder}', first['fid']], 40)
+        download = run([o.dfs, 'download', f'-master={masters}', f'-dir={directory}', first['fid']], 40)
         c.ok('upload and download get past it', (upload.result()[0], download[0]) == (0, 0), (upload.result(), download))
         c.equal('all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 

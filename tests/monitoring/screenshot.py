@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes docs/status-page.png, the README's picture: the top of the leader's status page in a healthy cluster of three nodes."""
+"""Writes docs/status-page.png, the README's screenshot: the top of the leader's status page in a healthy cluster of three nodes."""
 import base64
 import os
 import pathlib

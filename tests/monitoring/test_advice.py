@@ -11,7 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of, metric
 from kit.cluster import ReplicaCluster
-from kit.system import free_port, run, temp_folder
+from kit.system import free_port, run, temp_dir
 from kit.tls import Site
 
 o = arguments(__doc__)
@@ -26,7 +26,7 @@ def paste(command, cwd):
 def commands_work(c, setup):
     """With admin ports on loopback.  With TLS the certificates name no address of those, and the operator's files are in a directory
     that the shell would split."""
-    host, cwd, before, after = '::1' if setup == 'ipv6' else HOST, temp_folder(), [], []
+    host, cwd, before, after = '::1' if setup == 'ipv6' else HOST, temp_dir(), [], []
     with ReplicaCluster(o.dfs, 0, 0, ['-repairDelay=1h']) as s:
         for _ in range(3):
             s.add(host).options += [f'-port.admin={free_port()}', '-ip.admin=127.0.0.8', '-key=' + 'k' * 32]
@@ -37,7 +37,7 @@ def commands_work(c, setup):
         if setup in ('-security', '-config_dir'):
             site = Site(o.dfs, HOST)
             for n in s.everybody():
-                n.folder = site.folder
+                n.directory = site.directory
             own = os.path.join(cwd, "the operator's $files")
             os.mkdir(own)
             shutil.copy(site.path('security.toml'), own)
@@ -55,7 +55,7 @@ def commands_work(c, setup):
         for verb in ('cluster repair', 'volume drain'):
             command = s.wait(verb, lambda verb=verb: re.search(f': (dfs .*{verb} .*)', tool('status')[1]))[1]
             if verb == 'volume drain':
-                s.add_server(host=host).folder = s.volume_nodes[1].folder
+                s.add_server(host=host).directory = s.volume_nodes[1].directory
                 s.volume_nodes[-1].start()
                 command += ' -wait=false'
             s.wait(command, lambda command=command: paste(command, cwd)[0] == 0)

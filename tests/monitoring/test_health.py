@@ -25,7 +25,7 @@ from kit.client import BINARY, ask, json_of, metric, raw
 from kit.cluster import Cluster, ReplicaCluster
 from kit.health import AT_RISK, UNREADABLE, HealthCheck
 from kit.process import Process
-from kit.system import ROOT, free_port, preload, run, small_disk, temp_folder
+from kit.system import ROOT, free_port, preload, run, small_disk, temp_dir
 from kit.tls import Site
 from kit.wait import eventually
 
@@ -80,10 +80,10 @@ def dat_of(node, fid):
     return pathlib.Path(node.data, f'{dat.volume_of(fid)}.dat')
 
 
-# ---- servers and copies ----
+# ---- servers and replicas ----
 
 def a_server_is_down(c, which):
-    """The first has the only copy of some files, the second a second copy, the third nothing."""
+    """The first has the only replica of some files, the second a second replica, the third nothing."""
     with store(3).up() as s:
         health, volume = HealthCheck(c, s), fill_two_of_three(s)
         first, second = s.converge().full(volume)
@@ -110,7 +110,7 @@ def a_server_stands_still_and_is_given_up(c):
         health.fine('All 5 files have 2 verified replicas.')
 
 
-def a_copy_is_missing(c):
+def a_replica_is_missing(c):
     with store().up() as s:
         health, _ = HealthCheck(c, s), fill(s)
         emptied = s.converge().servers()[0].wipe().start('-rack=r2')
@@ -119,7 +119,7 @@ def a_copy_is_missing(c):
         health.fine('All 5 files have 2 verified replicas.', server=emptied.restart().volume)
 
 
-def an_old_copy_returns(c):
+def an_old_replica_returns(c):
     with store().up() as s:
         health, (fid, volume) = HealthCheck(c, s), fill(s)
         old, new = s.converge().servers()
@@ -134,7 +134,7 @@ def an_old_copy_returns(c):
         health.fine('All 4 files have 2 verified replicas.', server=old.volume)
 
 
-def the_last_copy_goes_under_its_server(c, kind):
+def the_last_replica_goes_under_its_server(c, kind):
     with store().up() as s:
         health, (fid, volume) = HealthCheck(c, s), fill(s)
         first, second = s.converge().servers()
@@ -144,7 +144,7 @@ def the_last_copy_goes_under_its_server(c, kind):
         os.rename(second.data if whole else second.dats()[volume], second.data + '.away')
         health.expect(UNREADABLE, f'{kind} few_copies no_writes' + ' server_down' * (not whole), 'no other current replica',
                       server=(second.volume, UNREADABLE, kind, 503 if whole else 200))
-        c.ok('the part on copies does not deny it', 'No data is lost' not in health.get(s[0].master, '/')[1])
+        c.ok('the part on replicas does not deny it', 'No data is lost' not in health.get(s[0].master, '/')[1])
 
 
 def masters_go(c):
@@ -183,7 +183,7 @@ def a_record_is_corrupt(c):
         health.fine(f'The one file has one replica. If {node.volume} fails now', server=node.volume)
 
 
-def a_folder_is_gone(c):
+def a_directory_is_gone(c):
     with lone(c) as (health, node, _):
         os.rename(node.data, node.data + '.away')
         health.expect(UNREADABLE, 'folder_gone no_writes', f"'{node.data}'", server=(node.volume, UNREADABLE, 'folder_gone', 503))
@@ -229,7 +229,7 @@ def a_disk_is_full(c):
 
 
 def a_disk_fills_up(c):
-    ahead = pathlib.Path(temp_folder(), 'ahead')
+    ahead = pathlib.Path(temp_dir(), 'ahead')
     ahead.write_bytes(bytes(8))
     with small_disk() as disk, lone(c, data=disk, env={'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}) as (health, node, _):
         health.cluster.wait('its reserve', lambda: 0 < metric(node.volume, 'dfs_volume_space_free_bytes') < 55 << 20)
@@ -244,7 +244,7 @@ def a_disk_fills_up(c):
 
 def a_volume_is_read_only(c):
     with lone(c) as (health, node, fid):
-        watch = Process([o.dfs, 'status', f'-master={node.master}', '-watch', '-json'], node.folder, 'watch')
+        watch = Process([o.dfs, 'status', f'-master={node.master}', '-watch', '-json'], node.directory, 'watch')
         dat_of(node, fid).chmod(0o444)
         health.expect(AT_RISK, 'read_only', 'no write permission', server=(node.volume, AT_RISK, 'read_only', 200))
         health.cluster.wait('-watch', lambda: 'read_only' in watch.output())
@@ -254,7 +254,7 @@ def a_volume_is_read_only(c):
         watch.kill()
 
 
-def an_empty_folder_is_read_only(c):
+def an_empty_directory_is_read_only(c):
     with store(1, 1) as s:
         health, server = HealthCheck(c, s), s.volume_nodes[0]
         os.makedirs(server.data, exist_ok=True)
@@ -270,7 +270,7 @@ def an_empty_folder_is_read_only(c):
 
 def with_slow_disk(server):
     """The file that makes it so."""
-    switch = pathlib.Path(server.folder, 'slow')
+    switch = pathlib.Path(server.directory, 'slow')
     server.env = {'LD_PRELOAD': SLOW_DISK, 'SLOW_DISK': str(switch)}
     return switch
 
@@ -283,7 +283,7 @@ def waited(server, method, phase):
 
 def a_disk_is_slow(c, mode):
     with store(1, 2, f'-durability={mode}', '-slowMs=200') as s:
-        slow, sister = s.volume_nodes
+        slow, peer = s.volume_nodes
         switch, health, (fid, _) = with_slow_disk(slow), HealthCheck(c, s), fill(s.up())
         s.converge()
         switch.touch()
@@ -291,9 +291,9 @@ def a_disk_is_slow(c, mode):
                       server=(slow.volume, AT_RISK, 'slow', 200), meanwhile=lambda: s.put(b'x'))
         c.ok('the log says so', f"'{slow.data}' is slow. " in slow.log_text())  # once a minute, with what was slow first
         c.ok('a slow read is reported', eventually(lambda: slow.read(fid) and waited(slow, 'GET', 'read')))
-        c.ok('a slow write is reported', eventually(lambda: write(sister, s.assign()[0] + '?fsync=true') and waited(sister, 'PUT', 'replicas')))
+        c.ok('a slow write is reported', eventually(lambda: write(peer, s.assign()[0] + '?fsync=true') and waited(peer, 'PUT', 'replicas')))
         c.ok('its cause is reported', eventually(lambda: write(slow, s.assign()[0] + '?fsync=true') and waited(slow, 'PUT', 'flush')))
-        s.wait('the times of the folder', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
+        s.wait('the times of the directory', lambda: (times := slow.get('/health')['Folders'][0])['Queue']['Count'] > 0 and
                min(times[x]['P99Ms'] for x in ('Flushes', 'Reads')) >= 250)
         switch.unlink()
         health.fine(server=slow.volume)
@@ -309,7 +309,7 @@ def a_disk_hangs(c):
             client.request('PUT', '/' + fid, b'x')
             health.expect(AT_RISK, 'disk_failed no_writes', 'flushes are hanging',
                           server=(server.volume, AT_RISK, 'disk_failed', 200))
-        c.ok("the folder's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
+        c.ok("the directory's row", {'stalled', 'failed'} & set(marked(server.volume)), marked(server.volume))
         switch.unlink()
         health.fine(server=server.volume)
 
@@ -331,7 +331,7 @@ def a_volume_is_being_made(c):
 
 
 def requests_are_logged(c):
-    log = pathlib.Path(temp_folder(), 'access')
+    log = pathlib.Path(temp_dir(), 'access')
     with lone(c, f'-accessLog={log}') as (health, node, fid):
         raw(node.volume, b'GET /a"b\xff?jwt=secret HTTP/1.0\r\n\r\n')
         raw(node.volume, b'GET /9%2C01637037D6_1.jpg HTTP/1.0\r\n\r\n')
@@ -360,7 +360,7 @@ def with_tls(s, days):
     site = Site(o.dfs)
     site.cert('-days=90', '127.0.0.1', days_ago=90 - days)
     for n in s.everybody():
-        n.folder = site.folder
+        n.directory = site.directory
     s.start()
     return site
 
@@ -378,7 +378,7 @@ def a_certificate_ends(c):
         health.fine(server=server)
 
 
-def prometheus_answers(c):
+def prometheus_responds(c):
     with ReplicaCluster(o.dfs) as s, contextlib.ExitStack() as stack:
         site, at = with_tls(s, 10), f'127.0.0.1:{free_port()}'
         pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
@@ -386,7 +386,7 @@ def prometheus_answers(c):
             'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
                                 'static_configs': [{'targets': [n.master for n in s.everybody()]}]}]}))
         stack.callback(Process([PROMETHEUS, f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
-                               site.folder, 'prometheus').kill)
+                               site.directory, 'prometheus').kill)
 
         def api(path):
             return json_of(ask(at, '/api/v1/' + path)[2]).get('data', {})
@@ -401,24 +401,24 @@ def prometheus_answers(c):
         victim = s.wait('a write', lambda: stored('000'))
         queries = [t['expr'] for p in json.loads((CONF / 'dfs-dashboard.json').read_text())['panels'] for t in p['targets']]
         queries += [r['query'] for r in s.wait('the rules', lambda: api('rules').get('groups'))[0]['rules']]
-        for query in queries:  # with `bool` a comparison has an answer while all is well, unless a name or a label is wrong
+        for query in queries:  # with `bool` a comparison has a result while all is well, unless a name or a label is wrong
             asked = re.sub(' ([<>]) ', r' \1 bool ', query).replace('$job', 'dfs').replace('$__rate_interval', '1m')
             s.wait(asked, lambda asked=asked: api('query?query=' + urllib.parse.quote(asked)).get('result'))
         baseline = {'DfsCertificateExpires', 'DfsAtRisk'}
         s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == baseline)
         victim.kill()
         s.wait('the alerts', lambda: alerts() >= baseline | {'DfsUnreadable', 'DfsServerDown', 'DfsTooFewCopies', 'DfsNotScraped'})
-        c.ok(f'{len(queries)} queries are answered, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
+        c.ok(f'{len(queries)} queries have results, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
 
 
 checks = Checks()
 PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpacks it
-CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_copy_is_missing, an_old_copy_returns,
-         masters_go, a_record_is_corrupt, a_folder_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
+CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_is_given_up, a_replica_is_missing, an_old_replica_returns,
+         masters_go, a_record_is_corrupt, a_directory_is_gone, a_volume_is_broken, a_disk_is_full, a_disk_fills_up, a_volume_is_read_only,
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
-         *((the_last_copy_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
-         a_disk_is_not_mounted, a_certificate_ends, prometheus_answers]
-CASES += [a_master_is_given_up, an_empty_folder_is_read_only, a_volume_is_being_made]
+         *((the_last_replica_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
+         a_disk_is_not_mounted, a_certificate_ends, prometheus_responds]
+CASES += [a_master_is_given_up, an_empty_directory_is_read_only, a_volume_is_being_made]
 run_cases(checks, CASES, at_once=len(CASES))
 if HealthCheck.seconds:  # one of them may be late because the machine was
     print(f'{len(HealthCheck.seconds)} changes were told after {max(HealthCheck.seconds):.1f} s at most')

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The pages of master and volume server in Chromium: healthy, a server down, a disk full, a thousand volumes; by keyboard, without
-scripts, on a phone, dark and light.  Their history.  PICTURES=folder keeps a picture of each state.
+"""Tests the web UI of master and volume server in Chromium: healthy, with a server down, a full disk and a thousand volumes; by keyboard,
+without scripts, on a phone, dark and light; and its history.  PICTURES=DIRECTORY keeps a screenshot of each state.
 scale: full
 tier: quick"""
 import concurrent.futures
@@ -19,7 +19,7 @@ from kit.browser import DESK, PHONE, Browser
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
-from kit.system import preload, small_disk, temp_folder
+from kit.system import preload, small_disk, temp_dir
 
 o = arguments(__doc__)
 MARKUP = '''<i x='"&amp;>'''
@@ -52,7 +52,7 @@ def look(c, name):
         c.ok(f'{name} is {scheme}, and can be read', contrast >= 4.5 and (ground < 0.5) == (scheme == 'dark'), (contrast, ground))
         c.equal(f'{name} fits into {width} pixels', b.value('document.documentElement.scrollWidth'), width)
         if os.environ.get('PICTURES'):
-            b.picture(pathlib.Path(os.environ['PICTURES'], f'{name}-{width}.png'))
+            b.screenshot(pathlib.Path(os.environ['PICTURES'], f'{name}-{width}.png'))
 
 
 def healthy_then_a_server_down(c):
@@ -128,8 +128,8 @@ def a_thousand_volumes(c):
         expect(c, '#volumes .note', f'1 found among {len(ids):,}.')
         c.equal('a search while one types', (b.each(IDS), b.has_focus(SEARCH)), ([used], True))
         with concurrent.futures.ThreadPoolExecutor(40) as pool:
-            answers = set(pool.map(lambda _: ask(s[0].master, '/')[0], range(80)))
-        c.equal('many at once are answered or refused', answers - {503}, {200})
+            responses = set(pool.map(lambda _: ask(s[0].master, '/')[0], range(80)))
+        c.equal('many at once are served or rejected', responses - {503}, {200})
 
 
 def history(c):
@@ -141,7 +141,7 @@ def history(c):
     def days_later(days):
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', days * 86400))
-    ahead, writes = pathlib.Path(temp_folder(), 'ahead'), 'Write and delete latency'
+    ahead, writes = pathlib.Path(temp_dir(), 'ahead'), 'Write and delete latency'
     ahead.write_bytes(bytes(8))
     with ReplicaCluster(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up(0) as s:
         server, = s.volume_nodes

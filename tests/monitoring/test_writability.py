@@ -45,7 +45,7 @@ def a_mistyped_assign_changes_nothing(c):
         health = HealthCheck(c, s)
         health.fine()
         for query in ('replication=200', 'replication=010&collection=new', 'dataCenter=typo', 'rack=typo', 'disk=typo', 'ttl=x'):
-            c.ok(f'{query} is refused', 'fid' not in s[0].assign(query))
+            c.ok(f'{query} is rejected', 'fid' not in s[0].assign(query))
             c.equal('and writes are not in doubt', {'no_writes', 'unknown'} & set(s[0].get('/cluster/health')['Kinds']), set())
 
 
@@ -85,10 +85,10 @@ def a_port_is_closed(c, port):
         health.fine()
         link.break_after(0, silent=True)
         health.expect(*broken)
-        link.mend()
+        link.heal()
         health.fine()
         writes_at_once(c, s)
-        c.ok('probes stay out of the access log', '/healthz' not in pathlib.Path(first.folder, 'access').read_text())
+        c.ok('probes stay out of the access log', '/healthz' not in pathlib.Path(first.directory, 'access').read_text())
 
 
 def the_only_http_port_is_closed(c):
@@ -134,7 +134,7 @@ def the_masters_disk_is_full(c):
 def an_archive_cannot_grow(c):
     """A collection counts while it is in use."""
     with ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']) as s:
-        health, ahead = HealthCheck(c, s), pathlib.Path(s[0].folder, 'ahead')
+        health, ahead = HealthCheck(c, s), pathlib.Path(s[0].directory, 'ahead')
         ahead.write_bytes(bytes(8))
         for n in s.everybody():
             n.env = {'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}
@@ -150,7 +150,7 @@ def an_archive_cannot_grow(c):
 
 
 def allocations_fail(c):
-    """The server answers every probe, but cannot open another file."""
+    """The server responds to every probe, but cannot open another file."""
     with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
         health, pid = HealthCheck(c, s), s.volume_nodes[0].pid
         health.fine()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The long runs of a group of masters, for `make soak`.  The seed is new each time unless SEED in the environment names one."""
+"""The long runs of a Raft cluster, for `make soak`.  The seed is new each time unless SEED in the environment sets it."""
 import argparse
 import itertools
 import os
@@ -17,7 +17,7 @@ from kit.network import make_network
 from kit.node import VolumeServer
 from kit.observer import Observer
 from kit.release import released_program
-from kit.system import ROOT, run, temp_folder
+from kit.system import ROOT, run, temp_dir
 
 
 def nemesis(c):
@@ -72,11 +72,11 @@ def upgrade_in_order(c, old, order):
             else:
                 was = g.extras[which]
                 c.equal('a volume server ends', was.end(), 0)
-                g.extras[which] = VolumeServer(program, g.masters, was.folder, ports=was.ports)
+                g.extras[which] = VolumeServer(program, g.masters, was.directory, ports=was.ports)
             w.use(f'step{next(steps)}')
             benchmark.goes_on()
             for client in (old, o.dfs):
-                text = run([client, 'benchmark', '-server=' + g.masters, '-n=200', '-list=list'], cwd=master.folder)[1]
+                text = run([client, 'benchmark', '-server=' + g.masters, '-n=200', '-list=list'], cwd=master.directory)[1]
                 c.ok('no request fails in this mix of versions', complete_and_failed(text) == [(200, 0)] * 2, text[-2000:])
         for program, turns in ((o.dfs, order), (old, order), (o.dfs, order[:order.index('master') + 1])):
             for which in turns:
@@ -94,7 +94,7 @@ def upgrade_in_order(c, old, order):
         master.dfs, master.peers = old, []
         state = sha256_of(os.path.join(master.mdir, 'state'))
         status, text = run(master.command_line(), 20)
-        c.ok('the release refuses the folder of a group', status == 1 and 'state' in text, (status, text))
+        c.ok('the release rejects the directory of a group', status == 1 and 'state' in text, (status, text))
         c.equal('and leaves it as it is', sha256_of(os.path.join(master.mdir, 'state')), state)
 
 
@@ -111,7 +111,7 @@ a.add_argument('--seconds', default=3600, type=int, help='of the nemesis')
 a.add_argument('--faults', default='', help='of the nemesis: only those with this in their names')
 a.add_argument('--rounds', default=200, type=int, help='of kills')
 o = a.parse_args()
-o.dfs = shutil.copy(o.dfs, os.path.join(temp_folder(), 'dfs'))  # a build in the meantime does not change what is tested
+o.dfs = shutil.copy(o.dfs, os.path.join(temp_dir(), 'dfs'))  # a build in the meantime does not change what is tested
 os.environ.setdefault('SEED', str(random.randrange(1 << 31)))
 SEED = seed_of(o.part)
 checks = Checks()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The nemesis of copies for a long time, in rounds: each is a process with a new store and the next seed.  A round that finds something
-leaves its logs, disks and requests behind, and the next one begins.  The first seed is new unless SEED in the environment names it."""
+"""Runs the replication nemesis for a long time, in rounds.  Each round is a process with a new cluster and the next seed.  A round that
+finds a violation keeps its logs, disks and requests, and the next one begins.  The first seed is new unless SEED in the environment sets it."""
 import argparse
 import collections
 import json
@@ -17,38 +17,38 @@ from kit.checks import Checks, seed_of
 from kit.network import make_network
 from kit.release import BEFORE_SETS, released_program
 from kit.replica_faults import LAYOUTS, ReplicaNemesis, run_replica_nemesis
-from kit.system import ROOT, temp_folder, weed_binary
+from kit.system import ROOT, temp_dir, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
 
-def one_round(folder):
+def one_round(directory):
     """Two in three begin with an upgrade."""
     weed = weed_binary() if o.weed else None
     release = released_program((BEFORE_SETS, '184e384')[SEED % 3]) if SEED % 3 < 2 and not weed else None
     faults = [f for f in ReplicaNemesis.faults() if any(word in f.__name__ for word in o.faults.split(','))]
-    if weed:  # a copy in a set with SeaweedFS answers before it is compared, and SeaweedFS is not kept away for long
+    if weed:  # a replica in a set with SeaweedFS responds before it is compared, and SeaweedFS is not kept away for long
         faults = [f for f in faults if f not in (ReplicaNemesis.restore_backup, ReplicaNemesis.stop_all_and_one_stays_away)]
     with make_network() as network:
         counts = run_replica_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch,
-                                     weed, release, folder)
-    (folder / 'counts').write_text(json.dumps(counts))
+                                     weed, release, directory)
+    (directory / 'counts').write_text(json.dumps(counts))
 
 
 def rounds():
-    program = shutil.copy(o.dfs, os.path.join(temp_folder(), 'dfs'))  # a build in the meantime does not change what is tested
+    program = shutil.copy(o.dfs, os.path.join(temp_dir(), 'dfs'))  # a build in the meantime does not change what is tested
     began, seed, counts = time.monotonic(), SEED, collections.Counter()
     while seed == SEED or time.monotonic() < began + o.seconds:
-        folder = o.keep / str(seed)
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(parents=True)
-        with open(folder / 'output', 'w') as output:
-            status = subprocess.run([sys.executable, *sys.argv, '--dfs', program, '--only-round', folder], stdout=output, stderr=output,
+        directory = o.keep / str(seed)
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(parents=True)
+        with open(directory / 'output', 'w') as output:
+            status = subprocess.run([sys.executable, *sys.argv, '--dfs', program, '--only-round', directory], stdout=output, stderr=output,
                                     env={**ASAN_ENV, **TSAN_ENV, **os.environ, 'SEED': str(seed)}).returncode
-        if (folder / 'counts').exists():
-            counts.update(json.loads((folder / 'counts').read_text()))
-        failures = [x[:200] for x in (folder / 'output').read_text().splitlines() if x.startswith('FAIL')]
-        if checks.ok(f'the round of seed {seed}', status == 0, '\n    '.join([f'see {folder}', *failures])):
-            shutil.rmtree(folder)
+        if (directory / 'counts').exists():
+            counts.update(json.loads((directory / 'counts').read_text()))
+        failures = [x[:200] for x in (directory / 'output').read_text().splitlines() if x.startswith('FAIL')]
+        if checks.ok(f'the round of seed {seed}', status == 0, '\n    '.join([f'see {directory}', *failures])):
+            shutil.rmtree(directory)
         seed += 1
     print(f'# {seed - SEED} rounds in {time.monotonic() - began:.0f} s')
     for what, count in sorted(counts.items()):

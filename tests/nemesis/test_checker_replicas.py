@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import checker, dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, UNANSWERED, Green, History, Replica, Request, Volume
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Green, History, Replica, Request, Volume
 from kit.checks import Checks, arguments
 from kit.workload import bytes_of, version_in
 
@@ -26,13 +26,13 @@ def read(at, version, outcome=DONE, fid=KEPT):
     return Request('read', fid, 'b', at, at + 0.5, outcome, version)
 
 
-def copy(server, place='d/r', record=RECORD):
+def replica(server, place='d/r', record=RECORD):
     content = {1: record} if record else {}
     return Replica(server, *place.split('/'), content, dat.digest(content))
 
 
 def volume(*others, replication='001', legacy=False):
-    return [Volume(2, replication, [copy('a'), *others], legacy)]
+    return [Volume(2, replication, [replica('a'), *others], legacy)]
 
 
 def judged(what, rule, **more):
@@ -40,7 +40,7 @@ def judged(what, rule, **more):
     h = History()
     h.requests = [Request('assign', KEPT, 'm', 0, 1, DONE), write(1, 1), write(10, 2), write(20, 3, FAILED), write(30, 4),
                   write(1, 5, fid=DELETED), write(10, GONE, fid=DELETED)]
-    h.faults, h.last_reads, h.volumes = [(19, 25)], [read(99, 4), read(99, GONE, fid=DELETED)], volume(copy('b'))
+    h.faults, h.last_reads, h.volumes = [(19, 25)], [read(99, 4), read(99, GONE, fid=DELETED)], volume(replica('b'))
     for name, value in more.items():
         setattr(h, name, getattr(h, name) + value)
     tried.add(rule)
@@ -53,7 +53,7 @@ for what, requests in {
     'either version during a write': [read(2, GONE), read(2, 1), read(11, 1), read(11, 2)],
     'either version after a failed write': [read(25, 2), read(25, 3)],
     'either of two writes at one time': [write(11, 6), read(15, 2), read(15, 6)],
-    'a write without an answer that lands late': [write(21, 6, UNANSWERED), read(40, 6)],
+    'a write without an answer that lands late': [write(21, 6, NO_RESPONSE), read(40, 6)],
     'an old version that is marked': [read(20, 1, STALE)],
     'a failure soon after a fault': [read(34, None, FAILED)],
 }.items():
@@ -70,7 +70,7 @@ for what, requests in {
     'a deleted file': [read(13, 5, fid=DELETED)],
 }.items():
     judged(what, checker.wrong_reads, requests=requests)
-for outcome in (FAILED, UNANSWERED, STALE):
+for outcome in (FAILED, NO_RESPONSE, STALE):
     judged(f'a read {outcome} before a fault', checker.failures_in_calm, requests=[read(15, 2, outcome)])
     judged(f'a read {outcome} 11 s after it', checker.failures_in_calm, requests=[read(36, 4, outcome)])
 judged('the same on a slow machine', None, requests=[read(36, None, FAILED)], stretch=1)
@@ -85,16 +85,16 @@ for failed, rule in (((34, 60), checker.unnoticed_disks), ((36, 60), None), ((20
 for last in (read(99, 2), read(99, GONE), read(99, 5, fid=DELETED), read(99, None, FAILED), read(99, 4, STALE)):
     judged(f'a member that ends with {last.version}, {last.outcome},', checker.wrong_at_the_end, last_reads=[last])
 judged('a volume that is gone', checker.wrong_at_the_end, requests=[write(1, 6, fid='3,03cccccccc')])
-judged('a missing record', checker.unequal_records, volumes=volume(copy('b', record=None)))
+judged('a missing record', checker.unequal_records, volumes=volume(replica('b', record=None)))
 for field, value in {'cookie': 1, 'body': b'\0\0\0\1x\1', 'checksum': 8, 'time_ns': 1001}.items():
-    judged(f'another {field}', checker.unequal_records, volumes=volume(copy('b', record=RECORD._replace(**{field: value}))))
-judged('another time at SeaweedFS', None, volumes=volume(copy('b', record=RECORD._replace(time_ns=1))._replace(digest=None), legacy=True))
+    judged(f'another {field}', checker.unequal_records, volumes=volume(replica('b', record=RECORD._replace(**{field: value}))))
+judged('another time at SeaweedFS', None, volumes=volume(replica('b', record=RECORD._replace(time_ns=1))._replace(digest=None), legacy=True))
 for digest in (1, None):
-    judged(f'the digest {digest}', checker.wrong_digests, volumes=volume(copy('b')._replace(digest=digest)))
+    judged(f'the digest {digest}', checker.wrong_digests, volumes=volume(replica('b')._replace(digest=digest)))
 for rule, cases in {None: ['000', '010 d/s', '100 e/r', '011 d/s d/s', '111 d/r d/s e/r'],
                     checker.misplaced: ['001', '000 d/r', '001 d/s', '001 e/r', '010 d/r', '010 e/s', '020 d/s d/s', '200 e/r e/s']}.items():
     for replication, *places in map(str.split, cases):
-        judged(f'{replication} in d/r and {places}', rule, volumes=volume(*map(copy, 'bcd', places), replication=replication))
+        judged(f'{replication} in d/r and {places}', rule, volumes=volume(*map(replica, 'bcd', places), replication=replication))
 judged('a leftover', checker.leftovers, leftovers=['a: 1.cpd'])
 judged('a status that is not green', checker.unrest, unrest='a copy fills')
 c.equal('every rule was tried', tried, {None, *checker.REPLICA_RULES})

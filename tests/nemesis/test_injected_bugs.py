@@ -25,7 +25,7 @@ checks = Checks()
 BUILD = os.path.dirname(o.dfs) if os.path.dirname(o.dfs) != ROOT else os.path.join(ROOT, 'build', 'release')
 MISTAKEN = os.path.join(BUILD, 'tests', 'nemesis', 'mistaken')
 OPTIONS = ['-repairDelay=1h'], ['-asideHours=0.001']
-MEND_S = 30  # what a dead first server has left is mended by then
+REPAIR_S = 30  # what a dead first server has left is repaired by then
 TRIES = 3  # a machine that stands still may let the moment pass at which a mistake shows
 
 
@@ -71,17 +71,17 @@ class Scenario:
         self.caller.read(self.spare, self.fids[0])
 
     def no_spool(self):
-        """A write comes between the last comparison of a copy and its IN, which a slow master delays."""
+        """A write comes between the last comparison of a replica and its IN, which a slow master delays."""
         self.miss_a_delete()
         with self.m.flushes(self.master, 'slow'):
             self.b.start()
             self.s.wait('the last comparison', lambda: metric(self.b.volume, 'dfs_volume_mend_fills_total'))
             self.master.freeze()
         self.caller.put(self.a, self.fids[0])
-        self.part(self.a, self.b)  # so that nothing is mended before the read
+        self.part(self.a, self.b)  # so that nothing is repaired before the read
         self.master.thaw()
-        eventually(lambda: self.said(self.b).get('Role') == 'full', MEND_S)
-        eventually(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, MEND_S)
+        eventually(lambda: self.said(self.b).get('Role') == 'full', REPAIR_S)
+        eventually(lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE, REPAIR_S)
 
     def miss_a_delete(self):
         self.b.end()
@@ -95,9 +95,9 @@ class Scenario:
         self.caller.read(self.b, self.fids[0])
 
     def vacuum_drops_tombstones(self):
-        """The only record of a delete meets a vacuum before the copy returns that has missed it."""
+        """The only record of a delete meets a vacuum before the replica returns that has missed it."""
         self.miss_a_delete()
-        with Peer(f'{self.a.host}:{self.a.grpc}') as a:  # a master would not ask for it while a copy is away
+        with Peer(f'{self.a.host}:{self.a.grpc}') as a:  # a master would not ask for it while a replica is away
             request = message({1: self.volume})
             list(a.channel.unary_stream(VOLUME + 'VacuumVolumeCompact')(request))
             a.unary(VOLUME + 'VacuumVolumeCommit', request)
@@ -145,7 +145,7 @@ def mistake(c, name):
     rule = CAUGHT_BY[name]
 
     def caught(caller):
-        findings = (audit(caller, MEND_S) if rule in checker.END_RULES else checker.violations(caller.history, [rule])).get(rule)
+        findings = (audit(caller, REPAIR_S) if rule in checker.END_RULES else checker.violations(caller.history, [rule])).get(rule)
         print(f'# {name}: {findings[0].text if findings else "did not show"}', flush=True)
         return findings
     c.ok(f'breaks "{rule.__doc__}"', any(play(MISTAKEN, name, caught) for _ in range(TRIES)))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies that are made again, moved and set aside without an operator; drain, balance and accept; what the status tells of it.
+"""Replicas are rebuilt, moved and quarantined without an operator.  Also tests drain, balance and accept, and what the status reports.
 scale: every
 it waits
 tier: quick"""
@@ -49,29 +49,29 @@ def told(s, text):
     return s.wait(repr(text), lambda: text in (said := s.command('status'))[1] and said)
 
 
-def check_files(c, s, files, copies):
+def check_files(c, s, files, replicas):
     sets = s.converge().sets()
-    c.equal('copies of each volume', {len(sets[volume_of(fid)]['Full']) for fid in files}, {copies})
+    c.equal('replicas of each volume', {len(sets[volume_of(fid)]['Full']) for fid in files}, {replicas})
     c.equal('files that a member gets wrong', [(fid, url) for fid, data in files.items() for url in sets[volume_of(fid)]['Full']
                                                if s.wait('a read', lambda f=fid, u=url: (r := s.at(u).read(f)) != 503 and r) != data], [])
-    c.equal('volumes whose copies differ', [v for v in sets if not sets[v]['Loose'] and s.differences(v)], [])
+    c.equal('volumes whose replicas differ', [v for v in sets if not sets[v]['Loose'] and s.differences(v)], [])
 
 
 def five_servers_and_nobody_looks(c):
     with ReplicaCluster(o.dfs, servers=5, master_options=SOON, server_options=['-scrubDays=0.00002']).up() as s:
-        killed, wiped, rotten, *sound = s.volume_nodes
+        killed, wiped, corrupt, *intact = s.volume_nodes
         files = fill(s, 2, '002', f'dataNode={killed.volume}') | fill(s, 2, '002', f'dataNode={wiped.volume}')
 
-        def volume_with_a_sound_sister():
-            files.update(new := fill(s, 1, '002', f'dataNode={rotten.volume}'))
+        def volume_with_an_intact_peer():
+            files.update(new := fill(s, 1, '002', f'dataNode={corrupt.volume}'))
             volume = volume_of(next(iter(new)))
-            return set(s.converge().full(volume)) & set(sound) and volume
-        volume = s.wait('a volume that outlives all three', volume_with_a_sound_sister)
+            return set(s.converge().full(volume)) & set(intact) and volume
+        volume = s.wait('a volume that outlives all three', volume_with_an_intact_peer)
         killed.kill()
         wiped.wipe().start()
-        for record in list(dat.records(rotten.dats()[volume]))[:2]:
-            dat.flip_bit(rotten.dats()[volume], record)
-        told(s, f'{rotten.volume} repaired 2 corrupt records')
+        for record in list(dat.records(corrupt.dats()[volume]))[:2]:
+            dat.flip_bit(corrupt.dats()[volume], record)
+        told(s, f'{corrupt.volume} repaired 2 corrupt records')
         check_files(c, s, files, 3)
         status, said = told(s, 'volumes are fully replicated')
         for text in f'{killed.volume} went', f'{wiped.volume} lost a directory', 'missing replica', 'No data is lost':
@@ -79,12 +79,12 @@ def five_servers_and_nobody_looks(c):
         c.ok('and so does the page', b'lost a directory' in ask(s.leader().master, '/')[2])
         had = len(killed.dats())
         killed.start()
-        s.wait('its copies to be set aside', lambda: not killed.dats())
+        s.wait('its replicas to be quarantined', lambda: not killed.dats())
         told(s, f'{killed.volume} was told to quarantine {had} replicas')
         s.wait('and kept', lambda: len(killed.status()['SetAside']) == had)
 
 
-def a_server_is_waited_for_but_not_a_lost_folder(c):
+def a_server_is_waited_for_but_not_a_lost_directory(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         files, volume = one_volume(s)
         s.full(volume)[0].wipe().start()
@@ -99,7 +99,7 @@ def a_server_is_waited_for_but_not_a_lost_folder(c):
         check_files(c, s, files, 2)
 
 
-def the_last_copies_go_first_and_two_at_a_time(c):
+def the_last_replicas_go_first_and_two_at_a_time(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         away = s.volume_nodes[0]
         three, two = fill(s, 4, '002', count=1), fill(s, 1, '001', f'dataNode={away.volume}')
@@ -112,7 +112,7 @@ def the_last_copies_go_first_and_two_at_a_time(c):
 
         def all_made():
             at_once.add(sum(len(x['Filling']) for x in s.sets().values() if x['Replication'] == '002'))
-            return s.copies()['Settled']
+            return s.replica_status()['Settled']
         s.wait('the repair', all_made)
         first = re.search(r'volume (\d+) at \S+ is being backfilled', s[0].log_text()[before:])
         c.equal('the first', s.sets()[int(first[1])]['Replication'], '001')
@@ -130,15 +130,15 @@ def a_rack_loses_power(c):
         s.settled()
         for v in rack:
             v.kill()
-        s.wait('the last copy to get a sister', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
-        c.equal('the brake needs an operator', told(s, '2 servers went down together')[0], 3)
+        s.wait('the last replica to get a peer', lambda: len(set(s.full(urgent)) - set(rack)) == 2)
+        c.equal('the mass-failure guard needs an operator', told(s, '2 servers went down together')[0], 3)
         c.ok('the other volume waits', retrying not in spare.dats())
         s.command('repair', '-now')
         check_files(c, s, two, 2)
         check_files(c, s, three, 3)
 
 
-def copies_go_where_they_belong(c):
+def replicas_go_where_they_belong(c):
     with ReplicaCluster(o.dfs, servers=['r1', 'r2'], master_options=SOON).up() as s:
         files, volume = one_volume(s, '010')
         s.volume_nodes[1].rack = 'r1'
@@ -148,7 +148,7 @@ def copies_go_where_they_belong(c):
         check_files(c, s, files, 2)
         c.equal('racks', sorted(v.rack for v in s.full(volume)), ['r1', 'r3'])
         other_host = s.add_server('r3', '127.0.0.2').start()
-        s.wait('a copy on another host', lambda: other_host in s.full(volume))
+        s.wait('a replica on another host', lambda: other_host in s.full(volume))
         check_files(c, s, files, 2)
         c.ok('which stays', other_host in s.full(volume))
 
@@ -158,7 +158,7 @@ def a_drain_outlives_its_leader(c):
         leaves = s.volume_nodes[0]
         pairs, singles = fill(s, 3), fill(s, 1, '000', f'dataNode={leaves.volume}')
         status, said = dfs(s.converge(), 'volume drain', leaves.volume)
-        c.ok('refused with what is missing', status == 1 and 'needs 2 servers in one rack' in said, said)
+        c.ok('rejected with what is missing', status == 1 and 'needs 2 servers in one rack' in said, said)
         c.equal('no such server, and no address', [dfs(s, 'volume drain', x)[0] for x in (s[0].master, 'a b')], [1, 2])
         s.add_server().start()
         s.wait('the drain', lambda: dfs(s, 'volume drain', '-wait=false', leaves.volume)[0] == 0)
@@ -191,7 +191,7 @@ def a_balance_goes_by_bytes(c):
         s.wait('nothing more to move', lambda: not moves())
 
 
-def an_old_copy_is_accepted(c):
+def an_old_replica_is_accepted(c):
     with ReplicaCluster(o.dfs, servers=2, master_options=NEVER).up() as s:
         old, lost = s.volume_nodes
         files, volume = one_volume(s)
@@ -212,7 +212,7 @@ def an_old_copy_is_accepted(c):
         c.equal('what is not there', [dfs(s, 'volume accept', *x)[0] for x in ((999, old.volume), (volume, lost.volume), ('x', 'none'))],
                 [1, 1, 2])
         c.equal('accept, write off', [dfs(s, 'volume accept', *x)[0] for x in ((volume, old.volume), (single, 'none'))], [0, 0])
-        s.wait('a second copy', lambda: len(s.full(volume)) == 2)
+        s.wait('a second replica', lambda: len(s.full(volume)) == 2)
         c.equal('the files', {fid: s.wait('a read', lambda f=fid: (r := lost.read(f)) != 503 and r) for fid in files}, files)
         c.ok('the history', 'accepted by an operator' in told(s, 'wrote off')[1])
 
@@ -234,7 +234,7 @@ def an_operator_has_the_lock(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         files, volume = one_volume(s)
         with subprocess.Popen([WEED, 'shell', '-master=' + s.masters], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True,
-                              bufsize=1, cwd=s[0].folder) as shell:
+                              bufsize=1, cwd=s[0].directory) as shell:
             shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 002\n')
             told(s, 'under-replicated')
             c.ok('nothing is copied', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
@@ -242,11 +242,11 @@ def an_operator_has_the_lock(c):
             shell.stdin.write('unlock\n')
             check_files(c, s, files, 3)
             shell.stdin.write(f'lock\nvolume.configure.replication -volumeId {volume} -replication 001\nunlock\n')
-            s.wait('one copy less', lambda: len(s.full(volume)) == 2)
+            s.wait('one replica fewer', lambda: len(s.full(volume)) == 2)
             check_files(c, s, files, 2)
             shell.stdin.write(f'lock\nvolume.unmount -volumeId {volume} -node {s.full(volume)[0].full}\nunlock\n')
             told(s, 'dfs cluster repair -now')
-            c.ok('an unmounted copy is waited for', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
+            c.ok('an unmounted replica is waited for', s.holds(lambda: sum(volume in v.dats() for v in s.servers()) == 2, 1))
 
 
 def a_mixed_set_loses(c, which):
@@ -255,12 +255,12 @@ def a_mixed_set_loses(c, which):
         files, volume = one_volume(s.up())
         spare = s.add_server().start()
         servers[which].kill()
-        s.wait('a new copy', lambda: spare in s.full(volume))
+        s.wait('a new replica', lambda: spare in s.full(volume))
         check_files(c, s, files, 2)
 
 
 def a_mixed_set_waits_for_seaweedfs(c):
-    """Nothing can bring its copy up to date, and there is no other place."""
+    """Nothing can bring its replica up to date, and there is no other place."""
     with ReplicaCluster(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         stays, emptied, weed = s.volume_nodes
         weed.become_weed(WEED)
@@ -268,13 +268,13 @@ def a_mixed_set_waits_for_seaweedfs(c):
         weed.kill()
         s.wait('its absence', lambda: weed not in s.listed(volume))
         emptied.wipe().start()
-        s.wait('the second copy', lambda: all(emptied.read(fid) == data for fid, data in files.items()) and volume in emptied.dats())
-        s.wait('that it counts', lambda: s.copies().get('Filling') == 0 and emptied in s.full(volume))
+        s.wait('the second replica', lambda: all(emptied.read(fid) == data for fid, data in files.items()) and volume in emptied.dats())
+        s.wait('that it counts', lambda: s.replica_status().get('Filling') == 0 and emptied in s.full(volume))
         gone = next(iter(files))
         c.ok('no delete is acknowledged meanwhile', stays.delete(gone) >= 500)
         c.ok('it stays a member', weed in s.full(volume))
         weed.start()
-        s.wait('the third copy', lambda: len(s.listed(volume)) == 3)
+        s.wait('the third replica', lambda: len(s.listed(volume)) == 3)
         s.wait('a delete', lambda: stays.delete(gone) in (202, 404))
         check_files(c, s, files | {gone: 404}, 3)
 
@@ -285,19 +285,19 @@ def a_broken_member_of_a_mixed_set_stays_out(c):
         stays, broken, weed = s.volume_nodes
         weed.become_weed(WEED)
         broken.mdir = broken.data  # where its flushes fail
-        broken.env = preloaded(broken, preload('node_faults'), FAULTS=broken.folder, NODE_HOST=broken.host)
+        broken.env = preloaded(broken, preload('node_faults'), FAULTS=broken.directory, NODE_HOST=broken.host)
         files, volume = one_volume(s.up(), '002')
-        spare, failing = s.add_server().start(), pathlib.Path(broken.folder, broken.host + '-failing')
+        spare, failing = s.add_server().start(), pathlib.Path(broken.directory, broken.host + '-failing')
         s.settled()
         failing.touch()
-        s.wait('the new copy', lambda: broken.write(f'{volume},10000badc0de', b'x') and spare in s.full(volume))
+        s.wait('the new replica', lambda: broken.write(f'{volume},10000badc0de', b'x') and spare in s.full(volume))
         failing.unlink()
         for node in s[0], broken, weed:
             node.kill()
         s[0].start()
         broken.start()
         s.settled()
-        s.wait('the old copy', lambda: volume in broken.sets())
+        s.wait('the old replica', lambda: volume in broken.sets())
         c.ok('it is not listed', s.holds(lambda: broken not in s.listed(volume), 1))
         c.ok('no write goes past SeaweedFS', stays.write(f'{volume},10010badc0de', b'x') >= 500)
         weed.start()
@@ -308,23 +308,23 @@ def a_broken_member_of_a_mixed_set_stays_out(c):
                                 if s.wait('a read', lambda f=f, v=v: (r := v.read(f)) != 503 and r) != data], [])
 
 
-def a_corrupt_record_on_seaweedfs_bars_no_copy(c):
+def a_corrupt_record_on_seaweedfs_bars_no_replica(c):
     with ReplicaCluster(o.dfs, master_options=[*NEVER, '-pulseSeconds=5']) as s:
         emptied, weed = s.volume_nodes
         weed.become_weed(WEED)
         files, volume = one_volume(s.up())
-        rotten = min(files, key=lambda fid: int(fid.split(',')[1][:-8], 16))
+        corrupt = min(files, key=lambda fid: int(fid.split(',')[1][:-8], 16))
         records = dat.last_records(weed.dats()[volume])
         dat.flip_bit(weed.dats()[volume], records[min(records)])
         emptied.wipe().start()
-        s.wait('the new copy', lambda: volume in emptied.dats())
-        check_files(c, s, files | {rotten: 500}, 2)
+        s.wait('the new replica', lambda: volume in emptied.dats())
+        check_files(c, s, files | {corrupt: 500}, 2)
 
 
-def a_mixed_set_is_mended_in_place(c):
+def a_mixed_set_is_repaired_in_place(c):
     """The only server that fits has lost the files, has broken ones, has old ones."""
     def goes_to(server):
-        s.wait('the new copy', lambda: s.command('repair', '-now') and set(s.full(volume)) == {stays, weed, server})
+        s.wait('the new replica', lambda: s.command('repair', '-now') and set(s.full(volume)) == {stays, weed, server})
         check_files(c, s, files, 3)
 
     with ReplicaCluster(o.dfs, servers=3, master_options=[*NEVER, '-pulseSeconds=5']) as s:
@@ -345,7 +345,7 @@ def a_mixed_set_is_mended_in_place(c):
         hit.kill()
         goes_to(spare)
         s.wait('the news', lambda: {v.sets()[volume]['Generation'] for v in (stays, spare)} == {s.sets()[volume]['Generation']})
-        c.equal('no write is sent to the replaced copy', stays.write(fid, b'new'), 201)
+        c.equal('no write is sent to the replaced replica', stays.write(fid, b'new'), 201)
         files[fid] = b'new'
         spare.kill()
         s.wait('its absence', lambda: spare not in s.listed(volume))
@@ -354,10 +354,10 @@ def a_mixed_set_is_mended_in_place(c):
 
 
 checks = Checks()
-run_cases(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_folder, a_rack_loses_power,
-                   copies_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_copy_is_accepted,
+run_cases(checks, [five_servers_and_nobody_looks, a_server_is_waited_for_but_not_a_lost_directory, a_rack_loses_power,
+                   replicas_go_where_they_belong, a_drain_outlives_its_leader, a_balance_goes_by_bytes, an_old_replica_is_accepted,
                    a_target_that_fails_is_given_up, an_operator_has_the_lock, (a_mixed_set_loses, 'dfs'),
-                   (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_mended_in_place,
-                   a_corrupt_record_on_seaweedfs_bars_no_copy, a_broken_member_of_a_mixed_set_stays_out,
-                   the_last_copies_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
+                   (a_mixed_set_loses, 'weed'), a_mixed_set_waits_for_seaweedfs, a_mixed_set_is_repaired_in_place,
+                   a_corrupt_record_on_seaweedfs_bars_no_replica, a_broken_member_of_a_mixed_set_stays_out,
+                   the_last_replicas_go_first_and_two_at_a_time], at_once=12 if o.scale == 'full' else 4)
 checks.done()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A disk that loses bits, and one that cannot read: damaged files come from their replica however often they are asked for, and after
-five read errors in a row nothing more is written to the volume, by whichever call they came.
+"""Tests a disk that flips bits and one that cannot read.  Damaged files are served from a peer however often they are requested.  After five
+consecutive read errors, from whichever calls, nothing more is written to the volume.
 scale: full
 tier: quick"""
 import os
@@ -13,19 +13,19 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, metric, split_fid, volumes_of
 from kit.node import Master, VolumeServer
-from kit.system import preload, temp_folder
+from kit.system import preload, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
 IO_ERRORS = 'SeaweedFS_volumeServer_storage_io_error_total'
 rng = random.Random(seed_of('repair/test_read_errors'))
-folder = temp_folder()
-failing = os.path.join(folder, 'failing')
-m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
+directory = temp_dir()
+failing = os.path.join(directory, 'failing')
+m = Master(o.dfs, directory=directory, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
 options = ['-max=20', '-pulseSeconds=1', '-loops=1']
 env = {'LD_PRELOAD': preload('fail_reads'), 'FAIL_READS': failing}
-a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options, env=env)
+a = VolumeServer(o.dfs, m.full, directory=directory, name='a', options=options, env=env)
 
 
 def put(data, replication='000'):
@@ -84,12 +84,12 @@ marked = [v for v, x in volumes_of(a.volume).items() if 'consecutive read errors
 c.ok('it is written down', eventually(lambda: all(
     '"readOnly": true' in open(os.path.join(a.data, f'{v}.vif')).read() for v in marked)), marked)
 c.equal('a ends', a.end(), 0)
-a = VolumeServer(o.dfs, m.full, folder=folder, name='a', ports=a.ports, options=options)
+a = VolumeServer(o.dfs, m.full, directory=directory, name='a', ports=a.ports, options=options)
 c.ok('its volumes are opened', eventually(a.is_loaded))  # until then none takes writes
 c.equal('and outlives a restart', [v for v, x in volumes_of(a.volume).items() if x['ReadOnly']], marked)
 
 # ---- bits that turn ----
-b = VolumeServer(o.dfs, m.full, folder=folder, name='b', options=options)
+b = VolumeServer(o.dfs, m.full, directory=directory, name='b', options=options)
 for n in (5000, 700_000, 5_000_000):
     data = rng.randbytes(n)
     path = put(data, '001')

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Sisters compare, mend and fill their copies: under writes, from backups, with rot, garbage, and either end killed at each step.
+"""Peers compare, repair and backfill their replicas: under writes, after a restore from a backup, with bit rot or garbage, and with either
+end killed at each step.
 scale: every
 it waits
 tier: quick"""
@@ -22,7 +23,7 @@ from kit.dat import key_of, volume_of
 from kit.grpc_client import VOLUME, Code, Peer, fields_of, message
 from kit.legacy_volumes import COOKIE, plant
 from kit.network import preloaded
-from kit.system import preload, small_disk, temp_folder
+from kit.system import preload, small_disk, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -30,18 +31,18 @@ checks = Checks()
 seed = seed_of('mend')
 FAULTS = preload('peer_faults') if o.scale == 'full' else None  # a sanitizer wants to be loaded first
 BAD_READS = FAULTS and preload('fail_reads')
-SISTER = '/dfs_pb.Sister/'
+PEER_SERVICE = '/dfs_pb.Sister/'
 MB = 1 << 20
 
 
 class OneVolume(ReplicaCluster):
-    """One volume with a copy on each server.  `files` has the bytes of each fid, or 404."""
+    """One volume with a replica on each server.  `files` has the bytes of each fid, or 404."""
 
     def __init__(self, c, servers=2, options=(), faults=False):
         super().__init__(o.dfs, servers=servers, master_options=['-repairDelay=1h'], server_options=['-scrubDays=0', *options])
         self.c, self.rng, self.files = c, random.Random(seed), {}
         for v in self.volume_nodes:
-            v.fault = pathlib.Path(v.folder, 'fault')
+            v.fault = pathlib.Path(v.directory, 'fault')
             v.env = {'LD_PRELOAD': FAULTS, 'PEER_FAULT': str(v.fault)} if faults else None
         self.id = volume_of(self.up().assign(f'00{servers - 1}')[0])
         self.members = self.converge().full(self.id)
@@ -81,9 +82,9 @@ class OneVolume(ReplicaCluster):
 
     def backup(self, server):
         self.leave(server)
-        folder = shutil.copytree(server.data, temp_folder(), dirs_exist_ok=True, ignore=shutil.ignore_patterns('dfs.*'))
+        directory = shutil.copytree(server.data, temp_dir(), dirs_exist_ok=True, ignore=shutil.ignore_patterns('dfs.*'))
         self.whole()
-        return folder
+        return directory
 
     def restore(self, server, backup):
         for path in pathlib.Path(server.data).glob(f'{self.id}.*'):
@@ -102,7 +103,7 @@ class OneVolume(ReplicaCluster):
 
     def verify(self, what):
         self.whole()
-        self.wait('equal copies', lambda: not self.differences(self.id))
+        self.wait('equal replicas', lambda: not self.differences(self.id))
         want = {key_of(fid): data for fid, data in self.files.items() if data != 404}
         for v in self.members:
             got = {key: r.data for key, r in v.content(self.id).items()}
@@ -137,14 +138,14 @@ def half_done_writes(c):
             for fid, data in (s.fid(), b'new'), (old.pop(), b'over'), (old.pop(), None):
                 s.half_write(v, fid, data)
                 s.files[fid] = data or 404
-        s.wait('equal copies', lambda: not s.differences(s.id))
-        if s.sets()[s.id]['Generation'] == generation:  # else a fill has decided
+        s.wait('equal replicas', lambda: not s.differences(s.id))
+        if s.sets()[s.id]['Generation'] == generation:  # else a backfill has decided
             s.verify('the later version wins')
         s.agreed()
         c.equal('all end well', s.end(), {})
 
 
-def a_stale_copy(c):
+def a_stale_replica(c):
     with OneVolume(c) as s:
         a, b = s.members
         fids = s.write_many(40, 50000)
@@ -166,7 +167,7 @@ def a_stale_copy(c):
         c.ok('only the two files are fetched', 100000 < counted(b, 'received_bytes') < 400000, counted(b, 'received_bytes'))
 
 
-def a_whole_copy_under_writes(c):
+def a_full_backfill_under_writes(c):
     with OneVolume(c, options=['-backgroundMBps=6']) as s:
         a, b = s.members
         empty = s.backup(b)
@@ -205,7 +206,7 @@ def a_backup_returns(c, when):
         s.restore(b, backup)
         if when == 'unnoticed':
             b.start()
-            s.wait('that it resigns without a master', lambda: b.sets().get(s.id, {}).get('Role') == 'outside')
+            s.wait('that it steps down without a master', lambda: b.sets().get(s.id, {}).get('Role') == 'outside')
         elif when == 'first':
             a.end()
             s[0].start()
@@ -213,10 +214,10 @@ def a_backup_returns(c, when):
             s.delete(fids.pop())
         s.verify('nothing is lost, nothing is back')
         if when == 'unnoticed':
-            c.ok('the status says why', 'possibly after a restore from backup' in str(s.copies()['History']), s.copies())
+            c.ok('the status says why', 'possibly after a restore from backup' in str(s.replica_status()['History']), s.replica_status())
 
 
-def a_backup_beside_a_sister_that_crashed(c):
+def a_backup_beside_a_peer_that_crashed(c):
     with OneVolume(c) as s:
         a, b = s.members
         fids = s.write_many(4)
@@ -259,7 +260,7 @@ def a_backup_is_believed(c, how):
         s.delete(deleted)
         if how == 'and its sister replaced':
             third = s.add_server().start()
-            s.wait('a new copy', lambda: s.command('repair', '-now') and third in s.full(s.id))
+            s.wait('a new replica', lambda: s.command('repair', '-now') and third in s.full(s.id))
             s.write()
             s.agreed()
             s.wait('a vacuum',
@@ -267,7 +268,7 @@ def a_backup_is_believed(c, how):
             s[0].restart()
         a.start()
         s.wait('its return', lambda: metric(a.volume, 'dfs_volume_mend_fills_total') or s.id not in a.dats())
-        s.wait('two copies', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
+        s.wait('two replicas', lambda: s.command('repair', '-now') and sum(s.id in v.dats() for v in s.servers()) == 2)
         s.members = s.converge().full(s.id)
         s.verify('nothing is lost, nothing is back')
 
@@ -286,7 +287,7 @@ def a_torn_cookie(c, rank):
         s.verify('equal')
 
 
-def a_bad_sector_in_the_last_copy(c, size):
+def a_bad_sector_in_the_last_replica(c, size):
     with OneVolume(c) as s:
         a, b = s.members
         empty = s.backup(b)
@@ -305,7 +306,7 @@ def a_bad_sector_in_the_last_copy(c, size):
         s.wait('that it serves', lambda: s.full(s.id) == [b] and b.sets()[s.id]['Leased'])
         c.equal('the rest is right, and what is hit is an error',
                 [fid for fid in fids if b.read(fid) != (500 if key_of(fid) in hit else s.files[fid])], [])
-        s.wait('that the leader knows', lambda: s.copies()['CorruptRecords'] == len(hit))
+        s.wait('that the leader knows', lambda: s.replica_status()['CorruptRecords'] == len(hit))
 
 
 def what_a_vacuum_may_have_dropped(c):
@@ -313,7 +314,7 @@ def what_a_vacuum_may_have_dropped(c):
         a, b = s.volume_nodes
         plant([a], 1, 10, 3)
         plant([b], 1, 9, 3, vacuums=1)
-        s.up().wait('the comparison', lambda: s.copies().get('Differing') or s.sets().get(1, {}).get('Generation', 0) > 1)
+        s.up().wait('the comparison', lambda: s.replica_status().get('Differing') or s.sets().get(1, {}).get('Generation', 0) > 1)
         c.ok('the difference is logged, or a replica is replaced',
              eventually(lambda: 'lacks key a,' in a.log_text() + b.log_text() or s.sets().get(1, {}).get('Generation', 0) > 1))
         c.ok('it is neither back nor dropped', (len(a.content(1)), len(b.content(1))) == (10, 9) or s.sets()[1]['Generation'] > 1)
@@ -346,7 +347,7 @@ def rot_at_the_sources(c):
                 peer.unary(VOLUME + 'VolumeMarkReadonly', message({1: s.id, 2: 1}))
         new.start()
         s.wait('its IN', lambda: new in s.full(s.id))
-        c.equal('sound where any is, else as it is', new.content(s.id), {**want, on_both: a.content(s.id)[on_both]})
+        c.equal('intact where any is, else as it is', new.content(s.id), {**want, on_both: a.content(s.id)[on_both]})
         c.ok('the log names the key', f'key {on_both:x} is corrupt' in new.log_text())
         new.restart()
         s.wait('the volume', lambda: new.sets().get(s.id, {}).get('Checked'))
@@ -387,7 +388,7 @@ def an_upgraded_store(c, version):
         b.start()
         s.wait('its IN', lambda: b in s.full(1))
         s.converge()
-        c.equal('an old copy is filled', [b.read(fid) for fid in fids[:90]], [404, b'new'] + [b'xxx'] * 88)
+        c.equal('an old replica is backfilled', [b.read(fid) for fid in fids[:90]], [404, b'new'] + [b'xxx'] * 88)
 
 
 def an_expired_file_is_not_fetched(c, size):
@@ -396,14 +397,14 @@ def an_expired_file_is_not_fetched(c, size):
         plant([a], 1, 20, size, minutes=1)
         plant([b], 1, 0, 0)
         s.up().wait('an agreed cut', lambda: b.sets().get(1, {}).get('AgreedNs', '0') != '0')
-        c.equal('the copies agree', a.content(1), b.content(1))
+        c.equal('the replicas agree', a.content(1), b.content(1))
         c.ok('it is dropped', (not a.content(1) and counted(b, 'received_bytes') < 50000) or s.sets()[1]['Generation'] > 1)
 
 
 def one_clock_ends_no_life(c):
     with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
         a, ahead = s.volume_nodes
-        clock = pathlib.Path(ahead.folder, 'clock')
+        clock = pathlib.Path(ahead.directory, 'clock')
         clock.write_bytes(struct.pack('q', 3600))
         ahead.env = preloaded(ahead, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         plant([a], 1, 3, 10, minutes=100)  # forty are left
@@ -423,11 +424,11 @@ def a_target_runs_full(c):
         s.wait('a part of it', lambda: counted(target, 'versions'))
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(24 * MB))
-        s.wait('that the leader says why', lambda: 'no space left' in str(s.copies()))
+        s.wait('that the leader says why', lambda: 'no space left' in str(s.replica_status()))
         c.equal('the source stays, alone', (s.full(1), len(a.content(1))), ([a], 60))
 
 
-def an_old_copy_that_cannot_catch_up_stays(c):
+def an_old_replica_that_cannot_catch_up_stays(c):
     with OneVolume(c) as s:
         b = s.members[1]
         fids = s.write_many(4)
@@ -437,16 +438,16 @@ def an_old_copy_that_cannot_catch_up_stays(c):
         path = b.dats()[s.id]
         path.chmod(0o444)
         b.start()
-        s.wait('that the fill is given up', lambda: 'read' in str(s.copies()['History']))
+        s.wait('that the backfill is given up', lambda: 'read' in str(s.replica_status()['History']))
         generation = s.sets()[s.id]['Generation']
         s.wait('the next attempt', lambda: s.command('repair', '-now') and s.sets()[s.id]['Generation'] > generation + 1)
-        c.equal('it is not set aside', (b.status().get('SetAside') or [], len(b.content(s.id))), ([], 4))
+        c.equal('it is not quarantined', (b.status().get('SetAside') or [], len(b.content(s.id))), ([], 4))
         b.end()
         path.chmod(0o644)
         s.verify('it catches up')
 
 
-def strangers_are_refused(c):
+def strangers_are_rejected(c):
     with OneVolume(c) as s:
         a, b = s.members
         key = key_of(s.write()).to_bytes(8, 'little')
@@ -454,14 +455,14 @@ def strangers_are_refused(c):
         generation = a.sets()[s.id]['Generation']
         right = {1: b.volume, 2: s.id, 3: generation, 5: key, 6: MB}
         with Peer(f'{a.host}:{a.grpc}') as peer:
-            c.equal('a member is served', peer.code(SISTER + 'Fetch', message(right)), Code.OK)
+            c.equal('a member is served', peer.code(PEER_SERVICE + 'Fetch', message(right)), Code.OK)
             for call in 'Buckets', 'List', 'Find', 'Fetch', 'Take':
                 for wrong in {1: s[0].master}, {3: generation - 1}, {3: generation + 1}:
-                    c.equal(f'{call} with {wrong}', peer.code(SISTER + call, message(right | wrong)), Code.FAILED_PRECONDITION)
+                    c.equal(f'{call} with {wrong}', peer.code(PEER_SERVICE + call, message(right | wrong)), Code.FAILED_PRECONDITION)
             for call, wrong in ('List', {}), ('Find', {5: key * 8193}), ('Fetch', {6: 0}), ('Fetch', {7: 2**64 - 1}), ('Take', {9: b'x'}):
-                c.ok(f'{call} out of bounds', peer.code(SISTER + call, message(right | wrong)) != Code.OK)
+                c.ok(f'{call} out of bounds', peer.code(PEER_SERVICE + call, message(right | wrong)) != Code.OK)
             question = message({1: s.id, 2: generation})
-            said = [fields_of(peer.unary(SISTER + 'Compare', message({1: who, 2: question}))[1][0]) for who in (b.volume, s[0].master)]
+            said = [fields_of(peer.unary(PEER_SERVICE + 'Compare', message({1: who, 2: question}))[1][0]) for who in (b.volume, s[0].master)]
             c.equal('only a member hears the digest', [6 in x for x in said], [True, False])
         c.equal('all end well', s.end(), {})
 
@@ -514,12 +515,12 @@ def killed_at_each_step(c, who):
 
 
 WITH_FAULTS = [(killed_at_each_step, 'source'), (killed_at_each_step, 'filler'), (a_bad_source, 'garbles'), (a_bad_source, 'stops'),
-               (a_bad_sector_in_the_last_copy, 1000), (a_bad_sector_in_the_last_copy, 20000)]
+               (a_bad_sector_in_the_last_replica, 1000), (a_bad_sector_in_the_last_replica, 20000)]
 run_cases(checks, [*((a_backup_is_believed, how) for how in ('and its sister replaced', 'without its checkpoint', 'for a moment')),
-                   *(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_copy, a_whole_copy_under_writes,
+                   *(WITH_FAULTS if FAULTS else []), half_done_writes, a_stale_replica, a_full_backfill_under_writes,
                    *((a_backup_returns, when) for when in ('late', 'unnoticed', 'first')), checked_without_a_master,
-                   a_backup_beside_a_sister_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
+                   a_backup_beside_a_peer_that_crashed, (a_torn_cookie, 0), (a_torn_cookie, 1), what_a_vacuum_may_have_dropped,
                    rot_at_the_sources, rot_that_no_checksum_covers, (an_upgraded_store, 2), (an_upgraded_store, 3),
                    (an_expired_file_is_not_fetched, 50000), (an_expired_file_is_not_fetched, 200000), one_clock_ends_no_life,
-                   a_target_runs_full, an_old_copy_that_cannot_catch_up_stays, strangers_are_refused], at_once=12)
+                   a_target_runs_full, an_old_replica_that_cannot_catch_up_stays, strangers_are_rejected], at_once=12)
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Scrub: damage of each kind is found and mended in its place, what no copy has sound is named and kept, and progress lasts.
+"""Scrub finds each kind of damage and repairs it in place.  A record that is intact on no replica is reported and kept.  Progress is saved.
 scale: every
 timers: 5
 it waits
@@ -28,12 +28,12 @@ FIELDS = {
 }
 
 
-class Copy:
-    """One server's copy of a volume, as it was when this was made."""
+class Replica:
+    """One server's replica of a volume, as it was when this was made."""
 
     def __init__(self, server, volume_id):
         self.server, self.id, self.path = server, volume_id, server.dats()[volume_id]
-        self.sound, self.records = self.path.read_bytes(), dat.last_records(self.path)
+        self.intact, self.records = self.path.read_bytes(), dat.last_records(self.path)
 
     def write(self, at, data):
         with open(self.path, 'r+b') as f:
@@ -43,10 +43,10 @@ class Copy:
     def flip(self, fid, field='data'):
         record = self.records[key_of(fid)]
         at = record.offset + FIELDS[field](record)
-        self.write(at, bytes([self.sound[at] ^ 0x41]))
+        self.write(at, bytes([self.intact[at] ^ 0x41]))
 
-    def is_sound(self):
-        return self.path.read_bytes()[:len(self.sound)] == self.sound
+    def is_intact(self):
+        return self.path.read_bytes()[:len(self.intact)] == self.intact
 
     def said(self):
         return next((x for x in self.server.status().get('Scrub', {}).get('Copies', []) if x['Id'] == self.id), {})
@@ -56,15 +56,15 @@ class Copy:
 
 
 def fill(s, count=30, replication='001'):
-    """({fid: data}, a Copy for each member) of one volume, whose files have names."""
+    """({fid: data}, a Replica for each member) of one volume, whose files have names."""
     rng, (first, server) = random.Random(seed), s.assign(replication, f'count={count}')
     files = {f'{volume_of(first)},{key_of(first) + i:x}{first[-8:]}': rng.randbytes(1_500_000 if i == 4 else 700) for i in range(count)}
     for fid, data in files.items():
         s.wait('a write', lambda fid=fid, data=data: ask(server.volume, '/' + fid, 'POST', *form(data))[0] in (201, 204))
-    return files, [Copy(v, volume_of(first)) for v in s.converge().listed(volume_of(first))]
+    return files, [Replica(v, volume_of(first)) for v in s.converge().listed(volume_of(first))]
 
 
-def flipped_bytes_are_mended_with_nobody_asking(c):
+def flipped_bytes_are_repaired_with_nobody_asking(c):
     """With default options, in a volume that the server goes on writing to."""
     with ReplicaCluster(o.dfs).up() as s:
         files, (a, b) = fill(s)
@@ -75,19 +75,19 @@ def flipped_bytes_are_mended_with_nobody_asking(c):
             b.flip(fids[10 + i], field)
         a.write(a.records[key_of(fids[20])].offset + 100, bytes(2000))
         a.write(5, b'\x02')
-        s.wait('both copies to be as they were', lambda: s.put(b'more') and a.is_sound() and b.is_sound())
+        s.wait('both replicas to be as they were', lambda: s.put(b'more') and a.is_intact() and b.is_intact())
         s.wait('them to say so', lambda: [(x.said().get('Mended'), x.said().get('Corrupt')) for x in (a, b)] == [(14, 0), (4, 0)])
-        s.wait('the leader to hear it', lambda: s.copies().get('MendedRecords') == 18)
+        s.wait('the leader to hear it', lambda: s.replica_status().get('MendedRecords') == 18)
         c.ok('a metric counts them', b'dfs_volume_scrub_mended_total 14\n' in ask(a.server.volume, '/metrics')[2])
         c.equal('no digest gave way', [x.server for x in (a, b) if 'was recomputed' in x.server.log_text()], [])
 
 
-def what_a_reader_finds_is_mended(c):
+def what_a_reader_finds_is_repaired(c):
     with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
         files, (a, _) = fill(s)
         fid = list(files)[7]
         a.flip(fid)
-        s.wait('the record', lambda: a.server.read(fid) == files[fid] and a.is_sound())
+        s.wait('the record', lambda: a.server.read(fid) == files[fid] and a.is_intact())
         c.equal('without a pass over all', a.server.get('/status')['Scrub']['Passes'], 0)
 
 
@@ -100,26 +100,26 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
         corrupt = a.path.read_bytes()
         c.equal('an operator asks for a pass', a.scrub(), 202)
         s.wait('its key', lambda: a.said().get('CorruptKeys') == [f'{key_of(fid):x}'])
-        s.wait('the leader to hear it', lambda: s.copies().get('CorruptRecords'))
+        s.wait('the leader to hear it', lambda: s.replica_status().get('CorruptRecords'))
         c.ok('the log names it', f'the record of key {key_of(fid):x} at' in a.server.log_text())
         c.ok('no byte is changed', a.path.read_bytes() == corrupt)
-        b.write(0, b.sound)
-        s.wait('the next try', lambda: a.is_sound() and a.said().get('Corrupt') == 0)
+        b.write(0, b.intact)
+        s.wait('the next try', lambda: a.is_intact() and a.said().get('Corrupt') == 0)
         for query, want in (('', 202), ('?volumeId=999', 404), ('?volumeId=x', 400), ('?volumeId=4294967297', 400)):
             c.equal(f'/scrub{query}', ask(a.server.volume, '/scrub' + query, 'POST', b'')[0], want)
 
 
-def a_replaced_copy_gives_what_rotted_meanwhile(c):
+def a_replaced_replica_supplies_what_was_corrupted_meanwhile(c):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0.00003']).up() as s:
-        files, (away, rotten) = fill(s, 3)
+        files, (away, damaged) = fill(s, 3)
         fid = next(iter(files))
         away.server.kill()
-        rotten.flip(fid)
-        s.add_server().start()  # only now, or it might get the file while that is sound
-        s.wait('a new copy with the same rot', lambda: s.copies().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
+        damaged.flip(fid)
+        s.add_server().start()  # only now, or it might get the file while that is intact
+        s.wait('a new replica with the same corruption', lambda: s.replica_status().get('CorruptRecords') == 2 and len(s.full(away.id)) == 2)
         away.server.start()
-        s.wait('the mending', lambda: s.copies().get('CorruptRecords') == 0)
-        c.equal('two copies have the file', [v.read(fid) for v in s.converge().full(away.id)], [files[fid]] * 2)
+        s.wait('the repair', lambda: s.replica_status().get('CorruptRecords') == 0)
+        c.equal('two replicas have the file', [v.read(fid) for v in s.converge().full(away.id)], [files[fid]] * 2)
 
 
 def progress_outlasts_a_restart(c):
@@ -136,15 +136,15 @@ def progress_outlasts_a_restart(c):
         for fid, field in zip(files, ('data', 'cookie', 'name', 'year'), strict=False):
             a.flip(fid, field)
         a.server.start()
-        s.wait('what was changed meanwhile to be mended', lambda: a.server.content(a.id) == b.server.content(b.id))
-        c.ok('the sister has not followed it', b.is_sound())
+        s.wait('what was changed meanwhile to be repaired', lambda: a.server.content(a.id) == b.server.content(b.id))
+        c.ok('the peer has not followed it', b.is_intact())
 
 
-def a_sister_may_be_seaweedfs(c):
+def a_peer_may_be_seaweedfs(c):
     with ReplicaCluster(o.dfs, master_options=['-pulseSeconds=5'], server_options=['-scrubDays=0']) as s:
         s.volume_nodes[1].become_weed(weed_binary())
-        files, copies = fill(s.up())
-        ours, = (x for x in copies if x.server is s.volume_nodes[0])
+        files, replicas = fill(s.up())
+        ours, = (x for x in replicas if x.server is s.volume_nodes[0])
         for fid, field in zip(files, ('data', 'checksum', 'key', 'cookie', 'data'), strict=False):
             ours.flip(fid, field)
         c.equal('a pass is asked for', ours.scrub(), 202)
@@ -172,7 +172,7 @@ def what_was_appended_from_outside_is_removed(c, suffix):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid = s.put(b'stays', '000')
         server, = s.volume_nodes
-        a = Copy(server, volume_of(fid))
+        a = Replica(server, volume_of(fid))
         path = a.path.with_suffix(suffix)
         before = path.read_bytes()
         with open(path, 'ab') as f:
@@ -188,7 +188,7 @@ def what_was_appended_from_outside_is_removed(c, suffix):
 def more_than_can_be_saved_stays(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         server, = s.volume_nodes
-        a = Copy(server, volume_of(s.put(b'stays', '000')))
+        a = Replica(server, volume_of(s.put(b'stays', '000')))
         with open(a.path, 'r+b') as f:
             f.seek(64 << 20, os.SEEK_END)
             f.write(b'appended')
@@ -217,7 +217,7 @@ def a_replica_with_a_changed_index_is_rebuilt(c, how):
 
 run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.idx', '.dat')), more_than_can_be_saved_stays,
                    *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
-                   flipped_bytes_are_mended_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_mended,
-                   what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_sister_may_be_seaweedfs,
-                   a_replaced_copy_gives_what_rotted_meanwhile], at_once=7)
+                   flipped_bytes_are_repaired_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_repaired,
+                   what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing, a_peer_may_be_seaweedfs,
+                   a_replaced_replica_supplies_what_was_corrupted_meanwhile], at_once=7)
 checks.done()

@@ -16,10 +16,10 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, form, get, get_json, nodes_of, split_fid, volumes_of
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.node import Master, VolumeServer
 from kit.strace import Strace
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -30,15 +30,15 @@ rng = random.Random(SEED)
 
 class Cluster:
     def __init__(self, n, options=(), places=None, limit_mb=64):
-        self.folder = temp_folder()
-        self.m = Master(o.dfs, folder=self.folder, options=[f'-volumeSizeLimitMB={limit_mb}', '-growth=2', '-pulseSeconds=1'])
+        self.directory = temp_dir()
+        self.m = Master(o.dfs, directory=self.directory, options=[f'-volumeSizeLimitMB={limit_mb}', '-growth=2', '-pulseSeconds=1'])
         self.options = [*options, '-max=40' if limit_mb > 1 else '-max=200', '-pulseSeconds=1']
-        self.v = [VolumeServer(o.dfs, self.m.full, folder=self.folder, name=f'v{i}',
+        self.v = [VolumeServer(o.dfs, self.m.full, directory=self.directory, name=f'v{i}',
                                options=[*self.options, *((places or {}).get(i, []))]) for i in range(n)]
 
     def again(self, i):
         old = self.v[i]
-        self.v[i] = VolumeServer(o.dfs, self.m.full, folder=self.folder, name=old.name + 'b', ports=old.ports, data=old.data,
+        self.v[i] = VolumeServer(o.dfs, self.m.full, directory=self.directory, name=old.name + 'b', ports=old.ports, data=old.data,
                                  options=self.options)
 
     def holders(self, path):
@@ -88,7 +88,7 @@ def same_everywhere(cl, path):
 
 # ---- two servers, 001 ----
 cl = Cluster(2)
-ledger = Ledger()
+ledger = ExpectedFiles()
 paths = []
 for _ in range(60):
     data = rng.randbytes(rng.choice((0, 1, 100, 5000, 70000, 300000)))
@@ -136,7 +136,7 @@ c.equal('G73 every record is byte for byte the same in both .dat files', differ,
 cl.end('001')
 cl = Cluster(2, ['-durability=none'])
 put(cl, b'warm')
-traces = [Strace(v.pid, 'fdatasync,fsync,sendmsg,sendto,pwrite64,pwritev,pwritev2', cl.folder) for v in cl.v]
+traces = [Strace(v.pid, 'fdatasync,fsync,sendmsg,sendto,pwrite64,pwritev,pwritev2', cl.directory) for v in cl.v]
 for _ in range(5):
     put(cl, rng.randbytes(3000), upload='?fsync=true')
 calls = [t.stop() for t in traces]
@@ -155,7 +155,7 @@ cl.end('flush flag')
 # One server compresses, the other does not: the first one decides, and the copies are the same.
 cl = Cluster(2)
 cl.v[1].end()
-cl.v[1] = VolumeServer(o.dfs, cl.m.full, folder=cl.folder, name='v1c', options=[*cl.options, '-compress=auto'], data=cl.v[1].data,
+cl.v[1] = VolumeServer(o.dfs, cl.m.full, directory=cl.directory, name='v1c', options=[*cl.options, '-compress=auto'], data=cl.v[1].data,
                        ports=cl.v[1].ports)
 for via in (cl.v[0].volume, cl.v[1].volume):
     p, _ = put(cl, text, headers={'Content-Type': 'text/plain'}, via=lambda a: via)
@@ -170,7 +170,7 @@ cl = Cluster(3)
 # Enough volumes that each pair of servers has one.
 wait_for('volumes on all three', lambda: get(f'http://{cl.m.master}/vol/grow?count=4&replication=001')[0] == 200 and
          all(len(volumes_of(v.volume)) >= 3 for v in cl.v))
-ledger = Ledger()
+ledger = ExpectedFiles()
 for _ in range(40):
     data = rng.randbytes(2000)
     p, _ = put(cl, data)

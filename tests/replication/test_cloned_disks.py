@@ -38,7 +38,7 @@ def has_lost(s, server, fid):
            and 'x-dfs-stale' in map(str.lower, ask(server.volume, f'/{fid}?proxied=true')[1]))
 
 
-def a_refused_clone_never_takes_over(c, masters, how):
+def a_rejected_clone_never_takes_over(c, masters, how):
     with ReplicaCluster(o.dfs, masters, 1).up(0) as s:
         original, = s.volume_nodes
         old = s.put(b'old', '000')
@@ -98,7 +98,7 @@ def a_clone_that_has_caught_up_does_not_win(c, volume):
 def a_clock_that_was_set_back_does_not_decide(c):
     with ReplicaCluster(o.dfs, 1, 1) as s:
         original, = s.volume_nodes
-        ahead_s = pathlib.Path(original.folder, 'clock')
+        ahead_s = pathlib.Path(original.directory, 'clock')
         ahead_s.write_bytes(struct.pack('q', 0))
         original.env = preloaded(original, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
         old = s.up(0).put(b'old', '000')
@@ -140,7 +140,7 @@ def a_directory_that_moves_is_no_clone(c):
 
 
 run_cases(checks, [
-    (a_refused_clone_never_takes_over, 1, 'end'), (a_refused_clone_never_takes_over, 3, 'kill'),
+    (a_rejected_clone_never_takes_over, 1, 'end'), (a_rejected_clone_never_takes_over, 3, 'kill'),
     (the_newer_one_wins_although_it_registers_later, 1, '000', 'overwrite'),
     (the_newer_one_wins_although_it_registers_later, 3, '000', 'delete'),
     (the_newer_one_wins_although_it_registers_later, 1, '001', 'delete'),

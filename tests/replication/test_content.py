@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What travels to a replica arrives whole, whatever the bytes are, and is acknowledged only when the other server's size and checksum
-equal ours; a delete is done only where the volume is.
+"""Data arrives at a replica unchanged, whatever its bytes, and is acknowledged only if the peer's size and checksum equal ours.  A delete
+succeeds only on a server that has the volume.
 scale: full
 tier: quick"""
 import gzip
@@ -16,17 +16,17 @@ from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, form, get, split_fid, volumes_of
 from kit.http_proxy import HttpProxy
 from kit.node import Master, VolumeServer
-from kit.system import temp_folder, weed_binary
+from kit.system import temp_dir, weed_binary
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
 rng = random.Random(seed_of('replication/test_content'))
-folder = temp_folder()
-m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
+directory = temp_dir()
+m = Master(o.dfs, directory=directory, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
 options = ['-max=20', '-pulseSeconds=1', '-loops=1']
-a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options)
-b = HttpProxy(o.dfs, m.full, 'b', options, folder=folder)
+a = VolumeServer(o.dfs, m.full, directory=directory, name='a', options=options)
+b = HttpProxy(o.dfs, m.full, 'b', options, directory=directory)
 
 
 def new():
@@ -67,7 +67,7 @@ for server in (a.volume, b.volume):
 sent = []
 for server_is_new in (True, False):
     b.request = None if server_is_new else lambda method, path, headers, body: (method, path, without_dfs(headers), body)
-    b.answer = None if server_is_new else lambda method, path, status, headers, body: (status, without_dfs(headers), body)
+    b.response = None if server_is_new else lambda method, path, status, headers, body: (status, without_dfs(headers), body)
     for _ in range(6):
         data = b'start' + b''.join(b'\r\n--%s--\r\n\r\n--%s\r\n' % (x, x) for x in sent) + b'end'
         path, st, text = put(data)
@@ -82,7 +82,7 @@ c.equal('and no boundary came twice', len(set(sent)), len(sent))
 c.ok('another server gets a form each time', len(sent) >= 6, len(sent))
 
 # ---- names and types ----
-b.request = b.answer = None
+b.request = b.response = None
 for name, mime in (('ä "b"\\c%41.txt', 'text/plain; charset="utf-8"'), ('x', 'multipart/form-data; boundary=zzz'), ('', None)):
     put(b'a first one')  # it says again what it takes
     path, st, _ = put(b'hello', name.replace('\\', '\\\\').replace('"', '\\"'), mime)
@@ -102,7 +102,7 @@ def cut(method, path, headers, body):
 
 
 def says(**what):
-    """Another size or checksum is in its answer."""
+    """Another size or checksum is in its response."""
     def change(method, path, status, headers, body):
         if 'type=replicate' in path and 'undo_ns' not in path and status == 201:
             doc = json.loads(body)
@@ -114,14 +114,14 @@ def says(**what):
 
 
 packed = gzip.compress(b'some words ' * 3000)
-for what, request, answer in (('stores a byte less', cut, None), ('names another size', None, says(size=3)),
+for what, request, response in (('stores a byte less', cut, None), ('names another size', None, says(size=3)),
                               ('names another checksum', None, says(etag='"00000001"', eTag='00000001'))):
     for data, head in ((b'first', ()), (rng.randbytes(300_000), ()), (packed, ['Content-Encoding: gzip'])):
         old, st, _ = put(b'version 0', path=new())
-        b.request, b.answer = request, answer
+        b.request, b.response = request, response
         path, st, text = put(data, head=head)
         again, st2, _ = put(data, path=old, head=head)
-        b.request = b.answer = None
+        b.request = b.response = None
         c.ok(f'a replica {what}: {len(data)} bytes are not acknowledged', st >= 500 and st2 >= 500, (st, st2, text[:200]))
         c.ok('and taken back on both', eventually(lambda: both(path) == [(404, b'')] * 2 and both(old) == [(200, b'version 0')] * 2),
              (both(path), both(old)))
@@ -136,14 +136,14 @@ def other_make(method, path, status, headers, body):
 
 
 text = b'words that are compressed ' * 400
-b.answer = other_make
+b.response = other_make
 path, st, why = put(text, 'a.txt', 'text/plain')
 c.ok('another make, with a size of its own: read back and found to be the same', st == 201 and both(path) == [(200, text)] * 2,
      (st, why[:200]))
 b.request = cut
 path, st, why = put(text, 'a.txt', 'text/plain')
-c.ok('and refused when it is not', st >= 500, (st, why[:200]))
-b.request = b.answer = None
+c.ok('and rejected when it is not', st >= 500, (st, why[:200]))
+b.request = b.response = None
 
 # ---- deletes: only "no such file" is done ----
 
@@ -154,34 +154,34 @@ def fids(n):
 
 
 def stored_at(server, data, query=''):
-    """The path of a file with one copy, at that server."""
+    """The path of a file with one replica, at that server."""
     wait_for('a volume at ' + server, lambda: get(f'http://{m.master}/vol/grow?count=1&replication=000')[0] == 200 and
              any(not v['ReplicaPlacement'].get('node') for v in volumes_of(server).values()))
     for _ in range(500):
         x = m.assign('replication=000')
         if x.get('url') == server:
-            c.equal(f'a file with one copy at {server}', ask(server, f"/{x['fid']}{query}", 'PUT', data, {'Content-Type': 'a/b'})[0], 201)
+            c.equal(f'a file with one replica at {server}', ask(server, f"/{x['fid']}{query}", 'PUT', data, {'Content-Type': 'a/b'})[0], 201)
             return '/' + x['fid']
     raise RuntimeError('no id for ' + server)
 
 
-# The rest is about copies that are in no strict set, as under a master of SeaweedFS.
+# The rest is about replicas that are in no managed set, as under a master of SeaweedFS.
 c.equal('all end with', {a.end(), b.end(), m.end()}, {0})
-folder = temp_folder()
-m = Master(weed_binary(), folder=folder, options=['-volumeSizeLimitMB=64', '-peers=none', '-telemetry=false'])
-a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=options)
-b = HttpProxy(o.dfs, m.full, 'b', options, folder=folder)
+directory = temp_dir()
+m = Master(weed_binary(), directory=directory, options=['-volumeSizeLimitMB=64', '-peers=none', '-telemetry=false'])
+a = VolumeServer(o.dfs, m.full, directory=directory, name='a', options=options)
+b = HttpProxy(o.dfs, m.full, 'b', options, directory=directory)
 
-# An older first server has one boundary for all forms: what ends there is refused, and not stored in part.
+# An older first server has one boundary for all forms: what ends there is rejected, and not stored in part.
 for inside in (b'one\r\n--old--\r\ntwo', b'one\r\n--old\r\n\r\ntwo', b'one\r\n--old--'):
     path = new()
     st, _, text = ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(inside, boundary='old'))
-    c.ok('a replica that its own content ends is refused', st >= 400 and ask(b.behind, path)[0] == 404, (st, text[:200]))
+    c.ok('a replica that its own content ends is rejected', st >= 400 and ask(b.behind, path)[0] == 404, (st, text[:200]))
 path = new()
 c.equal('one that does not is stored', ask(b.behind, path + '?type=replicate&ts_ns=1', 'POST', *form(b'one--old', boundary='old'))[0], 201)
 
 for make in ('dfs', 'another make'):
-    b.answer = None if make == 'dfs' else lambda method, path, status, headers, body: (status, without_dfs(headers), body)
+    b.response = None if make == 'dfs' else lambda method, path, status, headers, body: (status, without_dfs(headers), body)
     path = fids(1)[0]
     ask(b.behind, path + '?type=replicate', 'DELETE')
     c.equal(f'{make}: a file that is missing on the replica is deleted', ask(a.volume, path, 'DELETE')[0], 202)
@@ -194,11 +194,11 @@ for make in ('dfs', 'another make'):
     vid = split_fid(kept[0])[0]
     there = [p for p in kept if split_fid(p)[0] == vid]
     b.server.end()
-    away = os.path.join(folder, 'away-' + make.split()[0])
+    away = os.path.join(directory, 'away-' + make.split()[0])
     os.rename(b.server.data, away)
-    b.server = VolumeServer(o.dfs, m.full, folder=folder, name='b', ports=b.ports, options=['-ip.bind=127.0.0.2', *options])
+    b.server = VolumeServer(o.dfs, m.full, directory=directory, name='b', ports=b.ports, options=['-ip.bind=127.0.0.2', *options])
     codes = {p: ask(a.volume, p, 'DELETE')[0] for p in there}
-    c.ok(f'{make}: a server without its disk: a delete is refused', all(st >= 500 for st in codes.values()), codes)
+    c.ok(f'{make}: a server without its disk: a delete is rejected', all(st >= 500 for st in codes.values()), codes)
     st = ask(a.volume, whole, 'DELETE')[0]
     # SeaweedFS as the first server goes by the number alone.
     alone, head, _ = ask(b.behind, there[0] + '?type=replicate', 'DELETE')
@@ -207,11 +207,11 @@ for make in ('dfs', 'another make'):
     b.server.end()
     shutil.rmtree(b.server.data)
     os.rename(away, b.server.data)
-    b.server = VolumeServer(o.dfs, m.full, folder=folder, name='b', ports=b.ports, options=['-ip.bind=127.0.0.2', *options])
+    b.server = VolumeServer(o.dfs, m.full, directory=directory, name='b', ports=b.ports, options=['-ip.bind=127.0.0.2', *options])
     c.ok('with its disk it is done', eventually(lambda: all(ask(a.volume, p, 'DELETE')[0] in (202, 404) for p in there)))
     c.ok('of chunks, too', eventually(lambda: ask(a.volume, whole, 'DELETE')[0] in (202, 404)) and ask(b.behind, chunk)[0] == 404)
     c.equal('and stays so', [both(p) for p in there], [[(404, b'')] * 2] * len(there))
-b.answer = None
+b.response = None
 c.equal('both end with', {a.end(), b.end()}, {0})
 m.kill()
 c.done()

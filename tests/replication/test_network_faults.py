@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The network between two volume servers breaks in the middle of requests: a write that was answered well is on both, any other leaves
-both as they were, a file that cannot be fetched is not said to be gone, and all goes on when the network does.
+"""The network between two volume servers breaks in the middle of requests.  An acknowledged write is on both servers, and any other leaves
+both unchanged.  A file that cannot be fetched is not reported as missing.  Service resumes when the network does.
 scale: full
 tier: quick"""
 import os
@@ -28,7 +28,7 @@ far = VolumeServer(o.dfs, m.full, name='far', ports=ports, options=['-max=20', '
 behind = f'127.0.0.2:{ports[0]}'
 
 
-def copies(path):
+def replicas(path):
     return [ask(x, path)[::2] for x in (near.volume, behind)]
 
 
@@ -45,12 +45,12 @@ def break_and_write(after, up, silent, n):
         data = rng.randbytes(n)
         link.break_after(after, up, silent)
         status = write(path, data)
-        link.mend()
+        link.heal()
         if status in (201, 204):
-            c.equal(f'{title}: both have what was answered well', copies(path), [(200, data)] * 2)
+            c.equal(f'{title}: both have what was acknowledged', replicas(path), [(200, data)] * 2)
         else:
-            c.ok(f'{title}: refused with {status}, and both end as they were',
-                 status >= 500 and eventually(lambda: copies(path) == [before] * 2, PATIENCE_S))
+            c.ok(f'{title}: rejected with {status}, and both end as they were',
+                 status >= 500 and eventually(lambda: replicas(path) == [before] * 2, PATIENCE_S))
 
 
 def break_and_read(after):
@@ -60,7 +60,7 @@ def break_and_read(after):
     c.equal('stored on the other server', ask(behind, path, 'PUT', data, {'Content-Type': 'a/b'})[0], 201)
     link.break_after(after, up=False)
     status, _, got = ask(near.volume, path)
-    link.mend()
+    link.heal()
     c.ok(f'a cut after {after} of 300000 bytes: neither half a file nor none', status == 0 or status >= 500, (status, len(got)))
     c.ok('and it is read when the network is back', eventually(lambda: ask(near.volume, path)[::2] == (200, data), PATIENCE_S))
 

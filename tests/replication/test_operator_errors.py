@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What operators do to folders and clocks: nothing is lost, nobody waits in vain, and one line says what is wrong.
+"""Tests operators' mistakes with directories and clocks: nothing is lost, nothing waits in vain, and one line says what is wrong.
 scale: every
 it waits
 tier: quick"""
@@ -58,8 +58,8 @@ def no_volume_of_a_server_opens(c):
         s[0].kill()
         server.kill().dats()[volume_of(fid)].write_bytes(b'')
         s.start().converge()
-        c.equal('its copy is made again, by a new leader too', len(server.content(volume_of(fid))), 1)
-        c.ok('the status says why', 'no superblock' in str(s.copies()['History']), s.copies())
+        c.equal('its replica is rebuilt, by a new leader too', len(server.content(volume_of(fid))), 1)
+        c.ok('the status says why', 'no superblock' in str(s.replica_status()['History']), s.replica_status())
 
 
 def a_dat_loses_its_last_tombstones(c):
@@ -79,7 +79,7 @@ def a_dat_loses_its_last_tombstones(c):
         c.equal('a lost index brings nothing back', [v.read(f) for v in s.start().converge().servers() for f in fids], [404, b'new'] * 2)
 
 
-def a_single_copy_is_doubled_by_hand(c):
+def a_single_replica_is_doubled_by_hand(c):
     with ReplicaCluster(o.dfs, master_options=NEVER).up() as s:
         fid = s.put(b'old', '000')
         volume = volume_of(fid)
@@ -95,30 +95,30 @@ def a_single_copy_is_doubled_by_hand(c):
         c.equal('and where it was', first.read(fid), b'new')
 
 
-def a_volume_is_carried_to_another_folder(c):
+def a_volume_is_carried_to_another_directory(c):
     with ReplicaCluster(o.dfs, master_options=NEVER) as s:
         server = s.volume_nodes[0]
-        folders = [pathlib.Path(server.data + x) for x in ('', '2')]
-        folders[1].mkdir()
-        server.data = ','.join(map(str, folders))
+        directories = [pathlib.Path(server.data + x) for x in ('', '2')]
+        directories[1].mkdir()
+        server.data = ','.join(map(str, directories))
         files = f'{volume_of(s.up().put(b"carried"))}.*'
         s.converge()
         server.end()
-        new, old = sorted(folders, key=lambda f: any(f.glob(files)))
+        new, old = sorted(directories, key=lambda f: any(f.glob(files)))
         for file in list(old.glob(files)):
             file.rename(new / file.name)
         s.start().converge()
         c.equal('it counts where it lies', [*old.glob(files), *new.glob('*aside*')], [])
 
 
-def a_folder_is_removed_under_its_server(c):
+def a_directory_is_removed_under_its_server(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER).up() as s:
         fid = s.put(b'kept')
         robbed = s.converge().full(volume_of(fid))[0]
         shutil.rmtree(robbed.freeze().data)
         robbed.thaw()
         s.wait('its OUT', lambda: robbed not in s.full(volume_of(fid)))
-        c.equal('no copy is missing or too many', [v.read(fid) for v in s.converge().full(volume_of(fid))], [b'kept'] * 2)
+        c.equal('no replica is missing or too many', [v.read(fid) for v in s.converge().full(volume_of(fid))], [b'kept'] * 2)
 
 
 def another_volume_is_put_in_its_place(c):
@@ -131,7 +131,7 @@ def another_volume_is_put_in_its_place(c):
         def swap():
             for file in pathlib.Path(wrong.data).glob('b_*'):
                 shutil.copy(file, file.with_stem(f'a_{volume_of(fid)}'))
-        for stop in wrong.end, wrong.kill:  # it returns to be filled, or as a full member
+        for stop in wrong.end, wrong.kill:  # it returns to be backfilled, or as a full member
             stop()
             swap()
             s.start().converge()
@@ -158,7 +158,7 @@ def a_twin_and_a_wrong_clock(c):
         twin.start()
         is_told_once(c, s, f'{first.volume} also has the uuid')
         twin.kill()
-        clock = pathlib.Path(second.folder, 'clock')
+        clock = pathlib.Path(second.directory, 'clock')
         clock.write_bytes(struct.pack('q', 3600))
         second.env = preloaded(second, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         second.restart()
@@ -169,7 +169,7 @@ def a_twin_and_a_wrong_clock(c):
         s.wait('its OUT', lambda: s.full(volume_of(fid)) == [second])
         second.end()
         said = s.wait('advice', lambda: 'dfs volume accept' in (x := s.command('status')[1]) and x)
-        c.ok('a volume with an older copy is not to be written off', f'accept {volume_of(fid)} {first.volume}' in said, said)
+        c.ok('a volume with an older replica is not to be written off', f'accept {volume_of(fid)} {first.volume}' in said, said)
 
 
 def no_named_address_is_dialled(c):
@@ -182,7 +182,7 @@ def no_named_address_is_dialled(c):
         with Peer(f'{server.host}:{server.grpc}') as v, Peer(f'{s[0].host}:{s[0].grpc}') as m:
             c.equal('Ping', {peer.code(service + 'Ping', message(x)) for peer, service in ((v, VOLUME), (m, MASTER)) for x in pings},
                     {Code.INVALID_ARGUMENT})
-            c.equal('a call of a sister', v.code('/dfs_pb.Sister/Buckets', message({1: url, 2: volume, 3: s.sets()[volume]['Generation']})),
+            c.equal('a call of a peer', v.code('/dfs_pb.Sister/Buckets', message({1: url, 2: volume, 3: s.sets()[volume]['Generation']})),
                     Code.FAILED_PRECONDITION)
             for call, request in (('Assign', {1: 1, 7: url}), ('VolumeGrow', {1: 1, 7: url}), ('RaftAddServer', {1: url, 2: named}),
                                   ('RaftLeadershipTransfer', {1: url, 2: named})):
@@ -197,7 +197,7 @@ def no_named_address_is_dialled(c):
 
 
 def days_ahead(server, volume_id):
-    """Of the latest record in its copy."""
+    """Of the latest record in its replica."""
     return max(0, max(r.time_ns for r in records(server.dats()[volume_id])) - time.time_ns()) // (86400 * 10**9)
 
 
@@ -208,33 +208,33 @@ def a_request_sets_no_clock_years_ahead(c):
         path = f'/{fid}?type=replicate&relayed=true&ts_ns={time.time_ns() + 20 * YEAR_S * 10**9}'
         for method, body in ('PUT', b'late'), ('DELETE', None):
             status, _, said = ask(first.volume, path, method, body, BINARY)
-            c.equal(f'{method} is refused', (status, b'over a year ahead' in said), (400, True))
+            c.equal(f'{method} is rejected', (status, b'over a year ahead' in said), (400, True))
         s.wait('a write', lambda: first.write(fid, b'new') == 201)
         c.equal('which has the time of day', [days_ahead(v, volume_of(fid)) for v in s.servers()], [0, 0])
 
 
-def a_clock_years_ahead_spoils_no_sister(c):
+def a_clock_years_ahead_spoils_no_peer(c):
     with ReplicaCluster(o.dfs, master_options=NEVER) as s:
-        sound, wrong = s.volume_nodes
-        clock = pathlib.Path(wrong.folder, 'clock')
+        intact, wrong = s.volume_nodes
+        clock = pathlib.Path(wrong.directory, 'clock')
         clock.write_bytes(struct.pack('q', 0))
         wrong.env = preloaded(wrong, preload('shift_clock'), SHIFT_CLOCK=str(clock))
         fid = s.up().put(b'kept')
         s.converge()
         with clock.open('r+b', buffering=0) as f:
             f.write(struct.pack('q', 2 * YEAR_S))
-        for through in wrong, sound:
-            s.wait('a refusal that says why', lambda v=through: b'over a year ahead' in ask(v.volume, '/' + fid, 'PUT', b'x', BINARY)[2])
-        c.equal('the sister keeps its time', days_ahead(sound, volume_of(fid)), 0)
+        for through in wrong, intact:
+            s.wait('a rejection that says why', lambda v=through: b'over a year ahead' in ask(v.volume, '/' + fid, 'PUT', b'x', BINARY)[2])
+        c.equal('the peer keeps its time', days_ahead(intact, volume_of(fid)), 0)
         wrong.end()
         clock.write_bytes(struct.pack('q', 0))
-        s.start().wait('a write, once the clock is set', lambda: sound.write(fid, b'new') == 201)
+        s.start().wait('a write, once the clock is set', lambda: intact.write(fid, b'new') == 201)
         c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.converge().servers()], [(b'new', 0)] * 2)
 
 
 def all_clocks_were_years_ahead(c):
     with ReplicaCluster(o.dfs, master_options=NEVER) as s:
-        clock = pathlib.Path(s[0].folder, 'clock')
+        clock = pathlib.Path(s[0].directory, 'clock')
         clock.write_bytes(struct.pack('q', 2 * YEAR_S))
         for v in s.volume_nodes:
             v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
@@ -251,8 +251,8 @@ def all_clocks_were_years_ahead(c):
 
 
 checks = Checks()
-run_cases(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_folder,
-                   another_volume_is_put_in_its_place, a_folder_is_removed_under_its_server, a_twin_and_a_wrong_clock,
-                   a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_sister, all_clocks_were_years_ahead,
-                   a_dat_loses_its_last_tombstones, a_single_copy_is_doubled_by_hand, no_named_address_is_dialled], at_once=3)
+run_cases(checks, [a_backup_lacks_a_volume, no_volume_of_a_server_opens, a_volume_is_carried_to_another_directory,
+                   another_volume_is_put_in_its_place, a_directory_is_removed_under_its_server, a_twin_and_a_wrong_clock,
+                   a_request_sets_no_clock_years_ahead, a_clock_years_ahead_spoils_no_peer, all_clocks_were_years_ahead,
+                   a_dat_loses_its_last_tombstones, a_single_replica_is_doubled_by_hand, no_named_address_is_dialled], at_once=3)
 checks.done()

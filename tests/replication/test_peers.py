@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What volume servers know of one another: past each other's white list, without a master, after a return, and when one of them is too
-busy to send a file.
+"""Tests how volume servers recognize their peers: despite each other's allowlist, without a master, after a return, and when one of them is
+too busy to send a file.
 scale: full"""
 import http.client
 import json
@@ -17,7 +17,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import Client, ask, form, get, get_json, metric, split_fid
 from kit.http_proxy import HttpProxy
 from kit.node import Master, VolumeServer
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -26,15 +26,15 @@ rng = random.Random(seed_of('replication/test_peers'))
 
 
 def cluster(master_options=(), options=(), wait=True):
-    folder = temp_folder()
-    m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1', *master_options])
-    v = [VolumeServer(o.dfs, m.full, folder=folder, name=f'v{i}', wait=wait,
+    directory = temp_dir()
+    m = Master(o.dfs, directory=directory, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1', *master_options])
+    v = [VolumeServer(o.dfs, m.full, directory=directory, name=f'v{i}', wait=wait,
                       options=['-max=20', '-pulseSeconds=1', *options]) for i in range(2)]
     return m, v
 
 
 def again(old, m, wait=True):
-    return VolumeServer(o.dfs, m.full, folder=old.folder, name=old.name, ports=old.ports, wait=wait, options=old.options)
+    return VolumeServer(o.dfs, m.full, directory=old.directory, name=old.name, ports=old.ports, wait=wait, options=old.options)
 
 
 def from_ip(ip, addr, path, method='GET', body=None, headers=None):
@@ -48,7 +48,7 @@ def from_ip(ip, addr, path, method='GET', body=None, headers=None):
         x.close()
 
 
-def white_list(c):
+def allowlist(c):
     """The application alone is on the list."""
     app, other = '127.0.0.2', '127.0.0.3'
     m, v = cluster([f'-whiteList={app}'], [f'-whiteList={app}'], wait=False)
@@ -63,12 +63,12 @@ def white_list(c):
         text = from_ip(app, m.master, '/dir/status')[1].decode()
         return all(x.volume in text for x in v)
 
-    def copies(path):
+    def replicas(path):
         return [ask(x.volume, path)[::2] for x in v]
     wait_for('both servers', both_up)
     path, at = new()
     c.equal('an allowed client writes replicated files', from_ip(app, at, path, 'POST', body, head)[0], 201)
-    c.equal('they are on both', copies(path), [(200, b'hello')] * 2)
+    c.equal('they are on both', replicas(path), [(200, b'hello')] * 2)
     st, text = from_ip(app, m.master, '/submit', 'POST', body, head)
     c.equal('and uses /submit', st, 201)
     if st == 201:
@@ -92,10 +92,10 @@ def white_list(c):
             c.equal(f'{ip} may neither write nor delete {query} {list(more)}', got, [401, 401])
         c.equal(f'{ip} may not use /submit', from_ip(ip, m.master, '/submit', 'POST', body, {**head, **key})[0], 401)
         for where, page in ((at, path), (at, '/delete'), (m.master, '/submit')):
-            c.ok(f'{where}{page[:7]} says who is refused and by what', all(
+            c.ok(f'{where}{page[:7]} says who is rejected and by what', all(
                 word in from_ip(ip, where, page, 'POST', body, head)[1] for word in (ip.encode(), b'-whiteList')))
-    c.equal('the file is as it was', copies(path), [(200, b'hello')] * 2)
-    with open(os.path.join(m.folder, 'm', 'raft', 'log'), 'rb') as f:
+    c.equal('the file is as it was', replicas(path), [(200, b'hello')] * 2)
+    with open(os.path.join(m.directory, 'm', 'raft', 'log'), 'rb') as f:
         key = re.search(rb'[0-9a-zA-Z]{32}', f.read())[0].decode()
     c.equal('the key in the log opens', from_ip(other, at, chunk, 'DELETE', None, {'X-Dfs-Cluster-Key': key})[0], 404)
     seen = b''.join(get(f'http://{addr}{page}')[2] for addr in (m.master, v[0].volume)
@@ -103,7 +103,7 @@ def white_list(c):
     c.ok('the key that they know each other by is on no page', len(key) == 32 and key.encode() not in seen)
     # It is the same after the master's return, and a server that came first knows it, too.
     m.end()
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, options=m.options)
+    m = Master(o.dfs, directory=m.directory, ports=m.ports, options=m.options)
     v[1].end()
     v[1] = again(v[1], m, wait=False)
     wait_for('both', both_up)
@@ -121,12 +121,12 @@ def without_master(c):
         c.equal('stored', {ask(at.volume, p, 'PUT', b'0')[0] for p in files} <= {201, 204}, True)
     home = get_json(f'http://{m.master}/dir/lookup?volumeId={split_fid(alone)[0]}')['locations'][0]['url']
     other = [x.volume for x in v if x.volume != home][0]
-    c.equal('a file with one copy', (ask(home, alone, 'PUT', b'alone')[0], ask(other, alone)[2]), (201, b'alone'))
+    c.equal('a file with one replica', (ask(home, alone, 'PUT', b'alone')[0], ask(other, alone)[2]), (201, b'alone'))
     m.kill()
-    # What the servers have in their short memory is forgotten when one of them does not answer.
+    # What the servers have in their short memory is forgotten when one of them does not respond.
     b.kill()
     st = {ask(a.volume, p, 'PUT', b'1')[0] for p in files}
-    c.ok('a replica is away: refused', all(x >= 500 for x in st), st)
+    c.ok('a replica is away: rejected', all(x >= 500 for x in st), st)
     b = again(b, m, wait=False)
     wait_for('it to be back', lambda: b.is_loaded() and ask(b.volume, files[0])[0] == 200)
     st = [ask(a.volume, p, 'PUT', b'2')[::2] for p in files]
@@ -137,15 +137,15 @@ def without_master(c):
         c.equal('and reads of what is elsewhere', ask(a.volume, alone)[2], b'alone')
     st, head, _ = ask(a.volume, '/4000000,0112345678')
     c.ok('where an unknown volume is cannot be said: that is no 404', st == 503 and 'retry-after' in head, (st, head))
-    m = Master(o.dfs, folder=m.folder, ports=m.ports, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
-    refused, n = [], 0
+    m = Master(o.dfs, directory=m.directory, ports=m.ports, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
+    rejected, n = [], 0
     while n < 20 or len(m.nodes()) < 2:
         n += 1
         for p in files[:-1]:
             st, _, text = ask(a.volume, p, 'PUT', b'%d' % n)
-            refused += [(n, st, text[:200])] if st not in (201, 204) else []
+            rejected += [(n, st, text[:200])] if st not in (201, 204) else []
         time.sleep(0.05)
-    c.equal('nor does a master that has just begun to hear of the servers stop them', refused[:2], [])
+    c.equal('nor does a master that has just begun to hear of the servers stop them', rejected[:2], [])
     c.equal('all end with', {x.end() for x in (a, b, m)}, {0})
 
 
@@ -165,7 +165,7 @@ def after_a_return(c):
     c.equal('stored', {st for st, _ in all_write(b'a')}, {201})
     b.kill()
     wait_for('the master to see it', lambda: len(m.nodes()) == 1)
-    c.ok('refused while it is away', all(st >= 500 for _ in range(2) for st, _ in all_write(b'b')))
+    c.ok('rejected while it is away', all(st >= 500 for _ in range(2) for st, _ in all_write(b'b')))
 
     def batch(at):
         return [(x['status'], 'try again' in x.get('error', '')) for x in
@@ -181,10 +181,10 @@ def after_a_return(c):
     c.equal('all end with', {x.end() for x in (a, b, m)}, {0})
 
 
-def a_folder_of_yesterday(c):
-    """It lacks files that the others have.  What is refused because one of the servers takes no writes takes nothing away from them."""
+def a_directory_of_yesterday(c):
+    """It lacks files that the others have.  What is rejected because one of the servers takes no writes takes nothing away from them."""
     m, v = cluster()
-    v.append(VolumeServer(o.dfs, m.full, folder=v[0].folder, name='v2', options=['-max=20', '-pulseSeconds=1']))
+    v.append(VolumeServer(o.dfs, m.full, directory=v[0].directory, name='v2', options=['-max=20', '-pulseSeconds=1']))
     first = m.assign('replication=002')
     c.equal('stored', ask(first['url'], '/' + first['fid'], 'PUT', b'first')[0], 201)
     vid = split_fid('/' + first['fid'])[0]
@@ -207,41 +207,41 @@ def a_folder_of_yesterday(c):
         st = {ask(v[0].volume, p, 'PUT', b'changed')[0] for p in files}
         time.sleep(1)
         left = [ask(v[1].volume, p)[::2] for p in files]
-        c.ok(f'v{sealed} is sealed: overwrites are refused', min(st) >= 500, st)
+        c.ok(f'v{sealed} is sealed: overwrites are rejected', min(st) >= 500, st)
         c.ok('and a version of each file stays', set(left) <= {(200, b'precious'), (200, b'changed')}, left[:3])
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-def refused_in_the_second_round(c):
+def rejected_in_the_second_round(c):
     """One replica knows a newer time, so all are asked again, and then it cannot store the file.  What the other replaced with the second
     round is the first one's: nothing stays of it."""
     m, v = cluster()
-    b = HttpProxy(o.dfs, m.full, 'b', ['-max=20', '-pulseSeconds=1'], folder=v[0].folder)
-    answers = []
+    b = HttpProxy(o.dfs, m.full, 'b', ['-max=20', '-pulseSeconds=1'], directory=v[0].directory)
+    responses = []
 
     def at_b(method, path, headers, body):
-        return ('GET', '/status?type=replicate', {}, b'') if 'type=replicate' in path and answers else (method, path, headers, body)
+        return ('GET', '/status?type=replicate', {}, b'') if 'type=replicate' in path and responses else (method, path, headers, body)
 
     def from_b(_, path, *what):
-        return answers.pop(0) if 'type=replicate' in path and answers else what
+        return responses.pop(0) if 'type=replicate' in path and responses else what
     first = m.assign('replication=002')
     vid = split_fid('/' + first['fid'])[0]
-    b.request, b.answer = at_b, from_b
+    b.request, b.response = at_b, from_b
     for key in range(5000, 5005):
         path = f'/{vid},{key:x}{0xabcdef01:x}'
-        answers[:] = [(409, {'x-dfs-reason': 'stale'}, b'{}'), (500, {'x-dfs-reason': 'io'}, b'{}')]
+        responses[:] = [(409, {'x-dfs-reason': 'stale'}, b'{}'), (500, {'x-dfs-reason': 'io'}, b'{}')]
         st = ask(v[0].volume, path, 'PUT', b'new')[0]
-        c.ok('a new file is refused in the second round', st >= 500 and not answers, (st, answers))
+        c.ok('a new file is rejected in the second round', st >= 500 and not responses, (st, responses))
         c.ok('and is nowhere', eventually(lambda p=path: {ask(x, p)[0] for x in (v[0].volume, v[1].volume, b.behind)} == {404}))
     c.equal('all end with', {x.end() for x in (*v, b, m)}, {0})
 
 
-def copy_of_a_folder(c):
-    """A server's folder was copied to another one some time ago, and both are up.  Neither a vacuum nor a restart makes the older copy the
-    one that is used."""
-    folder = temp_folder()
-    m = Master(o.dfs, folder=folder, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
-    a = VolumeServer(o.dfs, m.full, folder=folder, name='a', options=['-max=1', '-pulseSeconds=1'])
+def copy_of_a_directory(c):
+    """A server's directory was copied to another one some time ago, and both are up.  Neither a vacuum nor a restart makes the older replica
+    the one that is used."""
+    directory = temp_dir()
+    m = Master(o.dfs, directory=directory, options=['-volumeSizeLimitMB=64', '-pulseSeconds=1'])
+    a = VolumeServer(o.dfs, m.full, directory=directory, name='a', options=['-max=1', '-pulseSeconds=1'])
     vid = split_fid('/' + m.assign()['fid'])[0]
     files = {f'/{vid},{key:x}{0xabcdef01:x}': b'%d' % key * 20_000 for key in range(5000, 5030)}
     old, new = list(files)[:10], list(files)[10:]
@@ -250,12 +250,12 @@ def copy_of_a_folder(c):
         return [x['url'] for x in get_json(f'http://{m.master}/dir/lookup?volumeId={vid}').get('locations', [])]
     c.equal('files', {ask(a.volume, p, 'PUT', files[p])[0] for p in old}, {201})
     c.equal('of which half is deleted', {ask(a.volume, p, 'DELETE')[0] for p in old[:5]}, {202})
-    wait_for('the folder to know its cluster', lambda: os.path.exists(os.path.join(a.data, 'dfs.cluster')))
+    wait_for('the directory to know its cluster', lambda: os.path.exists(os.path.join(a.data, 'dfs.cluster')))
     a.end()
-    shutil.copytree(a.data, os.path.join(folder, 'b'), ignore=shutil.ignore_patterns('vol_dir.uuid', 'dfs.lock'))
+    shutil.copytree(a.data, os.path.join(directory, 'b'), ignore=shutil.ignore_patterns('vol_dir.uuid', 'dfs.lock'))
     a = again(a, m)
-    c.equal('more files, so that little of this copy is garbage', {ask(a.volume, p, 'PUT', files[p])[0] for p in new}, {201})
-    b = VolumeServer(o.dfs, m.full, folder=folder, name='b', options=['-max=1', '-pulseSeconds=1'])
+    c.equal('more files, so that little of this replica is garbage', {ask(a.volume, p, 'PUT', files[p])[0] for p in new}, {201})
+    b = VolumeServer(o.dfs, m.full, directory=directory, name='b', options=['-max=1', '-pulseSeconds=1'])
     wait_for('both', lambda: len(m.nodes()) == 2)
     time.sleep(2)  # as long as a heartbeat
     c.equal('the one that has more is used', used(), [a.volume])
@@ -288,7 +288,7 @@ def too_busy_to_send(c):
 
 
 def many_large_uploads(c):
-    """Each is sent to the end, and then stored: none is refused for the others' sake, and none costs memory of its size."""
+    """Each is sent to the end, and then stored: none is rejected for the others' sake, and none costs memory of its size."""
     m, v = cluster(['-volumeSizeLimitMB=2000'])
     size, n = 75_000_000, 9
     content = random.Random(1).randbytes(size)
@@ -314,6 +314,6 @@ def many_large_uploads(c):
     c.equal('all end with', {x.end() for x in (*v, m)}, {0})
 
 
-run_cases(c, [white_list, without_master, after_a_return, a_folder_of_yesterday, refused_in_the_second_round, copy_of_a_folder,
+run_cases(c, [allowlist, without_master, after_a_return, a_directory_of_yesterday, rejected_in_the_second_round, copy_of_a_directory,
               too_busy_to_send, many_large_uploads])
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Which copy answers a read: without masters, without sisters, after it has left its set, and after its volume has moved.
+"""Tests which replica serves a read: without masters, without peers, after it has left its set, and after its volume has moved.
 scale: every
 it waits
 tier: quick"""
@@ -16,7 +16,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask, nodes_of
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.system import free_port, run, small_disk, temp_folder, weed_binary
+from kit.system import free_port, run, small_disk, temp_dir, weed_binary
 
 o = arguments(__doc__)
 checks = Checks()
@@ -24,15 +24,15 @@ WEED = weed_binary()
 NO_REPAIR = ['-repairDelay=1h']
 
 
-def answer(address, fid, method='GET'):
+def response(address, fid, method='GET'):
     """The bytes, ('stale', bytes), or the status."""
     status, headers, body = ask(address, '/' + fid, method)
     return status if status != 200 else ('stale', body) if 'x-dfs-stale' in map(str.lower, headers) else body
 
 
-def sure_answer(s, server, fid):
+def definite_response(s, server, fid):
     """The first that is neither stale nor a request to try again."""
-    return s.wait('a sure answer', lambda: (a := answer(server.volume, fid)) not in (0, 503) and not isinstance(a, tuple) and a)
+    return s.wait('a definite response', lambda: (a := response(server.volume, fid)) not in (0, 503) and not isinstance(a, tuple) and a)
 
 
 def drain(s, server):
@@ -52,16 +52,16 @@ def all_goes_on_without_masters(c):
         for gone, data in (first, b'new'), (second, b'after a restart'):
             s.wait('an overwrite', lambda data=data: a.write(fid, data) in (201, 204))
             s.wait('a delete', lambda gone=gone: b.delete(gone) in (202, 404))
-            c.equal(f'{data}', [sure_answer(s, v, f) for v in (a, b) for f in (fid, gone)], [data, 404] * 2)
+            c.equal(f'{data}', [definite_response(s, v, f) for v in (a, b) for f in (fid, gone)], [data, 404] * 2)
             pathlib.Path(a.kill().data, 'dfs.sets').unlink()
             pathlib.Path(b.kill().data, 'dfs.sets.2').write_bytes(b'torn')
             a.start()
             b.start()
-        c.equal('both serve again', [sure_answer(s, v, fid) for v in (a, b)], [data] * 2)
+        c.equal('both serve again', [definite_response(s, v, fid) for v in (a, b)], [data] * 2)
         c.equal('all end well', s.end(), {})
 
 
-def a_silent_sister_leaves_doubt(c):
+def a_silent_peer_leaves_doubt(c):
     with ReplicaCluster(o.dfs, master_options=NO_REPAIR) as s:
         (a, b), public = s.volume_nodes, free_port()
         a.options.append(f'-port.public={public}')
@@ -71,22 +71,22 @@ def a_silent_sister_leaves_doubt(c):
         s.wait('a manifest', lambda: ask(home.volume, f'/{whole}?cm=true', 'PUT', manifest, BINARY)[0] in (201, 204))
         lose_masters(s.converge())
         b.freeze()
-        c.equal('what is there is marked', [answer(a.volume, fid), answer(f'{a.host}:{public}', fid), answer(a.volume, fid, 'HEAD')],
+        c.equal('what is there is marked', [response(a.volume, fid), response(f'{a.host}:{public}', fid), response(a.volume, fid, 'HEAD')],
                 [('stale', b'chunk'), ('stale', b'chunk'), ('stale', b'')])
-        c.equal('the rest is no 404', [answer(a.volume, unwritten, m) for m in ('GET', 'HEAD')], [503, 503])
-        c.equal('a stale chunk makes no unmarked file', answer(a.volume, whole), 503)
+        c.equal('the rest is no 404', [response(a.volume, unwritten, m) for m in ('GET', 'HEAD')], [503, 503])
+        c.equal('a stale chunk makes no unmarked file', response(a.volume, whole), 503)
         took = []
         for _ in range(15):
             began = time.monotonic()
-            answer(a.volume, fid)
+            response(a.volume, fid)
             took.append(time.monotonic() - began)
-        c.ok('most reads do not wait for the sister', statistics.median(took) < 0.9, took)
+        c.ok('most reads do not wait for the peer', statistics.median(took) < 0.9, took)
         b.thaw()
-        c.equal('the doubt ends', [sure_answer(s, a, f) for f in (fid, unwritten, whole)], [b'chunk', 404, b'chunk'])
+        c.equal('the doubt ends', [definite_response(s, a, f) for f in (fid, unwritten, whole)], [b'chunk', 404, b'chunk'])
         c.equal('all end well', s.end(), {})
 
 
-def a_copy_that_went_out_relays(c):
+def a_replica_that_went_out_forwards(c):
     with ReplicaCluster(o.dfs, master_options=NO_REPAIR).up() as s:
         kept, gone = s.put(b'kept'), s.put(b'gone')
         away, stays = s.converge().servers()
@@ -94,17 +94,18 @@ def a_copy_that_went_out_relays(c):
         s.wait('the delete', lambda: stays.delete(gone) in (202, 404))
         s[0].kill()
         away.thaw()
-        c.equal('its lease is over when it wakes', [sure_answer(s, away, f) for f in (gone, kept)], [404, b'kept'])
+        c.equal('its lease is over when it wakes', [definite_response(s, away, f) for f in (gone, kept)], [404, b'kept'])
         s.wait('the new set', lambda: away.sets()[volume_of(kept)]['Role'] == 'outside')
-        c.equal('a relayed read goes no further', answer(away.volume, kept + '?proxied=true'), 503)
+        c.equal('a relayed read goes no further', response(away.volume, kept + '?proxied=true'), 503)
         stays.kill()
-        c.equal('alone it marks what it has', answer(away.volume, kept), ('stale', b'kept'))
+        c.equal('alone it marks what it has', response(away.volume, kept), ('stale', b'kept'))
         for file in pathlib.Path(away.kill().data).glob('dfs.sets*'):
             file.unlink()
         away.start()
-        c.equal('also when its sets are lost', s.wait('an answer', lambda: (x := answer(away.volume, kept)) != 503 and x), ('stale', b'kept'))
+        c.equal('also when its sets are lost', s.wait('a response', lambda: (x := response(away.volume, kept)) != 503 and x),
+                ('stale', b'kept'))
         s.start().converge()
-        c.equal('it is a member again', (len(s.full(volume_of(kept))), sure_answer(s, away, gone)), (2, 404))
+        c.equal('it is a member again', (len(s.full(volume_of(kept))), definite_response(s, away, gone)), (2, 404))
         c.equal('an orderly stop', away.end(), 0)
         s.wait('its OUT', lambda: s.full(volume_of(kept)) == [stays])
         c.equal('all end well', s.end(), {})
@@ -113,31 +114,31 @@ def a_copy_that_went_out_relays(c):
 def no_tool_takes_a_stale_replica_as_current(c):
     gif = bytes.fromhex('474946383961 0200 0200 800000 000000ffffff 2c 00000000 0200 0200 00 02 02 8451 00 3b')  # 2 x 2 pixels
     with ReplicaCluster(o.dfs, master_options=NO_REPAIR).up() as s:
-        fid, folder = s.put(gif), pathlib.Path(temp_folder())
+        fid, directory = s.put(gif), pathlib.Path(temp_dir())
         away, stays = s.converge().servers()
         away.kill()
         s.wait('the delete', lambda: stays.delete(fid) in (202, 404))
         stays.kill()
         away.start()
-        s.wait('a stale response', lambda: answer(away.volume, fid) == ('stale', gif))
-        mark, scaled = answer(away.volume, fid + '.gif?width=1')
+        s.wait('a stale response', lambda: response(away.volume, fid) == ('stale', gif))
+        mark, scaled = response(away.volume, fid + '.gif?width=1')
         c.equal('a scaled image keeps the mark', (mark, scaled[6:10]), ('stale', b'\1\0\1\0'))
-        for words in ('download', f'-dir={folder}', fid), ('backup', f'{folder}/backup'), ('undo', fid):
+        for words in ('download', f'-dir={directory}', fid), ('backup', f'{directory}/backup'), ('undo', fid):
             got = run([o.dfs, words[0], '-master=' + s[0].full, *words[1:]])
             c.ok(f'dfs {words[0]} fails', got[0] == 1, got)
-        c.equal('nothing has saved the deleted file', [x for x in folder.rglob('*') if x.is_file() and gif in x.read_bytes()], [])
+        c.equal('nothing has saved the deleted file', [x for x in directory.rglob('*') if x.is_file() and gif in x.read_bytes()], [])
         stays.start()
-        c.equal('it stays deleted', [sure_answer(s, v, fid) for v in s.converge().servers()], [404, 404])
+        c.equal('it stays deleted', [definite_response(s, v, fid) for v in s.converge().servers()], [404, 404])
         c.equal('all end well', s.end(), {})
 
 
-def a_copy_beside_seaweedfs_needs_a_lease(c):
+def a_replica_beside_seaweedfs_needs_a_lease(c):
     """SeaweedFS cannot be asked whether the set has changed."""
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s', '-pulseSeconds=5']) as s:
         away, weed = s.volume_nodes
         weed.become_weed(WEED)
         changed, (later, _) = s.up().put(b'old'), s.assign()
-        c.equal('with one it is sure', [sure_answer(s, away, f) for f in (changed, later)], [b'old', 404])
+        c.equal('with one it is sure', [definite_response(s, away, f) for f in (changed, later)], [b'old', 404])
         spare = s.converge().add_server().start()
         away.kill()
         s.wait('its replacement', lambda: set(s.full(volume_of(changed))) == {weed, spare})
@@ -145,11 +146,11 @@ def a_copy_beside_seaweedfs_needs_a_lease(c):
             s.wait('a write', lambda fid=fid: spare.write(fid, b'new') in (201, 204))
         s[0].kill()
         away.start()
-        c.equal('without one it marks what it has', s.wait('an answer', lambda: (x := answer(away.volume, changed)) != 503 and x),
+        c.equal('without one it marks what it has', s.wait('a response', lambda: (x := response(away.volume, changed)) != 503 and x),
                 ('stale', b'old'))
-        c.equal('and the rest is no 404', answer(away.volume, later), 503)
+        c.equal('and the rest is no 404', response(away.volume, later), 503)
         s[0].start(*NO_REPAIR)
-        c.equal('then it knows', [sure_answer(s, v, f) for v in (away, spare) for f in (changed, later)], [b'new'] * 4)
+        c.equal('then it knows', [definite_response(s, v, f) for v in (away, spare) for f in (changed, later)], [b'new'] * 4)
         fids = [f'{volume_of(changed)},{key:x}0badc0de' for key in (0x1000, 0x1001)]  # the key chooses the member
         s.wait('relayed writes', lambda: all(away.write(fid, b'relayed') in (201, 204) for fid in fids))
         c.equal('they reach SeaweedFS, too', [weed.read(fid) for fid in fids], [b'relayed'] * 2)
@@ -159,27 +160,27 @@ def a_volume_that_moves_is_never_missing(c):
     with ReplicaCluster(o.dfs, servers=3, server_options=['-asideHours=0.0005']).up() as s:
         fid, gone = (s.put(b'moves', '000', 'collection=c') for _ in range(2))
         old, = s.listed(volume_of(fid))
-        seen = {sure_answer(s, v, fid) for v in s.servers()}
+        seen = {definite_response(s, v, fid) for v in s.servers()}
         c.equal('a delete where it is not is no 404', {v.delete(gone) for v in s.servers() if v is not old}, {500})
         drain(s, old)
         s.wait('the move', lambda: seen.add(old.read(fid)) or not old.dats())
-        c.equal('old look-ups find it', {sure_answer(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
+        c.equal('old lookups find it', {definite_response(s, v, fid) for v in s.servers()} | seen - {503}, {b'moves'})
         second, = s.listed(volume_of(fid))
         new, = set(s.servers()) - {old, second}
         drain(s, second)
         s.wait('a second move', lambda: s.listed(volume_of(fid)) == [new])
         s.wait('a delete through the first server', lambda: old.delete(gone) and new.read(gone) == 404)
         s.wait('the removal', lambda: not list(pathlib.Path(old.data).glob('c_*')))
-        c.ok('the old copy was set aside first', 'is quarantined' in old.log_text())
+        c.ok('the old replica was quarantined first', 'is quarantined' in old.log_text())
         s.converge()
         new.kill()
         s.wait('the master to miss it', lambda: not s.listed(volume_of(fid)))
         c.equal('a volume whose server is away is no 404', [v.read(fid) for v in s.servers()], [503, 503])
-        c.equal('one that never was is', sure_answer(s, old, '999,01637037d6'), 404)
+        c.equal('one that never was is', definite_response(s, old, '999,01637037d6'), 404)
         s.wait('the same for a delete', lambda: old.delete('999,01637037d6') == 404)
         s.start().converge()
         s.wait('the deletion', lambda: ask(s[0].master, '/col/delete?collection=c') and not new.dats())
-        c.equal('and one that was deleted', [sure_answer(s, v, fid) for v in s.servers()], [404] * 3)
+        c.equal('and one that was deleted', [definite_response(s, v, fid) for v in s.servers()], [404] * 3)
         c.equal('all end well', s.end(), {})
 
 
@@ -195,10 +196,10 @@ def a_full_disk_takes_a_new_set(c):
         s.wait('the delete', lambda: full.delete(gone) in (202, 404))
         s[0].kill()
         full.restart()
-        c.equal('it knows that it is the only member', [sure_answer(s, full, f) for f in (kept, gone)], [b'kept', 404])
+        c.equal('it knows that it is the only member', [definite_response(s, full, f) for f in (kept, gone)], [b'kept', 404])
 
 
-def half_a_copy_is_hidden_from_seaweedfs(c):
+def half_a_replica_is_hidden_from_seaweedfs(c):
     with ReplicaCluster(o.dfs, server_options=['-backgroundMBps=1']).up() as s:
         data = bytes(1 << 20)
         fids = [s.put(data, '000') for _ in range(24)]
@@ -206,16 +207,16 @@ def half_a_copy_is_hidden_from_seaweedfs(c):
         whole, = s.listed(volume)
         half, = set(s.servers()) - {whole}
         drain(s, whole)
-        s.wait('the fill', lambda: volume in half.dats())
+        s.wait('the backfill', lambda: volume in half.dats())
         s[0].wipe().dfs, s[0].options = WEED, ['-peers=none', '-telemetry=false']
         half.kill()
         s.start().wait('both servers', lambda: len(nodes_of(s[0].master)) == 2 and half.sets().get(volume, {}).get('Role') == 'outside')
-        c.ok('reads come from the whole copy', sure_answer(s, half, fids[-1]) == data)
+        c.ok('reads come from the whole replica', definite_response(s, half, fids[-1]) == data)
         c.equal('which alone is listed', [x['url'] for x in s[0].get(f'/dir/lookup?volumeId={volume}')['locations']], [whole.volume])
         c.equal('and takes writes', whole.write(fids[-1], b'new'), 201)
 
 
-run_cases(checks, [all_goes_on_without_masters, a_silent_sister_leaves_doubt, a_copy_that_went_out_relays,
-                   a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_copy_is_hidden_from_seaweedfs,
-                   a_copy_beside_seaweedfs_needs_a_lease, no_tool_takes_a_stale_replica_as_current], 8)
+run_cases(checks, [all_goes_on_without_masters, a_silent_peer_leaves_doubt, a_replica_that_went_out_forwards,
+                   a_volume_that_moves_is_never_missing, a_full_disk_takes_a_new_set, half_a_replica_is_hidden_from_seaweedfs,
+                   a_replica_beside_seaweedfs_needs_a_lease, no_tool_takes_a_stale_replica_as_current], 8)
 checks.done()

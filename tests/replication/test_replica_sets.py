@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The masters' side of replica sets: who goes out and comes in, leases, look-ups, deleted volumes, and logs that were lost.
+"""Tests the masters' side of replica sets: members that leave and join, leases, lookups, deleted volumes, and lost Raft logs.
 it waits
 tier: quick"""
 import concurrent.futures
@@ -25,7 +25,7 @@ def store(masters=1, servers=2):
 
 
 def members(s, fid, *servers):
-    """Waits until they are the full members, and look-ups say so."""
+    """Waits until they are the full members, and lookups say so."""
     s.wait(f'a set of {servers}', lambda: set(s.full(volume_of(fid))) == set(s.listed(volume_of(fid))) == set(servers))
 
 
@@ -39,13 +39,13 @@ def delete_without(s, fid, away, stays):
     s.wait('the delete', lambda: stays.delete(fid) in (202, 404))
 
 
-def a_stale_copy_is_listed_by_no_master(c):
+def a_stale_replica_is_listed_by_no_master(c):
     with store(3) as s:
         fid = s.put(b'x')
         a, b = s.converge().volume_nodes
         s.leader().restart()
         delete_without(s, fid, b, a)
-        c.equal('it is awaited', s.sets()[volume_of(fid)]['Awaited'], [b.volume])
+        c.equal('it is expected back', s.sets()[volume_of(fid)]['Awaited'], [b.volume])
         a.kill()
         b.start()
         s.settled()
@@ -84,7 +84,7 @@ def a_silent_server_is_left(c):
         s.wait('an overwrite', lambda: b.write(fid, b'w') == 201)
 
 
-def a_folder_keeps_its_place_at_a_new_address(c):
+def a_directory_keeps_its_place_at_a_new_address(c):
     with store() as s:
         fid = s.put(b'x')
         a, b = s.converge().volume_nodes
@@ -95,10 +95,10 @@ def a_folder_keeps_its_place_at_a_new_address(c):
         b.start()
         members(s, fid, a, b)
         s.wait('an overwrite', lambda: a.write(fid, b'y') == 201)
-        c.equal('the sister has it', s.converge() and b.read(fid), b'y')
+        c.equal('the peer has it', s.converge() and b.read(fid), b'y')
 
 
-def the_only_copy_is_missed_and_may_be_carried(c):
+def the_only_replica_is_missed_and_may_be_carried(c):
     with store() as s:
         fid = s.put(b'x', '000')
         a, = s.wait('its set', lambda: s.full(volume_of(fid)))
@@ -153,29 +153,29 @@ def the_newest_set_counts(c, log):
             shutil.copytree(backup, master.mdir, dirs_exist_ok=True)
         master.start(*['-recover'] * (log == 'recovered'))
         b.start()
-        s.wait('an unsure set', lambda: s.sets().get(volume_of(fid), {}).get('Unsure'))
+        s.wait('an unconfirmed set', lambda: s.sets().get(volume_of(fid), {}).get('Unsure'))
         c.ok('nobody goes out', s.holds(lambda: a in s.full(volume_of(fid)), 4))
         status, headers, _ = ask(b.volume, '/' + fid)
-        c.ok('the old copy gives no plain answer', status == 503 or 'x-dfs-stale' in map(str.lower, headers), status)
+        c.ok('the old replica gives no plain response', status == 503 or 'x-dfs-stale' in map(str.lower, headers), status)
         a.start()
         s.wait('a sure set', lambda: s.sets()[volume_of(fid)]['Generation'] > generation + 1)
         members(s, fid, a, b)
         c.equal('the delete holds', s.converge() and [a.read(fid), b.read(fid)], [404, 404])
 
 
-def answer(server, fid):
+def response(server, fid):
     status, headers, _ = ask(server.volume, '/' + fid)
     return 'stale' if status == 200 and 'x-dfs-stale' in map(str.lower, headers) else status
 
 
 def told(s, text):
-    s.wait(f'"{text}" in the status', lambda: text in ' '.join(s.copies().get('Story') or []))
+    s.wait(f'"{text}" in the status', lambda: text in ' '.join(s.replica_status().get('Story') or []))
 
 
 def accept(s, fid, server):
     told(s, f'dfs volume accept {volume_of(fid)} {server.volume}')
     s.wait('accept', lambda: ask(s[0].master, f'/vol/accept?volumeId={volume_of(fid)}&server={server.volume}&apply=true')[0] == 200)
-    s.wait('a plain answer', lambda: answer(server, fid) == 200)
+    s.wait('a plain response', lambda: response(server, fid) == 200)
 
 
 def agreed_file(s):
@@ -202,22 +202,22 @@ def restore(server):
     server.start()
 
 
-def a_backup_does_not_count_alone(c, sister, way_out):
+def a_backup_does_not_count_alone(c, peer, way_out):
     with store() as s:
         a, b = s.volume_nodes
         old, new = around_a_backup(s, b)
         a.kill()
-        if sister == 'awaited':
+        if peer == 'awaited':
             members(s, old, b)
         restore(b)
         told(s, 'as after a restore from a backup')
-        s.wait('a stale answer', lambda: answer(b, old) == 'stale')
-        c.ok('the newer file is not denied', s.holds(lambda: answer(b, new) == 503, 4))
+        s.wait('a stale response', lambda: response(b, old) == 'stale')
+        c.ok('the newer file is not denied', s.holds(lambda: response(b, new) == 503, 4))
         if way_out == 'accept':
             accept(s, old, b)
         a.start()
         members(s, old, a, b)
-        c.equal('the sister gives it back', s.converge() and b.read(new), b'x')
+        c.equal('the peer gives it back', s.converge() and b.read(new), b'x')
 
 
 def a_crash_is_no_backup(c):
@@ -227,10 +227,10 @@ def a_crash_is_no_backup(c):
         a.kill()
         b.kill().start()
         members(s, new, b)
-        c.ok('it answers alone', s.wait('a plain answer', lambda: answer(b, new) == 200))
+        c.ok('it responds alone', s.wait('a plain response', lambda: response(b, new) == 200))
 
 
-def the_sister_of_an_unnoticed_backup_is_kept(c):
+def the_peer_of_an_unnoticed_backup_is_kept(c):
     with store() as s:
         a, b = s.volume_nodes
         old, _ = around_a_backup(s, b)
@@ -258,11 +258,11 @@ def all_members_are_broken(c):
             server.end()
             os.truncate(server.dats()[volume_of(first)], size)
             server.start()
-        s.wait('that both resign', lambda: all(v.sets().get(volume_of(first), {}).get('Role') == 'outside' for v in (a, b)))
+        s.wait('that both step down', lambda: all(v.sets().get(volume_of(first), {}).get('Role') == 'outside' for v in (a, b)))
         s.start().settled()
         told(s, 'no intact replica is up')
-        s.wait('what they have', lambda: {answer(a, first), answer(b, first), answer(b, second)} == {'stale'})
-        c.ok('the rest is not denied', answer(a, second) != 404)
+        s.wait('what they have', lambda: {response(a, first), response(b, first), response(b, second)} == {'stale'})
+        c.ok('the rest is not denied', response(a, second) != 404)
         members(s, first, a, b)
         accept(s, second, b)
 
@@ -272,10 +272,10 @@ def a_released_cluster_gets_sets(c):
     files = json.loads((fixture / 'copies.json').read_text())
     with ReplicaCluster(o.dfs, 1, 2, ['-repairDelay=1h']) as s:
         a, b = s.volume_nodes
-        for name, folder in (('m', s[0].mdir), ('v1', a.data), ('v2', b.data)):
-            shutil.copytree(fixture / name, folder, dirs_exist_ok=True)
+        for name, directory in (('m', s[0].mdir), ('v1', a.data), ('v2', b.data)):
+            shutil.copytree(fixture / name, directory, dirs_exist_ok=True)
         s.up().wait('a set for each volume', lambda: set(s.sets()) == set(map(volume_of, files)))
-        c.equal('strict where there are copies', {x['Replication']: (x['Loose'], len(x['Full'])) for x in s.converge().sets().values()},
+        c.equal('managed where there are replicas', {x['Replication']: (x['Loose'], len(x['Full'])) for x in s.converge().sets().values()},
                 {'000': (True, 1), '001': (False, 2)})
         c.equal('every file on every member', {fid: {v.read(fid) for v in s.full(volume_of(fid))} for fid in files},
                 {fid: {text.encode() if text else 404} for fid, text in files.items()})
@@ -283,9 +283,9 @@ def a_released_cluster_gets_sets(c):
 
 
 run_cases(checks, [
-    *((a_backup_does_not_count_alone, sister, way_out) for sister in ('full', 'awaited') for way_out in ('return', 'accept')),
-    a_crash_is_no_backup, the_sister_of_an_unnoticed_backup_is_kept, all_members_are_broken,
-    a_stale_copy_is_listed_by_no_master, *((the_newest_set_counts, log) for log in ('lost', 'recovered', 'restored')),
-    a_silent_server_is_left, a_folder_keeps_its_place_at_a_new_address, the_only_copy_is_missed_and_may_be_carried,
+    *((a_backup_does_not_count_alone, peer, way_out) for peer in ('full', 'awaited') for way_out in ('return', 'accept')),
+    a_crash_is_no_backup, the_peer_of_an_unnoticed_backup_is_kept, all_members_are_broken,
+    a_stale_replica_is_listed_by_no_master, *((the_newest_set_counts, log) for log in ('lost', 'recovered', 'restored')),
+    a_silent_server_is_left, a_directory_keeps_its_place_at_a_new_address, the_only_replica_is_missed_and_may_be_carried,
     no_lease_without_a_majority, a_deleted_collection_never_returns, a_released_cluster_gets_sets], 17)
 checks.done()

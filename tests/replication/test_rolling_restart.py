@@ -23,7 +23,7 @@ TURNS = 10 if os.environ.get('DFS_TEST_WHOLE') else 1
 
 
 class Users:
-    """Each try begins at the masters, and goes on to the next of them while one does not answer."""
+    """Each try begins at the masters, and goes on to the next of them while one does not respond."""
 
     def __init__(self, caller):
         self.caller, self.s, self.fids, self.tries, self.failed = caller, caller.s, [], [], []

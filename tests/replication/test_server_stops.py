@@ -17,7 +17,7 @@ from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import records, volume_of
 from kit.grpc_client import VOLUME, Peer, message
 from kit.network import preloaded
-from kit.node import empty_folder
+from kit.node import empty_directory
 from kit.release import released_program
 from kit.system import preload
 
@@ -35,7 +35,7 @@ def read(s, server, fid):
 def stop(s, server, fid, how):
     """Waits until the leader has acted on it."""
     getattr(server, how)()
-    s.wait(f'that {server} is awaited', lambda: server.volume in s.sets()[volume_of(fid)]['Awaited'])
+    s.wait(f'that {server} is expected back', lambda: server.volume in s.sets()[volume_of(fid)]['Awaited'])
 
 
 def in_sync(s, fid):
@@ -49,7 +49,7 @@ def only_the_first_to_stop_returns(c, replicas, how):
         *earlier, last = s.converge().volume_nodes
         for server in earlier:
             stop(s, server, fid, how)
-            c.equal('an overwrite is refused', last.write(fid, b'y'), 500)
+            c.equal('an overwrite is rejected', last.write(fid, b'y'), 500)
         c.equal('none has missed a write', in_sync(s, fid), set(s.volume_nodes))
         getattr(last, how)()
         s.wait('advice to start any of them', lambda: 'has missed no write either' in s.command('status')[1])
@@ -91,7 +91,7 @@ def a_deleted_volume_does_not_return_with_a_stopped_replica(c):
             peer.unary(VOLUME + 'VolumeDelete', message({1: volume_of(fid)}))
         s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
         first.start()
-        c.ok('its replica is set aside', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
+        c.ok('its replica is quarantined', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))
 
 
 def a_replica_that_missed_an_admin_request_does_not_count(c, method, how):
@@ -126,7 +126,7 @@ def deletes_do_not_call_a_stopped_server(c):
 
 def a_volume_expires_while_a_replica_is_stopped(c, replicas):
     with ReplicaCluster(o.dfs, 1, replicas, NO_REPAIR) as s:
-        ahead_s = pathlib.Path(s[0].folder, 'clock')
+        ahead_s = pathlib.Path(s[0].directory, 'clock')
         ahead_s.write_bytes(bytes(8))
         for node in s.everybody():
             node.env = preloaded(node, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
@@ -160,7 +160,7 @@ def no_delete_passes_a_stopped_replica_without_the_masters(c):
         first, last = s.converge().volume_nodes
         stop(s, first, fid, 'end')
         s[0].kill()
-        c.equal('the delete is refused', last.delete(fid), 500)
+        c.equal('the delete is rejected', last.delete(fid), 500)
         s.wait('stale reads, since the other may have gone on', lambda: not current(last.volume, fid))
         last.kill()
         s[0].start()
@@ -182,7 +182,7 @@ def nodes_stop_in_turn(c, replication, away):
         fids = [s.wait('a write', lambda i=i: put(f'c{i}')) for i in range(3)]
         s.wait('convergence', lambda: s.leader().get('/cluster/status').get('Copies', {}).get('Settled'))
         s[0].end()
-        s.wait('that it is awaited', lambda: all(s[0].volume not in x['Full'] for x in s.leader().get('/vol/sets')['Sets']))
+        s.wait('that it is expected back', lambda: all(s[0].volume not in x['Full'] for x in s.leader().get('/vol/sets')['Sets']))
         c.equal('the others stop', [s[1].end(), s[2].end()], [0, 0])
         for node in set(s.nodes) - {s[away]}:
             node.start()
@@ -196,7 +196,7 @@ def a_wiped_server_is_not_waited_for(c, wiped, recover):
             server.wipe()
         if recover:
             s[0].restart('-recover')
-            s.wait('an unsure set', lambda: s.sets()[volume_of(fid)].get('Unsure'))
+            s.wait('an unconfirmed set', lambda: s.sets()[volume_of(fid)].get('Unsure'))
         s.start().wait('three replicas', lambda: all(volume_of(fid) in v.made_dats() for v in s.volume_nodes))
         c.equal('all have the file', [v.read(fid) for v in s.converge().full(volume_of(fid))], [b'x'] * 3)
 
@@ -210,7 +210,7 @@ def a_wiped_disk_is_not_waited_for(c, recover):
         fids = [s.put(b'x', '001', f'collection=c{i}') for i in range(4)]
         s.converge()
         c.ok('both disks have volumes', server.dats() and list(second.glob('*.dat')))
-        empty_folder(server.kill().data)
+        empty_directory(server.kill().data)
         if recover:
             s[0].restart('-recover')
         server.start()

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Writes and deletes in a replica set: with a member away, before the set, late, in batches, and through a copy that fills.
+"""Tests writes and deletes in a replica set: with a member offline, before the set exists, late, in batches, and through a replica that is
+being backfilled.
 scale: every
 it waits
 tier: quick"""
@@ -25,7 +26,7 @@ seed = seed_of('writes')
 
 
 def replicate(server, fid, query, method='PUT'):
-    """The reason for which a replica write is refused, or its status."""
+    """The reason for which a replica write is rejected, or its status."""
     status, headers, _ = ask(server.volume, f'/{fid}?type=replicate&{query}', method, b'late' if method == 'PUT' else None, BINARY)
     return headers.get('x-dfs-reason', status)
 
@@ -36,7 +37,7 @@ def a_member_is_away(c, how):
         away, stays = s.converge().full(volume_of(kept))
         getattr(away, how)()
         status, headers, _ = ask(stays.volume, '/' + kept, 'PUT', b'refused', BINARY)
-        c.equal('an overwrite is refused', (status, headers.get('x-dfs-reason'), 'retry-after' in headers), (500, 'replicas', True))
+        c.equal('an overwrite is rejected', (status, headers.get('x-dfs-reason'), 'retry-after' in headers), (500, 'replicas', True))
         s.wait('a delete to go through', lambda: stays.delete(deleted) in (202, 404))
         c.equal('the other is the set', s.full(volume_of(deleted)), [stays])
         want = [stays.read(kept), 404]
@@ -51,10 +52,10 @@ def a_member_is_away(c, how):
 def a_new_volume_waits_for_its_set(c):
     with ReplicaCluster(o.dfs) as s:
         slow, names = s.volume_nodes[0], itertools.count()
-        slow.env = preloaded(slow, preload('node_faults'), FAULTS=slow.folder, NODE_HOST=slow.host,
+        slow.env = preloaded(slow, preload('node_faults'), FAULTS=slow.directory, NODE_HOST=slow.host,
                              NODE_DIR=os.path.realpath(f'{slow.data}/dfs.sets.2'))
         s.up()
-        pathlib.Path(slow.folder, f'{slow.host}-slow').touch()
+        pathlib.Path(slow.directory, f'{slow.host}-slow').touch()
         for first, what in zip(s.volume_nodes, ('here', 'at the sister')):
             tries = (first.write(s.assign(query=f'collection=c{next(names)}')[0], b'first') for _ in range(5))
             c.ok(f'its first write is taken though the set takes long to store {what}', 201 in tries)
@@ -87,7 +88,7 @@ def late_calls_change_nothing(c):
         c.equal('a write that its delete has overtaken', tried(never, f'ts_ns={early_ns}'), ['stale'] * 2)
         c.equal('the undo of an earlier delete', tried(gone, f'{soon}&undo_ns={early_ns}&undo_delete=true'), ['stale'] * 2)
         c.equal('all is as it was', [[v.read(f) for f in (fid, gone, never)] for v in (a, b)], [[b'stands', 404, 404]] * 2)
-        s.wait('the write of a client that goes to each copy itself', lambda: replicate(a, fid, '') == 201)
+        s.wait('the write of a client that goes to each replica itself', lambda: replicate(a, fid, '') == 201)
         c.equal('has reached both', b.read(fid), b'late')
 
 
@@ -103,10 +104,10 @@ def a_batch_goes_to_each_server(c):
         first = s.wait('the batch', lambda: batch(a))
         c.equal('the first deletes them', [x['status'] for x in first], [202] * 100 + [404])
         c.equal('on both', {v.read(f) for v in s.converge().servers() for f in fids}, {404})
-        c.equal('the second answers alike', s.wait('the batch', lambda: batch(b)), first)
+        c.equal('the second responds alike', s.wait('the batch', lambda: batch(b)), first)
 
 
-def a_copy_that_fills_relays(c):
+def a_replica_in_backfill_forwards(c):
     rng = random.Random(seed)
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1s'], server_options=['-backgroundMBps=1']).up() as s:
         fid = s.put(b'first')
@@ -116,15 +117,15 @@ def a_copy_that_fills_relays(c):
         for f in more:
             s.wait('a write', lambda f=f: source.write(f, rng.randbytes(1 << 20)) == 201)
         filler.wipe().start()
-        s.wait('the copy to begin', lambda: filler.sets().get(vid, {}).get('Role') in ('filling', 'full'))
+        s.wait('the backfill to begin', lambda: filler.sets().get(vid, {}).get('Role') in ('filling', 'full'))
         for data in b'', b'small', rng.randbytes(3 << 20):
             s.wait('a write', lambda data=data: filler.write(fid, data) == 201)
             c.ok(f'{len(data)} bytes are read from both', source.read(fid) == filler.read(fid) == data)
-        c.equal('another cookie is refused', filler.write(more[-1][:-1] + '5', b'x'), 403)
+        c.equal('another cookie is rejected', filler.write(more[-1][:-1] + '5', b'x'), 403)
         c.equal('a file that it does not have yet is deleted', [filler.delete(more[-1]), filler.delete(more[-1])], [202, 404])
         c.equal('at the source', source.read(more[-1]), 404)
 
 
 run_cases(checks, [(a_member_is_away, 'kill'), (a_member_is_away, 'freeze'), late_calls_change_nothing,
-                   a_batch_goes_to_each_server, a_copy_that_fills_relays, a_new_volume_waits_for_its_set], 6)
+                   a_batch_goes_to_each_server, a_replica_in_backfill_forwards, a_new_volume_waits_for_its_set], 6)
 checks.done()

@@ -37,7 +37,7 @@ def until_served(group, fleet):
 
 
 def until_quiet(group):
-    """A leader founds sets, or looks at all of them, for a while after it serves."""
+    """A leader creates sets, or looks at all of them, for a while after it serves."""
     group.wait('the sets', lambda: group.leader().status().get('Copies', {}).get('Settled'))
 
 
@@ -71,7 +71,7 @@ def assigns(group, fleet, seconds, what='', query=''):
                       f"{s['made'] - made} volumes created")
 
 
-def long_answers(group, fleet):
+def long_responses(group, fleet):
     """What grows with the number of volumes, by the leader's CPU time."""
     leader = group.leader()
     for path in ('/metrics', '/', '/dir/status', '/vol/status?rack=rack1', '/vol/status', '/vol/grow?collection=many&count=100'):
@@ -79,8 +79,8 @@ def long_answers(group, fleet):
         status, _, body = ask(leader.master, path)
         yield Row(f'CPU for `{path}`', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1,
                   detail=f'status {status}, {len(body):,} bytes')
-    before, copies = cpu_s(leader), fleet.subscribe(leader)['copies']
-    group.wait('the whole map', lambda: fleet.heard() >= copies)
+    before, replicas = cpu_s(leader), fleet.subscribe(leader)['copies']
+    group.wait('the whole map', lambda: fleet.heard() >= replicas)
     yield Row('CPU for a new subscriber', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1)
     before, size = cpu_s(leader), fleet('list', group.nodes.index(leader))['list_bytes']
     yield Row('CPU for `VolumeList`', None, (cpu_s(leader) - before) * 1000, unit=' ms', digits=1,
@@ -109,7 +109,7 @@ def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=Fal
             out.append(Row('peak memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
                            digits=0, detail=f'{masters} masters' if masters > 1 else 'one master'))
             if more:
-                out += long_answers(group, fleet)
+                out += long_responses(group, fleet)
     for row in out:
         row.what = f'{servers:,} x {volumes:,}: {row.what}'
     return out
@@ -132,7 +132,7 @@ def main():
     o = a.parse_args()
     print('| measurement | target | result | | details |\n| --- | --- | --- | --- | --- |')
     for size in o.fleet or MEMORY_MB:
-        for row in fleet_rows(o.build, *size, o.masters, more=True, copies=o.copies, full_lists=o.full_lists):
+        for row in fleet_rows(o.build, *size, o.masters, more=True, replicas=o.copies, full_lists=o.full_lists):
             print(row.cells(), flush=True)
 
 

@@ -8,11 +8,11 @@ from kit.system import free_port
 
 
 class Fleet:
-    """Servers that beat to all masters of a Cluster, until the `with` is left."""
+    """Servers that send heartbeats to all masters of a Cluster, until the `with` is left."""
 
-    def __init__(self, build, group, servers, volumes, copies=1, pulse_s=5, full_lists=False):
+    def __init__(self, build, group, servers, volumes, replicas=1, pulse_s=5, full_lists=False):
         self.group = group
-        numbers = (free_port(), servers, volumes, copies, pulse_s, int(full_lists))
+        numbers = (free_port(), servers, volumes, replicas, pulse_s, int(full_lists))
         self.p = subprocess.Popen([os.path.join(build, 'tests/scale/fleet'), group.masters, *map(str, numbers)],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
@@ -38,11 +38,11 @@ class Fleet:
         return self('subscribe', self.group.nodes.index(node))
 
     def heard(self):
-        """Copies that its subscribers know of, summed."""
+        """Replicas that its subscribers know of, summed."""
         s = self()
         return s['heard_added'] - s['heard_deleted']
 
     def wait_known(self):
-        """Until every master that runs knows of every copy."""
+        """Until every master that runs knows of every replica."""
         self.group.wait('every volume', lambda: all(metric(n.master, 'dfs_master_volume_copies') == self()['copies']
                                                     for n in self.group.awake()))

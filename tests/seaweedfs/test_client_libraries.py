@@ -10,7 +10,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.cluster import Cluster
 from kit.node import Server
-from kit.system import FIXTURES, ROOT, run, temp_folder
+from kit.system import FIXTURES, ROOT, run, temp_dir
 from kit.tokens import KEYS, cluster_key, write_toml
 
 o = arguments(__doc__)
@@ -31,9 +31,9 @@ def try_clients(master, env=None):
 s = Server(o.dfs, options=OPTIONS)
 try_clients(s.master)
 c.equal('SIGTERM', s.end(), 0)
-folder, hooks = temp_folder(), os.path.join(FIXTURES, 'clients', 'tokens')
-write_toml(folder, KEYS | cluster_key(folder))
-s = Server(o.dfs, folder, OPTIONS)
+directory, hooks = temp_dir(), os.path.join(FIXTURES, 'clients', 'tokens')
+write_toml(directory, KEYS | cluster_key(directory))
+s = Server(o.dfs, directory, OPTIONS)
 c.equal('with keys, a write needs a token', s.put(b'x'), None)
 try_clients(s.master, {'TOKENS_FROM': s.master, 'PYTHONPATH': hooks, 'NODE_OPTIONS': f'--require "{hooks}/sign.js"'})
 c.equal('SIGTERM with keys', s.end(), 0)

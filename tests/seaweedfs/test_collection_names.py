@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Folders taken over from SeaweedFS: collections of any name are read, written, vacuumed and deleted by it, and what cannot be served
-keeps its id.  Names for new collections stay plain.
+"""Tests directories taken over from SeaweedFS.  Collections of any name are read, written, vacuumed and deleted under that name, and a
+volume that cannot be served keeps its id.  Names of new collections stay restricted.
 scale: every
 it waits
 tier: quick"""
@@ -14,18 +14,18 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
 NAMES = ['my photos', 'фото', 'ann@example.com', 'a=b+c&d', 'say "hi" <b>\\', '100%']
 RAW = b'caf\xe9'  # ISO 8859-1; the name is told as caf%E9
-folder = temp_folder()
+directory = temp_dir()
 
 
 def start():
-    return Server(o.dfs, folder=folder, options=['-master.volumeSizeLimitMB=64', '-volume.max=60'])
+    return Server(o.dfs, directory=directory, options=['-master.volumeSizeLimitMB=64', '-volume.max=60'])
 
 
 def q(name):
@@ -49,13 +49,13 @@ for i, name in enumerate(NAMES + [RAW]):
     c.equal(f'a file for {name!r}', status, 201)
     files[name] = fid
 s.end()
-root = next(d for d, _, f in os.walk(folder) if any(x.endswith('.dat') for x in f))
+root = next(d for d, _, f in os.walk(directory) if any(x.endswith('.dat') for x in f))
 for x in os.listdir(os.fsencode(root)):
     m = re.match(rb'c(\d)(_\d+\..*)', x)
     if m:
         name = (NAMES + [RAW])[int(m[1])]
         os.rename(os.path.join(os.fsencode(root), x), os.path.join(os.fsencode(root), os.fsencode(name) + m[2]))
-for d, _, f in os.walk(folder):
+for d, _, f in os.walk(directory):
     if 'state' in f:
         os.remove(os.path.join(d, 'state'))
 top = max(int(f.split(',')[0]) for f in files.values())
@@ -78,7 +78,7 @@ for name, fid in files.items():
     c.equal(f'{name!r}: grows', (status, json.loads(body).get('count')), (200, 1))
     status, headers, body = ask(s.master, f'/submit?collection={q(name)}', 'POST', *form(b'submitted'))
     c.equal(f'{name!r}: submit', status, 201)
-    c.equal(f'{name!r}: look-up with it', ask(s.master, f'/dir/lookup?volumeId={fid}&collection={q(name)}')[0], 200)
+    c.equal(f'{name!r}: lookup with it', ask(s.master, f'/dir/lookup?volumeId={fid}&collection={q(name)}')[0], 200)
 
 volumes = json.loads(ask(s.volume, '/status')[2])
 c.equal('/status names them', sorted({v['Collection'] for v in volumes['Volumes']} - {''}), sorted(known.values()))

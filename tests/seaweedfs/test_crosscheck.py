@@ -11,10 +11,10 @@ from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments, seed_of
 from kit.client import Client, ask, form, get, get_json, split_fid, vacuum, volumes_of
 from kit.files import records_of
-from kit.ledger import Ledger, Storm, put_many
+from kit.expected import ExpectedFiles, Storm, put_many
 from kit.node import Server
 from kit.process import Process
-from kit.system import FIXTURES, free_port, temp_folder, weed_binary
+from kit.system import FIXTURES, free_port, temp_dir, weed_binary
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -32,7 +32,7 @@ TRANSPORT = ('date', 'server', 'connection', 'content-length', 'accept-ranges', 
 
 def cross(title, s, ledger, more=()):
     """The server has ended; every entry of the ledger, and `more`, is asked of weed on a copy of its files."""
-    manifest = os.path.join(s.folder, 'manifest.json')
+    manifest = os.path.join(s.directory, 'manifest.json')
     n = ledger.manifest(manifest, more)
     p1, p2 = free_port(), free_port()
     c.add_runner(f'{title}: weed on {n} files', [sys.executable, CROSS, '--weed', WEED, '--data', s.data, '--manifest', manifest,
@@ -53,10 +53,10 @@ def body_of(list_file, s, ledger):
 
 for durability in ('group', 'none'):
     s = Server(o.dfs, options=[*OPTIONS, f'-volume.durability={durability}'])
-    ledger = Ledger()
-    status, text = benchmark(o.dfs, s.full, '-n', '1500', '-c', '16', '-list', 'l', cwd=s.folder)
+    ledger = ExpectedFiles()
+    status, text = benchmark(o.dfs, s.full, '-n', '1500', '-c', '16', '-list', 'l', cwd=s.directory)
     c.equal(f'{durability}: benchmark', (status, complete_and_failed(text)), (0, [(1500, 0), (1500, 0)]))
-    c.equal(f'{durability}: all that it listed is there', body_of(os.path.join(s.folder, 'l'), s, ledger), 1500)
+    c.equal(f'{durability}: all that it listed is there', body_of(os.path.join(s.directory, 'l'), s, ledger), 1500)
     storm = Storm(s.master, ledger, SEED, threads=4, max_bytes=30000)
     wait_for('a storm', lambda: storm.counts['write'] > 400)
     done = vacuum(s.master) or []
@@ -84,7 +84,7 @@ def as_dfs_answers(s, paths):
         status, headers, body = ask(s.volume, path)
         e = {'path': path, 'status': status}
         if status == 200:
-            e.update(size=len(body), sha256=Ledger.digest(body),
+            e.update(size=len(body), sha256=ExpectedFiles.digest(body),
                      headers={k.title(): v for k, v in headers.items() if k not in TRANSPORT})
         if volumes[int(split_fid(path)[0])]['Ttl']['Count']:
             e['also_allowed'] = [404]  # its time may have passed
@@ -95,11 +95,11 @@ def as_dfs_answers(s, paths):
 # What the API cases leave behind, deleted files too: weed must open it and answer as dfs does.
 s = Server(o.dfs, options=OPTIONS)
 c.add_runner('golden', [sys.executable, os.path.join(FIXTURES, 'golden.py'), '--master', s.master, '--volume', s.volume], 200)
-ledger = Ledger()
+ledger = ExpectedFiles()
 put_many(s, ledger, 50, SEED)
 s.end()
 paths = sorted(set(records_of(s.data)) - set(ledger.live()))
-s2 = Server(o.dfs, folder=s.folder, ports=s.ports, options=OPTIONS, name='again')
+s2 = Server(o.dfs, directory=s.directory, ports=s.ports, options=OPTIONS, name='again')
 c.ok('after the API cases: all volumes are opened', eventually(s2.is_loaded))
 c.equal('after the API cases: dfs reads', ledger.wrong(s2.volume), [])
 entries = as_dfs_answers(s2, paths)
@@ -109,10 +109,10 @@ c.equal('after the API cases: SIGTERM', s2.end(), 0)
 cross('after the API cases', s, ledger, entries)
 
 # The very same folder, by turns: weed writes, dfs, weed again (its builds have 5-byte offsets too).
-folder = temp_folder()
+folder = temp_dir()
 data = os.path.join(folder, 'data')
 os.makedirs(data)
-ledger = Ledger()
+ledger = ExpectedFiles()
 
 
 class WeedServer(Process):
@@ -156,7 +156,7 @@ for i, (who, make) in enumerate(rounds):
     if make:
         s = make(f'{who}{i}')
     else:
-        s = Server(o.dfs, folder=folder, options=[*OPTIONS, '-master.dir', os.path.join(folder, 'm')], name=f'{who}{i}')
+        s = Server(o.dfs, directory=folder, options=[*OPTIONS, '-master.dir', os.path.join(folder, 'm')], name=f'{who}{i}')
         c.ok(f'turn {i}: all volumes are opened', eventually(s.is_loaded))
     c.equal(f'turn {i}: {who} reads everything so far', ledger.wrong(s.volume)[:3], [])
     change(s, SEED + i)

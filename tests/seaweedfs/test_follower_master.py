@@ -13,18 +13,18 @@ from kit.checks import Checks, arguments
 from kit.client import ask, form, nodes_of
 from kit.cluster import Cluster
 from kit.process import Process
-from kit.system import free_port, temp_folder, weed_binary
+from kit.system import free_port, temp_dir, weed_binary
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()
-folder = temp_folder()
-WEED = [weed_binary(), '-logtostderr', '-logdir=' + folder]
+directory = temp_dir()
+WEED = [weed_binary(), '-logtostderr', '-logdir=' + directory]
 
 
 def weed(*words, stdin=''):
     return subprocess.run([*WEED, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace',
-                          timeout=PATIENCE_S, cwd=folder, input=stdin).stdout
+                          timeout=PATIENCE_S, cwd=directory, input=stdin).stdout
 
 
 def shell(masters, script, *wanted):
@@ -40,7 +40,7 @@ def shell(masters, script, *wanted):
 
 def daemon(kind, *options):
     port = free_port()
-    p = Process([*WEED, kind, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', f'-port={port}', f'-port.grpc={port + 1}', *options], folder, kind)
+    p = Process([*WEED, kind, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', f'-port={port}', f'-port.grpc={port + 1}', *options], directory, kind)
     p.addr = f'127.0.0.1:{port}'
     return p
 
@@ -63,13 +63,13 @@ def all_follow(when):
 with Cluster(o.dfs, 3, 'server', ['-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.defaultReplication=001']).start() as g:
     first = g.settled()
     follower, second = g.others(first)
-    os.mkdir(folder + '/v')
-    volume = daemon('volume', f'-dir={folder}/v', '-rack=weed', '-preStopSeconds=0', '-master=' + follower.full)
-    filer, files = daemon('filer', f'-defaultStoreDir={folder}', '-master=' + follower.full), {}
+    os.mkdir(directory + '/v')
+    volume = daemon('volume', f'-dir={directory}/v', '-rack=weed', '-preStopSeconds=0', '-master=' + follower.full)
+    filer, files = daemon('filer', f'-defaultStoreDir={directory}', '-master=' + follower.full), {}
 
-    text = weed('benchmark', '-master=' + follower.full, '-n=300', '-c=4', '-replication=001', f'-list={folder}/list')
+    text = weed('benchmark', '-master=' + follower.full, '-n=300', '-c=4', '-replication=001', f'-list={directory}/list')
     c.equal('weed benchmark', complete_and_failed(text), [(300, 0), (300, 0)])
-    text = weed('upload', '-master=' + follower.full, folder + '/list')
+    text = weed('upload', '-master=' + follower.full, directory + '/list')
     c.ok('weed upload', '"fid"' in text and '"error"' not in text, text)
 
     g.wait('the weed volume server', lambda: volume.addr in nodes_of(follower.master))

@@ -10,7 +10,7 @@ from kit.client import ask, get_json, json_of, nodes_of, volumes_of
 from kit.cluster import Cluster
 from kit.node import VolumeServer
 from kit.process import Process
-from kit.system import free_port, temp_folder, weed_binary
+from kit.system import free_port, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -19,9 +19,9 @@ WEED = weed_binary()
 
 
 def weed(command, ports, *options):
-    folder = temp_folder()
+    directory = temp_dir()
     p = Process([WEED, '-logtostderr=true', command, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', f'-port={ports[0]}',
-                 f'-port.grpc={ports[1]}', f"-{'mdir' if command == 'master' else 'dir'}={folder}", *options], folder, command)
+                 f'-port.grpc={ports[1]}', f"-{'mdir' if command == 'master' else 'dir'}={directory}", *options], directory, command)
     p.addr = f'127.0.0.1:{ports[0]}'
     return p
 

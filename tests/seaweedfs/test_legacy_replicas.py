@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Two copies that the real weed has written are taken over: they agree without being written again, and are mended and filled.
+"""dfs takes over two replicas that the real weed has written.  They agree without being rewritten, and can be repaired and backfilled.
 timers: 5
 it waits"""
 import os
@@ -42,11 +42,11 @@ with MixedCluster(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=
     after = sum(v.dats()[volume_id].stat().st_size for v in both)
     c.ok('at most the texts, which one has compressed, are written again', after < before * 1.05, (before, after))
 
-    deleted, rewritten, rotten = list(files)[1:4]
-    want = b.content(volume_id)[key_of(rotten)]
-    dat.flip_bit(b.dats()[volume_id], dat.last_records(b.dats()[volume_id])[key_of(rotten)])
+    deleted, rewritten, corrupt = list(files)[1:4]
+    want = b.content(volume_id)[key_of(corrupt)]
+    dat.flip_bit(b.dats()[volume_id], dat.last_records(b.dats()[volume_id])[key_of(corrupt)])
     ask(b.volume, f'/scrub?volumeId={volume_id}', 'POST')
-    s.wait('the record as it was', lambda: b.content(volume_id)[key_of(rotten)] == want)
+    s.wait('the record as it was', lambda: b.content(volume_id)[key_of(corrupt)] == want)
     b.restart()
     s.wait('a delete', lambda: a.delete(deleted) in (202, 404))
     s.wait('an overwrite', lambda: a.write(rewritten, b'new') in (201, 204))
@@ -56,7 +56,7 @@ with MixedCluster(o.dfs, 'dfs', ['weed', 'weed'], master_options=['-repairDelay=
     s.wait('a new replica', lambda: metric(a.volume, 'dfs_volume_mend_fills_total'))
     c.ok('the log names its source', a.says('was backfilled from'))
     s.converge()
-    c.equal('a new copy has the records of its source', s.differences(volume_id), {})
+    c.equal('a new replica has the records of its source', s.differences(volume_id), {})
     c.equal('every file is right on both', [(v.name, fid) for v in both for fid, data in files.items() if v.read(fid) != data], [])
-    c.ok('no digest was doubted', 'scrubbing both replicas' not in a.log_text() + b.log_text())
+    c.ok('no digest was rechecked', 'scrubbing both replicas' not in a.log_text() + b.log_text())
 c.done()

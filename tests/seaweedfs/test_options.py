@@ -16,7 +16,7 @@ from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Peer, message
 from kit.node import Master, VolumeServer
 from kit.release import released_program
-from kit.system import free_port, run, small_disk, temp_folder, weed_binary
+from kit.system import free_port, run, small_disk, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -27,11 +27,11 @@ DURATIONS = ['0', '0s', '1m30s', '1m0s', '1h2m3.5s', '1.5h', '.5s', '5.s', '+3s'
 NOT_BUILT = {'filer', 's3', 'iam', 'webdav', 'sftp', 'mq.broker', 'mq.agent'}
 
 
-def refusal(program, command, words, before=(), env=None):
-    """What the program says if it refuses these options, else None.  Nothing is started."""
+def rejection(program, command, words, before=(), env=None):
+    """What the program says if it rejects these options, else None.  Nothing is started."""
     daemon = command in DIRECTORY
     last = [f'{DIRECTORY[command]}={NOWHERE}'] if daemon else ['-timeout=the-last-word']
-    status, said = run([program, *before, *command.split(), *words, *last], cwd=temp_folder(), env=env)
+    status, said = run([program, *before, *command.split(), *words, *last], cwd=temp_dir(), env=env)
     return None if (status == 1 if daemon else 'the-last-word' in said) else f'{status}: {said[-300:]}'
 
 
@@ -58,7 +58,7 @@ def every_option_of_seaweedfs(c, command):
     c.ok('weed lists its options', len(options) > 25, options)
     for name, kind, description in options:
         # The last of repeated options wins, and each is checked.
-        said = refusal(o.dfs, command, [f'-{name}={value}' for value in weed_values(name, kind, description)])
+        said = rejection(o.dfs, command, [f'-{name}={value}' for value in weed_values(name, kind, description)])
         c.ok('-' + name, said is None, said)
 
 
@@ -68,7 +68,7 @@ def every_global_option(c):
     for name, kind, _ in options:
         value = {'options': os.devnull, 'config_dir': '.'}.get(name, '1')
         for before in ([f'-{name}={value}'], ['--' + name, value] if kind else ['-' + name]):
-            said = refusal(o.dfs, 'master', [], before)
+            said = rejection(o.dfs, 'master', [], before)
             c.ok(' '.join(before), said is None, said)
     said = run([o.dfs, '-log_max_files=3', '-v', '1', 'master', '-mdir=' + NOWHERE])[1]
     c.equal('one line for all', [x for x in said.splitlines() if 'ignored' in x and '-log_max_files, -v' in x], said.splitlines()[:1])
@@ -87,7 +87,7 @@ def command_lines_of_deployments(c):
             ('volume', f'-max=0 -idleTimeout=0 -fixJpgOrientation=true -publicUrl=pod-0.example -mserver={peers} -preStopSeconds=1'),
             ('server', '-master -volume -disableHttp=true -volume.max=0 -master.volumeSizeLimitMB=1024 -volume.dir.idx idx '
                        '-volume.disk ssd -volume.fileSizeLimitMB=1000000 -filer=false -filer.port 8888 -s3.iam -s3.port=8333')):
-        said = refusal(o.dfs, command, line.split(), ['-logtostderr=true', '-logdir=logs', '-v=1'])
+        said = rejection(o.dfs, command, line.split(), ['-logtostderr=true', '-logdir=logs', '-v=1'])
         c.ok(f'{command} {line[:40]}', said is None, said)
 
 
@@ -103,67 +103,67 @@ def released_values(name, kind, description):
 def every_option_of_a_release(c, commit, command):
     old = released_program(commit)
     tries = [[f'-{name}={value}'] for name, *rest in listed(old, *command.split()) for value in released_values(name, *rest)]
-    c.ok('the release lists its options', len(tries) > 5 and refusal(old, command, []) is None, tries)
+    c.ok('the release lists its options', len(tries) > 5 and rejection(old, command, []) is None, tries)
     if command in DIRECTORY:  # its help leaves out those that it ignores
         for name in ({x[0] for x in listed(WEED, command)} | {'cacheMB', 'writeCache', 'maxCpu', 'cache.enable'}) - \
                 {x[0] for x in listed(old, command)} - {'mdir'}:
             if name.split('.')[0] not in {x.split('.')[0] for x in NOT_BUILT}:
                 tries += [[f'-{name}'], [f'-{name}=1m30s', f'-{name}=', f'-{name}=a b,c,d', f'-{name}=-1']]
-    c.equal('refused now', [(words, said) for words in tries
-                            if (said := refusal(o.dfs, command, words)) and refusal(old, command, words) is None], [])
+    c.equal('rejected now', [(words, said) for words in tries
+                            if (said := rejection(o.dfs, command, words)) and rejection(old, command, words) is None], [])
 
 
-def effective(folder, *words, before=(), env=None):
+def effective(directory, *words, before=(), env=None):
     """({option: its value}, all that `dfs config check` says)."""
-    status, said = run([o.dfs, *before, 'config', 'check', *words], cwd=folder, env=env)
+    status, said = run([o.dfs, *before, 'config', 'check', *words], cwd=directory, env=env)
     return dict(re.findall(r'^(\S+) +(\S+) +re(?:load|start) ', said, re.M)) if status == 0 else {}, said
 
 
 def variables_and_files(c):
-    folder = pathlib.Path(temp_folder())
+    directory = pathlib.Path(temp_dir())
     env = {'WEED_WHITELIST': '127.0.0.2', 'WEED_VOLUME_MAX': '3', 'WEED_MASTER_PORT': 'tcp://127.0.0.1:1', 'WEED_RACK': 'r1'}
-    values, said = effective(folder, '-rack=r2', env=env)
+    values, said = effective(directory, '-rack=r2', env=env)
     c.equal('variables', [values.get(x) for x in ('whiteList', 'volume.max', 'master.port', 'rack')], ['127.0.0.2', '3', '9333', 'r2'])
     c.ok('an invalid one is named', 'WEED_MASTER_PORT' in said, said)
-    (folder / 'shared').write_text('volumeSizeLimitMB=64\nfiler.port=8888\nmax=5\n')
-    c.equal('an -options file of several commands', effective(folder, 'volume', '-options=shared')[0].get('max'), '5')
-    c.equal('a variable overrides it', effective(folder, 'volume', '-options=shared', env={'WEED_MAX': '6'})[0].get('max'), '6')
-    c.equal('WEED_OPTIONS', effective(folder, 'volume', env={'WEED_OPTIONS': 'shared'})[0].get('max'), '5')
-    c.equal('WEED_OPTIONS of a unit', effective(folder, 'volume', '-max=4', env={'WEED_OPTIONS': '-max=4'})[0].get('max'), '4')
-    (folder / 'own.ini').write_text('[volume]\nmax = 7\n')
-    c.equal('dfs.ini overrides a variable', effective(folder, 'volume', '-conf=own.ini', env={'WEED_MAX': '6'})[0].get('max'), '7')
-    c.equal('a limit beyond ours', effective(folder, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
+    (directory / 'shared').write_text('volumeSizeLimitMB=64\nfiler.port=8888\nmax=5\n')
+    c.equal('an -options file of several commands', effective(directory, 'volume', '-options=shared')[0].get('max'), '5')
+    c.equal('a variable overrides it', effective(directory, 'volume', '-options=shared', env={'WEED_MAX': '6'})[0].get('max'), '6')
+    c.equal('WEED_OPTIONS', effective(directory, 'volume', env={'WEED_OPTIONS': 'shared'})[0].get('max'), '5')
+    c.equal('WEED_OPTIONS of a unit', effective(directory, 'volume', '-max=4', env={'WEED_OPTIONS': '-max=4'})[0].get('max'), '4')
+    (directory / 'own.ini').write_text('[volume]\nmax = 7\n')
+    c.equal('dfs.ini overrides a variable', effective(directory, 'volume', '-conf=own.ini', env={'WEED_MAX': '6'})[0].get('max'), '7')
+    c.equal('a limit beyond ours', effective(directory, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
 
     for given in ('app.example,127.0.0.2', 'app.example', ','):
-        values, said = effective(folder, '-whiteList=' + given)
+        values, said = effective(directory, '-whiteList=' + given)
         c.ok('-whiteList=' + given, values.get('whiteList') == given and 'match no client' in said, said)
 
-    (folder / 'etc').mkdir()
-    (folder / 'etc/master.yaml').write_text('master:\n  volume_growth:\n    copy_2: 5\n    copy_3: 5\n')
-    (folder / 'global').write_text('v=1\nconfig_dir=etc\n')
+    (directory / 'etc').mkdir()
+    (directory / 'etc/master.yaml').write_text('master:\n  volume_growth:\n    copy_2: 5\n    copy_3: 5\n')
+    (directory / 'global').write_text('v=1\nconfig_dir=etc\n')
     for before, env in ((['-config_dir', 'etc'], {}), (['-options=global'], {}), ([], {'WEED_CONFIG_DIR': 'etc'})):
-        values, _ = effective(folder, 'master', before=before, env={**env, 'WEED_MASTER_VOLUME_GROWTH_COPY_3': '2'})
+        values, _ = effective(directory, 'master', before=before, env={**env, 'WEED_MASTER_VOLUME_GROWTH_COPY_3': '2'})
         c.equal(f'the directory of {before or env}', (values.get('growth.copy2'), values.get('growth.copy3')), ('5', '2'))
-    (folder / 'master.toml').write_text('[master.volume_growth\n')
-    values, said = effective(folder, 'master')
+    (directory / 'master.toml').write_text('[master.volume_growth\n')
+    values, said = effective(directory, 'master')
     c.ok('a broken master.toml is named, and does not prevent the start', values and 'master.toml:1' in said, said)
 
 
 def master_toml(c):
-    folder = temp_folder()
+    directory = temp_dir()
     text = run([WEED, 'scaffold', '-config=master'])[1]
     for name, value in (('copy_1', '4'), ('threshold', '0.5'), ('type', '"snowflake"')):
         text, count = re.subn(rf'^{name} = \S+', f'{name} = {value}', text, flags=re.M)
         c.equal(f"SeaweedFS's template has {name}", count, 1)
-    pathlib.Path(folder, 'master.toml').write_text(text)
-    m = Master(o.dfs, folder)
+    pathlib.Path(directory, 'master.toml').write_text(text)
+    m = Master(o.dfs, directory)
     v = VolumeServer(o.dfs, m.full, options=['-max=10'])
     wait_for('an id', lambda: 'fid' in m.assign())
     c.equal('copy_1', len(volumes_of(v.volume)), 4)
     c.equal('a line for each setting that is not obeyed', re.findall(r'master\.toml.*?: (.*?) (?:is|are) ignored', m.log_text()),
             ['master.maintenance.scripts', 'master.sequencer.type', 'master.volume_growth.threshold'])
-    pathlib.Path(folder := temp_folder(), 'master.toml').write_text('[guard]\nwhite_list = "127.0.0.2"\n')
-    c.ok('a white list in it holds', ask(Master(o.dfs, folder).master, '/dir/status')[0] in (401, 403))
+    pathlib.Path(directory := temp_dir(), 'master.toml').write_text('[guard]\nwhite_list = "127.0.0.2"\n')
+    c.ok('an allowlist in it holds', ask(Master(o.dfs, directory).master, '/dir/status')[0] in (401, 403))
 
 
 def disable_http(c):
@@ -209,12 +209,12 @@ def store(m, data):
 
 def indexes_in_their_own_directory(c):
     """SeaweedFS, dfs, SeaweedFS; before the last start, the Helm chart's step that moves all indexes to -dir.idx."""
-    m, folder, idx = Master(o.dfs, options=['-growth=1']), temp_folder(), temp_folder()
-    data, ports = os.path.join(folder, 'volume'), [free_port(), free_port()]
+    m, directory, idx = Master(o.dfs, options=['-growth=1']), temp_dir(), temp_dir()
+    data, ports = os.path.join(directory, 'volume'), [free_port(), free_port()]
     os.mkdir(data)
 
     def start(program):
-        v = VolumeServer(program, m.full, folder, [f'-dir.idx={idx}', '-index=leveldb', '-preStopSeconds=0'], ports=ports)
+        v = VolumeServer(program, m.full, directory, [f'-dir.idx={idx}', '-index=leveldb', '-preStopSeconds=0'], ports=ports)
         wait_for('the volume', lambda: not files or ask(v.volume, files[0])[0] == 200)
         return v
 
@@ -259,7 +259,7 @@ class SplitVolume:
     """A stopped volume as SeaweedFS leaves it, with two files of which the second is deleted in the index in -dir.idx alone."""
 
     def __init__(self, data=None):
-        self.m, self.idx = Master(o.dfs, options=['-growth=1']), pathlib.Path(temp_folder())
+        self.m, self.idx = Master(o.dfs, options=['-growth=1']), pathlib.Path(temp_dir())
         self.v = VolumeServer(o.dfs, self.m.full, data=data, options=['-preStopSeconds=0'])
         self.data = pathlib.Path(self.v.data)
         self.files = [store(self.m, b'kept'), store(self.m, b'deleted')]
@@ -299,7 +299,7 @@ def an_index_that_cannot_be_moved(c):
 
 def an_index_directory_with_faults(c):
     s = SplitVolume()
-    loop = pathlib.Path(temp_folder(), 'loop')
+    loop = pathlib.Path(temp_dir(), 'loop')
     loop.symlink_to('loop')  # fails like a directory without permission, also for root
     c.ok('unreadable: the index is not rebuilt', 200 not in s.read(loop)[0] and not (s.data / '1.idx').exists())
     (s.idx / '1.ecj').write_bytes(bytes(8))
@@ -333,7 +333,7 @@ def an_interrupted_move(c, state):
 
 
 def maintenance_is_kept_with_the_indexes(c):
-    m, idx = Master(o.dfs), temp_folder()
+    m, idx = Master(o.dfs), temp_dir()
     pathlib.Path(idx, 'state.pb').write_bytes(message({1: 1}))
     v = VolumeServer(o.dfs, m.full, options=['-dir.idx=' + idx])
     with Peer(f'127.0.0.1:{v.grpc}') as peer:

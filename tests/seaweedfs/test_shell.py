@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`weed shell` and `weed backup` on servers of dfs and SeaweedFS, copies that go wrong, and sets with a SeaweedFS member.
+"""Tests `weed shell` and `weed backup` on dfs and SeaweedFS servers, volume copies that fail, and sets with a SeaweedFS member.
 
 With DFS_TEST_WHOLE=1 in the environment each command of the shell is tried on every mix, under both masters.
 it waits"""
@@ -21,9 +21,9 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form
 from kit.dat import key_of, volume_of
 from kit.grpc_client import VOLUME, grpc, message, raw
-from kit.mixed import WEED, WEED_FETCHES, MixedCluster, call, content_of, file_of, refusal
+from kit.mixed import WEED, WEED_FETCHES, MixedCluster, call, content_of, file_of, rejection
 from kit.process import Process
-from kit.system import free_port, temp_folder
+from kit.system import free_port, temp_dir
 from kit.tokens import certificates, cluster_key, write_toml
 from kit.wait import eventually
 from kit.workload import Caller, bytes_of
@@ -65,7 +65,7 @@ def lies_on(c, s, servers, files, said=''):
     volume = volume_of(next(iter(files)))
     if not c.ok(f'volume {volume} is on {servers}', all(volume in v.dats() for v in servers) and 'error' not in said, said):
         return
-    s.wait('the look-up', lambda: set(s.listed(volume)) == set(servers))
+    s.wait('the lookup', lambda: set(s.listed(volume)) == set(servers))
     for v in servers:
         s.wait('reads', lambda v=v: v.read(next(iter(files))) != 503)
         c.equal(f'wrong files on {v}', [fid for fid, want in files.items() if v.read(fid) != want], [])
@@ -75,7 +75,7 @@ def lies_on(c, s, servers, files, said=''):
 # ---- the shell ----
 
 def move(c, mix):
-    """From the first to the last; those between have a copy, too."""
+    """From the first to the last; those between have a replica, too."""
     with store(mix).up() as s:
         source, *stay, target = s.volume_nodes
         files = volume_on(s, [source, *stay])
@@ -89,7 +89,7 @@ def copy(c, mix):
         a, b = s.volume_nodes
         files = volume_on(s, [a])
         said = s.shell(f'volume.copy -source {a.full} -target {b.full} -volumeId 1')
-        c.ok('the copy is equal', 'error' not in said and a.content(1) == b.content(1), said)
+        c.ok('the new replica is equal', 'error' not in said and a.content(1) == b.content(1), said)
         lies_on(c, s, [b], files, s.shell(f'volume.delete -node {a.full} -volumeId 1'))
 
 
@@ -119,16 +119,16 @@ def fix_replication(c, mix):
         lies_on(c, s, [a, b], files, said)
 
 
-def fall_behind(s, v, change):
+def become_stale(s, v, change):
     """The server comes back with its files from before the change."""
-    before = shutil.copytree(v.data, os.path.join(temp_folder(), 'before'))
+    before = shutil.copytree(v.data, os.path.join(temp_dir(), 'before'))
     change()
     shutil.copytree(before, v.wipe().data, dirs_exist_ok=True)
     s.bring_up(v)
 
 
-def no_undo_goes_to_weed(c, mix):
-    """A write through SeaweedFS has reached its own copy, and reaches ours only after another one has failed."""
+def no_rollback_goes_to_weed(c, mix):
+    """A write through SeaweedFS has reached its own replica, and reaches ours only after another one has failed."""
     with store(mix) as s:
         ours, theirs = s.volume_nodes
         ours.options = [*ours.options, '-loops=1']  # each loop learns the make for itself
@@ -143,46 +143,46 @@ def no_undo_goes_to_weed(c, mix):
         c.ok('the next write stays', s.holds(lambda: theirs.read(fid) == data, 3))
 
 
-def a_refused_write_reaches_every_copy(c):
+def a_rejected_write_reaches_every_replica(c):
     with store('dfs:dfs,weed').up() as s:
         ours, theirs = s.volume_nodes
         fid = next(iter(volume_on(s, s.volume_nodes)))
         theirs.freeze()
         c.equal('a write fails', ours.write(fid, b'\0failed'), 500)
         s.bring_up(theirs.kill())
-        s.wait('equal copies', lambda: ours.read(fid) == theirs.read(fid) != 404)
+        s.wait('equal replicas', lambda: ours.read(fid) == theirs.read(fid) != 404)
 
 
-def a_copy_that_lacks_a_file_deletes_none(c):
+def a_replica_that_lacks_a_file_deletes_none(c):
     """Going back to nothing would leave a tombstone as the latest version."""
     with store('dfs:dfs,weed').up() as s:
         ours, theirs = s.volume_nodes
         volume_on(s, s.volume_nodes)
         fid = '1,20c0ffee01'
-        for data in b'\0missed', b'\0missed again':  # copies with one row each count as equal
+        for data in b'\0missed', b'\0missed again':  # replicas with one row each count as equal
             write(s, theirs, fid + '?type=replicate', data)
         call(theirs, 'VolumeMarkReadonly', {1: 1})
         c.ok('a write fails', ours.write(fid, b'\0failed') >= 400)
         call(theirs, 'VolumeMarkWritable', {1: 1})
-        s.wait('equal copies', lambda: ours.read(fid) == theirs.read(fid))
+        s.wait('equal replicas', lambda: ours.read(fid) == theirs.read(fid))
         c.ok('the file is there', theirs.read(fid) in (data, b'\0failed'))
 
 
-def a_first_undo_spares_a_later_write(c):
+def a_first_rollback_spares_a_later_write(c):
     with store('dfs:dfs,weed,dfs').up() as s, ThreadPoolExecutor(1) as pool:
         ours, theirs, slow = s.volume_nodes
         fid = next(iter(volume_on(s, s.volume_nodes)))
         slow.freeze()
         failing = pool.submit(ours.write, fid, b'\0failed')
         s.wait('its arrival', lambda: failing.done() or ours.read(fid) == theirs.read(fid) == b'\0failed')
-        for v in ours, theirs:  # as a client does that writes to each copy
+        for v in ours, theirs:  # as a client does that writes to each replica
             data = write(s, v, fid + '?type=replicate', b'\0later')
         c.equal('the first write fails', failing.result(), 500)
         c.ok('the later one stays', s.holds(lambda: theirs.read(fid) == data, 1))
 
 
 def a_put_and_a_delete_cross(c, mix):
-    """Each copy gets them in another order.  SeaweedFS then drops the next delete, also towards a server of its own."""
+    """Each replica gets them in another order.  SeaweedFS then drops the next delete, also towards a server of its own."""
     with store(mix).up() as s:
         first, second = s.volume_nodes
         caller, fid = Caller(s), '1,20c0ffee01'
@@ -210,12 +210,12 @@ def a_replaced_member_stays_out(c):
         s.wait('a new member', lambda: set(s.full(1)) == {theirs, new})
         data = write(s, new, '1,20c0ffee01', b'\0missed')
         s.bring_up(old)
-        s.wait('its copy to be set aside', lambda: s.command('repair', '-now') and 1 not in old.dats())  # a new copy delays that
+        s.wait('its replica to be quarantined', lambda: s.command('repair', '-now') and 1 not in old.dats())  # a new replica delays that
         c.equal('it relays a read', old.read('1,20c0ffee01'), data)
 
 
-def a_latecomer_relays_and_goes(c):
-    """Its copy ends when the set is whole, as that of a replacement does whose member has returned."""
+def an_extra_replica_forwards_and_is_retired(c):
+    """Its backfill ends when the set is whole, as that of a replacement does whose member has returned."""
     with store('dfs:dfs,weed,dfs').up() as s:
         ours, theirs, late = s.volume_nodes
         files = volume_on(s, [ours, theirs])
@@ -224,11 +224,11 @@ def a_latecomer_relays_and_goes(c):
         s.wait('three members', lambda: len(s.full(1)) == 3)
         files |= {fid: write(s, ours, fid, b'\0missed') for fid in ('1,01c0ffee01', '1,20c0ffee01')}
         files['1,02c0ffee01'] = delete(s, ours, '1,02c0ffee01')
-        got = {fid: s.wait('an answer', lambda fid=fid: (x := late.read(fid)) != 503 and x) for fid in files}
-        c.equal('wrong files on the latecomer', [fid for fid in files if got[fid] != files[fid]], [])
+        got = {fid: s.wait('a response', lambda fid=fid: (x := late.read(fid)) != 503 and x) for fid in files}
+        c.equal('wrong files on the extra replica', [fid for fid in files if got[fid] != files[fid]], [])
         call(late, 'VolumeTailReceiver', {1: 1, 2: since, 3: 1, 4: ours.full})
         c.equal('it takes the tail of a move', live_data(late), live_data(ours))
-        s.wait('its copy to be set aside', lambda: s.command('repair', '-now') and 1 not in late.dats())
+        s.wait('its replica to be quarantined', lambda: s.command('repair', '-now') and 1 not in late.dats())
         lies_on(c, s, [ours, theirs], files)
 
 
@@ -249,7 +249,7 @@ def check_disk_and_scrub(c, mix):
     with store(mix).up() as s:
         a, b = s.volume_nodes
         files, new = volume_on(s, [a, b]), '1,20c0ffee01'
-        fall_behind(s, b, lambda: files.update({new: write(s, a, new, b'\0missed')}))
+        become_stale(s, b, lambda: files.update({new: write(s, a, new, b'\0missed')}))
         s.converge() if mix == 'dfs:dfs,dfs' else s.wait('both', lambda: len(s.listed(1)) == 2)
         lies_on(c, s, [a, b], files, s.shell('volume.check.disk -slow -resurrectMissingNeedles -apply'))
         volume_on(s, [b], 2)
@@ -265,10 +265,10 @@ def fsck(c, mix):
     with store(mix).up() as s:
         orphans, port, rpc = volume_on(s, s.volume_nodes), free_port(), free_port()
         s.extras.append(Process([WEED, 'filer', '-ip=127.0.0.1', f'-port={port}', f'-port.grpc={rpc}', '-master=' + s.masters,
-                                 '-defaultReplicaPlacement=001', '-defaultStoreDir=' + s[0].folder], s[0].folder, 'filer'))
+                                 '-defaultReplicaPlacement=001', '-defaultStoreDir=' + s[0].directory], s[0].directory, 'filer'))
         filer, data = f'127.0.0.1:{port}', random.Random(1).randbytes(5000)
         s.wait('the filer', lambda: ask(filer, '/kept', 'POST', *form(data))[0] == 201)
-        said = s.shell('volume.fsck -reallyDeleteFromVolume -forcePurging -cutoffTimeAgo 0s -tempPath ' + s[0].folder,
+        said = s.shell('volume.fsck -reallyDeleteFromVolume -forcePurging -cutoffTimeAgo 0s -tempPath ' + s[0].directory,
                        options=[f'-filer={filer}.{rpc}'])
         c.ok('the orphans are gone', {v.read(fid) for v in s.volume_nodes for fid in orphans} == {404}, said)
         c.equal('the file is kept', ask(filer, '/kept')[2], data)
@@ -282,18 +282,18 @@ def blob_of(server, key):
 
 
 def backup_misses_no_late_record(c):
-    """A blob keeps its time in a strict set, so it stands behind later records."""
+    """A blob keeps its time in a managed set, so it stands behind later records."""
     with store('dfs:dfs,dfs').up() as s:
-        files, folder = list(volume_on(s, s.volume_nodes)), temp_folder()
+        files, directory = list(volume_on(s, s.volume_nodes)), temp_dir()
         a, b = s.listed(1)
 
         def late(key):
-            s.wait('the blob', lambda: not refusal(a, 'WriteNeedleBlob', {**blob_of(a, 1), 2: key}))
+            s.wait('the blob', lambda: not rejection(a, 'WriteNeedleBlob', {**blob_of(a, 1), 2: key}))
             s.wait('its spread', lambda: key in b.content(1))
 
         def back_up(what):
-            s.wait('a backup', lambda: 'Successfully' in s.weed('backup', '-master=' + s.masters, '-volumeId=1', '-dir=' + folder))
-            c.equal(what, dat.content(pathlib.Path(folder, '1.dat')), a.content(1))
+            s.wait('a backup', lambda: 'Successfully' in s.weed('backup', '-master=' + s.masters, '-volumeId=1', '-dir=' + directory))
+            c.equal(what, dat.content(pathlib.Path(directory, '1.dat')), a.content(1))
 
         back_up('the first backup')
         since = list(dat.records(a.dats()[1]))[-1].time_ns
@@ -303,11 +303,11 @@ def backup_misses_no_late_record(c):
         back_up('a late record')
         old = blob_of(a, 2)
         delete(s, a, files[1])
-        c.ok('a blob brings no delete back', 'later' in refusal(a, 'WriteNeedleBlob', old))
+        c.ok('a blob brings no delete back', 'later' in rejection(a, 'WriteNeedleBlob', old))
         back_up('a delete')
         late(0x31)
         for v in a, b:
-            s.wait('a vacuum', lambda v=v: not (refusal(v, 'VacuumVolumeCompact', {1: 1}) or refusal(v, 'VacuumVolumeCommit', {1: 1})))
+            s.wait('a vacuum', lambda v=v: not (rejection(v, 'VacuumVolumeCompact', {1: 1}) or rejection(v, 'VacuumVolumeCommit', {1: 1})))
         back_up('a vacuum')
 
 
@@ -322,22 +322,22 @@ def only_listed_sources(c):
         (a, b), port = s.volume_nodes, ear.getsockname()[1]
         volume_on(s, [a])
         named = f'{a.host}:{port}.{port}'
-        c.ok('no copy from a stranger', 'lists no replica' in refusal(b, 'VolumeCopy', {1: 1, 5: named}))
-        c.ok('no tail', 'lists no replica' in refusal(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
+        c.ok('no copy from a stranger', 'lists no replica' in rejection(b, 'VolumeCopy', {1: 1, 5: named}))
+        c.ok('no tail', 'lists no replica' in rejection(a, 'VolumeTailReceiver', {1: 1, 3: 1, 4: named}))
         c.ok('no fetch',
-             'does not connect to addresses' in refusal(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
-        c.ok('none from itself', 'own source' in refusal(a, 'VolumeCopy', {1: 1, 5: a.full}))
-        c.equal("the gRPC port is the master's", refusal(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
+             'does not connect to addresses' in rejection(a, 'FetchAndWriteNeedle', {1: 1, 6: message({1: f'{a.host}:{port}', 3: port})}))
+        c.ok('none from itself', 'own source' in rejection(a, 'VolumeCopy', {1: 1, 5: a.full}))
+        c.equal("the gRPC port is the master's", rejection(b, 'VolumeCopy', {1: 1, 5: f'{a.volume}.{port}'}), '')
         c.ok('the source stays listed', a in s.listed(1))
         c.equal('nobody has come', select.select([ear], [], [], 0)[0], [])
         volume_on(s, [a, b], 2)
-        s.wait('a strict set', lambda: not refusal(a, 'VolumeSyncStatus', {1: 2}) and a.sets()[2]['Role'] == 'full')
+        s.wait('a managed set', lambda: not rejection(a, 'VolumeSyncStatus', {1: 2}) and a.sets()[2]['Role'] == 'full')
         s[0].kill()
         s.wait('the end of the lease', lambda: not a.sets()[2]['Leased'])
-        c.ok('a member in doubt is no source', 'no lease from the leader' in refusal(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
+        c.ok('a member in doubt is no source', 'no lease from the leader' in rejection(a, 'CopyFile', {1: 2, 2: '.dat', 4: 8}))
 
 
-def a_fresh_copy_is_no_surplus(c):
+def a_new_replica_is_not_over_replication(c):
     """The leader may hear of it while it is still being opened."""
     with store('dfs:dfs,dfs').up() as s:
         a, b = s.volume_nodes
@@ -347,22 +347,22 @@ def a_fresh_copy_is_no_surplus(c):
         c.ok('all count', s.wait('ten sets of two', lambda: [len(x['Full']) for x in s.sets().values()] == [2] * 10))
 
 
-def broken_copies_leave_nothing(c):
+def failed_volume_copies_leave_nothing(c):
     with store('dfs:dfs,dfs').up() as s, ThreadPoolExecutor(1) as pool:
         a, b = s.volume_nodes
         files = volume_on(s, [a])
         for stop in b.kill, b.end:
-            slow = pool.submit(refusal, b, 'VolumeCopy', {1: 1, 5: a.full, 7: 1})
+            slow = pool.submit(rejection, b, 'VolumeCopy', {1: 1, 5: a.full, 7: 1})
             s.wait('its files', lambda: len(arriving(b)) == 3)
-            c.ok('a second copy at once', 'already being copied' in refusal(b, 'VolumeCopy', {1: 1, 5: a.full}))
+            c.ok('a second replica at once', 'already being copied' in rejection(b, 'VolumeCopy', {1: 1, 5: a.full}))
             c.ok(f'{stop.__name__} ends the call', stop() in (b, 0) and slow.result())
             s.bring_up(b)
             c.equal('and nothing is left', arriving(b), [])
         dat.flip_bit(a.dats()[1], dat.last_records(a.dats()[1])[3])
-        c.ok('a corrupt record is named', 'needle 3 is corrupt' in refusal(b, 'VolumeCopy', {1: 1, 5: a.full}) and not arriving(b))
+        c.ok('a corrupt record is named', 'needle 3 is corrupt' in rejection(b, 'VolumeCopy', {1: 1, 5: a.full}) and not arriving(b))
         files['1,03c0ffee01'] = delete(s, a, '1,03c0ffee01')
-        c.equal('a dead one does not count', refusal(b, 'VolumeCopy', {1: 1, 5: a.full}), '')
-        s.wait('the delete', lambda: not refusal(a, 'VolumeDelete', {1: 1}))
+        c.equal('a dead one does not count', rejection(b, 'VolumeCopy', {1: 1, 5: a.full}), '')
+        s.wait('the delete', lambda: not rejection(a, 'VolumeDelete', {1: 1}))
         b.kill()
         for suffix in 'idx', 'vif':  # as a crash behind the first rename leaves them
             pathlib.Path(b.data, f'1.{suffix}').rename(pathlib.Path(b.data, f'1.arriving-{suffix}'))
@@ -372,18 +372,18 @@ def broken_copies_leave_nothing(c):
 
 
 class Liar(grpc.GenericRpcHandler):
-    """Answers with these files, whatever it is asked for."""
+    """Responds with these files, whatever it is asked for."""
 
     def __init__(self, files):
         self.files, self.status = files, message({3: len(files['.idx']), 5: len(files['.dat'])})
 
     def service(self, details):
-        def answer(request, _):
+        def respond(request, _):
             yield self.status if details.method != VOLUME + 'CopyFile' else message({1: self.files[request[4:8].decode()], 2: 1})
-        return grpc.unary_stream_rpc_method_handler(answer, raw, raw)
+        return grpc.unary_stream_rpc_method_handler(respond, raw, raw)
 
 
-def a_source_that_answers_garbage(c):
+def a_source_that_sends_garbage(c):
     """The listed server has its gRPC port on another address, and a mock stands in its place."""
     with store('dfs:dfs,dfs').up() as s:
         a, b = s.volume_nodes
@@ -399,7 +399,7 @@ def a_source_that_answers_garbage(c):
         for suffix, bad, words in (('.dat', good['.dat'][:-8], 'shorter'), ('.dat', good['.dat'] * 2, 'more than'), ('.vif', b'[', '.vif'),
                                    ('.dat', good['.dat'][::-1], 'no valid superblock'), ('.idx', b'\1' * len(good['.idx']), 'corrupt')):
             liar.files = good | {suffix: bad}
-            said = refusal(b, 'VolumeCopy', {1: 1, 5: a.full})
+            said = rejection(b, 'VolumeCopy', {1: 1, 5: a.full})
             c.ok(f'{suffix}: {words}', words in said and not arriving(b), said)
         mock.stop(0)
         c.equal('dfs ends', s.end_ours(), {0})
@@ -411,7 +411,7 @@ def live_data(server):
     return {key: r.data for key, r in server.content(1).items()}
 
 
-def a_member_that_fell_behind_is_mended(c, mix):
+def a_stale_member_is_repaired(c, mix):
     with store(mix).up() as s:
         a, *_, b = s.volume_nodes
         files = volume_on(s, s.volume_nodes)
@@ -420,14 +420,14 @@ def a_member_that_fell_behind_is_mended(c, mix):
             for fid, size in ('1,01c0ffee01', 501), ('1,02c0ffee01', 9), ('1,20c0ffee01', 9):  # the first keeps its size
                 files[fid] = write(s, a, fid, b'\0' + random.Random(7).randbytes(size - 1))
             files['1,03c0ffee01'] = delete(s, a, '1,03c0ffee01')
-        fall_behind(s, b, change)
-        s.wait('the mend', lambda: live_data(b) == {key_of(fid): data for fid, data in files.items() if data != 404})
+        become_stale(s, b, change)
+        s.wait('the repair', lambda: live_data(b) == {key_of(fid): data for fid, data in files.items() if data != 404})
         lies_on(c, s, s.volume_nodes, files)
         c.equal('dfs ends', s.end_ours(), {0})
 
 
-def mends_undo_no_write(c, mix):
-    """A client overwrites and deletes the very files that are being mended."""
+def repairs_revert_no_write(c, mix):
+    """A client overwrites and deletes the very files that are being repaired."""
     with store(mix).up() as s:
         (a, b), rng = s.volume_nodes, random.Random(3)
         files, fids = volume_on(s, [a, b]), [f'1,{key:04x}c0ffee01' for key in range(256, 856)]
@@ -443,8 +443,8 @@ def mends_undo_no_write(c, mix):
             on_disk = live_data(b)
             return all(on_disk.get(key_of(x)) == files[x] for x in fids)  # the repair has reached every file that is left
         write_all()
-        fall_behind(s, b, write_all)
-        s.wait('mends among the writes', one_more)
+        become_stale(s, b, write_all)
+        s.wait('repairs among the writes', one_more)
         s.wait('the last word', lambda: live_data(b) == {key_of(fid): data for fid, data in files.items() if data != 404})
         lies_on(c, s, [a, b], files)
 
@@ -456,9 +456,9 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
 
         def change():
             delete(s, a, fid)
-            s.wait('a vacuum', lambda: not (refusal(a, 'VacuumVolumeCompact', {1: 1}) or refusal(a, 'VacuumVolumeCommit', {1: 1})))
-        fall_behind(s, b, change)
-        s.wait('the comparison', lambda: s.copies().get('Differing'))
+            s.wait('a vacuum', lambda: not (rejection(a, 'VacuumVolumeCompact', {1: 1}) or rejection(a, 'VacuumVolumeCommit', {1: 1})))
+        become_stale(s, b, change)
+        s.wait('the comparison', lambda: s.replica_status().get('Differing'))
         c.ok('the decision is logged', eventually(lambda: 'deleted before a vacuum' in a.log_text() + b.log_text()))
         c.equal('it stays deleted', a.read(fid), 404)
 
@@ -466,17 +466,17 @@ def a_vacuumed_delete_is_not_brought_back(c, mix):
 def with_certificates_and_a_key(c):
     with MixedCluster(o.dfs, 'dfs', [], master_options=[*PATIENT, '-pulseSeconds=5']) as s:
         a, b = s.add_server(host='127.0.0.1'), s.add_server(host='127.0.0.1').become_weed(WEED)
-        sections = certificates(s[0].folder) | cluster_key(s[0].folder)
+        sections = certificates(s[0].directory) | cluster_key(s[0].directory)
         for n in s.everybody():
-            write_toml(n.folder, sections)
+            write_toml(n.directory, sections)
         fid = s.up().assign()[0]
         volume = volume_of(fid)
-        fall_behind(s, b, lambda: write(s, a, fid, b'\0missed'))
-        s.wait('the mend', lambda: b.read(fid) == b'\0missed')
+        become_stale(s, b, lambda: write(s, a, fid, b'\0missed'))
+        s.wait('the repair', lambda: b.read(fid) == b'\0missed')
         target = s.add_server(host='127.0.0.1')
-        write_toml(target.folder, sections)
+        write_toml(target.directory, sections)
         s.bring_up(target)
-        c.ok('a caller without either is refused', refusal(target, 'VolumeCopy', {1: volume, 5: b.full}))
+        c.ok('a caller without either is rejected', rejection(target, 'VolumeCopy', {1: volume, 5: b.full}))
         lies_on(c, s, [a, target], {fid: b'\0missed'}, s.shell(f'volume.move -source {b.full} -target {target.full} -volumeId {volume}'))
 
 
@@ -487,15 +487,17 @@ def mixes(servers):
 if os.environ.get('DFS_TEST_WHOLE'):
     cases = [*itertools.product((move, copy, balance_and_evacuate, fix_replication, check_disk_and_scrub, fsck), mixes(2)),
              *((move, mix) for mix in mixes(3)), (a_vacuumed_delete_is_not_brought_back, 'dfs:dfs,weed'),
-             (mends_undo_no_write, 'dfs:dfs,weed'), (mends_undo_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
+             (repairs_revert_no_write, 'dfs:dfs,weed'), (repairs_revert_no_write, 'dfs:weed,dfs'), with_certificates_and_a_key]
 else:
-    cases = [a_refused_write_reaches_every_copy, a_replaced_member_stays_out, a_latecomer_relays_and_goes, a_replaced_weed_is_unmounted,
-             (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources, broken_copies_leave_nothing,
-             (move, 'dfs:dfs,weed,dfs'), a_first_undo_spares_a_later_write, a_copy_that_lacks_a_file_deletes_none,
-             *((no_undo_goes_to_weed, mix) for mix in ('dfs:dfs,weed', 'weed:dfs,weed')),
+    cases = [a_rejected_write_reaches_every_replica, a_replaced_member_stays_out, an_extra_replica_forwards_and_is_retired,
+             a_replaced_weed_is_unmounted,
+             (move, 'dfs:dfs,dfs'), (move, 'dfs:dfs,weed'), backup_misses_no_late_record, only_listed_sources,
+             failed_volume_copies_leave_nothing,
+             (move, 'dfs:dfs,weed,dfs'), a_first_rollback_spares_a_later_write, a_replica_that_lacks_a_file_deletes_none,
+             *((no_rollback_goes_to_weed, mix) for mix in ('dfs:dfs,weed', 'weed:dfs,weed')),
              *((a_put_and_a_delete_cross, mix) for mix in ('dfs:weed,weed', 'dfs:dfs,weed')),
-             a_fresh_copy_is_no_surplus, a_source_that_answers_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
-             *((a_member_that_fell_behind_is_mended, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
+             a_new_replica_is_not_over_replication, a_source_that_sends_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
+             *((a_stale_member_is_repaired, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
 run_cases(checks, cases, 10)

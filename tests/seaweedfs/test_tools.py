@@ -13,10 +13,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, get, get_json, nodes_of, split_fid, volumes_of
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.node import Server, VolumeServer
 from kit.process import Process
-from kit.system import free_port, temp_folder, weed_binary
+from kit.system import free_port, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -24,7 +24,7 @@ c = Checks()
 SEED = seed_of('seaweedfs/test_tools')
 rng = random.Random(SEED)
 WEED = weed_binary()
-folder = temp_folder()
+folder = temp_dir()
 QUIET = ['-logtostderr', '-logdir=' + folder]
 
 
@@ -90,7 +90,7 @@ wait_for('the collection to be gone', lambda: not [v for v in volumes_of(s.volum
 v = weed_volume(s.full, 'wv')
 wait_for('the weed volume server', lambda: v.addr in nodes_of(s.master))
 where = {s.volume: 0, v.addr: 0}
-ledger, on_weed = Ledger(), []
+ledger, on_weed = ExpectedFiles(), []
 for _ in range(200):
     a = s.assign('collection=mixed')
     if a.get('url') != v.addr and on_weed and len(where) == 2 and where[s.volume] > 20:
@@ -138,7 +138,7 @@ def assign_there():
 
 
 wait_for('an assign', assign_there)
-ledger = Ledger()
+ledger = ExpectedFiles()
 for _ in range(100):
     a = assign_there()
     data = rng.randbytes(rng.randrange(1, 20000))

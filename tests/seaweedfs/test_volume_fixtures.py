@@ -12,9 +12,9 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask
-from kit.files import folder_digest
+from kit.files import directory_digest
 from kit.node import Server
-from kit.system import FIXTURES, temp_folder
+from kit.system import FIXTURES, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
@@ -29,7 +29,7 @@ c.equal('all 26 volumes are there', len(names), 26)
 
 
 def copy_of(some):
-    folder = temp_folder()
+    folder = temp_dir()
     data = os.path.join(folder, 'data')
     os.mkdir(data)
     for n in some:
@@ -47,20 +47,20 @@ def check(title, s, some):
 for index in ('memory', 'leveldb'):
     for title, some in families.items():
         folder = copy_of(some)
-        s = Server(o.dfs, folder=folder, options=['-volume.max=100', f'-volume.index={index}'])
+        s = Server(o.dfs, directory=folder, options=['-volume.max=100', f'-volume.index={index}'])
         s.wait_loaded()
         check(f'{title}, {index}', s, some)
         c.equal(f'{title}, {index}: SIGTERM', s.end(), 0)
-        first = {f: d for f, d in folder_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
-        s = Server(o.dfs, folder=folder, options=['-volume.max=100', f'-volume.index={index}'], name='again')
+        first = {f: d for f, d in directory_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
+        s = Server(o.dfs, directory=folder, options=['-volume.max=100', f'-volume.index={index}'], name='again')
         s.wait_loaded()
         check(f'{title}, {index}, opened again', s, some)
         c.equal(f'{title}, {index}: SIGTERM again', s.end(), 0)
-        again = {f: d for f, d in folder_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
+        again = {f: d for f, d in directory_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
         c.equal(f'{title}, {index}: opening a second time changes nothing', [f for f in first if first[f] != again.get(f)], [])
 
 # Erasure-coded shards: dfs does not read them, and must not harm them.
-folder = temp_folder()
+folder = temp_dir()
 data = os.path.join(folder, 'data')
 os.mkdir(data)
 subprocess.run(['tar', 'xJf', os.path.join(VOLUMES, 'ec', 'shards.tar.xz'), '-C', data], check=True)
@@ -68,14 +68,14 @@ inner = [os.path.join(d, f) for d, _, files in os.walk(data) for f in files]
 for f in inner:
     if os.path.dirname(f) != data:
         shutil.move(f, data)
-before = folder_digest(data)
-s = Server(o.dfs, folder=folder, options=['-volume.max=100'])
+before = directory_digest(data)
+s = Server(o.dfs, directory=folder, options=['-volume.max=100'])
 with open(os.path.join(VOLUMES, 'ec', 'manifest.json')) as f:
     entries = json.load(f)['entries']
 got = {e['path']: ask(s.volume, e['path'], headers=e.get('request_headers', {}))[0] for e in entries}
 c.equal('ec: every file is 404', {p: g for p, g in got.items() if g != 404}, {})
 c.ok('ec: files can be written beside the shards', s.put(b'beside') is not None)
 c.equal('ec: SIGTERM', s.end(), 0)
-after = folder_digest(data)
+after = directory_digest(data)
 c.equal('ec: the shards are untouched', [f for f in before if before[f] != after.get(f)], [])
 c.done()

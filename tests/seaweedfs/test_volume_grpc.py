@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Every call of SeaweedFS's VolumeServer service, put to dfs and to the real `weed volume`, which hold the same volumes.
+"""Sends every call of SeaweedFS's VolumeServer service to dfs and to the real `weed volume`, which hold the same volumes.
 
-Answers are compared field by field, refusals by words that both must have.  What differs has its reason in docs/seaweedfs.md.
+Responses are compared field by field, and errors by words that both must contain.  docs/seaweedfs.md explains each difference.
 scale: asan
 it waits"""
 import json
@@ -26,7 +26,7 @@ o = arguments(__doc__)
 checks = Checks()
 COOKIE, ABSENT, MINUS_ONE = 0xc0ffee01, 99, (1 << 64) - 1
 SMALL, NAMED, LARGE, OVERWRITTEN, DELETED, DOCUMENTS, MANIFEST, MORTAL = range(1, 9)
-FULL, ROTTEN, COPIED, NEW = 1, 2, 3, 10
+FULL, CORRUPT, COPIED, NEW = 1, 2, 3, 10
 JSON_LINES = (b'{"n":3,"s":"abc","b":true,"o":{"a":[1, 2.50,{"x":"]"}]}}\n{"n":12.0,"s":"a\\u0062d","b":false}\n'
               b'{ "n" : 18, "s":null}\n{"z":1}')
 
@@ -57,35 +57,35 @@ def fill(v, volume):
     for key, more, data in ((SMALL, '', b'small'), (NAMED, '', b'named'), (LARGE, '', large), (OVERWRITTEN, '', b'first'),
                             (DELETED, '', b'gone'), (DOCUMENTS, '', JSON_LINES), (MANIFEST, '?cm=true', manifest),
                             (MORTAL, '?ttl=7d', b'mortal'), (OVERWRITTEN, '', b'second')):
-        answer = ask(v.volume, f'/{fid(key, volume)}{more}', 'POST', *form(data, 'a.png' if key == NAMED else ''))
-        assert answer[0] == 201, answer
+        response = ask(v.volume, f'/{fid(key, volume)}{more}', 'POST', *form(data, 'a.png' if key == NAMED else ''))
+        assert response[0] == 201, response
     assert v.delete(fid(DELETED, volume)) == 202
 
 
 def make_volumes(s):
     """Written by dfs, which is then stopped; {id: its .dat}."""
     v = s.volume_nodes[0]
-    for volume in FULL, ROTTEN, COPIED:
+    for volume in FULL, CORRUPT, COPIED:
         fill(v, volume)
     v.end()
-    dat.flip_bit(v.dats()[ROTTEN], dat.last_records(v.dats()[ROTTEN])[SMALL])
+    dat.flip_bit(v.dats()[CORRUPT], dat.last_records(v.dats()[CORRUPT])[SMALL])
     return v.dats()
 
 
 def only(*numbers):
-    return lambda answers: [{n: a.get(n) for n in numbers} for a in answers]
+    return lambda responses: [{n: a.get(n) for n in numbers} for a in responses]
 
 
 def present(*numbers):
-    return lambda answers: [[n in a for n in numbers] for a in answers]
+    return lambda responses: [[n in a for n in numbers] for a in responses]
 
 
 def error_has(number, words):
-    return lambda answers: words.encode() in answers[0].get(number, [b''])[0] or answers
+    return lambda responses: words.encode() in responses[0].get(number, [b''])[0] or responses
 
 
-def results(answers):
-    return [x[2] + x.get(4, []) for x in map(fields_of, answers[0].get(1, []))]
+def results(responses):
+    return [x[2] + x.get(4, []) for x in map(fields_of, responses[0].get(1, []))]
 
 
 class Trial:
@@ -96,7 +96,7 @@ class Trial:
         self.dats, self.records, self.last = dats, list(dat.records(dats[FULL])), dat.last_records(dats[FULL])
 
     def case(self, name, *requests, view=lambda x: x, says=None):
-        """`says`: it is to be refused with these words."""
+        """`says`: it is to be rejected with these words."""
         assert name not in self.seen, name
         try:
             self.seen[name] = view(call(self.v, name.split()[0], *requests or [{}]))
@@ -145,7 +145,7 @@ class Trial:
         self.case('ReceiveFile of an empty message', {})
         self.case('ReceiveFile of a path', {1: message({1: FULL, 2: '/../x'})}, view=error_has(2, 'invalid'))
         self.case('ReceiveFile cut short', {1: message({1: FULL, 2: '.half', 6: 2})}, {2: b'x'}, view=error_has(2, '1 of 2'))
-        self.case('ReceiveFile of a .vif', {1: message({1: ROTTEN, 2: '.vif'})}, {2: b'{}'}, view=error_has(2, 'cannot overwrite'))
+        self.case('ReceiveFile of a .vif', {1: message({1: CORRUPT, 2: '.vif'})}, {2: b'{}'}, view=error_has(2, 'cannot overwrite'))
 
     def tails(self):
         times = {'0': 0, 'a record': self.records[3].time_ns, 'between two': self.records[3].time_ns + 1,
@@ -165,12 +165,12 @@ class Trial:
         self.case('ReadNeedleMeta behind the end', {1: FULL, 2: SMALL, 3: 1 << 40, 4: 9}, says='')
         self.case('ReadNeedleBlob behind the end', {1: FULL, 3: 1 << 40, 4: 9}, says='read needle blob')
         self.case('ReadNeedleBlob before the start', {1: FULL, 3: MINUS_ONE, 4: 9}, says='read needle blob')
-        self.case('ReadNeedleBlob corrupt', {1: ROTTEN, 3: 8, 4: len(self.last[SMALL].body)}, says='read needle blob')
+        self.case('ReadNeedleBlob corrupt', {1: CORRUPT, 3: 8, 4: len(self.last[SMALL].body)}, says='read needle blob')
         self.case('VolumeNeedleStatus of no needle', {1: FULL, 2: ABSENT}, says='not found')
         with Peer(f'{self.v.host}:{self.v.grpc}') as peer:
             self.seen['300 calls at once'] = set(peer.many(VOLUME + 'VolumeNeedleStatus', message({1: FULL, 2: SMALL}), 300))
         self.case('VolumeNeedleStatus deleted', {1: FULL, 2: DELETED}, says='')
-        self.case('VolumeNeedleStatus corrupt', {1: ROTTEN, 2: SMALL}, says='')
+        self.case('VolumeNeedleStatus corrupt', {1: CORRUPT, 2: SMALL}, says='')
         self.case('ReadAllNeedles', {1: FULL}, view=lambda a: [x for x in a if x[2] != [DELETED]])
         self.case('ReadAllNeedles and deleted ones', {1: FULL}, view=lambda a: any(x[2] == [DELETED] for x in a))
         self.case('ReadAllNeedles of none')
@@ -191,8 +191,8 @@ class Trial:
         for mode in range(6):
             self.case(f'ScrubVolume in mode {mode}', {1: mode, 2: FULL, 3: 1}, says='unsupported volume scrub mode')
         self.case('ScrubVolume of all', {1: 2}, view=only(1, 2, 3))
-        self.case('ScrubVolume that marks', {1: 2, 2: ROTTEN, 3: 1}, view=lambda a: (a[0][3], a[0][4][-1]))
-        self.case('VolumeStatus of what it marked', {1: ROTTEN}, view=only(1))
+        self.case('ScrubVolume that marks', {1: 2, 2: CORRUPT, 3: 1}, view=lambda a: (a[0][3], a[0][4][-1]))
+        self.case('VolumeStatus of what it marked', {1: CORRUPT}, view=only(1))
 
     def blob(self, index, **more):
         r, following = self.records[index:index + 2]
@@ -272,7 +272,7 @@ class Trial:
         for method, request in (('AllocateVolume', {1: NEW, 8: 3}), ('BatchDelete', {}), ('VolumeConfigure', {1: FULL, 2: '000'}),
                                 ('VolumeCopy', {1: COPIED, 5: self.source.full}), ('ReceiveFile', {}), ('WriteNeedleBlob', self.blob(0)),
                                 ('FetchAndWriteNeedle', {1: ABSENT}), ('CopyFile', {1: FULL, 2: '.idx', 3: ANY_REVISION}),
-                                ('ScrubVolume', {1: 2, 2: ROTTEN, 3: 1}), ('DeleteCollection', {1: 'new'}),
+                                ('ScrubVolume', {1: 2, 2: CORRUPT, 3: 1}), ('DeleteCollection', {1: 'new'}),
                                 *((f'VacuumVolume{x}', {1: FULL}) for x in ('Check', 'Compact', 'Commit', 'Cleanup')),
                                 *((f'Volume{x}', {1: FULL}) for x in ('ConsolidateIndex', 'MarkReadonly', 'MarkWritable', 'Unmount', 'Mount',
                                                                       'Status', 'Delete'))):

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Every route says what it needs, and gets it; ports; warnings; bad keys and half-open settings; no secret shows anywhere.
+"""Every route declares the access that it needs, and enforces it.  Also tests ports, warnings, bad keys and half-open settings, and that no
+secret is shown anywhere.
 scale: every
 tier: quick"""
 import contextlib
@@ -21,7 +22,7 @@ from kit.grpc_client import MASTER, Code, Peer, message
 from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import Master, Server
 from kit.process import Process
-from kit.system import ROOT, free_port, run, temp_folder
+from kit.system import ROOT, free_port, run, temp_dir
 from kit.tls import Site
 from kit.wait import PATIENCE_S, wait_for
 
@@ -38,7 +39,7 @@ shown, tokens = [], []
 
 
 def call(source, addr, target, method='GET', body=None, headers=None):
-    """(status, reason of a refusal, token, body).  Bodies are kept for leaks(), but for those that give a client its id."""
+    """(status, reason of a rejection, token, body).  Bodies are kept for leaks(), but for those that give a client its id."""
     with contextlib.closing(http.client.HTTPConnection(addr, timeout=PATIENCE_S, source_address=(source, 0))) as conn:
         conn.request(method, target, body, headers or {})
         r = conn.getresponse()
@@ -73,7 +74,7 @@ def http_routes(c):
                     want)
     c.equal('the public port has only health checks without a token', {p for p in volume if call(LISTED, public, p or '/' + fid)[0] < 400},
             {'/healthz', '/readyz', '/favicon.ico'})
-    c.ok('a tool outside the list says so', 'allowlist' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_folder())[1])
+    c.ok('a tool outside the list says so', 'allowlist' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_dir())[1])
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
     c.equal('a stranger cannot name a client', call(STRANGER, s.master, '/dir/assign', headers={'X-Dfs-Passed-For': LISTED})[0], 401)
@@ -102,24 +103,24 @@ def grpc_routes(c):
                 proofs = ({}, proof(OTHER_KEY, peer.addr, 'gRPC', path), proof(k.key, peer.addr, 'gRPC', path, 3600),
                           proof(k.key, peer.addr, 'gRPC', MASTER), proof(k.key, f'127.0.0.9:{port}', 'gRPC', path),
                           proof(k.key, peer.addr, 'gRPC', path))
-                *refused, right = (peer.code(path, b'\xff', metadata=list(p.items())) for p in proofs)
+                *rejected, right = (peer.code(path, b'\xff', metadata=list(p.items())) for p in proofs)
                 first = Code.PERMISSION_DENIED if path.removeprefix(MASTER) in FOR_CLIENTS else Code.UNAUTHENTICATED
-                c.ok(f'{path} takes only the right proof', refused == [first] + 4 * [Code.UNAUTHENTICATED] and right not in refused,
-                     (refused, right))
+                c.ok(f'{path} takes only the right proof', rejected == [first] + 4 * [Code.UNAUTHENTICATED] and right not in rejected,
+                     (rejected, right))
 
 
-def refused_for_key():
+def rejected_for_key():
     return json.loads(call(LISTED, s.volume, '/status')[3])['Security']['Refused']['key']
 
 
 def files(c):
-    before = refused_for_key()
+    before = rejected_for_key()
     for method in ('PUT', 'DELETE'):
         for query in ('type=replicate', 'a=b&%74ype=%72eplicate', 'type=replicate&undo_ns=1'):
             c.equal(f'{method} ?{query} with a token', call(LISTED, s.volume, f'/{fid}?{query}', method, b'', write)[:2], (401, 'key'))
         c.equal(f'{method} at the public port', call(LISTED, public, '/' + fid, method, b'', write)[0], 405)
         c.equal(f'{method} with a token, not on the list', call(STRANGER, s.volume, '/' + fid, method, b'', write)[:2], (401, 'whitelist'))
-    c.equal('forged replica writes are counted', refused_for_key(), before + 6)
+    c.equal('forged replica writes are counted', rejected_for_key(), before + 6)
     c.equal('a batch delete', call(LISTED, s.volume, '/delete?fid=' + fid, 'POST', b'', write)[:2], (401, 'token'))
     c.ok('a clock that is an hour off',
          'clocks' in call(STRANGER, s.volume, '/status', headers=proof(k.key, s.volume, 'GET', '/status', 3600))[3])
@@ -141,7 +142,7 @@ def administration(c):
     c.equal('but at its own', [call(LISTED, admin, p)[0] for p in ADMIN], [200, 200, 400])
     c.equal('which is bound apart', ask(admin.replace('127.0.0.3', '127.0.0.1'), '/healthz')[0], 0)
     m = Master(o.dfs, options=[k.option, '-ip.bind.cluster=127.0.0.3'])
-    c.equal('with keys, an empty white list makes no administrators', [ask(m.master, p)[0] for p in ADMIN], 3 * [401])
+    c.equal('with keys, an empty allowlist makes no administrators', [ask(m.master, p)[0] for p in ADMIN], 3 * [401])
     c.equal('counted', metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'admin'}), 3)
     with Peer(f'127.0.0.3:{m.grpc}') as peer, socket.socket() as other:
         c.equal('gRPC bound apart serves clients', peer.code(MASTER + 'GetMasterConfiguration'), Code.OK)
@@ -160,7 +161,7 @@ def dumped_memory(pid):
 
 def leaks(c):
     s.hang_up()
-    c.ok('the keys are read anew', s.says('security settings reloaded'))
+    c.ok('the keys are read again', s.says('security settings reloaded'))
     keys = [k.key, *keys_in(k.toml)]
     with open(f'/proc/{s.pid}/cmdline') as f:
         places = {'ps': f.read(), 'the log': s.log_text(), 'statuses, metrics and errors': '\n'.join(shown), '`dfs key new`': k.said}
@@ -195,12 +196,12 @@ def other_keys_in_core_dumps(c):
     number = bytes.fromhex(re.search('priv:(.*)pub:', text, re.S)[1].replace(':', ''))
     one = site.server()
     one.hang_up()
-    c.ok('certificates are read anew, and used', one.says('security settings reloaded') and site.put(one.master, b'x'))
-    sought = {'folder': site.folder.encode(), 'key': number, 'as a number': number[::-1], 'as PEM': text.splitlines()[1].encode()}
+    c.ok('certificates are read again, and used', one.says('security settings reloaded') and site.put(one.master, b'x'))
+    sought = {'folder': site.directory.encode(), 'key': number, 'as a number': number[::-1], 'as PEM': text.splitlines()[1].encode()}
     c.equal('the key of a certificate', (found(one.pid, sought), one.end()), ({'folder'}, 0))
 
     key = os.urandom(24).hex()
-    ini = os.path.join(temp_folder(), 'ini')  # not beside the site's security.toml
+    ini = os.path.join(temp_dir(), 'ini')  # not beside the site's security.toml
     write_private(ini, f'[master]\nkey = "{key}"\n')
     write_private(site.path('options'), f'key="{key}"\n')
     with Cluster(o.dfs, 3) as g:
@@ -208,19 +209,19 @@ def other_keys_in_core_dumps(c):
             n.start(option)
         g.settled()
         for n in g.nodes:
-            sought = {'folder': n.folder.encode(), 'key': key.encode(), 'its hash': hashlib.blake2b(key.encode(), digest_size=32).digest()}
+            sought = {'folder': n.directory.encode(), 'key': key.encode(), 'its hash': hashlib.blake2b(key.encode(), digest_size=32).digest()}
             c.equal(f'-key of {n}', found(n.pid, sought), {'folder'})
         c.equal('all end', g.end(), {})
 
 
 def passed_on_assigns(c):
     """The replication is none, so an assign that gets in does not wait for a volume server."""
-    for options, refused in (([], 1), ([k.option], 0)):
+    for options, rejected in (([], 1), ([k.option], 0)):
         m = Master(o.dfs, options=['-whiteList=127.0.0.1', *options])
         with Peer(f'127.0.0.1:{m.grpc}') as peer:
             codes = [peer.code(MASTER + 'Assign', message({2: 'none', 1071: client})) for client in ('127.0.0.1', '127.0.0.9')]
-        c.equal("the leader's list counts only without a key file", [x == Code.PERMISSION_DENIED for x in codes], [False, refused == 1])
-        c.equal('counted', (metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'whitelist'}), m.end()), (refused, 0))
+        c.equal("the leader's list counts only without a key file", [x == Code.PERMISSION_DENIED for x in codes], [False, rejected == 1])
+        c.equal('counted', (metric(m.master, 'dfs_master_gate_refused_total', {'reason': 'whitelist'}), m.end()), (rejected, 0))
 
 
 def warnings(c):
@@ -228,7 +229,7 @@ def warnings(c):
     for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no cluster key'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
                           (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):
-        one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_folder(), 'one')
+        one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_dir(), 'one')
         one.wait('its ports', lambda: one.listens(9333) and ('-volume=false' in options or one.listens(8080)))
         assert one.says('master at'), one.log_text()
         places = ['9333/cluster/status', *([] if '-volume=false' in options else ['8080/status'])]
@@ -240,8 +241,8 @@ def warnings(c):
 
 
 def bad_input(c):
-    folder = temp_folder()
-    named, good = f'[cluster]\nkey_file = "{folder}/k"\n', OTHER_KEY + '\n'
+    directory = temp_dir()
+    named, good = f'[cluster]\nkey_file = "{directory}/k"\n', OTHER_KEY + '\n'
     for toml, text, mode, want in (
             (named, good, 0o644, 'chmod 600'), (named, good, 0o640, 'chmod 600'),
             (named, '# new\n' + good[2:], 0o600, 'k:2: the key is too short'),
@@ -252,16 +253,16 @@ def bad_input(c):
             (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is not a key file'),
             (f'[jwt.signing]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = '),
             (f'[jwt.signing.read]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = ')):
-        write_private(folder + '/security.toml', toml)
-        write_private(folder + '/k', text, mode)
+        write_private(directory + '/security.toml', toml)
+        write_private(directory + '/k', text, mode)
         for command in ('master', 'volume'):
-            status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.port}'], cwd=folder)
+            status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.port}'], cwd=directory)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
-                 '5a5a5a5a' not in said and not os.path.exists(folder + '/data'), said)
+                 '5a5a5a5a' not in said and not os.path.exists(directory + '/data'), said)
     for page in ('docs/masters.md', 'docs/man/dfs.ini.5'):
         with open(os.path.join(ROOT, page)) as f:
-            write_private(folder + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
-        status, said = run([o.dfs, 'master', f'-port={s.port}'], cwd=folder)
+            write_private(directory + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
+        status, said = run([o.dfs, 'master', f'-port={s.port}'], cwd=directory)
         c.ok(f'the example key of {page}', status == 2 and re.search('dfs.ini:2: .*too short', said) and '...' not in said, said)
     c.equal('`dfs key` loses no key', ([k.command(v)[0] for v in ('new', 'drop', 'old')], keys_in(k.file)), ([1, 1, 2], [k.key]))
     c.equal('its files are private', [os.stat(p).st_mode & 0o777 for p in (k.file, k.toml)], 2 * [0o600])

@@ -59,15 +59,15 @@ def uploaded(s, collection):
     return a['fid']
 
 
-def refusals(s):
+def rejections(s):
     return sum(metric(addr, f'dfs_{kind}_gate_refused_total', {'reason': 'browser'})
                for kind, addr in (('master', s.master), ('volume', s.volume)))
 
 
-def is_refused(s, page, url, script):
-    before = refusals(s)
+def is_rejected(s, page, url, script):
+    before = rejections(s)
     b.open(page).value(f'{{const url = {json.dumps(url)}; {script}}}')
-    return wait_for(f'the refusal of {url} from {page}', lambda: refusals(s) > before)
+    return wait_for(f'the rejection of {url} from {page}', lambda: rejections(s) > before)
 
 
 def pages_of(s, fid):
@@ -85,9 +85,9 @@ def with_keys(c):
     for page, host in pages_of(s, f'{fid}?jwt={read}'):
         for way, script in WAYS.items():
             c.ok(f'{page[:22]} to {host}: {way} drops no collection',
-                 is_refused(s, page, at(host, admin) + '/col/delete?collection=photos', script))
+                 is_rejected(s, page, at(host, admin) + '/col/delete?collection=photos', script))
         for url in (at(host, s.master) + '/delete?fid=' + fid, at(host, s.master) + '/submit', at(host, s.volume) + '/scrub'):
-            c.ok(f'nor does it reach {url}', is_refused(s, page, url, WAYS['a beacon']))
+            c.ok(f'nor does it reach {url}', is_rejected(s, page, url, WAYS['a beacon']))
         got = [awaited(f'fetch("{at(host, addr)}{target}")'
                        '.then(async r => [r.status, r.headers.get("Authorization"), "auth" in await r.json()])')
                for addr in (s.master, admin) for target in ('/dir/assign', '/dir/lookup?fileId=' + fid, '/dir/lookup?read=yes&fileId=' + fid)]
@@ -114,7 +114,7 @@ def without_keys(c):
     fid = uploaded(s, 'photos')
     for page, host in pages_of(s, fid):
         for url in (at(host, s.master) + '/col/delete?collection=photos', at(host, s.volume) + '/delete?fid=' + fid):
-            c.ok(f'without keys: {page[:22]} does not reach {url}', is_refused(s, page, url, WAYS['an image']))
+            c.ok(f'without keys: {page[:22]} does not reach {url}', is_rejected(s, page, url, WAYS['an image']))
         c.equal('but assigns, uploads and submits', awaited(f'''(async () => {{
             const a = await (await fetch("{at(host, s.master)}/dir/assign")).json(), body = new FormData();
             body.append("file", new Blob(["x"]), "x.txt");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An address with more connections than its ration is served by threads that give way, and cannot shut other addresses out.
+"""A client address over its connection limit is served by low-priority threads, and cannot lock other addresses out.
 scale: every
 tier: quick"""
 import http.client
@@ -13,14 +13,14 @@ from kit.checks import Checks, arguments
 from kit.client import ask
 from kit.node import Master, Server, VolumeServer
 from kit.strace import thread_names
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.tls import BYTES, exchange
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 c = Checks()
-RATION, MOST = 8, 64
-CROWD, OTHER = '127.0.0.2', '127.0.0.3'
+PER_IP_LIMIT, MOST = 8, 64
+HEAVY_CLIENT, OTHER = '127.0.0.2', '127.0.0.3'
 LARGE = os.urandom(600000)
 
 
@@ -45,7 +45,7 @@ def close(connections):
         one.close()
 
 
-def crowd_threads(s):
+def overflow_threads(s):
     return [tid for tid, name in thread_names(s.pid).items() if name.startswith('vs-lowprio')]
 
 
@@ -58,11 +58,11 @@ def slices_ns(s):
     return [int(n) for f in files if f.exists() for n in re.findall(r'se\.slice *: *(\d+)', f.read_text())]
 
 
-def read_by_crowd_threads(s, one, path):
+def read_by_overflow_threads(s, one, path):
     """Whether those threads have sent the file; the kernel counts sendfile(2) among a thread's writes."""
     def written():
         total = 0
-        for tid in crowd_threads(s):
+        for tid in overflow_threads(s):
             with open(f'/proc/{s.pid}/task/{tid}/io') as f:
                 total += next(int(line.split()[1]) for line in f if line.startswith('wchar'))
         return total
@@ -73,56 +73,57 @@ def read_by_crowd_threads(s, one, path):
     return written() - before >= len(LARGE)
 
 
-s = Server(o.dfs, temp_folder(), [f'-clientConnections={RATION}', f'-maxConnections={MOST}', '-idleTimeout=600'])
+s = Server(o.dfs, temp_dir(), [f'-clientConnections={PER_IP_LIMIT}', f'-maxConnections={MOST}', '-idleTimeout=600'])
 path = s.put(LARGE)
-c.ok('threads for crowds give way',
-     crowd_threads(s) and all(os.sched_getscheduler(tid) == os.SCHED_BATCH for tid in crowd_threads(s)), thread_names(s.pid))
+c.ok('overflow threads have low priority',
+     overflow_threads(s) and all(os.sched_getscheduler(tid) == os.SCHED_BATCH for tid in overflow_threads(s)), thread_names(s.pid))
 for name, addr in (('volume server', s.volume), ('master', s.master)):
-    crowd = let_in(addr, CROWD, MOST + 1)
-    c.ok(f'{name}: a crowd gets up to the limit', MOST - RATION <= len(crowd) <= MOST, len(crowd))
+    heavy = let_in(addr, HEAVY_CLIENT, MOST + 1)
+    c.ok(f'{name}: a heavy client gets up to the limit', MOST - PER_IP_LIMIT <= len(heavy) <= MOST, len(heavy))
     others = []
     c.ok(f'{name}: others still get in', eventually(lambda: others.extend(let_in(addr, OTHER, 1)) or len(others) == MOST // 16))
-    others += let_in(addr, OTHER, RATION)
-    c.ok(f'{name}: for a sixteenth more', len(crowd) + len(others) <= MOST + MOST // 16, len(others))
+    others += let_in(addr, OTHER, PER_IP_LIMIT)
+    c.ok(f'{name}: for a sixteenth more', len(heavy) + len(others) <= MOST + MOST // 16, len(others))
     if addr == s.volume:
-        c.equal('only what is beyond the ration is served apart',
-                [read_by_crowd_threads(s, one, path) for one in (crowd[RATION - 1], crowd[RATION], others[0])], [False, True, False])
+        c.equal('only what is beyond the per-IP limit is served apart',
+                [read_by_overflow_threads(s, one, path) for one in (heavy[PER_IP_LIMIT - 1], heavy[PER_IP_LIMIT], others[0])],
+                [False, True, False])
         if slices_ns(s):
             c.ok('the loop of the others goes first meanwhile', min(slices_ns(s)) == 100000, slices_ns(s))
-        c.ok('a crowd writes, too', all(exchange(one, path, 'PUT', LARGE, BYTES)[0] in (201, 204) for one in (crowd[0], crowd[-1])))
-    close(crowd + others)
+        c.ok('a heavy client writes, too', all(exchange(one, path, 'PUT', LARGE, BYTES)[0] in (201, 204) for one in (heavy[0], heavy[-1])))
+    close(heavy + others)
 
 
 def is_forgiven():
-    again = let_in(s.volume, CROWD, 1)
-    apart = not again or read_by_crowd_threads(s, again[0], path)
+    again = let_in(s.volume, HEAVY_CLIENT, 1)
+    apart = not again or read_by_overflow_threads(s, again[0], path)
     close(again)
     return not apart
 
 
 c.ok('when it has left, the address is as any other', eventually(is_forgiven))
-crowd = let_in(s.volume, '127.0.0.1', 2 * RATION)
-c.ok("the server's own address may be a crowd", read_by_crowd_threads(s, crowd[-1], path))
-c.equal('the server ends in good order beside a crowd', s.end(), 0)
+heavy = let_in(s.volume, '127.0.0.1', 2 * PER_IP_LIMIT)
+c.ok("the server's own address may exceed its limit", read_by_overflow_threads(s, heavy[-1], path))
+c.equal('the server ends in good order beside a heavy client', s.end(), 0)
 
-s = Server(o.dfs, temp_folder(), ['-clientConnections=0'])
-c.equal('without a ration there are no such threads', (crowd_threads(s), len(let_in(s.volume, CROWD, 140))), ([], 140))
+s = Server(o.dfs, temp_dir(), ['-clientConnections=0'])
+c.equal('without a per-IP limit there are no such threads', (overflow_threads(s), len(let_in(s.volume, HEAVY_CLIENT, 140))), ([], 140))
 c.equal('and the server ends', s.end(), 0)
 
 m = Master(o.dfs)
-sisters = [VolumeServer(o.dfs, m.full, options=[f'-clientConnections={RATION}', '-idleTimeout=600'], name=name) for name in 'ab']
+peers = [VolumeServer(o.dfs, m.full, options=[f'-clientConnections={PER_IP_LIMIT}', '-idleTimeout=600'], name=name) for name in 'ab']
 
 
 def copied():
     path = '/' + m.assign('replication=001').get('fid', '')
-    return path if ask(sisters[0].volume, path, 'PUT', LARGE, BYTES)[0] == 201 else None
+    return path if ask(peers[0].volume, path, 'PUT', LARGE, BYTES)[0] == 201 else None
 
 
 paths = []
-c.ok('a file with two copies', eventually(lambda: paths.append(copied()) or paths[-1]))
-for source, apart in (('127.0.0.1', False), (CROWD, True)):
-    crowd = let_in(sisters[0].volume, source, RATION + 1)
-    c.equal(f'{source}: a sister is not served apart, others are', read_by_crowd_threads(sisters[0], crowd[-1], paths[-1]), apart)
-    close(crowd)
-c.equal('the sisters end', [one.end() for one in (*sisters, m)], [0, 0, 0])
+c.ok('a file with two replicas', eventually(lambda: paths.append(copied()) or paths[-1]))
+for source, apart in (('127.0.0.1', False), (HEAVY_CLIENT, True)):
+    heavy = let_in(peers[0].volume, source, PER_IP_LIMIT + 1)
+    c.equal(f'{source}: a peer is not served apart, others are', read_by_overflow_threads(peers[0], heavy[-1], paths[-1]), apart)
+    close(heavy)
+c.equal('the peers end', [one.end() for one in (*peers, m)], [0, 0, 0])
 c.done()

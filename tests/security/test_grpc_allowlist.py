@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Without a key file the white list guards the gRPC calls that it guards in SeaweedFS, and the cluster's own servers pass it."""
+"""Without a key file, the allowlist guards the same gRPC calls as in SeaweedFS, and the cluster's own servers pass it."""
 import contextlib
 import http.client
 import os
@@ -43,12 +43,12 @@ def denied(port, paths, **more):
 
 
 def strangers(c):
-    for listed, refused in ((CLIENT, True), ('localhost', True), ('127.0.0.1', False), ('', False)):
+    for listed, rejected in ((CLIENT, True), ('localhost', True), ('127.0.0.1', False), ('', False)):
         s = Server(o.dfs, options=['-whiteList=' + listed], wait=False)
         wait_for('the server', lambda s=s: ask(s.volume, '/readyz')[0] == 200)
         for port, paths in ((s.vgrpc, AT_VOLUME), (s.grpc, AT_MASTER)):
             for shown in ([], [('x-dfs-cluster-key', 32 * '0')]):
-                c.equal(f'-whiteList={listed} {shown}', denied(port, paths, metadata=shown), paths if refused else [])
+                c.equal(f'-whiteList={listed} {shown}', denied(port, paths, metadata=shown), paths if rejected else [])
         c.equal('what SeaweedFS leaves open stays so', denied(s.vgrpc, [VOLUME + 'CopyFile', VOLUME + 'Ping']) +
                 denied(s.grpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
         c.equal('it ends', s.end(), 0)
@@ -85,7 +85,7 @@ def rolling_upgrade(c):
             path = store(g, f'step{i}')
             if i != 1:
                 rebuild(g, n, path)
-            c.equal(f'{i + 1} upgraded: a stranger is refused', denied(n.vgrpc, AT_VOLUME), AT_VOLUME)
+            c.equal(f'{i + 1} upgraded: a stranger is rejected', denied(n.vgrpc, AT_VOLUME), AT_VOLUME)
         c.equal('a collection is dropped', as_client(g.leader().master, '/col/delete?collection=step2')[0], 204)
         c.ok('on every server', eventually(lambda: not any('step2' in x for n in g.nodes for x in os.listdir(n.data))))
         c.ok('an older tool is no server any more', eventually(lambda: all('-whiteList' in run(

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The cluster key and tokens are switched on node by node under load, by SIGHUP and by restarts, and no request is refused.
+"""The cluster key and tokens are switched on node by node under load, by SIGHUP and by restarts, and no request is rejected.
 scale: every
 tier: quick"""
 import os
@@ -9,7 +9,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster
-from kit.system import run, temp_folder
+from kit.system import run, temp_dir
 from kit.tokens import KEYS, cluster_key, write_toml
 from kit.traffic import Traffic, gate_count
 
@@ -29,10 +29,10 @@ def status_notes_optional_key(g):
 
 
 def switch_on(c, restart, *options):
-    sections = {name: KEYS[name] for name in ('jwt.signing', 'jwt.signing.read')} | cluster_key(temp_folder())
+    sections = {name: KEYS[name] for name in ('jwt.signing', 'jwt.signing.read')} | cluster_key(temp_dir())
 
     def apply(n, optional):
-        write_toml(n.folder, {name: pairs | {'optional': optional} for name, pairs in sections.items()})
+        write_toml(n.directory, {name: pairs | {'optional': optional} for name, pairs in sections.items()})
         if restart and optional:
             c.equal(f'{n} ends', n.end(), 0)
             n.start()
@@ -44,7 +44,7 @@ def switch_on(c, restart, *options):
 
     with Cluster(o.dfs, 3, 'server', ['-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2', *options]) as g:
         for n in g.nodes:
-            n.options.append('-security=' + write_toml(n.folder, {}))
+            n.options.append('-security=' + write_toml(n.directory, {}))
         g.start().settled()
         with Traffic(g) as load:
             load.passes_tokens = False
@@ -64,7 +64,7 @@ def switch_on(c, restart, *options):
             for n in g.nodes:
                 apply(n, False)
             g.wait('the end of the note', lambda: not status_notes_optional_key(g))
-        c.equal('nobody was refused', (load.denied(), gate_count(g, 'refused')), ([], 0))
+        c.equal('nobody was rejected', (load.denied(), gate_count(g, 'refused')), ([], 0))
         if not restart:
             c.equal('without restarts no request failed', load.failures, [])
         c.equal('the files are there', load.lost(), [])

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A proof of the cluster key is good for one host and one request.  The legacy form works while the cluster has a node of release
-184e384, in a rolling upgrade under load, and not after.
+"""A proof of the cluster key is valid for one host and one request.  The legacy form works while the cluster has a node of release 184e384,
+in a rolling upgrade under load, and not afterwards.
 scale: every"""
 import http.server
 import os
@@ -25,7 +25,7 @@ c = Checks()
 k = Keys(o.dfs)
 OLD = released_program('184e384')
 FORM = {'Content-Type': 'application/x-www-form-urlencoded'}
-GUARDED = {'master': '/vol/repair', 'volume': '/ui/index.html'}  # with keys and no white list, for the key alone
+GUARDED = {'master': '/vol/repair', 'volume': '/ui/index.html'}  # with keys and no allowlist, for the key alone
 
 
 def takes_legacy(n):
@@ -119,7 +119,7 @@ def rolling_upgrade(c):
                 g.settled()
             g.wait('the end of the legacy form', lambda: not any(any(takes_legacy(n)) for n in g.nodes), 120)
             load.goes_on()
-        c.equal('nobody was refused, and the files are there', (load.denied(), load.lost()), ([], []))
+        c.equal('nobody was rejected, and the files are there', (load.denied(), load.lost()), ([], []))
         for n in g.followers():
             body = b'count=1&collection=by-form'
             shown = proof(k.key, n.master, 'POST', '/vol/grow', body=body, covered=True) | FORM

@@ -77,7 +77,7 @@ def forwarded_ports(c):
                                                    for x in (s, other)], [False, True])
         c.equal('a caller without the key learns no node id', 'x-dfs-node' in ask(s.master, '/vol/balance')[1], False)
         c.equal('the master ends', s.end(), 0)
-        s = Server(o.dfs, s.folder, [k.option], k.env, ports=s.ports)
+        s = Server(o.dfs, s.directory, [k.option], k.env, ports=s.ports)
         c.ok('and joins again after a restart', wait_for('the volume server', lambda: v.volume in nodes_of(s.master)))
         c.equal('all end', [x.end() for x in (v, s, other)], [0, 0, 0])
 
@@ -93,7 +93,7 @@ def load_balancer(c):
             c.ok('a tool administrates', g.wait('dfs balance', lambda: tool(master, 'balance')[0] == 0))
             c.ok('also over gRPC', g.wait('a transfer', lambda: tool(master, 'cluster', 'transfer', g.followers()[0].master)[0] == 0))
             c.equal('the volume server ends', v.end(), 0)
-        c.equal('nobody was counted as refused', [n.status()['Security']['Refused']['key'] for n in g.nodes], [0, 0, 0])
+        c.equal('nobody was counted as rejected', [n.status()['Security']['Refused']['key'] for n in g.nodes], [0, 0, 0])
         c.equal('all end', g.end(), {})
 
 

@@ -10,16 +10,16 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.keys import write_private
 from kit.manual import commands, shell, wait_until_ready
-from kit.system import temp_folder
+from kit.system import temp_dir
 
 o = arguments(__doc__)
 c = Checks()
-folder = temp_folder()
-os.symlink(o.dfs, folder + '/dfs')
+directory = temp_dir()
+os.symlink(o.dfs, directory + '/dfs')
 
 starting = commands('docs/getting-started.md', 'Store and fetch a file')
 first_file = commands('docs/getting-started.md', 'Store and fetch a file', 1)
-text = shell(starting + wait_until_ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt', folder)
+text = shell(starting + wait_until_ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt', directory)
 c.equal('the file is read before its delete and after its undelete', text.count('hello\n'), 2)
 old = re.findall(r'"fid": ?"(.*?)"', text)[-1]
 
@@ -28,27 +28,27 @@ using = commands('docs/getting-started.md', 'Keys, tokens and TLS', 1)
 c.equal('three commands', len(closing.splitlines()), 3)
 text = shell(closing + wait_until_ready('https') + using + f'''mkdir kept; ./dfs download -dir kept {old}; cat kept/old.txt
 curl -sf http://127.0.0.1:9333/healthz || echo only TLS
-curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''', folder)
+curl -s --cacert tls/ca.crt https://127.0.0.1:8080/status''', directory)
 for what, words in (('a read without a token is refused', 'wrong jwt'), ('one with it is not', 'hello\n'),
                     ('old files stay', 'from the open store'), ('no plain HTTP', 'only TLS'),
                     ('all is on', '"ClusterKeys":1,"WriteTokens":true,"ReadTokens":true,"WhiteList":true,"Warnings":[]')):
     c.ok(what, words in text, text)
 
 text = shell(closing.splitlines()[-1] + '\n' + wait_until_ready('https') + f'''cd kept
-../dfs upload old.txt; ../dfs download {old}; ../dfs cluster status''', folder)
+../dfs upload old.txt; ../dfs download {old}; ../dfs cluster status''', directory)
 for tool in ('upload', 'download', 'cluster'):
     c.ok(f'{tool} without the settings says what it lacks', re.search(f'dfs {tool}: .*TLS.*-security', text) is not None, text)
 
-text = shell('cp -rL tls kept; cd kept; ../dfs cert 127.0.0.1; echo status $?', folder)
-c.ok('another node makes no second authority', 'status 1' in text and not os.path.exists(folder + '/kept/certs'), text)
-text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*', folder)
+text = shell('cp -rL tls kept; cd kept; ../dfs cert 127.0.0.1; echo status $?', directory)
+c.ok('another node makes no second CA', 'status 1' in text and not os.path.exists(directory + '/kept/certs'), text)
+text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*', directory)
 c.ok('renewed files keep their owner', text.count('owner 1:2') == 3, text)
 
-text = shell(commands('README.md', 'Three nodes, and one of them dies') + 'cat h.txt', folder)
+text = shell(commands('README.md', 'Three nodes, and one of them dies') + 'cat h.txt', directory)
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
-with open(folder + '/security.toml') as f:
-    write_private(folder + '/security.toml', re.sub('key_file.*', '', f.read()))
-text = shell('./dfs master -strictSecurity -peers 127.0.0.1:9334,127.0.0.1:9335; echo status $?', folder)
+with open(directory + '/security.toml') as f:
+    write_private(directory + '/security.toml', re.sub('key_file.*', '', f.read()))
+text = shell('./dfs master -strictSecurity -peers 127.0.0.1:9334,127.0.0.1:9335; echo status $?', directory)
 c.ok('strictly, certificates are not enough for the Raft port', 'the Raft port' in text and 'status 2' in text, text)
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""With the cluster's key, tokens and client certificates on every port, a lost copy is made again and a damaged file is mended.
+"""With the cluster's key, tokens and client certificates on every port, a lost replica is rebuilt and a damaged file is repaired.
 it waits
 tier: quick"""
 import contextlib
@@ -20,12 +20,12 @@ o = arguments(__doc__)
 c = Checks()
 site, data = Site(o.dfs), random.Random(66).randbytes(700_000)
 site.trust = site.context('tls')
-c.equal('dfs key new', run([o.dfs, 'key', 'new'], cwd=site.folder)[0], 0)
+c.equal('dfs key new', run([o.dfs, 'key', 'new'], cwd=site.directory)[0], 0)
 env = {f'WEED_HTTPS_{role}_CA': site.path('tls/ca.crt') for role in ('MASTER', 'VOLUME')}
 env |= {'WEED_CLUSTER_KEY_FILE': site.path('cluster.key'), 'WEED_JWT_SIGNING_KEY': 'a5' * 32, 'WEED_JWT_SIGNING_READ_KEY': '5a' * 32}
-m = Master(o.dfs, site.folder, ['-repairDelay=1s', '-growth=1'], env=env, wait=False)
+m = Master(o.dfs, site.directory, ['-repairDelay=1s', '-growth=1'], env=env, wait=False)
 m.wait('its ports', lambda: m.listens(m.port) and m.listens(m.grpc))
-servers = [VolumeServer(o.dfs, f'{m.master}.{m.grpc}', site.folder, env=env, name=f'v{i}', wait=False) for i in range(3)]
+servers = [VolumeServer(o.dfs, f'{m.master}.{m.grpc}', site.directory, env=env, name=f'v{i}', wait=False) for i in range(3)]
 fid = site.assign(m.master, 'replication=001')['fid']
 
 
@@ -53,7 +53,7 @@ wait_for('the write', lambda: site.ask(members()[0].volume, '/' + fid, 'PUT', da
 lost, kept = members()
 lost.kill()
 servers.remove(lost)
-wait_for('the new copy', lambda: len(members()) == 2)
+wait_for('the new replica', lambda: len(members()) == 2)
 new, = set(servers) - {kept}
 c.ok('it has the file', record_at(new).data == data)
 c.equal('not for a client without a certificate, or without a token',
@@ -62,10 +62,10 @@ c.ok('but with both', eventually(lambda: site.ask(new.volume, '/' + fid, headers
 
 dat.flip_bit(file_of(kept), record_at(kept))
 c.ok('a certificate may ask for a scrub', site.ask(kept.volume, '/scrub', 'POST', b'')[0] in (200, 202))
-c.ok('which fetches the damaged file from the sister', eventually(lambda: record_at(kept).data == data), kept.log_text())
-c.equal('dfs balance finds its keys', run([o.dfs, 'balance', f'-master={m.master}'], cwd=site.folder, env=env)[0], 0)
+c.ok('which fetches the damaged file from the peer', eventually(lambda: record_at(kept).data == data), kept.log_text())
+c.equal('dfs balance finds its keys', run([o.dfs, 'balance', f'-master={m.master}'], cwd=site.directory, env=env)[0], 0)
 pages = [site.ask(m.master, '/cluster/status'), *(site.ask(v.volume, '/status') for v in servers)]
 gates = [json.loads(page)['Security'] for _, page in pages]
-c.equal('all have keys, and none refused another', {(x['ClusterKeys'], x['WriteTokens'], x['Refused']['key']) for x in gates}, {(1, True, 0)})
+c.equal('all have keys, and none rejected another', {(x['ClusterKeys'], x['WriteTokens'], x['Refused']['key']) for x in gates}, {(1, True, 0)})
 c.equal('all end in good order', [x.end() for x in (*servers, m)], [0, 0, 0])
 c.done()

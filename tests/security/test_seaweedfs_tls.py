@@ -65,9 +65,9 @@ def policies(c):
         c.equal('it ends', s.end(), 0)
     s = site.server(env={'WEED_TLS_MAX_VERSION': 'TLS 1.2'})
     upload = [o.dfs, 'upload', '-master=' + s.master, 'certs/ca.crt']
-    c.equal('a tool speaks TLS 1.2', run(upload, cwd=site.folder)[0], 0)
+    c.equal('a tool speaks TLS 1.2', run(upload, cwd=site.directory)[0], 0)
     for env in (system_policy(site, 'MinProtocol = TLSv1.3'), {'WEED_TLS_MIN_VERSION': 'TLS 1.3'}):
-        status, said = run([o.dfs, 'status', '-master=' + s.master], cwd=site.folder, env=env)
+        status, said = run([o.dfs, 'status', '-master=' + s.master], cwd=site.directory, env=env)
         c.ok(f'but not with {list(env)}', status != 0 and 'protocol version' in said, said)
     c.equal('it ends', s.end(), 0)
 
@@ -139,7 +139,7 @@ def grpc_only_site():
     site = Site(o.dfs)
     status, said = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=store', '-CA', 'certs/ca.crt', '-CAkey',
                         'certs/ca.key', '-addext', 'subjectAltName=DNS:*.store.example', '-days', '365', '-keyout', 'tls/node.key',
-                        '-addext', 'basicConstraints=CA:false', '-out', 'tls/node.crt'], cwd=site.folder)
+                        '-addext', 'basicConstraints=CA:false', '-out', 'tls/node.crt'], cwd=site.directory)
     assert status == 0, said
     write_private(site.path('security.toml'), without_https(site))
     os.chmod(site.path('tls/node.key'), 0o644)
@@ -148,15 +148,15 @@ def grpc_only_site():
 
 def host_names(c):
     site = grpc_only_site()
-    s = Server(o.dfs, site.folder)
+    s = Server(o.dfs, site.directory)
     c.ok('a file is stored', eventually(lambda: s.put(b'x')))
     c.ok('the status notes both weaknesses', eventually(
         lambda: all(w in ask(s.master, '/cluster/health')[2] for w in (b'accessible to other users', b'does not name'))))
     purge = [o.dfs, 'purge', '-master=' + s.full, '-all', '-dry']
-    status, said = run(purge, cwd=site.folder)
+    status, said = run(purge, cwd=site.directory)
     c.ok('a tool works, with warnings', status == 0 and 'accessible to other users' in said and 'names another host' in said, said)
     os.chmod(site.path('tls/node.key'), 0o600)
-    status, said = run([*purge, '-strictSecurity'], cwd=site.folder)
+    status, said = run([*purge, '-strictSecurity'], cwd=site.directory)
     c.ok('a strict one does not', status != 0 and 'names another host' in said, said)
     c.equal('it ends', s.end(), 0)
     site = Site(o.dfs)  # one certificate of `dfs cert` for all, which names none of them
@@ -180,10 +180,10 @@ def https_without_its_client_section(c):
             for n in g.nodes:  # one of them forwards
                 upload = [o.dfs, 'upload', '-master=' + n.master, 'file']
                 c.ok(f'HTTPS on {roles}: a tool writes two replicas through {n}',
-                     eventually(lambda u=upload: run(u, cwd=site.folder)[0] == 0))
+                     eventually(lambda u=upload: run(u, cwd=site.directory)[0] == 0))
             c.ok('with warnings', 'add enabled = true' in n.log_text() and ('not verified' in n.log_text()) == (not ca), n.log_text())
             for name in ('WEED_HTTPS_CLIENT_CA', 'WEED_GRPC_CA') if not ca else ():
-                c.ok(f'{name} is enforced', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.folder,
+                c.ok(f'{name} is enforced', run([o.dfs, 'cluster', 'status', '-master=' + n.master], cwd=site.directory,
                                               env={name: other.path('tls/ca.crt')})[0] != 0)
             c.equal('all end', g.end(), {})
 

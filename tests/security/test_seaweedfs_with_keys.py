@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""SeaweedFS's own programs, 4.48, on three dfs nodes with tokens, mutual TLS and a white list, all from one security.toml.
+"""SeaweedFS's own programs, 4.48, on three dfs nodes with tokens, mutual TLS and an allowlist, all from one security.toml.
 scale: full
 it waits"""
 import http.client
@@ -18,7 +18,7 @@ from kit.cluster import Cluster
 from kit.node import Server
 from kit.process import Process
 from kit.retry import retrying
-from kit.system import free_port, run, temp_folder, weed_binary
+from kit.system import free_port, run, temp_dir, weed_binary
 from kit.tls import exchange
 from kit.tokens import KEYS, STRANGE_KEY, bearer, certificates, cluster_key, key_for, token, write_private, write_toml
 from kit.wait import PATIENCE_S, wait_for
@@ -32,21 +32,21 @@ class Site:
     """SeaweedFS does not know the key between the servers.  It writes replicas by its certificate, or without https by a token."""
 
     def __init__(self, https):
-        self.folder, self.tls, self.daemons = temp_folder(), None, []
-        self.sections = KEYS | FILER_KEYS | certificates(self.folder, https) | cluster_key(self.folder)
+        self.directory, self.tls, self.daemons = temp_dir(), None, []
+        self.sections = KEYS | FILER_KEYS | certificates(self.directory, https) | cluster_key(self.directory)
         self.sections['cluster']['replicate_by_token'] = not https
-        toml = write_toml(self.folder, self.sections | {'jwt.signing.read': {}})
+        toml = write_toml(self.directory, self.sections | {'jwt.signing.read': {}})
         if https:
             self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            self.tls.load_verify_locations(self.folder + '/ca.crt')
-            self.tls.load_cert_chain(self.folder + '/node.crt', self.folder + '/node.key')
+            self.tls.load_verify_locations(self.directory + '/ca.crt')
+            self.tls.load_cert_chain(self.directory + '/node.crt', self.directory + '/node.key')
         self.g = Cluster(o.dfs, 3, 'server', ['-security=' + toml, '-volume.max=40', '-master.volumeSizeLimitMB=64', '-master.growth=1',
                                               '-master.defaultReplication=001', '-master.electionTimeout=10s']).start()
         self.masters = '-master=' + self.g.masters
 
     @retrying
     def ask(self, addr, path, method='GET', body=None, headers=None, plain=False):
-        """(status, body); status 0 when nothing answered."""
+        """(status, body); status 0 when nothing responded."""
         link = (http.client.HTTPSConnection(addr, timeout=PATIENCE_S, context=self.tls) if self.tls and not plain else
                 http.client.HTTPConnection(addr, timeout=PATIENCE_S))
         try:
@@ -62,11 +62,11 @@ class Site:
 
     def weed(self, *words, stdin=''):
         return subprocess.run([*WEED, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace',
-                              timeout=PATIENCE_S, cwd=self.folder, input=stdin).stdout
+                              timeout=PATIENCE_S, cwd=self.directory, input=stdin).stdout
 
     def daemon(self, kind, *options):
         port = free_port()
-        p = Process([*WEED, kind, '-ip.bind=127.0.0.1', f'-port={port}', f'-port.grpc={port + 1}', *options], self.folder, kind)
+        p = Process([*WEED, kind, '-ip.bind=127.0.0.1', f'-port={port}', f'-port.grpc={port + 1}', *options], self.directory, kind)
         p.addr, p.full = f'127.0.0.1:{port}', f'127.0.0.1:{port}.{port + 1}'
         self.daemons.append(p)
         return p
@@ -74,9 +74,9 @@ class Site:
 
 def benchmark(c, s):
     """It cannot read where there is a key for reads, from SeaweedFS either; so that key is added after it."""
-    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=000', f'-list={s.folder}/list')
+    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=000', f'-list={s.directory}/list')
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
-    write_toml(s.folder, s.sections)
+    write_toml(s.directory, s.sections)
     for n in s.g.nodes:
         n.hang_up()
     c.ok('the key for reads is added', all(n.says('security settings reloaded') for n in s.g.nodes))
@@ -84,8 +84,8 @@ def benchmark(c, s):
 
 def tools(c, s):
     data = os.urandom(1_200_000).hex()
-    text = s.weed('upload', '-master=' + s.g[1].full, '-maxMB=1', write_private(s.folder + '/big', data),
-                  write_private(s.folder + '/small', 'small'))
+    text = s.weed('upload', '-master=' + s.g[1].full, '-maxMB=1', write_private(s.directory + '/big', data),
+                  write_private(s.directory + '/small', 'small'))
     c.ok('weed upload of two files, one in chunks',
          [s.file(s.g[0].volume, fid)[1] for fid in re.findall(r'"fid":"(.*?)"', text)] == [data.encode(), b'small'], text[-2000:])
     text = s.weed('shell', s.masters, stdin='volume.list\nlock\nvolume.vacuum\ncollection.delete -collection=benchmark -apply\nunlock\n')
@@ -93,7 +93,7 @@ def tools(c, s):
 
 
 def volume_server(c, s):
-    weed = s.daemon('volume', '-ip=127.0.0.1', '-dir=' + temp_folder(), '-rack=weed', s.masters).addr
+    weed = s.daemon('volume', '-ip=127.0.0.1', '-dir=' + temp_dir(), '-rack=weed', s.masters).addr
     s.g.wait('the weed volume server', lambda: weed in str(s.at_master('/dir/status')))
     for first in ('weed', 'dfs'):
         fid = s.g.wait('an id', lambda: s.at_master('/dir/assign?collection=both&replication=010').get('fid'))
@@ -110,8 +110,8 @@ def volume_server(c, s):
 
 
 def mount(c, s, filer, data):
-    point = temp_folder()
-    p = Process([*WEED, 'mount', '-filer=' + filer.full, '-dir=' + point, '-cacheDir=' + temp_folder()], s.folder, 'mount')
+    point = temp_dir()
+    p = Process([*WEED, 'mount', '-filer=' + filer.full, '-dir=' + point, '-cacheDir=' + temp_dir()], s.directory, 'mount')
     try:
         wait_for('the mount', lambda: p.p.poll() is not None or os.path.ismount(point))
         c.ok('weed mount reads', Path(point, 'a').read_bytes() == data)
@@ -123,14 +123,14 @@ def mount(c, s, filer, data):
 
 
 def gateways(c, s):
-    filer = s.daemon('filer', '-ip=127.0.0.1', '-defaultStoreDir=' + s.folder, f'-localSocket={s.folder}/f.sock', '-maxMB=1', s.masters)
+    filer = s.daemon('filer', '-ip=127.0.0.1', '-defaultStoreDir=' + s.directory, f'-localSocket={s.directory}/f.sock', '-maxMB=1', s.masters)
     data, to_filer = os.urandom(1_500_000), bearer(token(STRANGE_KEY, None))
     s.g.wait('a write at the filer', lambda: s.ask(filer.addr, '/a', 'PUT', data, to_filer)[0] == 201)
     c.ok('weed filer', s.ask(filer.addr, '/a', headers=to_filer)[1] == data, filer.log_text()[-2000:])
-    s3 = s.daemon('s3', '-filer=' + filer.full, f'-localSocket={s.folder}/s.sock', '-port.iceberg=0', '-port.lance=0')
+    s3 = s.daemon('s3', '-filer=' + filer.full, f'-localSocket={s.directory}/s.sock', '-port.iceberg=0', '-port.lance=0')
     s.g.wait('a bucket', lambda: s.ask(s3.addr, '/bucket', 'PUT', plain=True)[0] == 200)
-    answers = [s.ask(s3.addr, '/bucket/a', *x, plain=True) for x in (('PUT', data), ('GET',), ('DELETE',))]
-    c.ok('weed s3', answers == [(200, b''), (200, data), (204, b'')], s3.log_text()[-2000:])
+    responses = [s.ask(s3.addr, '/bucket/a', *x, plain=True) for x in (('PUT', data), ('GET',), ('DELETE',))]
+    c.ok('weed s3', responses == [(200, b''), (200, data), (204, b'')], s3.log_text()[-2000:])
     if os.geteuid() == 0 and os.path.exists('/dev/fuse'):
         mount(c, s, filer, data)
     chunk = json_of(s.ask(filer.addr, '/a?metadata=true', headers=to_filer)[1])['chunks'][0]['file_id']
@@ -153,9 +153,9 @@ def all_programs(c, scheme):
 
 
 def scaffold(c):
-    folder = temp_folder()
-    run([*WEED, 'scaffold', '-config=security', '-output=' + folder])
-    s = Server(o.dfs, folder, ['-security=security.toml'])
+    directory = temp_dir()
+    run([*WEED, 'scaffold', '-config=security', '-output=' + directory])
+    s = Server(o.dfs, directory, ['-security=security.toml'])
     c.ok('the file of `weed scaffold` is read, and sets nothing', s.put(b'x') and s.end() == 0)
 
 

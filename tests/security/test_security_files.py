@@ -12,7 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.keys import write_private
 from kit.node import Master, Server, VolumeServer
-from kit.system import run, temp_folder, weed_binary
+from kit.system import run, temp_dir, weed_binary
 from kit.tokens import bearer, token
 from kit.wait import eventually
 
@@ -30,15 +30,15 @@ FORMATS = {  # in the order of the search
 
 
 def site(files):
-    folder = temp_folder()
+    directory = temp_dir()
     for name, text in files.items():
-        os.makedirs(os.path.dirname(f'{folder}/{name}'), exist_ok=True)
-        write_private(f'{folder}/{name}', text)
-    return folder
+        os.makedirs(os.path.dirname(f'{directory}/{name}'), exist_ok=True)
+        write_private(f'{directory}/{name}', text)
+    return directory
 
 
-def check(folder, *options, before=()):
-    return run([o.dfs, *before, 'config', 'check', *options], cwd=folder, env={'HOME': folder + '/home'})
+def check(directory, *options, before=()):
+    return run([o.dfs, *before, 'config', 'check', *options], cwd=directory, env={'HOME': directory + '/home'})
 
 
 def writes(s, key):
@@ -67,16 +67,16 @@ def formats(c):
 
 def order(c):
     names = [*(f'first/security.{x}' for x in FORMATS), 'security.toml', 'home/.seaweedfs/security.json']
-    folder = site({name: FORMATS[name.rsplit('.', 1)[1]] for name in names})
+    directory = site({name: FORMATS[name.rsplit('.', 1)[1]] for name in names})
     for i, name in enumerate(names):
-        said = check(folder, before=['-config_dir=first'])[1]
-        c.ok(f'{name} is used, and the later ones are named', f"is '{folder}/{name}'" in said and
+        said = check(directory, before=['-config_dir=first'])[1]
+        c.ok(f'{name} is used, and the later ones are named', f"is '{directory}/{name}'" in said and
              said.count('is ignored') == len(names) - i - 1, said)
         if o.scale == 'full':
-            said = run([weed_binary(), '-v=1', '-config_dir=first', 'backup'], cwd=folder, env={'HOME': folder + '/home'})[1]
-            c.ok('as in SeaweedFS', f'from {folder}/{name}' in said, said)
-        os.unlink(f'{folder}/{name}')
-    c.ok('the absence of a file is reported', 'no security file' in check(folder)[1])
+            said = run([weed_binary(), '-v=1', '-config_dir=first', 'backup'], cwd=directory, env={'HOME': directory + '/home'})[1]
+            c.ok('as in SeaweedFS', f'from {directory}/{name}' in said, said)
+        os.unlink(f'{directory}/{name}')
+    c.ok('the absence of a file is reported', 'no security file' in check(directory)[1])
 
 
 def hidden_files(c):
@@ -93,10 +93,10 @@ def hidden_files(c):
 
 def generated_settings(c):
     for command, words in ((['key', 'new'], 'key_file = '), (['cert', '127.0.0.1'], '[grpc.master]')):
-        folder = site({'security.yaml': FORMATS['yaml']})
-        status, said = run([o.dfs, *command], cwd=folder)
+        directory = site({'security.yaml': FORMATS['yaml']})
+        status, said = run([o.dfs, *command], cwd=directory)
         c.ok(f'dfs {command[0]} prints its settings, and writes no file that would hide security.yaml',
-             status == 0 and 'security.yaml' in said and words in said and 'security.toml' not in os.listdir(folder), said)
+             status == 0 and 'security.yaml' in said and words in said and 'security.toml' not in os.listdir(directory), said)
 
 
 def warnings(c):
@@ -114,8 +114,8 @@ def warnings(c):
             ({'security.toml': 'grpc.volume = {cert = "a", key = "b"}'}, 'add ca = '),
             ({'security.toml': 'https.master.cert = "a"'}, 'add key = '),
             ({'security.toml': 'https.client.enabled = true'}, 'to [https.volume]')):
-        folder = site(files)
-        (status, said), (strict_status, strict_said) = check(folder), check(folder, '-strictSecurity')
+        directory = site(files)
+        (status, said), (strict_status, strict_said) = check(directory), check(directory, '-strictSecurity')
         c.ok(words, (status, strict_status) == (0, 2) and words in strict_said and
              any(x.startswith('dfs: warning: ') and words in x for x in said.splitlines()), said + strict_said)
     for text in ('https.volume.ca = "a"', 'https.master.key = "a"', 'https.client = {enabled = true, cert = "a"}'):
@@ -125,7 +125,7 @@ def warnings(c):
         c.ok("SeaweedFS's template has no warning", status == 0, said)
 
 
-def white_list_with_names(c):
+def allowlist_with_names(c):
     for entries, want in (('localhost', 401), ('localhost,127.0.0.1', 200)):
         for files, options in (({'security.toml': f'guard.white_list = "{entries}"'}, []), ({}, ['-whiteList=' + entries])):
             m = Master(o.dfs, site(files), options, wait=False)
@@ -133,25 +133,26 @@ def white_list_with_names(c):
             c.ok('with a warning', 'match no client' in ''.join(m.warnings()), m.log_text())
             c.equal('it ends', m.end(), 0)
     for entries in (',', '10.0.0.x'):
-        folder = site({'etc/dfs.ini': f'[common]\nwhiteList = {entries}\n'})
-        results = [check(folder, *x) for x in (['-whiteList=' + entries], ['-whiteList=' + entries, '-strictSecurity'], ['-conf=etc/dfs.ini'])]
+        directory = site({'etc/dfs.ini': f'[common]\nwhiteList = {entries}\n'})
+        results = [check(directory, *x) for x in (['-whiteList=' + entries], ['-whiteList=' + entries, '-strictSecurity'],
+                                                  ['-conf=etc/dfs.ini'])]
         c.equal(f'{entries!r} is an error with -strictSecurity and in dfs.ini', [(r[0], 'not a list of' in r[1]) for r in results],
                 [(0, True), (2, True), (2, True)])
 
 
 def reloads(c):
-    folder = site({'security.toml': ''})
-    s = Server(o.dfs, folder)
+    directory = site({'security.toml': ''})
+    s = Server(o.dfs, directory)
 
     def reload(text):
         before = s.log_text().count('security settings ')
-        write_private(folder + '/security.toml', text, 0o644)
+        write_private(directory + '/security.toml', text, 0o644)
         s.hang_up()
         assert eventually(lambda: s.log_text().count('security settings ') > before), s.log_text()
 
     for entries, want in (('127.0.0.2', [401, 401]), ('', [401, 401]), ('name,127.0.0.1', [200, 404])):
         reload(f'guard.white_list = "{entries}"')
-        c.equal(f'the white list is now {entries!r}', [ask(s.master, '/dir/status')[0], ask(s.volume, '/9,0100000000', 'DELETE')[0]], want)
+        c.equal(f'the allowlist is now {entries!r}', [ask(s.master, '/dir/status')[0], ask(s.volume, '/9,0100000000', 'DELETE')[0]], want)
     for key in (KEY, 'short'):
         reload(f'[jwt.signing]\nkey = "{key}"\nfuture = 1\n')
         c.equal(f'a file with new warnings brings the key {key!r}', writes(s, key), [401, 201])
@@ -160,10 +161,10 @@ def reloads(c):
 
 
 def notes_in_the_status(c):
-    folder = site({'security.toml': '[jwt.signing]\nkey = "short"\n'})
-    os.chmod(folder + '/security.toml', 0o644)
-    m = Master(o.dfs, folder)
-    volumes = [VolumeServer(o.dfs, m.full, folder, name=name) for name in 'ab']
+    directory = site({'security.toml': '[jwt.signing]\nkey = "short"\n'})
+    os.chmod(directory + '/security.toml', 0o644)
+    m = Master(o.dfs, directory)
+    volumes = [VolumeServer(o.dfs, m.full, directory, name=name) for name in 'ab']
     a = {}
     eventually(lambda: a.update(m.assign('replication=001')) or 'fid' in a)
     c.equal('a replicated write needs its token, without a cluster key', [
@@ -176,12 +177,12 @@ def notes_in_the_status(c):
          notes(m.master, '/cluster/health'))
     c.ok('the logs have them too', all(w in ''.join(p.warnings()) for p in (m, *volumes) for w in words))
     c.ok('dfs status shows them, and exits with 0', eventually(
-        lambda: (r := run([o.dfs, 'status', '-master=' + m.master], cwd=folder))[0] == 0 and 'too short' in r[1]))
-    os.chmod(folder + '/security.toml', 0o600)
+        lambda: (r := run([o.dfs, 'status', '-master=' + m.master], cwd=directory))[0] == 0 and 'too short' in r[1]))
+    os.chmod(directory + '/security.toml', 0o600)
     m.hang_up()
     c.ok('a warning ends with its cause', eventually(lambda: words[0] not in notes(m.master, '/cluster/health')[m.master]['What']))
     c.equal('they end', [p.end() for p in (*volumes, m)], [0, 0, 0])
 
 
-run_cases(c, [formats, order, hidden_files, generated_settings, warnings, white_list_with_names, reloads, notes_in_the_status])
+run_cases(c, [formats, order, hidden_files, generated_settings, warnings, allowlist_with_names, reloads, notes_in_the_status])
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""TLS: bytes arrive whole, strangers are refused on both sides, certificates are replaced under load, bad ones start nothing.
+"""Tests TLS: data arrives intact, both sides reject unknown peers, certificates are rotated under load, and bad ones prevent the start.
 scale: every
 tier: quick"""
 import concurrent.futures
@@ -20,7 +20,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import form, get, raw
 from kit.node import Master, Server, VolumeServer
-from kit.system import free_port, preload, run, temp_folder
+from kit.system import free_port, preload, run, temp_dir
 from kit.tls import BYTES, Site, exchange, speaks_grpc
 from kit.wait import PATIENCE_S, eventually
 
@@ -44,10 +44,10 @@ def edit(site, pattern, new):
 
 
 def upload(site, master, *options, env=None):
-    return run([o.dfs, 'upload', f'-master={master}', *options, 'certs/ca.crt'], cwd=site.folder, env=env)
+    return run([o.dfs, 'upload', f'-master={master}', *options, 'certs/ca.crt'], cwd=site.directory, env=env)
 
 
-def read_answer(f):
+def read_response(f):
     status = int(f.readline().split()[1])
     return status, f.read(int(http.client.parse_headers(f)['Content-Length']))
 
@@ -61,35 +61,35 @@ def bytes_arrive(c):
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context = site.context(protocols=['h2', 'http/1.1'])
         context.maximum_version = version
-        # More requests than one record holds, and more answers than the sockets do.
+        # More requests than one record holds, and more responses than the sockets do.
         paths = [small] * 600 + list(files) * 2
         with site.connect(s.volume, context) as t, t.makefile('rb') as f:
             c.equal(f'{version.name}: ALPN', t.selected_alpn_protocol(), 'http/1.1')
             t.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
             t.sendall((''.join(f'GET {p} HTTP/1.1\r\nHost: x\r\n\r\n' for p in paths) + f'GET {large} HTTP/1.0\r\n\r\n').encode())
-            c.ok(f'{version.name}: pipelined answers are whole', all(read_answer(f) == (200, files[p]) for p in [*paths, large]))
+            c.ok(f'{version.name}: pipelined responses are whole', all(read_response(f) == (200, files[p]) for p in [*paths, large]))
     with site.connect(s.volume) as t, t.makefile('rb') as f:
         for byte in f'GET {small} HTTP/1.1\r\nHost: x\r\n\r\n'.encode():
             t.send(bytes([byte]))
-        c.equal('a record for each byte', read_answer(f), (200, files[small]))
+        c.equal('a record for each byte', read_response(f), (200, files[small]))
         t.sendall(f'PUT {small} HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n'.encode())
         c.equal('100 Continue', f.readline() + f.readline(), b'HTTP/1.1 100 Continue\r\n\r\n')
         # The rest of this record stays with OpenSSL, where the socket does not show it.
         t.sendall(f'newGET {small} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
-        c.equal('a request in the record of a body', (read_answer(f)[0], read_answer(f)), (201, (200, b'new')))
+        c.equal('a request in the record of a body', (read_response(f)[0], read_response(f)), (201, (200, b'new')))
     with site.connect(s.volume) as t, t.makefile('rb') as f:
         t.sendall(f'GET {large} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
         socket.socket.shutdown(t, socket.SHUT_WR)
-        c.ok('a client that has ended its direction', read_answer(f) == (200, files[large]))
+        c.ok('a client that has ended its direction', read_response(f) == (200, files[large]))
     with site.connect(s.volume) as t, t.makefile('rb') as f:
         t.sendall(f'GET {small} HTTP/1.0\r\n\r\n'.encode())
-        c.equal('the end is said in TLS', (read_answer(f), f.read()), ((200, b'new'), b''))
+        c.equal('the end is said in TLS', (read_response(f), f.read()), ((200, b'new'), b''))
     few = list(files)[-2]
     said = subprocess.run(['openssl', 's_client', '-quiet', '-tls1_2', '-maxfraglen', '512', '-connect', s.volume],
                           input=f'GET {few} HTTP/1.0\r\n\r\n'.encode(), capture_output=True, timeout=PATIENCE_S)
     c.ok('a client that wants the smallest records', said.stdout.endswith(files[few]), said.stderr)
     c.ok('a range', site.ask(s.volume, large, headers={'Range': 'bytes=7-5000006'}) == (206, files[large][7:5000007]))
-    c.equal('a refusal reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(3_000_000))[0], 400)
+    c.equal('a rejection reaches a client that still sends', site.ask(s.volume, '/x,y', 'PUT', bytes(3_000_000))[0], 400)
     c.ok('plain HTTP is told what is wrong', b'use https://' in raw(s.volume, b'GET /status HTTP/1.1\r\nHost: x\r\n\r\n')[0])
     status, body = site.ask(s.master, '/submit', 'POST', *form(files[large]))
     c.ok('/submit', status == 201 and site.ask(s.volume, '/' + json.loads(body)['fid']) == (200, files[large]), body)
@@ -123,23 +123,23 @@ def strangers(c):
             [site.ask(s.volume, '/healthz', context=site.context(x))[0] for x in (None, other.path('tls'), 'tls')], [0, 0, 200])
     c.equal('our client shows its certificate', upload(site, s.master)[0], 0)
     c.equal('and needs none for gRPC', upload(site, s.master, env={'WEED_GRPC_CLIENT_KEY': 'none'})[0], 0)
-    status, text = run([o.dfs, 'cluster', 'status', f'-master={s.master}', '-timeout=60s'], cwd=other.folder)
-    c.ok('our client refuses another authority', status != 0 and 'unable to get local issuer' in text, text)
+    status, text = run([o.dfs, 'cluster', 'status', f'-master={s.master}', '-timeout=60s'], cwd=other.directory)
+    c.ok('our client rejects another CA', status != 0 and 'unable to get local issuer' in text, text)
     edit(site, r'\[grpc\.client\][^\[]*', '')
-    status, text = run([o.dfs, 'purge', f'-master={s.full}', '-all', '-dry'], cwd=site.folder)
+    status, text = run([o.dfs, 'purge', f'-master={s.full}', '-all', '-dry'], cwd=site.directory)
     c.ok('a tool without its certificate says so', status == 1 and 'needs a gRPC certificate' in text, text)
     ends_well(s)
 
 
 def host_names(c):
     site = Site(o.dfs)
-    m = Master(o.dfs, site.folder, ['-ip.bind=127.0.0.2'], wait=False)
+    m = Master(o.dfs, site.directory, ['-ip.bind=127.0.0.2'], wait=False)
     m.wait('its ports', lambda: m.listens(m.port) and m.listens(m.grpc))
     status = [o.dfs, 'cluster', 'status', f'-master=127.0.0.2:{m.port}', '-timeout=60s']
-    c.ok('HTTP: a server under a name that is not its own', 'names another host' in run(status, cwd=site.folder)[1])
-    text = run(status, cwd=site.folder, env={'WEED_HTTPS_CLIENT_INSECURE_SKIP_VERIFY': 'true'})[1]
+    c.ok('HTTP: a server under a name that is not its own', 'names another host' in run(status, cwd=site.directory)[1])
+    text = run(status, cwd=site.directory, env={'WEED_HTTPS_CLIENT_INSECURE_SKIP_VERIFY': 'true'})[1]
     c.ok('insecure_skip_verify', 'names another host' not in text and m.master in text, text)
-    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.folder, wait=False)
+    v = VolumeServer(o.dfs, f'127.0.0.2:{m.port}.{m.grpc}', site.directory, wait=False)
     c.ok('gRPC: the same', v.says('names another host') and 'connected to master' not in v.log_text())
     site.cert('127.0.0.1,127.0.0.2')
     m.hang_up()
@@ -147,15 +147,15 @@ def host_names(c):
     ends_well(v, m)
 
 
-def foreign_certificates(c):
+def third_party_certificates(c):
     """RSA, and a common name alone: servers must call one another by the name, not by what it was looked up to."""
     site = Site(o.dfs)
     status, text = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-CA', 'certs/ca.crt',
                         '-CAkey', 'certs/ca.key', '-addext', 'basicConstraints=CA:false', '-keyout', 'tls/node.key',
-                        '-out', 'tls/node.crt'], cwd=site.folder)
-    c.ok('openssl issues with our authority', status == 0, text)
+                        '-out', 'tls/node.crt'], cwd=site.directory)
+    c.ok('openssl issues with our CA', status == 0, text)
     s = site.server('-ip=localhost')
-    v = VolumeServer(o.dfs, s.full, site.folder, ['-ip=localhost'], wait=False)
+    v = VolumeServer(o.dfs, s.full, site.directory, ['-ip=localhost'], wait=False)
     master, data = f'localhost:{s.port}', rng.randbytes(6_000_000)
     a = site.assign(master, 'replication=001')
     c.ok('a replicated write', eventually(lambda: site.ask(a['url'], '/' + a['fid'], 'PUT', data, BYTES)[0] in (201, 204)))
@@ -196,10 +196,10 @@ def reload(c):
         c.ok(f'SIGHUP: {text}', eventually(lambda: s.log_text().count(text) > before), s.log_text())
 
     def read_on():
-        answers = set()
-        while not answers or not stop.wait(0.005):
-            answers |= {exchange(kept, path), site.ask(s.volume, path)}
-        return answers
+        responses = set()
+        while not responses or not stop.wait(0.005):
+            responses |= {exchange(kept, path), site.ask(s.volume, path)}
+        return responses
 
     site.cert('client')
     first = set(serials())
@@ -223,15 +223,15 @@ def reload(c):
             hang_up('the cluster key requires a restart')
             edit(site, r'(?s).+', '')
             hang_up('disabling TLS requires a restart')
-            c.equal('what is refused changes nothing', set(serials()), second)
+            c.equal('what is rejected changes nothing', set(serials()), second)
         finally:
             stop.set()
     c.equal('no request was lost', reader.result(), {(200, b'x')})
     ends_well(s)
 
 
-def refused(what, site, words, options=(), env=None):
-    s = Server(o.dfs, site.folder, ['-strictSecurity', *options], env, wait=False)
+def rejected(what, site, words, options=(), env=None):
+    s = Server(o.dfs, site.directory, ['-strictSecurity', *options], env, wait=False)
     status, text = s.p.wait(PATIENCE_S), s.log_text()
     c.ok(what, status == 2 and re.fullmatch(rf'dfs: \S*security.toml:\d+: .*{re.escape(words)}.*\n', text) and not os.path.exists(s.data),
          f'{status} {text}')
@@ -252,24 +252,24 @@ def bad_input(c):
             ('clients left out', lambda x: edit(x, 'enabled = true', ''), 'add enabled = true to [https.client]')):
         site = Site(o.dfs)
         spoil(site)
-        refused(what, site, words)
-    refused('another host', other, "does not name '127.0.0.2'", ['-ip=127.0.0.2'])
+        rejected(what, site, words)
+    rejected('another host', other, "does not name '127.0.0.2'", ['-ip=127.0.0.2'])
     if o.scale == 'full':  # a sanitizer wants to be the first library
         env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': other.path('shift')}
         for what, days, words in (('expired', 900, 'expired'), ('not valid yet', -2, 'clock right?')):
             with open(env['SHIFT_CLOCK'], 'wb') as f:
                 f.write(struct.pack('q', days * 86400))
-            refused(what, other, words, env=env)
+            rejected(what, other, words, env=env)
     for words in ([], [''], ['..'], ['a/b'], ['a:8080'], [',a'], ['good', 'b c'], ['x' * 300]):
-        c.equal(f'dfs cert {words!s:.30}', run([o.dfs, 'cert', *words], cwd=other.folder)[0], 2)
+        c.equal(f'dfs cert {words!s:.30}', run([o.dfs, 'cert', *words], cwd=other.directory)[0], 2)
     os.unlink(other.path('certs/ca.key'))
-    c.equal('dfs cert replaces no authority', run([o.dfs, 'cert', 'a'], cwd=other.folder)[0], 1)
+    c.equal('dfs cert replaces no CA', run([o.dfs, 'cert', 'a'], cwd=other.directory)[0], 1)
     c.equal('and has made nothing', sorted(os.listdir(other.path('certs'))), ['127.0.0.1', 'ca.crt'])
 
 
 def without_tls(c):
     """openssl.cnf allows only FIPS algorithms, and there is no FIPS provider.  Content-MD5 and tokens must not depend on it."""
-    config = os.path.join(temp_folder(), 'openssl.cnf')
+    config = os.path.join(temp_dir(), 'openssl.cnf')
     with open(config, 'w') as f:
         f.write('openssl_conf = a\n[a]\nalg_section = b\n[b]\ndefault_properties = fips=yes\n')
     s = Server(o.dfs, env={'OPENSSL_CONF': config, 'WEED_JWT_SIGNING_KEY': 'k' * 32})
@@ -280,6 +280,6 @@ def without_tls(c):
     ends_well(s)
 
 
-WITH_THREADS = (bytes_arrive, foreign_certificates, reload)
+WITH_THREADS = (bytes_arrive, third_party_certificates, reload)
 run_cases(c, WITH_THREADS + (() if o.scale == 'tsan' else (strangers, host_names, plain_master, bad_input, without_tls)))
 c.done()

@@ -13,7 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form
 from kit.grpc_client import MASTER, VOLUME, Code, grpc, message, raw
 from kit.node import Master, VolumeServer
-from kit.system import ROOT, free_port, temp_folder, weed_binary
+from kit.system import ROOT, free_port, temp_dir, weed_binary
 from kit.tokens import (KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, certificates, claims_of, cluster_key, key_for, token,
                         token_in, write_toml)
 from kit.wait import PATIENCE_S, wait_for
@@ -46,7 +46,7 @@ CARRIERS = {
     'cookie': lambda t: ('', {'Cookie': f'CAT=x; AT={t}; b=c'}),
 }
 
-# Rows that differ: a pattern of their names, what dfs answers (one text: whatever the token), and why.
+# Rows that differ: a pattern of their names, what dfs returns (one text: whatever the token), and why.
 DIFFERENCES = [
     (r'volume (POST|PUT) .*/a.bin', ('401',) * 4 + ('201 written',), 'dfs takes a write under every path that it reads'),
     (r'key_file: volume .*type=replicate', '401', 'with a key between the servers, a token does not make a client a server'),
@@ -77,11 +77,11 @@ class Store:
     """A master and a volume server, of either program."""
 
     def __init__(self, program, sections, *master_options):
-        folder, public = temp_folder(), free_port()
-        os.mkdir(folder + '/volume')
-        write_toml(folder, sections)
-        m = Master(program, folder, ['-volumeSizeLimitMB=64', *master_options])
-        v = VolumeServer(program, m.full, folder, ['-max=60', f'-port.public={public}'])
+        directory, public = temp_dir(), free_port()
+        os.mkdir(directory + '/volume')
+        write_toml(directory, sections)
+        m = Master(program, directory, ['-volumeSizeLimitMB=64', *master_options])
+        v = VolumeServer(program, m.full, directory, ['-max=60', f'-port.public={public}'])
         self.daemons, self.public = [v, m], f'127.0.0.1:{public}'
         self.master, self.grpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
         wait_for('an id', lambda: 'fid' in m.assign())
@@ -125,7 +125,7 @@ class Store:
                 yield f'volume {method} with {name}', [self.file_cell(self.volume, method, '/{},{}', make)]
 
     def page_cell(self, addr, path, make):
-        """The status, and what a token in the answer is good for."""
+        """The status, and what a token in the response is good for."""
         body, headers = form(b'submitted') if path == '/submit' else (None, {})
         status, headers, _ = ask(addr, path, 'POST' if body else 'GET', body, headers | bearer(make(WRITE_KEY, NO_FILE)))
         given = token_in(headers)
@@ -142,7 +142,7 @@ class Store:
                 for query in queries.get(path, ['']):
                     yield f'{port} page {path}{query}', [self.page_cell(addr, path + query.format(fid), x) for x in KINDS.values()]
 
-    def call_cell(self, channel, path, make, refusal):
+    def call_cell(self, channel, path, make, rejection):
         fid = self.new_file() if path.endswith('BatchDelete') else None
         request = message({'BatchDelete': {1: fid}, 'CollectionDelete': {1: 'none'}, 'DeleteCollection': {1: 'none'},
                            'VacuumVolume': {2: 9999}, 'RaftAddServer': {1: f'{self.master}.{self.grpc}', 2: f'127.0.0.1:{self.grpc}'},
@@ -151,20 +151,20 @@ class Store:
         call = channel.stream_stream(path, raw, raw)(iter([request]), timeout=PATIENCE_S, metadata=shown)
         try:
             next(call, None)
-            refused = False
+            rejected = False
         except grpc.RpcError as e:
             assert e.code() != Code.DEADLINE_EXCEEDED, path
-            refused = e.code() == refusal
+            rejected = e.code() == rejection
         call.cancel()
-        return ('refused' if refused else 'let in') + (self.fate(fid) if fid else '')
+        return ('refused' if rejected else 'let in') + (self.fate(fid) if fid else '')
 
-    def call_rows(self, name, connect, refusal=Code.UNAUTHENTICATED):
+    def call_rows(self, name, connect, rejection=Code.UNAUTHENTICATED):
         """The master and BatchDelete come first, while the volume server has not left."""
         for port, service, methods in ((self.grpc, MASTER, names_in('master/api/master_grpc.c', r'Seaweed/(\w+)"')),
                                        (self.vgrpc, VOLUME, names_in('volume/grpc/*_calls.c', r'\{SERVICE "(\w+)"'))):
             with connect(f'127.0.0.1:{port}') as channel:
                 for method in sorted(methods, key=lambda x: x != 'BatchDelete'):
-                    yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x, refusal) for x in KINDS.values()]
+                    yield f'{name} {service}{method}', [self.call_cell(channel, service + method, x, rejection) for x in KINDS.values()]
 
 
 def compare(c, sections, rows_of):
@@ -184,15 +184,15 @@ def compare(c, sections, rows_of):
 
 
 def with_key_file(c):
-    compare(c, KEYS | cluster_key(temp_folder()), lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('plain', grpc.insecure_channel)])
+    compare(c, KEYS | cluster_key(temp_dir()), lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('plain', grpc.insecure_channel)])
 
 
 def with_certificates(c):
-    folder = temp_folder()
+    directory = temp_dir()
 
     def showing(*files):
-        return lambda addr: grpc.secure_channel(addr, grpc.ssl_channel_credentials(*(Path(folder, x).read_bytes() for x in files)))
-    compare(c, KEYS | certificates(folder) | {'access': {'ui': True}},
+        return lambda addr: grpc.secure_channel(addr, grpc.ssl_channel_credentials(*(Path(directory, x).read_bytes() for x in files)))
+    compare(c, KEYS | certificates(directory) | {'access': {'ui': True}},
             lambda s: [*s.file_rows(), *s.page_rows(), *s.call_rows('no certificate', showing('ca.crt'), Code.UNAVAILABLE),
                        *s.call_rows('certificate', showing('ca.crt', 'node.key', 'node.crt'))])
 

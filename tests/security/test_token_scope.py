@@ -12,7 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
 from kit.grpc_client import MASTER, Peer, message
 from kit.retry import retrying
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.tokens import WRITE_KEY, bearer, cluster_key, token, token_in, write_toml
 
 o = arguments(__doc__)
@@ -104,10 +104,10 @@ def one_id(c):
     c.equal('a plain lookup covers them all', [put(x, text, os.urandom(8)) for x in ids], 3 * [201])
 
 
-folder = temp_folder()
+directory = temp_dir()
 same_key = {'key': WRITE_KEY, 'expires_after_seconds': 600}
-write_toml(folder, {'jwt.signing': same_key, 'jwt.signing.read': same_key} | cluster_key(folder))
-with Cluster(o.dfs, 3, 'server', [f'-security={folder}/security.toml', '-volume.readMode=proxy', '-volume.max=40', '-master.growth=1']) as g:
+write_toml(directory, {'jwt.signing': same_key, 'jwt.signing.read': same_key} | cluster_key(directory))
+with Cluster(o.dfs, 3, 'server', [f'-security={directory}/security.toml', '-volume.readMode=proxy', '-volume.max=40', '-master.growth=1']) as g:
     g.start().settled()
     run_cases(c, [tokens_of_assigns, other_tokens, one_id])
     c.equal('all end', g.end(), {})

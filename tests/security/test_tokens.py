@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tokens: where keys come from, what is refused at the start, an exchange of keys, and every way to a file in a store of three nodes.
+"""Tests tokens: where keys come from, what is rejected at startup, key rotation, and every path to a file in a cluster of three nodes.
 scale: every
 tier: quick"""
 import concurrent.futures
@@ -17,7 +17,7 @@ from kit.cluster import Cluster
 from kit.grpc_client import MASTER, Peer, fields_of, grpc, message
 from kit.node import Server
 from kit.retry import retrying
-from kit.system import free_port, run, temp_folder
+from kit.system import free_port, run, temp_dir
 from kit.tokens import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, bearer, claims_of, cluster_key, token, token_in, write_private, write_toml
 from kit.wait import eventually
 
@@ -39,18 +39,18 @@ def bad_settings(c):
             ('security.toml', '#' * 200000, 0o600, 'too large'),
             ('dfs.ini', '[security]\njwt.signing.' + key, 0o604, 'all users have access'),
             ('dfs.ini', '[security]\njwt.singing.' + key, 0o600, 'dfs.ini:2: unknown setting; did you mean jwt.signing.key')):
-        folder = temp_folder()
-        os.chmod(write_private(f'{folder}/{name}', text), mode)
-        status, out = run([o.dfs, 'master', '-strictSecurity', '-ip.bind=127.0.0.1', f'-port={free_port()}'], cwd=folder)
-        c.ok(said, (status, out.count('\n'), os.listdir(folder)) == (2, 1, [name]) and said in out and 'the key for' not in out, out)
+        directory = temp_dir()
+        os.chmod(write_private(f'{directory}/{name}', text), mode)
+        status, out = run([o.dfs, 'master', '-strictSecurity', '-ip.bind=127.0.0.1', f'-port={free_port()}'], cwd=directory)
+        c.ok(said, (status, out.count('\n'), os.listdir(directory)) == (2, 1, [name]) and said in out and 'the key for' not in out, out)
 
 
 def sources_and_exchange(c):
-    folder, home = temp_folder(), temp_folder()
+    directory, home = temp_dir(), temp_dir()
     os.mkdir(home + '/.seaweedfs')
-    base = KEYS | cluster_key(folder)
+    base = KEYS | cluster_key(directory)
     write_toml(home + '/.seaweedfs', base)
-    s = Server(o.dfs, folder, [*SMALL, '-strictSecurity'], {'HOME': home, 'WEED_JWT_SIGNING_READ_KEY': STRANGE_KEY})
+    s = Server(o.dfs, directory, [*SMALL, '-strictSecurity'], {'HOME': home, 'WEED_JWT_SIGNING_READ_KEY': STRANGE_KEY})
     fid = s.assign()['fid']
     old, new = WRITE_KEY, 'the key that comes next'
 
@@ -67,11 +67,11 @@ def sources_and_exchange(c):
         return [k for k in (old, new, STRANGE_KEY) if writes(token(k, fid))]
 
     def taken_with(**keys):
-        write_toml(folder, base | {'jwt.signing': {'expires_after_seconds': 0, **keys}})
+        write_toml(directory, base | {'jwt.signing': {'expires_after_seconds': 0, **keys}})
         return taken_after_sighup()
 
     first = issued()
-    c.ok('the file in the home folder is found', writes(token(old, fid)) and writes(first) and not writes(''))
+    c.ok('the file in the home directory is found', writes(token(old, fid)) and writes(first) and not writes(''))
     c.equal('a variable wins', [ask(s.volume, f'/{fid}?jwt={token(k, fid)}')[0] for k in (READ_KEY, STRANGE_KEY)], [401, 200])
     for late in (token(old, fid, -3600), token(old, fid, 7200, nbf=claims_of(first)['exp'] + 2700)):
         status, _, body = ask(s.volume, '/' + fid, 'DELETE', headers=bearer(late))
@@ -84,9 +84,9 @@ def sources_and_exchange(c):
     for what, keys in (('without a key', {}), ('with a short key', {'key': 'x'}), ('with a misspelled name', {'key': old, 'kye': old})):
         c.equal(f'a file {what} changes nothing', taken_with(**keys), [new])
     c.equal('and the log says so', s.log_text().count('security settings not reloaded'), 3)
-    write_private(folder + '/dfs.ini', f'[security]\njwt.signing.key = "{STRANGE_KEY}" ; wins\n')
+    write_private(directory + '/dfs.ini', f'[security]\njwt.signing.key = "{STRANGE_KEY}" ; wins\n')
     c.equal('dfs.ini wins over security.toml', taken_with(key=new), [STRANGE_KEY])
-    status, out = run([o.dfs, 'delete', '-master=' + s.master, fid], cwd=folder)
+    status, out = run([o.dfs, 'delete', '-master=' + s.master, fid], cwd=directory)
     c.ok('for a tool, too', status == 0, out)
     c.equal('it ends', s.end(), 0)
     c.ok('the log has no key and no token', not any(x in s.log_text() for x in (old, new, STRANGE_KEY, 'eyJ')))
@@ -150,35 +150,35 @@ def many_at_a_follower(c, g, n):
     """Assigns that meet there go on by gRPC, and the follower signs."""
     def assign(count):
         target = f'/dir/assign?replication=001&cm=false&count={count}'
-        _, headers, body = g.wait('a token', lambda: token_in((answer := ask(n.master, target))[1]) and answer)
+        _, headers, body = g.wait('a token', lambda: token_in((response := ask(n.master, target))[1]) and response)
         claims = claims_of(text := token_in(headers))
         return claims['count'], claims.get('cm'), ask(json.loads(body)['url'], '/' + claims['fid'], 'PUT', b'x', bearer(text))[0]
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         c.equal('each of many assigns has its own token', list(pool.map(assign, range(1, 49))), [(x, False, 201) for x in range(1, 49)])
 
 
-def tools(c, g, folder):
-    def tool(words, *more, cwd=folder):
+def tools(c, g, directory):
+    def tool(words, *more, cwd=directory):
         return run([o.dfs, *words.split(), '-master=' + g.masters, *more], cwd=cwd)
     data = os.urandom(1_250_000).hex()
-    big = write_private(temp_folder() + '/big', data)
-    status, out = tool('upload', big, cwd=temp_folder())
+    big = write_private(temp_dir() + '/big', data)
+    status, out = tool('upload', big, cwd=temp_dir())
     c.ok('a tool without keys says so', status == 1 and 'no signing key was found' in out, out)
     status, out = tool('upload', '-maxMB=1', '-replication=001', big)
     fid = re.search(r'"fid": ?"([^"]+)"', out).group(1)
     c.ok('the token of a manifest reads its chunks', all(ask_signed(n.volume, fid)[2] == data.encode() for n in g.nodes))
     chunks = [x['fid'] for x in json.loads(ask_signed(g[0].volume, fid, query='?cm=false')[2])['chunks']]
     c.equal('but not one by one', [ask(g[0].volume, f'/{x}?jwt={token(READ_KEY, fid)}')[0] for x in chunks], [401] * 3)
-    status, out = run([o.dfs, '-config_dir', folder, 'download', '-master=' + g.masters, '-dir=' + folder, fid])
-    c.ok('dfs download, with -config_dir', status == 0 and open(folder + '/big').read() == data, out)
-    etc = temp_folder()
+    status, out = run([o.dfs, '-config_dir', directory, 'download', '-master=' + g.masters, '-dir=' + directory, fid])
+    c.ok('dfs download, with -config_dir', status == 0 and open(directory + '/big').read() == data, out)
+    etc = temp_dir()
     write_private(etc + '/security.toml', '[no.such]\nkey = "x"\n')
     ini = write_private(etc + '/dfs.ini', '')
     status, out = run([o.dfs, 'master', '-strictSecurity', '-conf=' + ini, f'-port={free_port()}', f'-port.grpc={free_port()}'], 20,
-                      temp_folder())
+                      temp_dir())
     c.ok('a security.toml beside -conf is read', status == 2 and etc in out, out)
     c.equal('dfs delete takes the chunks along', (tool('delete', fid)[0], {ask_signed(g[0].volume, x)[0] for x in chunks}), (0, {404}))
-    status, out = tool('benchmark', '-n=100', '-c=4', '-replication=000', f'-list={folder}/list')
+    status, out = tool('benchmark', '-n=100', '-c=4', '-replication=000', f'-list={directory}/list')
     c.equal('dfs benchmark', (status, complete_and_failed(out)), (0, [(100, 0), (100, 0)]))
     for words in ('mix -n 20 -rate 50 -runtime 1s', 'records -rw randread -bs 4k -size 64k -runtime 1s'):
         status, out = tool('benchmark ' + words)
@@ -186,8 +186,8 @@ def tools(c, g, folder):
 
 
 def three_nodes(c):
-    folder = temp_folder()
-    toml = write_toml(folder, KEYS | cluster_key(folder))
+    directory = temp_dir()
+    toml = write_toml(directory, KEYS | cluster_key(directory))
     with Cluster(o.dfs, 3, 'server', [*SMALL, '-security=' + toml, '-master.electionTimeout=10s']).start() as g:
         leader = g.settled()
         g.wait('three volume servers', lambda: len(nodes_of(leader.master)) == 3)
@@ -195,7 +195,7 @@ def three_nodes(c):
             issuing(c, g, n)
             for_strangers(c, g, n)
         many_at_a_follower(c, g, g.others(leader)[0])
-        write_toml(client := temp_folder(), KEYS)  # the cluster's key would open all without a token
+        write_toml(client := temp_dir(), KEYS)  # the cluster's key would open all without a token
         tools(c, g, client)
         c.equal('all end', g.end(), {})
 

@@ -26,7 +26,7 @@ def show(*text):
 
 
 s = Server(o.dfs, options=['-volume.max=50'])
-status, text = benchmark(o.dfs, s.full, '-n', str(count), '-c', '64', '-list', 'list', cwd=s.folder, timeout=3600)
+status, text = benchmark(o.dfs, s.full, '-n', str(count), '-c', '64', '-list', 'list', cwd=s.directory, timeout=3600)
 print('\n'.join(x for x in text.splitlines() if not x.startswith('Completed ')))
 c.equal(f'{count} written and read', (status, complete_and_failed(text)), (0, [(count, 0)] * 2))
 show(f'resident at the end: {s.rss_mb("VmRSS"):.0f} MB, at most {s.rss_mb():.0f} MB')
@@ -39,7 +39,7 @@ for title in ('after a clean stop', 'after kill -9'):
     if s.p.poll() is None:
         s.kill()
     began = time.monotonic()
-    s = Server(o.dfs, folder=s.folder, ports=s.ports, options=['-volume.max=50'], name='again' + title[-1], wait=False)
+    s = Server(o.dfs, directory=s.directory, ports=s.ports, options=['-volume.max=50'], name='again' + title[-1], wait=False)
     wait_for('an answer', lambda: ask(s.volume, '/status')[0] == 200, 600)
     show(f'{title}: the port answers after {time.monotonic() - began:.2f} s')
     s.wait_loaded(600)
@@ -49,7 +49,7 @@ for title in ('after a clean stop', 'after kill -9'):
     s.wait_ready()
 
 status, text = benchmark(o.dfs, s.full, '-readOnly', '-readSequentially', '-n', str(count), '-c', '64', '-list', 'list',
-                         cwd=s.folder, timeout=3600)
+                         cwd=s.directory, timeout=3600)
 print('\n'.join(x for x in text.splitlines() if not x.startswith('Completed ')))
 c.equal('all of them, one after the other', (status, complete_and_failed(text)), (0, [(count, 0)]))
 c.equal('SIGTERM again', s.end(300), 0)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Vacuum and ttl by each server itself, and vacuums that are asked for beside them.
+"""Tests each server's automatic vacuum and TTL expiry, and requested vacuums that run beside them.
 scale: every
 timers: 5
 it waits
@@ -20,7 +20,7 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.grpc_client import MASTER, Peer
-from kit.system import preload, temp_folder, weed_binary
+from kit.system import preload, temp_dir, weed_binary
 
 o = arguments(__doc__)
 checks = Checks()
@@ -119,7 +119,7 @@ def one_of_the_server_gives_way_to_it(c):
         fid, data = spoil(s, 2_000_000, 2_000_000, '000')
         server, = s.listed(volume_of(fid))
         s.wait('its own', lambda: own(server).get('Running') or revision(server, volume_of(fid)))
-        c.equal('it is done when the answer comes', (ask(s[0].master, '/vol/vacuum')[0], revision(server, volume_of(fid)) > 0), (200, True))
+        c.equal('it is done when the response comes', (ask(s[0].master, '/vol/vacuum')[0], revision(server, volume_of(fid)) > 0), (200, True))
         c.equal('nothing has failed', [s[0].get('/dir/status')['Vacuum']['Failing'], server.get('/status')['Vacuum']['Failing']], [[], []])
         c.ok('the file is there', server.read(fid) == data)
 
@@ -135,7 +135,7 @@ def the_clock_drives_seaweedfs_alone(c):
 
 
 def a_volume_whose_ttl_is_over_is_not_made_again(c):
-    ahead = pathlib.Path(temp_folder(), 'ahead')
+    ahead = pathlib.Path(temp_dir(), 'ahead')
     ahead.write_bytes(bytes(8))
     env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}
 
@@ -150,11 +150,11 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
         shift_minutes(105)
         s.wait('it to be named no more', lambda: not s.listed(volume_id))
         time.sleep(3)
-        s.wait('it not to count as lost', lambda: s.copies().get('Unavailable') == 0)
+        s.wait('it not to count as lost', lambda: s.replica_status().get('Unavailable') == 0)
         s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
         shift_minutes(115)
         s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
-        c.equal('nothing counts as lost', s.converge().copies()['Unavailable'], 0)
+        c.equal('nothing counts as lost', s.converge().replica_status()['Unavailable'], 0)
         c.equal('no copy was made', sum(v.log_text().count(' created in ') for v in s.servers()), made)
 
 

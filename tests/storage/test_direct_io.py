@@ -15,9 +15,9 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, get_json, volumes_of
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.node import Server
-from kit.system import FIXTURES, free_port, run, small_disk, temp_folder, weed_binary
+from kit.system import FIXTURES, free_port, run, small_disk, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -33,9 +33,9 @@ OPTIONS = ['-master.growth=1', '-master.volumeSizeLimitMB=1000', '-volume.max=2'
 
 class OneVolume(contextlib.AbstractContextManager):
     def __init__(self, title, disk, mode='off'):
-        self.title, self.mode, self.ledger, self.folder, self.keys = title, mode, Ledger(), temp_folder(), 0
+        self.title, self.mode, self.expected, self.directory, self.keys = title, mode, ExpectedFiles(), temp_dir(), 0
         self.rng = random.Random(f'{SEED} {title}')
-        os.symlink(disk, os.path.join(self.folder, 'data'))
+        os.symlink(disk, os.path.join(self.directory, 'data'))
         self.start()
         self.id = int(self.s.assign()['fid'].split(',')[0])
         self.dat = pathlib.Path(disk, f'{self.id}.dat')
@@ -44,7 +44,7 @@ class OneVolume(contextlib.AbstractContextManager):
         self.s.kill()
 
     def start(self):
-        self.s = Server(o.dfs, self.folder, [*OPTIONS, f'-volume.writeCache={self.mode}', f'-master.dir={self.folder}/master'])
+        self.s = Server(o.dfs, self.directory, [*OPTIONS, f'-volume.writeCache={self.mode}', f'-master.dir={self.directory}/master'])
 
     def direct_bytes(self):
         return get_json(f'http://{self.s.volume}/status')['DiskStatuses'][0]['pacing']['direct_bytes']
@@ -52,7 +52,7 @@ class OneVolume(contextlib.AbstractContextManager):
     def put(self, key, data):
         path = f'/{self.id},{0x1000 + key:x}1234abcd'
         status = ask(self.s.volume, path, 'PUT', data, {'Content-Type': 'application/octet-stream'})[0]
-        (self.ledger.wrote if status == 201 else self.ledger.maybe_wrote)(path, data)
+        (self.expected.wrote if status == 201 else self.expected.maybe_wrote)(path, data)
         return status
 
     def write(self, sizes, meanwhile=lambda: None, at_once=8):
@@ -70,18 +70,18 @@ class OneVolume(contextlib.AbstractContextManager):
         """The newest file is read, and the end of the .dat, where pieces are landing."""
         def read():
             os.pread(f.fileno(), 3 * MB, max(0, self.dat.stat().st_size - 3 * MB))
-            wrong.extend(self.ledger.wrong(self.s.volume, 1, self.ledger.live()[-1:]))
+            wrong.extend(self.expected.wrong(self.s.volume, 1, self.expected.live()[-1:]))
         wrong = []
         with open(self.dat, 'rb') as f:
             c.equal(f'{self.title}: written beside readers', (self.write(sizes, read), wrong), ({201}, []))
         self.verify('after that')
 
     def verify(self, when):
-        c.equal(f'{self.title}: right {when}', self.ledger.wrong(self.s.volume, 2), [])
+        c.equal(f'{self.title}: right {when}', self.expected.wrong(self.s.volume, 2), [])
         with open(self.dat, 'rb') as f:
             os.fsync(f.fileno())
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        c.equal(f'{self.title}: and without the cache', self.ledger.wrong(self.s.volume, 2), [])
+        c.equal(f'{self.title}: and without the cache', self.expected.wrong(self.s.volume, 2), [])
 
     def kill_under_load(self):
         size = self.dat.stat().st_size + self.rng.randrange(3 * MB, 6 * MB)
@@ -97,34 +97,34 @@ class OneVolume(contextlib.AbstractContextManager):
         with open(filler, 'wb') as f:
             os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(filler).free - 8 * MB)
         statuses = self.write([3 * MB // 2] * 24)
-        c.ok(f'{self.title}: a full disk refuses', statuses - {201} and all(x == 201 or x >= 500 for x in statuses), statuses)
+        c.ok(f'{self.title}: a full disk rejects', statuses - {201} and all(x == 201 or x >= 500 for x in statuses), statuses)
         filler.unlink()
         wait_for('room', lambda: self.write([MB]) == {201})
         self.verify('after a full disk')
 
     def show_to_weed(self):
-        self.ledger.settle(self.s.volume)
+        self.expected.settle(self.s.volume)
         c.equal(f'{self.title}: ends with', self.s.end(), 0)
-        manifest = os.path.join(self.folder, 'manifest.json')
-        self.ledger.manifest(manifest)
+        manifest = os.path.join(self.directory, 'manifest.json')
+        self.expected.manifest(manifest)
         c.add_runner('weed', [sys.executable, os.path.join(FIXTURES, 'crosscheck.py'), '--weed', weed_binary(), '--data', self.s.data,
                               '--manifest', manifest, '--port', str(free_port()), '--port2', str(free_port())], 300)
 
 
 @contextlib.contextmanager
 def loop_disk(kind, *options):
-    """A folder on a new file system; None where this machine cannot make one."""
-    image, folder = pathlib.Path(temp_folder(), 'image'), temp_folder()
+    """A directory on a new file system; None where this machine cannot make one."""
+    image, directory = pathlib.Path(temp_dir(), 'image'), temp_dir()
     image.touch()
     os.truncate(image, 320 * MB)
-    if not shutil.which(f'mkfs.{kind}') or run([f'mkfs.{kind}', '-q', *options, image])[0] or run(['mount', '-o', 'loop', image, folder])[0]:
+    if not shutil.which(f'mkfs.{kind}') or run([f'mkfs.{kind}', '-q', *options, image])[0] or run(['mount', '-o', 'loop', image, directory])[0]:
         print(f'SKIP no {kind} on a loop device')
         yield None
         return
     try:
-        yield folder
+        yield directory
     finally:
-        run(['umount', '-l', folder])
+        run(['umount', '-l', directory])
 
 
 def write_and_kill(v):
@@ -134,7 +134,7 @@ def write_and_kill(v):
 
 
 def this_disk(c):
-    with OneVolume('this disk', temp_folder()) as v:
+    with OneVolume('this disk', temp_dir()) as v:
         write_and_kill(v)
         v.show_to_weed()
 
@@ -157,7 +157,7 @@ def ext4_with_small_blocks(c):
 
 def through_the_cache(c):
     with small_disk() as memory:
-        for title, disk, mode in (('tmpfs', memory, 'off'), ('-writeCache=on', temp_folder(), 'on')):
+        for title, disk, mode in (('tmpfs', memory, 'off'), ('-writeCache=on', temp_dir(), 'on')):
             with OneVolume(title, disk, mode) as v:
                 v.write_beside_readers(SIZES)
                 c.equal(f'{title}: direct bytes', v.direct_bytes(), 0)
@@ -165,7 +165,7 @@ def through_the_cache(c):
 
 
 def memory(c):
-    with OneVolume('memory', temp_folder()) as v:
+    with OneVolume('memory', temp_dir()) as v:
         before = v.s.rss_mb()
         c.equal('three times the pool at once', v.write([3 * MB // 2] * 2 * POOL_MB, at_once=2 * POOL_MB), {201})
         grown = v.s.rss_mb() - before

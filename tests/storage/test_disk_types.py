@@ -14,7 +14,7 @@ from kit.client import ask, form, get_json, metric, volumes_of
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
 from kit.node import Master, VolumeServer
 from kit.release import released_program
-from kit.system import run, temp_folder, weed_binary
+from kit.system import run, temp_dir, weed_binary
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
@@ -28,12 +28,12 @@ def master(*options, program=o.dfs, **more):
 
 def server(m, disk, *options, program=o.dfs, **more):
     """A volume server with one directory for each entry of `disk`; .dirs lists them."""
-    folder = more.pop('folder', None) or temp_folder()
-    dirs = [os.path.join(folder, f'd{i}') for i in range(disk.count(',') + 1)]
+    directory = more.pop('directory', None) or temp_dir()
+    dirs = [os.path.join(directory, f'd{i}') for i in range(disk.count(',') + 1)]
     for d in dirs:
         os.makedirs(d, exist_ok=True)
     pulse = [] if program == WEED else ['-pulseSeconds=1']
-    v = VolumeServer(program, m.full, folder, [f'-disk={disk}', '-max=8', '-preStopSeconds=0', *pulse, *options],
+    v = VolumeServer(program, m.full, directory, [f'-disk={disk}', '-max=8', '-preStopSeconds=0', *pulse, *options],
                      data=','.join(dirs), **more)
     v.dirs = dirs
     return v
@@ -129,7 +129,7 @@ def the_status_follows_the_fallback(c):
         peer.unary(VOLUME + 'VolumeMarkReadonly', message({1: volume}))
     wait_for('a write to the other type', lambda: holders(put(m), v) == {v.dirs[1]})
     wait_for('a green status', lambda: dfs(m, 'status')[0] == 0)
-    c.ok('disk=hdd is refused', 'fid' not in m.assign('disk=hdd'))
+    c.ok('disk=hdd is rejected', 'fid' not in m.assign('disk=hdd'))
     wait_for('the status to name the type', lambda: "on disk type 'hdd' are rejected" in dfs(m, 'status')[1])
 
 
@@ -154,10 +154,10 @@ def plain_assigns_survive_the_upgrade(c, disks):
     old = put(m)
     for i, disk in enumerate(disks.split()):
         servers[i].end()
-        servers[i] = server(m, disk, folder=servers[i].folder, ports=servers[i].ports)
+        servers[i] = server(m, disk, directory=servers[i].directory, ports=servers[i].ports)
         c.equal('growth under the old master', len(holders(put(m, f'collection=c{i}'), *servers)), 2)
     m.end()
-    m = master('-defaultReplication=001', folder=m.folder, ports=m.ports)
+    m = master('-defaultReplication=001', directory=m.directory, ports=m.ports)
     wait_for('the old volume', lambda: len(locations(m, old)) == 2)
     wait_for('writes to the old volume', lambda: put(m) == old)
     c.equal('growth', len(holders(put(m, 'collection=new'), *servers)), 2)

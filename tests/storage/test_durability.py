@@ -14,7 +14,7 @@ from kit.benchmark import benchmark
 from kit.checks import Checks, arguments
 from kit.client import ask, get_json, split_fid
 from kit.files import idx_rows, row_offset
-from kit.ledger import Ledger
+from kit.expected import ExpectedFiles
 from kit.node import Master, Server, VolumeServer
 from kit.strace import Strace
 from kit.wait import wait_for
@@ -40,7 +40,7 @@ def order_of(calls):
 
 
 def traced(s, work):
-    t = Strace(s.pid, CALLS, s.folder)
+    t = Strace(s.pid, CALLS, s.directory)
     try:
         work()
     finally:
@@ -66,7 +66,7 @@ def kinds(events):
     return [k for k, _, _ in events]
 
 
-ledger = Ledger()
+ledger = ExpectedFiles()
 one = ['-master.growth=1', '-volume.max=8']
 s = Server(o.dfs, options=one)
 path = s.put(b'first')
@@ -128,7 +128,7 @@ c.equal('SIGTERM', s.end(), 0)
 
 s = Server(o.dfs, options=[*one, '-volume.durability=paced'])
 s.put(b'first')
-t = Strace(s.pid, CALLS, s.folder)
+t = Strace(s.pid, CALLS, s.directory)
 some()
 # Of the .dat, since the disk probe writes and flushes too.  strace may print the end of a call on a later line of the same thread.
 DAT_WRITE, DAT_FLUSH = r'pwritev\(\d+<.*\.dat>', r'(?m)^(\d+) .*fdatasync\(\d+<.*\.dat>(.*= 0|(?s:.*)^\1 .*resumed.*= 0)'
@@ -211,11 +211,11 @@ def each_record(title, master, folders, traces, promised=True):
 WIDE = ('-s', '400')
 s = Server(o.dfs, options=['-master.growth=7', '-volume.max=8'])
 s.put(b'first')
-each_record('group', s.master, [s.data], [Strace(s.pid, CALLS, s.folder, WIDE)])
+each_record('group', s.master, [s.data], [Strace(s.pid, CALLS, s.directory, WIDE)])
 c.equal('group, 7 volumes: SIGTERM', s.end(), 0)
 s = Server(o.dfs, options=['-master.growth=7', '-volume.max=8', '-volume.durability=none'])
 s.put(b'first')
-each_record('none', s.master, [s.data], [Strace(s.pid, CALLS, s.folder, WIDE)], promised=False)
+each_record('none', s.master, [s.data], [Strace(s.pid, CALLS, s.directory, WIDE)], promised=False)
 c.equal('none, 7 volumes: SIGTERM', s.end(), 0)
 
 
@@ -224,7 +224,7 @@ class Pair:
 
     def __init__(self, *modes):
         self.m = Master(o.dfs, options=['-growth=7', '-defaultReplication=001'])
-        self.v = [VolumeServer(o.dfs, self.m.full, folder=self.m.folder, name=f'v{i}', options=['-max=8', f'-durability={mode}'])
+        self.v = [VolumeServer(o.dfs, self.m.full, directory=self.m.directory, name=f'v{i}', options=['-max=8', f'-durability={mode}'])
                   for i, mode in enumerate(modes)]
         wait_for('volumes', lambda: 'fid' in self.m.assign())
 
@@ -233,13 +233,13 @@ class Pair:
 
 
 p = Pair('group', 'group')
-each_record('group with a replica', p.m.master, [v.data for v in p.v], [Strace(v.pid, CALLS, p.m.folder, WIDE) for v in p.v])
+each_record('group with a replica', p.m.master, [v.data for v in p.v], [Strace(v.pid, CALLS, p.m.directory, WIDE) for v in p.v])
 p.end('group with a replica')
 
 # The mode travels: a replica that promises nothing by itself flushes soon what a `paced` server sends, and only that.
 p = Pair('paced', 'none')
 for first, flushed in ((1, False), (0, True)):
-    t = Strace(p.v[1].pid, 'fdatasync', p.m.folder)
+    t = Strace(p.v[1].pid, 'fdatasync', p.m.directory)
     for _ in range(5):
         a = p.m.assign()
         ask(p.v[first].volume, '/' + a['fid'], 'PUT', os.urandom(2000))
@@ -253,8 +253,8 @@ p.end('paced with a replica')
 
 # The benchmark's -fsync raises the mode too.
 s = Server(o.dfs, options=[*one, '-volume.durability=none'])
-t = Strace(s.pid, CALLS, s.folder)
-status, text = benchmark(o.dfs, s.full, '-n', '40', '-c', '1', '-fsync', '-read=false', '-list', 'l', cwd=s.folder)
+t = Strace(s.pid, CALLS, s.directory)
+status, text = benchmark(o.dfs, s.full, '-n', '40', '-c', '1', '-fsync', '-read=false', '-list', 'l', cwd=s.directory)
 events = order_of(t.stop())
 c.ok('benchmark -fsync: each answer after a flush', status == 0 and kinds(events).count('201') == 40 and unflushed(events) == [],
      (status, kinds(events).count('201'), unflushed(events)[:3]))

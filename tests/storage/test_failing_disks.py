@@ -30,7 +30,7 @@ class Disk:
     """The disk under one directory of a node that is not started yet."""
 
     def __init__(self, node, directory):
-        self.node, self.control = node, pathlib.Path(node.folder, 'disk-fault')
+        self.node, self.control = node, pathlib.Path(node.directory, 'disk-fault')
         node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': os.path.realpath(directory)}
 
     def set(self, fault):
@@ -186,7 +186,7 @@ def threads_of(node):
 def the_other_disk_goes_on(c):
     with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         server, peer = s.volume_nodes
-        second = os.path.join(server.folder, 'second')
+        second = os.path.join(server.directory, 'second')
         server.options = [*server.options, f'-dir={server.data},{second}']
         disk = Disk(server, server.data)
         s.up()
@@ -284,7 +284,7 @@ def the_disk_of_a_master(c, masters, fault):
 def the_only_disk_of_a_leading_server(c):
     """`dfs server`: the master's state and the volumes hang together."""
     with Cluster(o.dfs, 3, 'server') as g:
-        disks, health = {n: Disk(n, n.folder) for n in g.nodes}, HealthCheck(c, g)
+        disks, health = {n: Disk(n, n.directory) for n in g.nodes}, HealthCheck(c, g)
 
         def stored():
             a = json_of(ask(g.leader().master, '/dir/assign?replication=001', timeout=2)[2])

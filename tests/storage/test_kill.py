@@ -13,9 +13,9 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments, seed_of
-from kit.ledger import Ledger, Storm
+from kit.expected import ExpectedFiles, Storm
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -31,11 +31,11 @@ class Lot:
     """One folder that is killed over and over, and what must be in it."""
 
     def __init__(self, index):
-        self.index, self.folder, self.ports, self.ledger = index, temp_folder(), None, Ledger()
+        self.index, self.directory, self.ports, self.ledger = index, temp_dir(), None, ExpectedFiles()
         self.options = ['-volume.max=60', '-master.volumeSizeLimitMB=32', f'-volume.index={index}', '-master.growth=2']
 
     def start(self, name):
-        s = Server(o.dfs, folder=self.folder, ports=self.ports, options=self.options, name=name)
+        s = Server(o.dfs, directory=self.directory, ports=self.ports, options=self.options, name=name)
         self.ports = s.ports
         return s
 
@@ -47,7 +47,7 @@ class Lot:
     def write_and_kill(self, i):
         """The benchmark's list."""
         s = self.start(f'round{i}')
-        listed = os.path.join(self.folder, f'list{i}')
+        listed = os.path.join(self.directory, f'list{i}')
         b = subprocess.Popen([o.dfs, 'benchmark', f'-master={s.full}', '-n', '10000000', '-c', '16', '-size',
                               str(rng.choice((100, 1024, 20000))), '-read=false', '-list', listed, '-timeout', '5s'],
                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

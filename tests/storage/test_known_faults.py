@@ -28,10 +28,10 @@ from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import Client, ask, form, get, get_json, metric, nodes_of, raw, split_fid, vacuum, volumes_of, wrong_cookie
 from kit.files import idx_rows, row_offset, sha256_of
-from kit.ledger import Ledger, Storm, put_many
+from kit.expected import ExpectedFiles, Storm, put_many
 from kit.node import Master, Server, VolumeServer
 from kit.strace import Strace, thread_names
-from kit.system import preload, small_disk, temp_folder
+from kit.system import preload, small_disk, temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -43,7 +43,7 @@ LANES = 3  # of the cases that wait
 
 
 def start(options=(), folder=None, ports=None, name='server', wait=True, **more):
-    return Server(o.dfs, folder=folder, options=[*ONE, *options], ports=ports, name=name, wait=wait, **more)
+    return Server(o.dfs, directory=folder, options=[*ONE, *options], ports=ports, name=name, wait=wait, **more)
 
 
 def loaded(s):
@@ -52,13 +52,13 @@ def loaded(s):
 
 
 def again(s, options=(), name='again'):
-    return loaded(start(options, folder=s.folder, ports=s.ports, name=name))
+    return loaded(start(options, folder=s.directory, ports=s.ports, name=name))
 
 
 def filled(n=100, options=(), **more):
     """A server with n small files in one volume."""
     s = start(options, **more)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     return s, ledger, put_many(s, ledger, n, SEED, 200, 800)
 
 
@@ -86,11 +86,11 @@ def forget_checkpoint(s):
 
 # ---- A: durability and crash ----
 def g03_failed_flush(c):
-    folder = temp_folder()
+    folder = temp_dir()
     count = os.path.join(folder, 'failures')
     open(count, 'w').write('0 \n')
     s = start(folder=folder, env={'LD_PRELOAD': preload('fail_fdatasync'), 'FAIL_FDATASYNC': count})
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 20, SEED)
     before = volume_entry(s, paths[0])
     open(count, 'w').write('1 \n')
@@ -112,7 +112,7 @@ def g03_failed_flush(c):
 
 def g05_drain(c):
     s = start()
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     storm = Storm(s.master, ledger, SEED, threads=16, upload='fsync=true', expect_down=True, delete=0, overwrite=0)
     wait_for('some writes', lambda: storm.counts['write'] > 100)
     s.p.send_signal(signal.SIGTERM)
@@ -166,8 +166,8 @@ def g07_file_gone(c):
 
 def g07_disk_unmounted(c):
     with small_disk('96m') as d:
-        ledger = Ledger()
-        folder = temp_folder()
+        ledger = ExpectedFiles()
+        folder = temp_dir()
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(folder=folder, options=['-master.dir', os.path.join(folder, 'm')])
         paths = put_many(s, ledger, 10, SEED)
@@ -193,8 +193,8 @@ def g07_disk_unmounted(c):
 
 def g08_renames_are_flushed(c):
     s = start()
-    trace = Strace(s.pid, 'rename,renameat,renameat2,fsync,fdatasync,openat', s.folder)
-    ledger = Ledger()
+    trace = Strace(s.pid, 'rename,renameat,renameat2,fsync,fdatasync,openat', s.directory)
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 10, SEED)
     for p in paths[:5]:
         ask(s.volume, p, 'DELETE')
@@ -204,7 +204,7 @@ def g08_renames_are_flushed(c):
     names = [(i, re.findall(r'"([^"]+)"', x[3])[-1]) for i, x in enumerate(calls) if x[2].startswith('rename') and '= 0' in x[3]]
     lost = []
     for i, name in names:
-        folder = os.path.dirname(os.path.join(s.folder, name)) if not name.startswith('/') else os.path.dirname(name)
+        folder = os.path.dirname(os.path.join(s.directory, name)) if not name.startswith('/') else os.path.dirname(name)
         if not any(x[2] == 'fsync' and f'<{os.path.realpath(folder)}>' in x[3] for x in calls[i + 1:]):
             lost.append(name)
     c.ok('G08 there were renames to look at', len(names) >= 3, names)
@@ -223,7 +223,7 @@ def g10_volume_removed_while_down(c):
         os.unlink(f)
     s = again(s)
     c.equal('G10 starts though a volume that was known is gone', status_of(s, paths[0]), 404)
-    c.ok('G10 and takes writes', put_many(s, Ledger(), 2, SEED) != [])
+    c.ok('G10 and takes writes', put_many(s, ExpectedFiles(), 2, SEED) != [])
     s.end()
 
 
@@ -243,12 +243,12 @@ def g11_short_files(c):
                     f.write(content if x == suffix else b)
             variants[number] = (suffix, len(content))
             number += 1
-    s = loaded(start(['-volume.max=200'], folder=s.folder, ports=s.ports, name='again'))
+    s = loaded(start(['-volume.max=200'], folder=s.directory, ports=s.ports, name='again'))
     c.equal('G11 the healthy volume beside them serves', ledger.wrong(s.volume), [])
     for vid, (suffix, n) in variants.items():
         p = f'/{vid},' + paths[0].split(',')[1]
         status, _, body = ask(s.volume, p)
-        right = status == 200 and Ledger.digest(body) in ledger.allowed(paths[0])
+        right = status == 200 and ExpectedFiles.digest(body) in ledger.allowed(paths[0])
         if suffix == '.dat':
             if status == 200:
                 bad.append((vid, suffix, n, status))
@@ -292,7 +292,7 @@ def g13_leveldb_damage(c):
 
 # ---- B: disk full ----
 def on_small_disk(size, options=()):
-    folder = temp_folder()
+    folder = temp_dir()
     return folder, ['-master.dir', os.path.join(folder, 'm'), '-volume.minFreeSpace=1KiB', '-master.volumeSizeLimitMB=1000',
                     *options]
 
@@ -315,7 +315,7 @@ def g20_to_g25_full_disk(c):
         folder, options = on_small_disk(d)
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(options, folder=folder)
-        ledger, own = Ledger(), random.Random(SEED)
+        ledger, own = ExpectedFiles(), random.Random(SEED)
         paths, full, body = [], 0, b''
         for _ in range(200):
             a = s.assign()
@@ -367,12 +367,12 @@ def g20_to_g25_full_disk(c):
 def g24_all_on_one_full_disk(c):
     """Master and volumes share a disk that is full: both start, what is there can be read, and what is refused says why."""
     with small_disk('48m') as d:
-        folder = temp_folder()  # its logs have to go somewhere
+        folder = temp_dir()  # its logs have to go somewhere
         os.mkdir(os.path.join(d, 'data'))
         os.symlink(os.path.join(d, 'data'), os.path.join(folder, 'data'))
         options = ['-master.dir', os.path.join(d, 'm'), '-volume.minFreeSpace=1KiB', '-master.growth=1']
         s = start(options, folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         put_many(s, ledger, 20, SEED)
         before = [int(s.assign()['fid'].split(',')[1][:-8], 16) for _ in range(5)]
         c.equal('G24 SIGTERM', s.end(), 0)
@@ -399,7 +399,7 @@ def g23_deletes_after_a_restart(c):
             os.symlink(d, os.path.join(folder, 'data'))
             s = start(options, folder=folder)
             reserve = os.path.join(d, 'dfs.ballast')
-            ledger = Ledger()
+            ledger = ExpectedFiles()
             paths = put_many(s, ledger, 300, SEED, 200, 800)
             held = os.stat(reserve).st_blocks * 512
             c.ok(f'G23 a disk of {size} has a reserve', held >= 256 << 10, held)
@@ -422,7 +422,7 @@ def g20_vacuum_with_the_last_bytes(c):
         folder, options = on_small_disk(d, ['-master.growth=1'])
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(options, folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         put_many(s, ledger, 50, SEED, 10000, 30000)
         go = put_many(s, ledger, 20, SEED, 900000, 1000000)
         fill_up(os.path.join(d, 'fill'))
@@ -445,7 +445,7 @@ def g20_many_volumes_garbage(c):
         folder, options = on_small_disk(d, ['-master.growth=1'])
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(options, folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         for i in range(30):
             p = s.put(rng.randbytes(1000000))
             if p is None:
@@ -474,13 +474,13 @@ def g20_many_volumes_garbage(c):
 def g07_folder_mounted_read_only(c):
     """As a kernel leaves a file system after an error: what is there is served, beside a folder that is well."""
     with small_disk('64m') as d:
-        folder = temp_folder()
+        folder = temp_dir()
         other = os.path.join(folder, 'other')
         os.mkdir(other)
         os.symlink(d, os.path.join(folder, 'data'))
         options = ['-master.dir', os.path.join(folder, 'm')]
         s = start(options, folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         paths = put_many(s, ledger, 50, SEED, 200, 800)
         c.equal('G07 SIGTERM', s.end(), 0)
         try:
@@ -504,10 +504,10 @@ def g07_folder_mounted_read_only(c):
 
 def g21_hysteresis(c):
     with small_disk('100m') as d:
-        folder = temp_folder()
+        folder = temp_dir()
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(['-master.dir', os.path.join(folder, 'm'), '-volume.minFreeSpace=20', '-pulseSeconds=1'], folder=folder)
-        put_many(s, Ledger(), 2, SEED)
+        put_many(s, ExpectedFiles(), 2, SEED)
         fill = os.path.join(d, 'fill')
         with open(fill, 'wb') as f:
             f.write(b'\1' * (75 << 20))
@@ -522,10 +522,10 @@ def g21_hysteresis(c):
 
 def g26_inodes(c):
     with small_disk('64m', ',nr_inodes=24') as d:
-        folder = temp_folder()
+        folder = temp_dir()
         os.symlink(d, os.path.join(folder, 'data'))
         s = start(['-master.dir', os.path.join(folder, 'm'), '-master.growth=20'], folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         put_many(s, ledger, 10, SEED)
         for i in range(6):
             s.assign(f'collection=c{i}')
@@ -543,7 +543,7 @@ def g27_preallocation(c):
     # zeros ahead of the data are not what is looked at here
     opts = ['-master.volumeSizeLimitMB=20', '-master.volumePreallocate', '-master.growth=1', '-volume.zeroAheadMB=0']
     s = start(opts)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     p = put_many(s, ledger, 1, SEED)[0]
     st = os.stat(first_dat(s))
     c.ok('G27 room is reserved, the size is not', st.st_size < 8192 and limit <= st.st_blocks * 512 <= limit + (2 << 20),
@@ -567,9 +567,9 @@ def g27_preallocation(c):
 def g29_slots_of_small_disks(c):
     for size, limit, want in (('96m', 64, 1), ('58m', 64, 0)):
         with small_disk(size) as d:
-            folder = temp_folder()
+            folder = temp_dir()
             os.symlink(d, os.path.join(folder, 'data'))
-            s = Server(o.dfs, folder=folder, options=['-master.dir', os.path.join(folder, 'm'), f'-master.volumeSizeLimitMB={limit}',
+            s = Server(o.dfs, directory=folder, options=['-master.dir', os.path.join(folder, 'm'), f'-master.volumeSizeLimitMB={limit}',
                                                       '-master.growth=1'])
             node = list(nodes_of(s.master).values())[0]
             c.ok(f'G29 a disk of {size} offers a slot for volumes of {limit} MB', node['Max'] >= want, node)
@@ -623,7 +623,7 @@ def g41_index_sorted_by_key(c):
 
 def g42_delete_in_a_sealed_volume(c):
     s = start(['-master.volumeSizeLimitMB=1'])
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = []
     while len(volumes_of(s.volume)) < 3 and len(paths) < 200:
         data = rng.randbytes(60000)
@@ -706,7 +706,7 @@ def g47_g51_g52_odd_lengths(c):
     s = again(s)
     torn = ledger.wrong(s.volume)
     c.ok('G47 a torn tail costs the torn record alone', len(torn) == 1 and paths[-1] in torn[0], torn)
-    put_many(s, Ledger(), 1, SEED)
+    put_many(s, ExpectedFiles(), 1, SEED)
     s.end()
     kept = [f for f in glob.glob(os.path.join(s.data, '*.cut-*'))]
     c.ok('G47 and the cut bytes are kept', len(kept) == 1 and open(kept[0], 'rb').read() in dat, kept)
@@ -733,7 +733,7 @@ def g156_unknown_superblock(c):
 def g133_every_byte_flipped(c):
     """Copies of a small volume under ids of their own, each with one byte of its records wrong."""
     s = start()
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 3, SEED, 60, 60)
     s.end()
     base = first_dat(s)[:-4]
@@ -746,7 +746,7 @@ def g133_every_byte_flipped(c):
             if x != '.idx' or i % 2 == 0:
                 with open(os.path.join(s.data, f'{1000 + i}{x}'), 'wb') as f:
                     f.write(content)
-    s = loaded(start(['-volume.max=2000'], folder=s.folder, ports=s.ports, name='again'))
+    s = loaded(start(['-volume.max=2000'], folder=s.directory, ports=s.ports, name='again'))
     v, wrong, answers = Client(s.volume), [], {}
     for i, at in enumerate(spots):
         for p in paths:
@@ -754,7 +754,7 @@ def g133_every_byte_flipped(c):
             for headers in ({}, {'Range': 'bytes=5-20'}):
                 status, _, body = v('GET', path, headers=headers)
                 answers[status] = answers.get(status, 0) + 1
-                if status == 200 and Ledger.digest(body) not in ledger.allowed(p):
+                if status == 200 and ExpectedFiles.digest(body) not in ledger.allowed(p):
                     wrong.append((at, p, status))
                 if status not in (200, 206, 404, 500, 503):
                     wrong.append((at, p, status))
@@ -817,7 +817,7 @@ def g115_reads_of_what_is_being_deleted(c):
     """Until a volume is gone there is its file, then a 404; in between it may be asked for again.  Never an error of ours."""
     s = start(['-volume.max=40'])
     for i in range(8):
-        paths = put_many(s, Ledger(), 20, SEED + i, 200, 800, assign=f'collection=gone{i}')
+        paths = put_many(s, ExpectedFiles(), 20, SEED + i, 200, 800, assign=f'collection=gone{i}')
         got, stop = set(), threading.Event()
 
         def read(i, paths=paths, got=got, stop=stop):
@@ -928,7 +928,7 @@ def http_cases(c):
     vid = p.split(',')[0].lstrip('/')
     status = status_of(s, f'/{vid},ffffffffffffffff00000000_1')
     c.ok('G115 a delta past 64 bits is refused', status in (400, 404), status)
-    more = put_many(s, Ledger(), 3, SEED)
+    more = put_many(s, ExpectedFiles(), 3, SEED)
     batch = [more[0].lstrip('/'), wrong_cookie(more[1]).lstrip('/'), more[2].lstrip('/'), 'zz']
     status, _, b = get(f'http://{s.volume}/delete?' + '&'.join('fid=' + f for f in batch), method='POST', data=b'')
     entries = json.loads(b) if b.startswith(b'[') else []
@@ -952,7 +952,7 @@ def http_cases(c):
     c.ok('G116 a long name is cut between characters, if at all', status == 201 and re.search(r"''(%C3%A4)*$", d) or not d, d)
 
     big = s.put(rng.randbytes(7000000))
-    trace = Strace(s.pid, 'pread64,preadv,preadv2,read,sendfile', s.folder)
+    trace = Strace(s.pid, 'pread64,preadv,preadv2,read,sendfile', s.directory)
     status, h, b = ask(s.volume, big, 'HEAD')
     calls = trace.stop()
     took = sum(int(m.group(1)) for x in calls if '.dat>' in x[3] for m in [re.search(r'= (\d+)$', x[3])] if m)
@@ -1008,10 +1008,10 @@ def http_cases(c):
 # ---- E, F, G: what one machine shows of masters and placement ----
 def g92_keys_after_a_kill(c):
     m = Master(o.dfs)
-    v = VolumeServer(o.dfs, m.full, folder=m.folder)
+    v = VolumeServer(o.dfs, m.full, directory=m.directory)
     first = [split_fid(m.assign()['fid'])[1] for _ in range(5)]
     m.kill()
-    m2 = Master(o.dfs, folder=m.folder, ports=m.ports, name='again')
+    m2 = Master(o.dfs, directory=m.directory, ports=m.ports, name='again')
     wait_for('the volume server to come back', lambda: 'fid' in m2.assign())
     second = [split_fid(m2.assign()['fid'])[1] for _ in range(5)]
     c.ok('G92 no key is given out twice', len(set(int(x, 16) for x in first + second)) == 10, (first, second))
@@ -1020,7 +1020,7 @@ def g92_keys_after_a_kill(c):
     m2.kill()
     status = ask(v.volume, '/healthz')[0]
     c.equal('G155 /healthz of the volume server without a master', status, 200)
-    m3 = Master(o.dfs, folder=m.folder, ports=m.ports, name='third')
+    m3 = Master(o.dfs, directory=m.directory, ports=m.ports, name='third')
     wait_for('it to come back again', lambda: 'fid' in m3.assign())
     c.equal('G92 volume server ends with', v.end(), 0)
     c.equal('G92 master ends with', m3.end(), 0)
@@ -1057,10 +1057,10 @@ def g151_no_volume_servers(c):
 
 # ---- I: resources ----
 def g134_few_descriptors(c):
-    folder = temp_folder()
+    folder = temp_dir()
     s = start(['-volume.max=400'], folder=folder)
     get(f'http://{s.master}/vol/grow?count=150&collection=many')
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 10, SEED)
     s.end()
     s.wrap, s.name = ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh'], 'few'
@@ -1124,7 +1124,7 @@ def g138_idle_volumes(c):
 
 # ---- J: ttl ----
 def ttl_cases(c):
-    folder = temp_folder()
+    folder = temp_dir()
     ahead = os.path.join(folder, 'ahead')
     with open(ahead, 'wb') as f:
         f.write(struct.pack('=q', 0))
@@ -1185,7 +1185,7 @@ def g152_counters(c):
 
 
 def g154_sighup(c):
-    folder = temp_folder()
+    folder = temp_dir()
     log = os.path.join(folder, 'dfs.log')
     s = start(['-logFile', log], folder=folder)
     os.rename(log, log + '.1')
@@ -1198,7 +1198,7 @@ def g154_sighup(c):
 
 def g160_benchmark(c):
     s = start(['-volume.max=40'])
-    lists = [os.path.join(s.folder, x) for x in ('l1', 'l2')]
+    lists = [os.path.join(s.directory, x) for x in ('l1', 'l2')]
     status, text = benchmark(o.dfs, s.full, '-n', '2000', '-size', '1024', '-list', lists[0], '-collection', 'zip')
     c.equal('G163 benchmark: counts', (status, complete_and_failed(text)), (0, [(2000, 0), (2000, 0)]))
     s.end()

@@ -22,9 +22,9 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import Client, ask, get, get_json, split_fid, vacuum, volumes_of
 from kit.files import idx_rows
 from kit.grpc_client import MASTER, VOLUME, Peer, fields_of, grpc, message
-from kit.ledger import Ledger, put_many
+from kit.expected import ExpectedFiles, put_many
 from kit.node import Master, Server, VolumeServer
-from kit.system import ROOT, free_port, small_disk, temp_folder
+from kit.system import ROOT, free_port, small_disk, temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -34,7 +34,7 @@ ONE = ['-master.growth=1', '-volume.max=20', '-master.volumeSizeLimitMB=64']
 
 
 def start(options=(), folder=None, ports=None, name='server', **more):
-    return Server(o.dfs, folder=folder, options=[*ONE, *options], ports=ports, name=name, **more)
+    return Server(o.dfs, directory=folder, options=[*ONE, *options], ports=ports, name=name, **more)
 
 
 def loaded(s):
@@ -47,7 +47,7 @@ def loaded(s):
 def apart(servers, options=(), master=()):
     """A master and so many volume servers."""
     m = Master(o.dfs, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1', *master])
-    return m, [VolumeServer(o.dfs, m.full, folder=m.folder, name=f'v{i}', options=['-max=20', '-pulseSeconds=1', *options])
+    return m, [VolumeServer(o.dfs, m.full, directory=m.directory, name=f'v{i}', options=['-max=20', '-pulseSeconds=1', *options])
                for i in range(servers)]
 
 
@@ -90,12 +90,12 @@ class Nonsense:
 
 def g09_folder_away(c):
     """One of three folders is not mounted at start: nothing is taken for lost, nothing is given out twice."""
-    folder = temp_folder()
+    folder = temp_dir()
     with small_disk('96m') as disk:
         dirs = [os.path.join(folder, 'a'), disk, os.path.join(folder, 'c')]
         options = ['-dir', ','.join(dirs), '-master.dir', os.path.join(folder, 'm'), '-master.growth=6']
         s = start(options, folder=folder)
-        ledger = Ledger()
+        ledger = ExpectedFiles()
         put_many(s, ledger, 120, SEED)
         for p in ledger.live()[:20]:
             if ask(s.volume, p, 'DELETE')[0] == 202:
@@ -138,7 +138,7 @@ def g31_peers_that_answer_nonsense(c):
 
     # A volume server that is known to the master, with a volume that looks like garbage, and whose ports talk nonsense.
     m, (v,) = apart(1)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(Via(m), ledger, 60, SEED)
     for p in paths[:30]:
         if ask(v.volume, p, 'DELETE')[0] == 202:
@@ -190,11 +190,11 @@ def beat_fields():
 
 
 def g50_start_says_what_it_cost(c):
-    folder = temp_folder()
+    folder = temp_dir()
     dirs = [os.path.join(folder, x) for x in 'ab']
     options = ['-dir', ','.join(dirs), '-master.growth=4']
     s = start(options, folder=folder)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 200, SEED)
     for p in paths[:20]:
         ask(s.volume, p, 'DELETE')
@@ -211,7 +211,7 @@ def g50_start_says_what_it_cost(c):
 
 def g61_readers_beside_a_vacuum(c):
     s = start(['-volume.compactionMBps=4'])
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(s, ledger, 120, SEED, 60000, 90000)
     for p in paths[::4]:
         ask(s.volume, p, 'DELETE')
@@ -226,7 +226,7 @@ def g61_readers_beside_a_vacuum(c):
         t = time.monotonic()
         status, _, body = v('GET', live[i % len(live)])
         longest = max(longest, time.monotonic() - t)
-        if status != 200 or Ledger.digest(body) not in ledger.allowed(live[i % len(live)]):
+        if status != 200 or ExpectedFiles.digest(body) not in ledger.allowed(live[i % len(live)]):
             wrong.append((live[i % len(live)], status))
         during += copying and bool(glob.glob(s.data + '/*.cpd'))
         i += 1
@@ -238,7 +238,7 @@ def g61_readers_beside_a_vacuum(c):
 
 def g64_replica_missed_a_vacuum(c):
     m, v = apart(2)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(Via(m), ledger, 60, SEED, 5000, 9000, assign='replication=001')
     vid = int(split_fid(paths[0])[0])
     for p in paths[:40]:
@@ -253,7 +253,8 @@ def g64_replica_missed_a_vacuum(c):
     wait_for('it to be gone', lambda: v[1].volume not in m.nodes())
     vacuum(m.master, 0.1)
     old = v[1]
-    v[1] = VolumeServer(o.dfs, m.full, folder=m.folder, name='v1b', options=['-max=20', '-pulseSeconds=1'], ports=old.ports, data=old.data)
+    v[1] = VolumeServer(o.dfs, m.full, directory=m.directory, name='v1b', options=['-max=20', '-pulseSeconds=1'], ports=old.ports,
+                        data=old.data)
 
     def both_small():
         vacuum(m.master, 0.1)
@@ -265,7 +266,7 @@ def g64_replica_missed_a_vacuum(c):
 
 def g65_master_lost_in_a_vacuum(c):
     m, (v,) = apart(1, ['-compactionMBps=2'])
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     paths = put_many(Via(m), ledger, 80, SEED, 60000, 90000)
     vid = split_fid(paths[0])[0]
     for p in paths[::3]:
@@ -275,7 +276,7 @@ def g65_master_lost_in_a_vacuum(c):
     wait_for('a copy', lambda: glob.glob(v.data + '/*.cpd'))
     m.kill()
     c.equal('G65 without a master reads go on', ledger.wrong(v.volume)[:3], [])
-    m2 = Master(o.dfs, folder=m.folder, ports=m.ports, name='again', options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1'])
+    m2 = Master(o.dfs, directory=m.directory, ports=m.ports, name='again', options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1'])
     wait_for('the volume server to come back', lambda: v.volume in m2.nodes())
     found = [x['url'] for x in (get_json(f'http://{m2.master}/dir/lookup?volumeId={vid}') or {}).get('locations', [])]
     c.equal('G65 the volume is looked up and found', found, [v.volume])
@@ -305,16 +306,16 @@ def g132_last_needles_are_large(c):
     paths = [s.put(data), s.put(data)]
     c.ok('G132 two needles of 96 MB', all(paths))
     s.kill()
-    s = start(options, folder=s.folder, ports=s.ports, name='again')
+    s = start(options, folder=s.directory, ports=s.ports, name='again')
     loaded(s)
     c.ok(f'G132 a start after a kill reads them through a small window: {s.rss_mb():.0f} MB at most', s.rss_mb() < (big >> 20) * 3 // 4)
-    c.equal('G132 and they are served', [Ledger.digest(ask(s.volume, p)[2]) for p in paths], [Ledger.digest(data)] * 2)
+    c.equal('G132 and they are served', [ExpectedFiles.digest(ask(s.volume, p)[2]) for p in paths], [ExpectedFiles.digest(data)] * 2)
     s.end()
 
 
 def g136_memory_does_not_follow_requests(c):
     s = start()
-    listed = os.path.join(s.folder, 'l')
+    listed = os.path.join(s.directory, 'l')
     status, text = benchmark(o.dfs, s.full, '-n', '4000', '-c', '16', '-read=false', '-list', listed)
     c.equal('G136 written', (status, complete_and_failed(text)), (0, [(4000, 0)]))
     rss = []
@@ -339,7 +340,7 @@ def g150_first_answer(c):
 
 def g153_drained_server(c):
     m, v = apart(2)
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     get(f'http://{m.master}/vol/grow?count=6')
     wait_for('volumes on both', lambda: all(volumes_of(x.volume) for x in v))
     paths = put_many(Via(m), ledger, 80, SEED)

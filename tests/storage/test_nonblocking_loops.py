@@ -14,10 +14,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, vacuum
-from kit.ledger import Ledger, put_many
+from kit.expected import ExpectedFiles, put_many
 from kit.node import Server
 from kit.strace import Strace, thread_names
-from kit.system import FIXTURES, run, temp_folder
+from kit.system import FIXTURES, run, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
@@ -27,9 +27,9 @@ CALLS = ('open,openat,creat,read,readv,pread64,preadv,preadv2,write,writev,pwrit
          'statfs,fstatfs,getdents64,sendfile,mincore,copy_file_range,splice,msync,fadvise64,readahead,flock,close')
 # Loops that serve requests, heartbeats or assigns; all others may wait.
 LOOPS = re.compile(r'vs-(lowprio-)?\d+$|vs-control$|dfs-master$|dfs-main$')
-folder = temp_folder()
-s = Server(o.dfs, folder=folder, options=['-volume.fileSizeLimitMB=8', '-volume.max=100', '-master.volumeSizeLimitMB=64'])
-ledger = Ledger()
+folder = temp_dir()
+s = Server(o.dfs, directory=folder, options=['-volume.fileSizeLimitMB=8', '-volume.max=100', '-master.volumeSizeLimitMB=64'])
+ledger = ExpectedFiles()
 put_many(s, ledger, 200, SEED, 100, 4000)
 for n in (70000, 300000, 1000000, 4000000):
     p = s.put(random.Random(SEED).randbytes(n))

@@ -11,9 +11,9 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, get, vacuum
-from kit.ledger import Ledger, Storm, put_many
+from kit.expected import ExpectedFiles, Storm, put_many
 from kit.node import Server
-from kit.system import temp_folder
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -28,7 +28,7 @@ OPTIONS = ['-volume.max=30', '-master.volumeSizeLimitMB=64', '-master.growth=2']
 
 for index in ('memory', 'leveldb'):
     s = Server(o.dfs, options=[*OPTIONS, f'-volume.index={index}'])
-    ledger = Ledger()
+    ledger = ExpectedFiles()
     storm = Storm(s.master, ledger, SEED, threads=8, max_bytes=12000, delete=0.3)
     latencies, runs, moved = [], 0, 0
     end = time.monotonic() + LONGEST_S
@@ -49,14 +49,14 @@ for index in ('memory', 'leveldb'):
     c.equal(f'{index}: no request went wrong', errors[:4], [])
     c.equal(f'{index}: every file is right', ledger.wrong(s.volume)[:3], [])
     c.equal(f'{index}: SIGTERM', s.end(), 0)
-    s = Server(o.dfs, folder=s.folder, ports=s.ports, options=[*OPTIONS, f'-volume.index={index}'], name='again')
+    s = Server(o.dfs, directory=s.directory, ports=s.ports, options=[*OPTIONS, f'-volume.index={index}'], name='again')
     s.wait_loaded()
     c.equal(f'{index}: and after a restart', ledger.wrong(s.volume)[:3], [])
     s.end()
 
 # A slow vacuum, so that the kill falls into it.
 if full:
-    folder, ports, ledger, interrupted = temp_folder(), None, Ledger(), 0
+    folder, ports, ledger, interrupted = temp_dir(), None, ExpectedFiles(), 0
 
     def copies():
         """Files of a vacuum that has not ended."""
@@ -64,7 +64,7 @@ if full:
 
     for i in range(10):
         slow = ['-volume.compactionMBps=4'] if i % 3 else []
-        s = Server(o.dfs, folder=folder, ports=ports, options=[*OPTIONS, *slow], name=f'round{i}')
+        s = Server(o.dfs, directory=folder, ports=ports, options=[*OPTIONS, *slow], name=f'round{i}')
         s.wait_loaded()
         ports = s.ports
         wrong = ledger.wrong(s.volume)
@@ -82,7 +82,7 @@ if full:
         s.kill()
         storm.stop()
         interrupted += bool(copies())
-    s = Server(o.dfs, folder=folder, ports=ports, options=OPTIONS, name='last')
+    s = Server(o.dfs, directory=folder, ports=ports, options=OPTIONS, name='last')
     s.wait_loaded()
     c.equal('kill in a vacuum: all of it at the end', ledger.wrong(s.volume)[:3], [])
     c.equal('no copies are left over', copies(), [])

@@ -15,7 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.fixed_cluster import FixedCluster
-from kit.system import FIXTURES, preload, run, temp_folder
+from kit.system import FIXTURES, preload, run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -24,12 +24,12 @@ FACTS = json.loads((FIXTURE / 'cluster.json').read_text())
 
 
 def copy_of_fixture():
-    return pathlib.Path(shutil.copytree(FIXTURE, pathlib.Path(temp_folder(), 'fixture')))
+    return pathlib.Path(shutil.copytree(FIXTURE, pathlib.Path(temp_dir(), 'fixture')))
 
 
 def clock_of_fixture():
     """An environment in which the fixture is an hour old, so that its retained deletes have not expired."""
-    path = pathlib.Path(temp_folder(), 'clock')
+    path = pathlib.Path(temp_dir(), 'clock')
     path.write_bytes(struct.pack('q', FACTS['Written'] + 3600 - int(time.time())))
     return {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(path)}
 

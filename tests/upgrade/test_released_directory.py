@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What a released program has stored opens for ever: each folder in fixtures/released is copied, opened, and every file compared,
-with the index it had and with the other one, after vacuums and after another start.  How such a folder is made: make.py beside them.
+"""What a release has stored must stay readable.  Each directory in fixtures/released is copied and opened, and every file is compared: with
+its original index and with the other kind, after vacuums, and after a restart.  fixtures/released/make.py creates such a directory.
 scale: every
 tier: quick"""
 import collections
@@ -15,7 +15,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, split_fid, vacuum, volumes_of
 from kit.node import Master, VolumeServer
-from kit.system import FIXTURES, temp_folder
+from kit.system import FIXTURES, temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -23,10 +23,10 @@ c = Checks()
 OTHER = {'memory': 'leveldb', 'leveldb': 'memory'}
 
 
-def start(folder, index_of):
-    master = Master(o.dfs, folder, ['-growth=1'])
-    return master, {name: VolumeServer(o.dfs, master.full, folder, ['-index=' + index_of[name], '-max=20'], name=name,
-                                       data=os.path.join(folder, name)) for name in OTHER}
+def start(directory, index_of):
+    master = Master(o.dfs, directory, ['-growth=1'])
+    return master, {name: VolumeServer(o.dfs, master.full, directory, ['-index=' + index_of[name], '-max=20'], name=name,
+                                       data=os.path.join(directory, name)) for name in OTHER}
 
 
 def different(servers, files):
@@ -45,15 +45,15 @@ def ready(servers, wanted):
         wait_for(f'the volumes of {name}', lambda: set(volumes_of(server.volume)) >= wanted[name])  # noqa: B023
 
 
-def try_folder(released, folder, index_of, label):
+def try_directory(released, directory, index_of, label):
     files = json.load(open(os.path.join(released, 'files.json')))
     keys = {int(split_fid('/' + f[1])[1], 16) for f in files}
     wanted = collections.defaultdict(set)
     for f in files:
         wanted[f[0]].add(int(f[1].split(',')[0]))
-    master, servers = start(folder, index_of)
+    master, servers = start(directory, index_of)
     ready(servers, wanted)
-    c.equal(f'{label}: {len(files)} answers', different(servers, files)[:3], [])
+    c.equal(f'{label}: {len(files)} responses', different(servers, files)[:3], [])
     states = [v for s in servers.values() for v in volumes_of(s.volume).values() if v.get('ReadOnly')]
     c.equal(f'{label}: all volumes take writes', states, [])
     a = wait_for_assign(master)
@@ -73,9 +73,9 @@ def wait_for_assign(master):
 for released in sorted(map(os.path.dirname, glob.glob(os.path.join(FIXTURES, 'released', '*', 'files.json')))):
     name = os.path.basename(released)
     for swap in (False, True):
-        folder = os.path.join(temp_folder(), 'copy')
-        shutil.copytree(released, folder)
+        directory = os.path.join(temp_dir(), 'copy')
+        shutil.copytree(released, directory)
         indexes = OTHER if swap else {x: x for x in OTHER}
         for turn in ('first start', 'second start'):
-            try_folder(released, folder, indexes, f'{name}, {"the other index" if swap else "its index"}, {turn}')
+            try_directory(released, directory, indexes, f'{name}, {"the other index" if swap else "its index"}, {turn}')
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""This program and the last one without replica sets in one cluster: any order of upgrade, and the way back until level 2.
+"""Runs this version and the last one without replica sets in one cluster: upgrades in any order, and downgrades until feature version 2.
 it waits"""
 import os
 import sys
@@ -31,14 +31,15 @@ def swap(s, program, *nodes):
 def works(s, fid, data):
     for v in s.volume_nodes:
         s.wait('an overwrite', lambda v=v: v.write(fid, data + v.name.encode()) in (201, 204))
-        s.wait('both copies', lambda v=v: {x.read(fid) for x in s.volume_nodes} == {data + v.name.encode()})
+        s.wait('both replicas', lambda v=v: {x.read(fid) for x in s.volume_nodes} == {data + v.name.encode()})
 
 
-def becomes(s, fid, loose):
-    s.wait(f'a set of two, loose: {loose}', lambda: (x := s.sets().get(volume_of(fid))) and (x['Loose'], len(x['Full'])) == (loose, 2))
+def becomes(s, fid, unmanaged):
+    s.wait(f'a set of two, unmanaged: {unmanaged}',
+           lambda: (x := s.sets().get(volume_of(fid))) and (x['Loose'], len(x['Full'])) == (unmanaged, 2))
 
 
-def level(s):
+def feature_version(s):
     return s.wait('the group', lambda: s.leader().group())['Level']
 
 
@@ -50,7 +51,7 @@ def servers_first(c):
         swap(s, o.dfs, s[0], s[1])
         swap(s, OLD, s[2])  # a new one leads from here on
         works(s, fid, b'mixed masters')
-        c.ok('the level waits for the last master', s.holds(lambda: level(s) == 1, 1))
+        c.ok('the feature version waits for the last master', s.holds(lambda: feature_version(s) == 1, 1))
         swap(s, OLD, s[0])
         works(s, fid, b'one went back')
         swap(s, o.dfs, s[0], s[2])
@@ -60,7 +61,7 @@ def servers_first(c):
         s[0].end()
         s[0].dfs = OLD
         status, text = run(s[0].command_line())
-        c.ok('the old program refuses the folder now', status != 0 and 'newer' in text, text)
+        c.ok('the old program rejects the directory now', status != 0 and 'newer' in text, text)
         s[0].dfs = o.dfs
         c.ok('and leaves it whole', s.start().settled() and 'damaged' not in s[0].log_text())
 
@@ -69,11 +70,11 @@ def masters_first_and_a_server_goes_back(c):
     with ReplicaCluster(OLD).up(0) as s:
         fid = s.put(b'x')
         a, b = s.volume_nodes
-        for program, node, loose in ((o.dfs, s[0], True), (o.dfs, a, True), (o.dfs, b, False), (OLD, a, True), (o.dfs, a, False)):
+        for program, node, unmanaged in ((o.dfs, s[0], True), (o.dfs, a, True), (o.dfs, b, False), (OLD, a, True), (o.dfs, a, False)):
             swap(s, program, node)
-            becomes(s, fid, loose)
+            becomes(s, fid, unmanaged)
             works(s, fid, f'{program} {node}'.encode())
-        c.equal('the copies are equal', s.converge().differences(volume_of(fid)), {})
+        c.equal('the replicas are equal', s.converge().differences(volume_of(fid)), {})
 
 
 def an_old_program_brings_nothing_back(c):
@@ -86,7 +87,7 @@ def an_old_program_brings_nothing_back(c):
         b.dfs = OLD
         s.start().settled()
         s.wait('the end of the collection', lambda: volume_of(dropped) not in b.dats())
-        c.ok('the copy that missed a delete is not listed', s.holds(lambda: b not in s.listed(volume_of(fid)), 3))
+        c.ok('the replica that missed a delete is not listed', s.holds(lambda: b not in s.listed(volume_of(fid)), 3))
         swap(s, o.dfs, b)
         becomes(s, fid, False)
         c.equal('until it has caught up', s.converge() and b.read(fid), 404)
@@ -95,7 +96,7 @@ def an_old_program_brings_nothing_back(c):
 def a_lone_server_keeps_its_way_back(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         fid = s.put(b'x', '000')
-        c.ok('the level stays', s.holds(lambda: level(s) == 0, 1))
+        c.ok('the feature version stays', s.holds(lambda: feature_version(s) == 0, 1))
         swap(s, OLD, *s.everybody())
         s.wait('the file', lambda: s.volume_nodes[0].read(fid) == b'x')
 

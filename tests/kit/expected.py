@@ -6,12 +6,12 @@ import random
 import threading
 import time
 
-from kit.client import Client, Refused, ask
+from kit.client import Client, NoResponse, ask
 
 
-class Ledger:
-    """Which answers are right for each file: a set of sha256 texts and None (404).  One entry is the usual case; a request
-    that was never answered leaves both what was and what would be."""
+class ExpectedFiles:
+    """Which responses are right for each file: a set of sha256 texts and None (404).  One entry is the usual case; a request
+    that never got a response leaves both what was and what would be."""
 
     def __init__(self):
         self.lock = threading.Lock()
@@ -60,7 +60,7 @@ class Ledger:
             for p in part:
                 try:
                     status, _, body = c('GET', p)
-                except Refused as e:
+                except NoResponse as e:
                     out.append(str(e))
                     continue
                 got = self.digest(body) if status == 200 else None
@@ -94,12 +94,12 @@ class Ledger:
 
 
 class Storm:
-    """Threads that write, overwrite, read and delete until told to stop, each on files of its own; every answer is checked
-    and goes into the ledger."""
+    """Threads that write, overwrite, read and delete until told to stop, each on files of its own; every response is checked
+    and is recorded in ExpectedFiles."""
 
-    def __init__(self, master, ledger, seed, threads=6, max_bytes=20000, delete=0.25, overwrite=0.15, assign='', upload='',
+    def __init__(self, master, expected, seed, threads=6, max_bytes=20000, delete=0.25, overwrite=0.15, assign='', upload='',
                  expect_down=False):
-        self.master, self.ledger, self.seed = master, ledger, seed
+        self.master, self.expected, self.seed = master, expected, seed
         self.max_bytes, self.delete, self.overwrite = max_bytes, delete, overwrite
         self.assign_query, self.upload_query = assign, upload
         self.expect_down = expect_down
@@ -130,7 +130,7 @@ class Storm:
         while not self.stop_now.is_set():
             try:
                 self.step(rng, mine, at)
-            except Refused:
+            except NoResponse:
                 self.count('refused')
                 if not self.expect_down:
                     self.error('nothing answered')
@@ -158,37 +158,37 @@ class Storm:
 
     def do_write(self, path, addr, rng, at, mine):
         data = rng.randbytes(rng.randrange(1, self.max_bytes))
-        before = self.ledger.allowed(path)
-        self.ledger.maybe_wrote(path, data)
+        before = self.expected.allowed(path)
+        self.expected.maybe_wrote(path, data)
         target = path + ('?' + self.upload_query if self.upload_query else '')
         status, _, body = at(addr)('PUT', target, data, {'Content-Type': 'application/octet-stream'})
         if status in (200, 201, 204):
-            self.ledger.wrote(path, data)
+            self.expected.wrote(path, data)
             self.count('write')
             if mine is not None:
                 mine.append((path, addr))
         elif not self.expect_down:
-            with self.ledger.lock:
-                self.ledger.may[path] = before
+            with self.expected.lock:
+                self.expected.may[path] = before
             self.error(f'PUT {path}: {status} {body[:200]!r}')
 
     def do_read(self, entry, at):
         path, addr = entry
-        before = self.ledger.allowed(path)
+        before = self.expected.allowed(path)
         status, _, body = at(addr)('GET', path)
         self.count('read')
         if status == 503 and self.expect_down:
             return
-        got = Ledger.digest(body) if status == 200 else None
+        got = ExpectedFiles.digest(body) if status == 200 else None
         if status not in (200, 404) or got not in before:
             self.error(f'GET {path}: {status}, {len(body)} bytes')
 
     def do_delete(self, entry, at):
         path, addr = entry
-        self.ledger.maybe_deleted(path)
+        self.expected.maybe_deleted(path)
         status, _, body = at(addr)('DELETE', path)
         if status in (200, 202):
-            self.ledger.deleted(path)
+            self.expected.deleted(path)
             self.count('delete')
         elif not self.expect_down:
             self.error(f'DELETE {path}: {status} {body[:200]!r}')
@@ -200,7 +200,7 @@ class Storm:
         return self.errors
 
 
-def put_many(server, ledger, n, seed, low=1, high=3000, assign='', upload=''):
+def put_many(server, expected, n, seed, low=1, high=3000, assign='', upload=''):
     """n files one after the other; their paths.  Their sizes are said at assign, so that a small volume is not taken for full."""
     rng = random.Random(seed)
     m, v, out = Client(server.master), None, []
@@ -216,7 +216,7 @@ def put_many(server, ledger, n, seed, low=1, high=3000, assign='', upload=''):
                             {'Content-Type': 'application/octet-stream'})
         if status not in (200, 201):
             raise RuntimeError(f"PUT {a['fid']}: {status} {body[:300]!r}")
-        ledger.wrote('/' + a['fid'], data)
+        expected.wrote('/' + a['fid'], data)
         out.append('/' + a['fid'])
     m.close()
     if v is not None:
