@@ -13,14 +13,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void as_claims(struct bytes claims)
 {
     char token[2 * JWT_TAKEN_MAX], why[TOKEN_WHY_MAX], *w = stpcpy(token, "eyJhbGciOiJIUzI1NiJ9.");
-    uint8_t mac[crypto_auth_hmacsha256_BYTES];
+    uint8_t mac[HMAC_BYTES];
     struct hmac_key key;
 
     w += strlen(
         sodium_bin2base64(w, sodium_base64_ENCODED_LEN(claims.n, BASE64URL), (const uint8_t *)claims.p, claims.n, BASE64URL));
     hmac_key_init(&key, BYTES_LIT(SECRET));
-    crypto_auth_hmacsha256_update(&key.keyed, (const uint8_t *)token, (size_t)(w - token));
-    crypto_auth_hmacsha256_final(&key.keyed, mac);
+    hmac_of(&key, bytes_of(token, (size_t)(w - token)), mac);
     sodium_bin2base64(stpcpy(w, "."), 2 * sizeof mac, mac, sizeof mac, BASE64URL);
     CHECK(token_check(TOKEN_WRITE, bytes_str(token), BYTES_LIT("/3,01637037d6_1"), why) != JWT_BAD_SIGNATURE);
 }
