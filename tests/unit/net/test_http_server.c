@@ -504,7 +504,7 @@ static void test_error_format(void **state)
         const char *request, *body;
     } cases[] = {
         {"PUT /a" H "Transfer-Encoding: chunked\r\n\r\nzz\r\n", "<e s='400' id='1'>malformed chunked body</e>"},
-        {"PUT /a" H "Expect: more\r\n\r\n", "<e s='417' id='1'>only 100-continue can be expected</e>"},
+        {"PUT /a" H "Expect: more\r\n\r\n", "<e s='417' id='1'>only Expect: 100-continue is supported</e>"},
         {"GET /a HTTP/9.9\r\n\r\n", "<e s='505' id='1'>"},
     };
     (void)state;
