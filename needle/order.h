@@ -1,4 +1,4 @@
-/* Comparisons for qsort() and bsearch(), and an atomic maximum. Any thread. */
+/* Comparisons for qsort() and bsearch(), a binary search, and an atomic maximum. Any thread. */
 #ifndef DFS_NEEDLE_ORDER_H
 #define DFS_NEEDLE_ORDER_H
 
@@ -32,6 +32,24 @@ static inline int order_by_text(const void *a, const void *b)
 static inline int order_by_text_pointer(const void *a, const void *b)
 {
     return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* In `count` elements of `element_bytes` each, sorted by order_by_u32(): the index of the first whose key is at least `key`, or
+ * count if there is none. */
+static inline uint32_t lower_bound_u32(const void *array, size_t element_bytes, uint32_t count, uint32_t key)
+{
+    uint32_t low = 0, high = count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2, there;
+
+        memcpy(&there, (const char *)array + middle * element_bytes, sizeof there);
+        if (there < key)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
 }
 
 /* Raises *number to `least` if it is smaller. */

@@ -6,6 +6,7 @@
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/order.h"
 
 #define ENTRY_VERSION 1u
 
@@ -164,17 +165,7 @@ static int put_location(struct fsm *a, const struct fsm_location *location)
 /* The index at which that volume's plan is, or would be inserted. */
 static uint32_t plan_position(const struct fsm *a, uint32_t volume_id)
 {
-    uint32_t low = 0, high = a->plan_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (a->plans[middle].volume_id < volume_id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return lower_bound_u32(a->plans, sizeof *a->plans, a->plan_count, volume_id);
 }
 
 const struct fsm_plan *fsm_plan(const struct fsm *a, uint32_t volume_id)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/order.h"
 
 #define PAGE_IDS 256u
 #define ROWS_STEP 8u
@@ -27,19 +28,11 @@ static uint32_t key_at(const void *array, size_t bytes, uint32_t at)
 /* Of the first element whose key is not below that one. */
 static uint32_t position(const void *array, size_t bytes, uint32_t count, uint32_t key)
 {
-    uint32_t low = 0, high = count, guess = count == PAGE_IDS ? key % PAGE_IDS : count > 0 ? key - key_at(array, bytes, 0) : 0;
+    uint32_t guess = count == PAGE_IDS ? key % PAGE_IDS : count > 0 ? key - key_at(array, bytes, 0) : 0;
 
     if (guess < count && key_at(array, bytes, guess) == key) /* ids are assigned consecutively */
         return guess;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (key_at(array, bytes, middle) < key)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return lower_bound_u32(array, bytes, count, key);
 }
 
 static uint32_t page_position(const struct id_table *t, uint32_t id)

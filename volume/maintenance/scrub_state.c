@@ -7,6 +7,7 @@
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/order.h"
 
 #define ROW_BYTES 24u
 #define CRC_BYTES 4u
@@ -19,12 +20,7 @@ static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 /* Returns the index of the entry, or where it would be inserted. */
 static uint32_t index_of(const struct scrub_state *l, uint32_t volume_id)
 {
-    uint32_t at = 0;
-
-    for (uint32_t stride = 1u << 31; stride > 0; stride /= 2)
-        if (stride <= l->count - at && l->entries[at + stride - 1].volume_id < volume_id)
-            at += stride;
-    return at;
+    return lower_bound_u32(l->entries, sizeof *l->entries, l->count, volume_id);
 }
 
 const struct scrub_entry *scrub_state_find(const struct scrub_state *l, uint32_t volume_id)

@@ -5,16 +5,14 @@
 
 #include "needle/crc.h"
 #include "net/text/ascii.h"
+#include "net/text/number_text.h"
 #include "volume/base/stamps.h"
 
 static char *put_number(char *w, const char *before, uint64_t v)
 {
-    char digits[20], *d = digits + sizeof digits;
-    do {
-        *--d = (char)('0' + v % 10);
-        v /= 10;
-    } while (v != 0);
-    return mempcpy(stpcpy(w, before), d, (size_t)(digits + sizeof digits - d));
+    char digits[NUMBER_TEXT_MAX];
+    size_t n = number_text_u64(v, digits);
+    return mempcpy(stpcpy(w, before), digits, n);
 }
 
 static char *put_if(char *w, bool wanted, const char *text)
