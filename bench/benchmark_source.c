@@ -5,7 +5,6 @@
 
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
-#include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 

@@ -6,7 +6,6 @@
 
 #include "needle/check.h"
 #include "needle/replica_placement.h"
-#include "net/metrics.h"
 
 static void print_size(struct text_buffer *out, uint64_t bytes)
 {

@@ -11,7 +11,6 @@
 #include "conf/config_error.h"
 #include "conf/security/gate_setup.h"
 #include "conf/security/security_files.h"
-#include "conf/security/security_settings.h"
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/auth/gate.h"

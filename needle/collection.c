@@ -1,7 +1,6 @@
 /* Names of collections as text. */
 #include "needle/collection.h"
 
-#include <stdint.h>
 #include <string.h>
 
 #include "needle/err.h"

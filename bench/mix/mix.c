@@ -2,7 +2,6 @@
 #include "bench/mode.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "bench/mix/mix_report.h"
 #include "bench/mix/mix_source.h"

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "bench/report/run_stats.h"
-#include "needle/check.h"
 
 #define MB 1e6
 

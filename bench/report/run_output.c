@@ -9,7 +9,6 @@
 #include "bench/report/plot.h"
 #include "bench/report/run_csv.h"
 #include "bench/report/run_json.h"
-#include "needle/check.h"
 #include "needle/err.h"
 
 enum { JSON, CSV, SVG, FILES };

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master.h"
 #include "needle/err.h"
 
 struct master_server *master_of_call(struct grpc_call *call)

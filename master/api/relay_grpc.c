@@ -5,10 +5,8 @@
 #include <string.h>
 
 #include "master/api/grpc_serve.h"
-#include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "needle/check.h"
-#include "needle/err.h"
 
 /* A follower's status for a request with RELAY_MARK; no method uses it otherwise. */
 #define SENT_BACK GRPC_ABORTED

@@ -2,7 +2,6 @@
 #include "master/health/cluster_status.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "master/health/cluster_findings.h"
@@ -10,8 +9,6 @@
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
 #include "master/master.h"
-#include "master/relay.h"
-#include "needle/check.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
 #include "net/tls/setup.h"

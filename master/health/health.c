@@ -2,7 +2,6 @@
 #include "master/health/health.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/queue.h>
 
 #include "master/health/cluster_findings.h"

@@ -1,5 +1,4 @@
 /* Status documents. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -2,7 +2,6 @@
 #include "master/health/probes.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "master/health/node_health.h"
 #include "master/master.h"

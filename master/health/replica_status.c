@@ -3,7 +3,6 @@
 
 #include "master/health/cluster_findings.h"
 #include "master/health/health.h"
-#include "master/master.h"
 #include "master/repair/planner.h"
 #include "needle/check.h"
 #include "net/page/html.h"

@@ -3,7 +3,6 @@
 
 #include "master/raft/link.h"
 #include "master/raft/safety_margin.h"
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/keyring.h"
 #include "net/sys/log.h"

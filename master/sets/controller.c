@@ -11,7 +11,6 @@
 #include "master/sets/member_history.h"
 #include "master/sets/session.h"
 #include "master/sets/updates.h"
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 

@@ -9,7 +9,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/http/http_util.h"
 #include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u

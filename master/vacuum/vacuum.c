@@ -14,7 +14,6 @@
 #include "net/grpc/grpc.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/clock.h"
-#include "net/sys/log.h"
 #include "net/sys/rand.h"
 
 #define CHECK_TIMEOUT_MS 30000u

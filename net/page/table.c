@@ -7,7 +7,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "needle/check.h"
 #include "net/page/html.h"
 #include "net/text/ascii.h"
 #include "net/text/reporter.h"

@@ -2,10 +2,8 @@
 #include "volume/engine/store.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"

@@ -2,13 +2,11 @@
 #include "volume/engine/store_expiry.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
-#include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 
 #define GRACE_MAX_MINUTES 10u

@@ -1,5 +1,4 @@
 /* Serves the calls that create, mount, mark, configure and delete a volume, and that report its status. */
-#include <string.h>
 
 #include "needle/err.h"
 #include "net/sys/log.h"

@@ -2,7 +2,6 @@
 #include "volume/http/phases.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "net/http/access_log.h"
 #include "net/sys/clock.h"

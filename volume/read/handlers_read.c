@@ -8,7 +8,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
-#include "net/text/ascii.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
 #include "volume/read/image_response.h"

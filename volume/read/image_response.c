@@ -1,7 +1,6 @@
 /* Queues an image request, fetches the stored image, reserves memory for the worker, and responds with its result. */
 #include "volume/read/image_response.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 

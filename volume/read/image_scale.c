@@ -15,7 +15,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 

@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "needle/check.h"
 #include "volume/read/image_sandbox.h"
 #include "volume/read/image_size.h"
 

@@ -10,7 +10,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
-#include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "volume/read/answer_share.h"

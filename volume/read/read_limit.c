@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "needle/check.h"
-#include "needle/err.h"
 #include "volume/read/handlers_read.h"
 
 struct read_waiter {

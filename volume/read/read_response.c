@@ -3,8 +3,6 @@
 
 #include <inttypes.h>
 #include <jansson.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"

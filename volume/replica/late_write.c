@@ -1,7 +1,6 @@
 /* See late_write.h. */
 #include "volume/replica/late_write.h"
 
-#include <stddef.h>
 #include <string.h>
 
 #include "needle/check.h"

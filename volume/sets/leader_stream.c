@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"

@@ -6,7 +6,6 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/rand.h"
 #include "volume/replica/replicate.h"
 
 struct batch_slot {

@@ -3,7 +3,6 @@
 #include "volume/write/handlers_write.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #include "volume/write/upload.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,7 +10,6 @@
 #include "net/client/manifest.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
-#include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"

@@ -3,7 +3,6 @@
  * The file keeps the directory from being mistaken for part of another cluster with the same volume ids. It also tells a master
  * that has lost its state the cluster id and the highest volume id. SeaweedFS's directories, and those that no master has seen
  * yet, have no such file. */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,6 @@
 #include "volume/engine/read/gen_read.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 
 #include "needle/err.h"

@@ -1,7 +1,6 @@
 /* Tracks the large records that have been verified and have stayed in the page cache since. */
 #include "volume/engine/read/known_records.h"
 
-#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "needle/err.h"

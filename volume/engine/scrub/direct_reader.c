@@ -7,7 +7,6 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/memory.h"
 #include "volume/engine/read/gen_read.h"
 
 int direct_reader_open(struct direct_reader *p, const char *path)

@@ -1,5 +1,4 @@
 /* Reads and verifies the record that an index entry points at. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "needle/array.h"

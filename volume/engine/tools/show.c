@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
-#include "needle/err.h"
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"

@@ -7,7 +7,6 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/trash/trash_dir.h"
 
 #define MAGIC 0x646673626f78310aull

@@ -6,7 +6,6 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/read/gen_read.h"
-#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/trash/dead_versions.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/trash/segment.h"
