@@ -172,12 +172,9 @@ static void feed_chunks(struct chunk_writer *w)
         bool is_last = u->size - w->list.size <= n;
 
         n = is_last ? (size_t)(u->size - w->list.size) : n;
-        if (read_file(u, w->list.size, room, n) != 0) {
-            chunk_writer_cancel(w);
-            return;
-        }
-        chunk_writer_commit(w, n);
-        if (is_last) {
+        if (read_file(u, w->list.size, room, n) == 0)
+            chunk_writer_commit(w, n);
+        if (is_last || u->read_failed) { /* after a cancel, a chunk in flight could be stored behind its rollback */
             chunk_writer_finish(w);
             return;
         }
@@ -189,8 +186,7 @@ static void on_chunks_stored(struct chunk_writer *w, int rc)
     struct upload *u = CONTAINER_OF(w, struct upload, chunks);
 
     u->chunks_rc = rc;
-    if (loop_current() != NULL) /* not if the first read fails */
-        loop_stop(loop_current());
+    loop_stop(loop_current());
 }
 
 /* Includes chunks whose write has failed: they may have arrived nevertheless. */
@@ -240,9 +236,8 @@ static int store_chunks(struct upload *u, struct stored *out)
     if (chunk_writer_start(client, w) != 0)
         return tool_complain(TOOL, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
     feed_chunks(w);
-    if (!u->read_failed)
-        loop_run(client->loop);
-    status = u->chunks_rc == 0 ? store_manifest(u, out) : u->read_failed ? 1 : tool_complain(TOOL, "%s", w->error);
+    loop_run(client->loop);
+    status = u->read_failed ? 1 : u->chunks_rc == 0 ? store_manifest(u, out) : tool_complain(TOOL, "%s", w->error);
     u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
     if (status != 0)
         sync_delete_batch(u->client, &u->rollback);

@@ -17,25 +17,32 @@ struct chunk_slot {
     bool is_writing;
 };
 
-/* Ends the writer from the loop, so that done() never runs inside a call of the caller. */
+/* Ends the writer from the loop, so that done() never runs inside a call of the caller.  Writes in flight are waited for: one that
+ * is cancelled could be stored after the caller has deleted it. */
+static void end_when_idle(struct chunk_writer *w)
+{
+    if (w->running == 0)
+        loop_timer_set(&w->end, 0);
+}
+
 static void fail(struct chunk_writer *w, int rc, const char *error)
 {
-    if (w->rc != 0)
-        return;
-    w->rc = rc;
-    snprintf(w->error, sizeof w->error, "%s", error != NULL ? error : dfs_err_text(rc));
-    loop_timer_set(&w->end, 0);
+    if (w->rc == 0) {
+        w->rc = rc;
+        snprintf(w->error, sizeof w->error, "%s", error != NULL ? error : dfs_err_text(rc));
+    }
+    end_when_idle(w);
 }
 
 static void on_end(void *arg)
 {
     struct chunk_writer *w = arg;
 
-    loop_timer_release(&w->end);
     for (uint32_t i = 0; i < w->window; i++) {
         object_cancel(&w->slots[i].op);
         free(w->slots[i].buffer);
     }
+    loop_timer_release(&w->end);
     free(w->slots);
     w->slots = w->filling = NULL;
     w->done(w, w->rc);
@@ -55,8 +62,8 @@ static void on_stored(struct object_op *op, int rc)
         fail(w, rc, op->error);
     else if (w->rc == 0 && !w->is_finishing)
         w->ready(w);
-    else if (w->running == 0)
-        loop_timer_set(&w->end, 0);
+    else
+        end_when_idle(w);
 }
 
 static int grow_list(struct chunk_writer *w)
@@ -143,7 +150,7 @@ void chunk_writer_commit(struct chunk_writer *w, size_t n)
 {
     CHECK(w->filling != NULL && n <= w->chunk_bytes - w->filling->content.n);
     w->filling->content.n += n;
-    if (w->filling->content.n == w->chunk_bytes)
+    if (w->rc == 0 && w->filling->content.n == w->chunk_bytes)
         store_filled(w);
 }
 
@@ -153,8 +160,7 @@ void chunk_writer_finish(struct chunk_writer *w)
     w->is_finishing = true;
     if (w->rc == 0 && w->filling != NULL && w->filling->content.n > 0)
         store_filled(w);
-    if (w->running == 0)
-        loop_timer_set(&w->end, 0);
+    end_when_idle(w);
 }
 
 void chunk_writer_cancel(struct chunk_writer *w)

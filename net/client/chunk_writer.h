@@ -19,8 +19,9 @@ struct chunk_writer {
     const char *name;           /* the chunks are named NAME-1, NAME-2 ...; NULL: they have no names */
     /* A chunk has been stored, so there is room again.  Not called after chunk_writer_finish(). */
     void (*ready)(struct chunk_writer *w);
-    /* Called exactly once, last: with 0 when all chunks are stored after chunk_writer_finish(), or at the first failure with a
-     * code of object_client.h, DFS_ENOMEM, or DFS_ETOOBIG for too many chunks.  Only chunk_writer_cancel() calls it directly. */
+    /* Called exactly once, last: with 0 when all chunks are stored after chunk_writer_finish(), or with the first failure
+     * when the other writes in flight have ended: a code of object_client.h, DFS_ENOMEM, or DFS_ETOOBIG for too many chunks.  Only
+     * chunk_writer_cancel() calls it directly. */
     void (*done)(struct chunk_writer *w, int rc);
 
     /* The outcome, valid from done() until chunk_writer_release().  After a failure, the chunks that have a server in `servers` may
@@ -40,7 +41,8 @@ struct chunk_writer {
 
 /* Returns 0 if done() will be called, or DFS_ENOMEM. */
 int chunk_writer_start(const struct object_client *c, struct chunk_writer *w);
-/* Sets *p to where the next bytes go, and returns how many fit.  If it returns 0, ready() or done() will be called. */
+/* Sets *p to where the next bytes go, and returns how many fit.  If it returns 0, ready() or done() will be called.  The
+ * memory is freed before done(), so the caller fills it before it returns to the loop. */
 size_t chunk_writer_room(struct chunk_writer *w, char **p);
 /* The caller has put n bytes there. */
 void chunk_writer_commit(struct chunk_writer *w, size_t n);
