@@ -17,18 +17,20 @@ void id_pool_release(struct id_pool *p)
     *p = (struct id_pool){0};
 }
 
-void id_pool_add_spares(struct id_pool *p, const struct fid *first, uint64_t count, const struct addr *addr)
+void id_pool_add_spares(struct id_pool *p, const struct fid *first, uint64_t count, const struct addr *addr, uint64_t now_ms)
 {
     if (count > p->ids_per_assign)
         count = p->ids_per_assign;
     if (count < 2 || p->count == p->cap)
         return;
-    p->ranges[p->count] = (struct id_range){.next = *first, .left = count - 1, .addr = addr};
+    p->ranges[p->count] = (struct id_range){.next = *first, .left = count - 1, .assigned_ms = now_ms, .addr = addr};
     p->ranges[p->count++].next.key++;
 }
 
-bool id_pool_take(struct id_pool *p, struct fid *fid, const struct addr **addr)
+bool id_pool_take(struct id_pool *p, uint64_t now_ms, struct fid *fid, const struct addr **addr)
 {
+    if (p->count > 0 && now_ms - p->ranges[p->count - 1].assigned_ms >= ID_POOL_LIFE_MS)
+        p->count = 0; /* the others are older */
     if (p->count == 0)
         return false;
     struct id_range *range = &p->ranges[p->count - 1];

@@ -10,10 +10,14 @@
 #include "needle/fid.h"
 #include "net/addr.h"
 
+/* A master cannot recall ids, so they expire: their volume may be drained or dropped, and a SeaweedFS master that restarts assigns
+ * unused keys again. */
+#define ID_POOL_LIFE_MS 60000u
+
 struct id_pool {
     struct id_range {
         struct fid next;
-        uint64_t left;
+        uint64_t left, assigned_ms;
         const struct addr *addr;
     } *ranges;
     uint32_t count, cap;
@@ -27,9 +31,9 @@ int id_pool_init(struct id_pool *p, uint32_t max_ranges, uint64_t ids_per_assign
 void id_pool_release(struct id_pool *p);
 
 /* Keeps the ids that follow `first` in an assign of `count` ids.  addr is borrowed. */
-void id_pool_add_spares(struct id_pool *p, const struct fid *first, uint64_t count, const struct addr *addr);
-/* Hands out an id, each one once, and its server.  Returns false, and leaves both untouched, if the pool is empty. */
-bool id_pool_take(struct id_pool *p, struct fid *fid, const struct addr **addr);
+void id_pool_add_spares(struct id_pool *p, const struct fid *first, uint64_t count, const struct addr *addr, uint64_t now_ms);
+/* Hands out an id, each one once, and its server.  Returns false, and leaves both untouched, if the pool has no unexpired id. */
+bool id_pool_take(struct id_pool *p, uint64_t now_ms, struct fid *fid, const struct addr **addr);
 /* Discards the ids of a volume in which a write has failed. */
 void id_pool_drop_volume(struct id_pool *p, uint32_t volume_id);
 

@@ -253,9 +253,12 @@ bool object_attempt_finish(struct object_op *op, int call_rc, int status)
         object_record_failure(op, rc, "the replica is stale, so the file may have been overwritten or deleted");
     } else if ((rc != 0 || !op->is_wanted) && (op->stale_at == NULL || op->takes_stale || op->abort_rc != 0)) {
         call_reason_text(&op->reason, rc, status, why);
-        if (op->abort_rc != 0)
+        if (op->abort_rc != 0 || (op->is_gone && op->rc == DFS_ENOVOLUME))
             op->rc = 0;
-        object_record_failure(op, rc != 0 ? rc : status == 404 ? DFS_ENOTFOUND : DFS_EPROTO, why);
+        if (rc == 0 && op->lacks_volume && !op->is_gone) /* which says nothing about the object */
+            object_record_failure(op, DFS_ENOVOLUME, "404: the server does not have the volume");
+        else
+            object_record_failure(op, rc != 0 ? rc : status == 404 ? DFS_ENOTFOUND : DFS_EPROTO, why);
     }
     return false;
 }
@@ -300,6 +303,14 @@ static struct bytes range_lines(const struct object_op *op, char out[RANGE_LINES
     return bytes_of(out, (size_t)(stpcpy(w, "\r\n") - out));
 }
 
+static bool has_body(const struct object_request *r)
+{
+    for (uint32_t i = 0; i < r->body_count; i++)
+        if (r->body[i].n > 0)
+            return true;
+    return false;
+}
+
 int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
 {
     static const enum http_method methods[] = {HTTP_PUT, HTTP_PUT, HTTP_GET, HTTP_DELETE, HTTP_HEAD};
@@ -321,6 +332,8 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .body_count = r->body_count,
         .more = r->produce != NULL ? on_more : NULL,
         .deadline_ms = op->client->timeout_ms,
+        /* The HTTP client repeats a request without a body if a kept connection closes. */
+        .fresh_connection = r->once && !has_body(r),
         .patient = r->kind != OBJECT_WRITE && !r->once && is_last,
         .ops = ops,
         .arg = op,

@@ -14,6 +14,7 @@
 #define STOP_POLL_MS 100u /* between calls of stop_waiting() */
 
 static int begin_round(struct object_op *op);
+static int try_replicas(struct object_op *op);
 static void on_attempt_done(void *arg, struct http_call *call, int rc, int status);
 
 static void finish(struct object_op *op)
@@ -196,6 +197,13 @@ static void attempt_failed(struct object_op *op)
 {
     bool may_retry = may_try_elsewhere(op);
 
+    /* The server that the caller named does not speak for the replicas, so the round continues with them. */
+    if (op->tries_hint && may_retry && (op->stale_at != NULL || (op->status == 404 && op->client->retries > 0))) {
+        op->tries_hint = false;
+        op->resends++;
+        finish_unless_started(op, try_replicas(op));
+        return;
+    }
     if (op->abort_rc == 0 && settle_stale(op))
         return;
     if (op->req.kind == OBJECT_WRITE && may_retry && op->call_rc == 0)
@@ -221,7 +229,7 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     op->resends += http_call_waits(call);
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;
     /* An attempt that seemed to fail in the outage may have deleted the object. */
-    if (succeeded || (is_404 && op->req.kind == OBJECT_DELETE && op->outage_ms != 0)) {
+    if (succeeded || (is_404 && op->req.kind == OBJECT_DELETE && op->outage_ms != 0 && !op->lacks_volume)) {
         op->rc = 0;
         finish(op);
     } else if (is_404 && !op->has_reason && op->req.has_volume != NULL) {
@@ -250,7 +258,7 @@ static void on_assigned(struct master_assign *a, int rc)
     op->fid = a->reply.fid;
     op->addr = a->addr;
     if (op->req.ids != NULL)
-        id_pool_add_spares(op->req.ids, &op->fid, a->reply.count, op->addr);
+        id_pool_add_spares(op->req.ids, &op->fid, a->reply.count, op->addr, loop_now_ms(op->client->loop));
     finish_unless_started(op, send_request(op));
 }
 
@@ -298,6 +306,12 @@ static int look_up(struct object_op *op)
     return rc;
 }
 
+static int try_replicas(struct object_op *op)
+{
+    op->replica_count = master_client_places(op->client->masters, op->fid.volume_id, op->replicas);
+    return op->replica_count > 0 ? try_next_replica(op) : look_up(op);
+}
+
 static int located(struct object_op *op, int rc)
 {
     if (rc == 0)
@@ -311,7 +325,7 @@ static int begin_round(struct object_op *op)
 {
     op->rc = op->status = 0;
     op->stale_at = NULL;
-    op->is_gone = false;
+    op->is_gone = op->tries_hint = false;
     op->takes_stale = op->req.allow_stale && op->req.locate != NULL;
     if (op->req.locate != NULL) {
         op->state = OBJECT_LOCATING;
@@ -319,12 +333,11 @@ static int begin_round(struct object_op *op)
         return rc == DFS_EAGAIN ? 0 : located(op, rc);
     }
     op->elsewhere_ms = 0;
-    if (op->retries == 0 && op->outage_ms == 0 && op->addr != NULL)
+    if (op->retries == 0 && op->outage_ms == 0 && op->addr != NULL) {
+        op->tries_hint = op->client->masters != NULL && !object_has_content(op);
         return send_request(op);
-    if (op->req.kind == OBJECT_WRITE)
-        return assign(op);
-    op->replica_count = master_client_places(op->client->masters, op->fid.volume_id, op->replicas);
-    return op->replica_count > 0 ? try_next_replica(op) : look_up(op);
+    }
+    return op->req.kind == OBJECT_WRITE ? assign(op) : try_replicas(op);
 }
 
 /* ---- operations ---- */
@@ -348,7 +361,7 @@ int object_start(const struct object_client *c, struct object_op *op)
         return op->rc;
     }
     if (op->req.kind == OBJECT_WRITE && op->addr == NULL && op->req.ids != NULL)
-        id_pool_take(op->req.ids, &op->fid, &op->addr);
+        id_pool_take(op->req.ids, op->started_ms, &op->fid, &op->addr);
     int rc = begin_round(op);
     if (rc != 0)
         op->state = OBJECT_IDLE;

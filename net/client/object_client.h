@@ -69,7 +69,8 @@ struct object_client {
  * resolution is done off the loop.  Returns 0, or a code with one line in `error` and nothing to close. */
 int object_client_open(struct object_client *c, const char *masters, bool use_public_url,
                        const struct http_client_options *connections, char error[OBJECT_ERROR_MAX]);
-/* Also allowed after the loop has ended, and for a client that was never opened.  Cancel all operations first. */
+/* Also allowed after the loop has ended, and for a client that was never opened.  Cancel all operations first.  Not allowed
+ * inside a callback of this client. */
 void object_client_close(struct object_client *c);
 
 enum object_kind {
@@ -153,7 +154,7 @@ struct object_op {
     struct object_request req;
 
     /* The outcome, valid from done() until the next start.  Codes with a meaning of their own:
-     *   DFS_ENOTFOUND   every replica responded with 404      DFS_ENOVOLUME   no server has the volume at present
+     *   DFS_ENOTFOUND   every replica responded with 404      DFS_ENOVOLUME   the volume is unknown, or its server lacks it
      *   DFS_ESTALE      only a stale replica responded        DFS_ECHANGED    the object is not the version that was being read
      *   DFS_ECORRUPT    wrong length or checksum              DFS_EPROTO      a server rejected the request: see `status`
      *   DFS_ENOSPC      the master assigned no id             DFS_ECANCELLED  object_cancel() */
@@ -184,6 +185,7 @@ struct object_op {
     uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
     const struct addr *stale_at; /* the server that sent a stale response in this round, or NULL */
     bool takes_stale;         /* this attempt accepts a stale response */
+    bool tries_hint;          /* this attempt goes to req.addr, and the replicas have not been tried */
     bool is_looked_up;        /* the masters were asked for the replicas */
     bool is_wanted;           /* the response is the requested one, not an error */
     bool has_reason;          /* the response has X-Dfs-Reason */

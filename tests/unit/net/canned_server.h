@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #define CANNED_RESPONSES_MAX 16u
+#define CANNED_KEEP_ALIVE "Connection: keep-alive\r\n" /* as `headers`: the client keeps the connection, which is closed anyway */
 
 struct canned_response {
     int status;                 /* 0: the connection is closed without a response; -1: it stays silent until the client gives up */
@@ -59,8 +60,8 @@ static void canned_reply(const struct canned_server *s, int fd, const struct can
         n += (size_t)(*p == '@' ? snprintf(body + n, sizeof body - n, "%u", s->port) : snprintf(body + n, sizeof body - n, "%c", *p));
     if (strstr(a->headers, "Content-Length") == NULL) /* else a test has its reasons */
         snprintf(length, sizeof length, "Content-Length: %zu\r\n", n);
-    int len = snprintf(out, sizeof out, "HTTP/1.1 %d X\r\n%s%sConnection: close\r\n\r\n%.*s", a->status, a->headers, length, (int)n,
-                       body);
+    int len = snprintf(out, sizeof out, "HTTP/1.1 %d X\r\n%s%s%s\r\n%.*s", a->status, a->headers, length,
+                       strcmp(a->headers, CANNED_KEEP_ALIVE) != 0 ? "Connection: close\r\n" : "", (int)n, body);
     (void)!send(fd, out, (size_t)len, MSG_NOSIGNAL);
 }
 

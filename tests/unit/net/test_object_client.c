@@ -417,6 +417,45 @@ static void test_stale(void **state)
     END(LOOKUP, GET, GET, GET, GET, GET, GET, GET);
 }
 
+/* ---- false reports of a missing object ---- */
+
+#define NO_VOLUME {404, "X-Dfs-Reason: volume\r\n", ""}
+#define NO_NEEDLE {404, "X-Dfs-Reason: needle\r\n", ""}
+
+/* Only a replica that has the volume can say that the object is gone, whichever responds first. */
+static void test_missing_volume_is_no_missing_object(void **state)
+{
+    (void)state;
+    START(0, 5000, {200, "", ONE_PLACE}, NO_VOLUME);
+    assert_int_equal(run_read(0, 0), DFS_ENOVOLUME);
+    END(LOOKUP, GET);
+    START(1, 5000, {200, "", TWO_PLACES}, NO_VOLUME, NO_NEEDLE);
+    assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
+    END(LOOKUP, GET, GET);
+    START(1, 5000, {200, "", TWO_PLACES}, NO_NEEDLE, NO_VOLUME);
+    assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
+    END(LOOKUP, GET, GET);
+    has_group = true;
+    START(0, 900000, {200, "", TWO_PLACES}, {0, "", ""}, NO_VOLUME);
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), DFS_ENOVOLUME);
+    END(LOOKUP, DELETE, DELETE);
+}
+
+/* The server that the caller names is only the first to be tried. */
+static void test_hint_is_no_replica_list(void **state)
+{
+    struct addr hint = {.host = "127.0.0.1"};
+    const struct object_request read = {.kind = OBJECT_READ, .fid = fid, .addr = &hint, .allow_stale = true, .take = take};
+    (void)state;
+    START(1, 5000, {200, STALE, "older"}, {200, "", ONE_PLACE}, {200, "", "hello"}, {404, "", ""}, {200, "", "again"});
+    hint.port = server.port;
+    assert_int_equal(run(read), 0);
+    assert_string_equal(got, "hello");
+    assert_int_equal(run(read), 0);
+    assert_string_equal(got, "again");
+    END(GET, LOOKUP, GET, GET, GET);
+}
+
 /* ---- HEAD, and a given id ---- */
 
 static void test_head(void **state)
@@ -448,6 +487,17 @@ static void test_write_once(void **state)
     }
 }
 
+/* The HTTP client would repeat it if a kept connection closed before the response. */
+static void test_once_without_body(void **state)
+{
+    (void)state;
+    START(3, 5000, {200, "", ONE_PLACE}, {202, CANNED_KEEP_ALIVE, ""}, {0, "", ""});
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), 0);
+    assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid, .once = true}), DFS_ECLOSED);
+    assert_int_equal(http_client_stats(client.http).reused, 0);
+    END(LOOKUP, DELETE, DELETE);
+}
+
 /* ---- spare ids ---- */
 
 #define IDS(volume, count) "{\"fid\":\"" volume ",011ab639e2\",\"url\":\"127.0.0.1:@\",\"count\":" count "}"
@@ -468,6 +518,20 @@ static void test_id_pool(void **state)
     id_pool_release(&pool);
     END(ANY_ASSIGN, PUT_ID("5,01"), PUT_ID("5,02"), PUT_ID("5,03"), ANY_ASSIGN, PUT_ID("6,01"), ANY_ASSIGN, PUT_ID("7,01"),
         ANY_ASSIGN, PUT_ID("8,01"));
+}
+
+static void test_spare_ids_expire(void **state)
+{
+    const struct addr *addr;
+    struct id_pool pool;
+    struct fid id;
+    (void)state;
+    assert_int_equal(id_pool_init(&pool, 2, 9), 0);
+    id_pool_add_spares(&pool, &fid, 9, NULL, 1000);
+    id_pool_add_spares(&pool, &fid, 2, NULL, 2000);
+    assert_true(id_pool_take(&pool, 1000 + ID_POOL_LIFE_MS, &id, &addr));
+    assert_false(id_pool_take(&pool, 1000 + ID_POOL_LIFE_MS, &id, &addr));
+    id_pool_release(&pool);
 }
 
 static bool stop_at_once(struct object_op *o, bool for_outage)
@@ -942,22 +1006,28 @@ static void test_chunk_writer(void **state)
     assert_string_equal(strstr(server.asked[5], "\r\n\r\n"), "\r\n\r\nlo");
 }
 
-/* A failure or a cancel ends the other write in flight, and the list names every chunk that may exist. */
+/* The list names every chunk that may exist.  A cancel ends the other write in flight; a failure waits for it, so that the caller's
+ * delete cannot overtake it. */
 static void test_chunk_writer_ends_early(void **state)
 {
     struct chunk_writer w;
     (void)state;
-    for (int cancels = 0; cancels < 2; cancels++) {
-        START(0, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {cancels ? 201 : 400, "", "no"}, {-1, "", ""});
-        write_chunks(&w, "hello, world", 2, chunk_writer_cancel);
-        assert_int_equal(end_rc, cancels ? DFS_ECANCELLED : DFS_EPROTO);
-        assert_true(w.list.count == 2 && (w.servers[0] != NULL || w.servers[1] != NULL));
-        assert_non_null(strstr(w.error, cancels ? "cancelled" : "400 no"));
-        chunk_writer_release(&w);
-        object_client_close(&client);
-        loop_free(loop);
-        canned_abandon(&server);
-    }
+    START(0, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {201, "", ""}, {-1, "", ""});
+    write_chunks(&w, "hello, world", 2, chunk_writer_cancel);
+    assert_int_equal(end_rc, DFS_ECANCELLED);
+    assert_true(w.list.count == 2 && (w.servers[0] != NULL || w.servers[1] != NULL));
+    assert_non_null(strstr(w.error, "cancelled"));
+    chunk_writer_release(&w);
+    object_client_close(&client);
+    loop_free(loop);
+    canned_abandon(&server);
+    START(1, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {400, "", "no"}, {507, "", ""}, {200, "", ID("6")}, {201, "", ""});
+    write_chunks(&w, "hello, world", 2, feed);
+    assert_int_equal(end_rc, DFS_EPROTO);
+    assert_true(w.list.count == 2 && w.list.chunks[0].fid.volume_id + w.list.chunks[1].fid.volume_id == 5 + 6);
+    assert_non_null(strstr(w.error, "400 no"));
+    chunk_writer_release(&w);
+    END(ANY_ASSIGN, ANY_ASSIGN, PUT_ID("5,01"), PUT_ID("5,01"), ANY_ASSIGN, PUT_ID("6,01"));
 }
 
 static int take_chunk(struct chunk_reader *r, uint64_t at, struct bytes in)
@@ -1072,9 +1142,13 @@ int main(void)
         cmocka_unit_test(test_take_says_no),
         cmocka_unit_test(test_single_tries),
         cmocka_unit_test(test_stale),
+        cmocka_unit_test(test_missing_volume_is_no_missing_object),
+        cmocka_unit_test(test_hint_is_no_replica_list),
         cmocka_unit_test(test_head),
         cmocka_unit_test(test_write_once),
+        cmocka_unit_test(test_once_without_body),
         cmocka_unit_test(test_id_pool),
+        cmocka_unit_test(test_spare_ids_expire),
         cmocka_unit_test(test_reassign),
         cmocka_unit_test(test_streamed_write),
         cmocka_unit_test(test_read_resumes),
