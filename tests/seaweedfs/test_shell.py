@@ -396,7 +396,7 @@ def a_source_that_sends_garbage(c):
         mock.add_insecure_port(f'{a.host}:{a.grpc}')
         mock.start()
         s.wait('the volume', lambda: s.listed(1))
-        for suffix, bad, words in (('.dat', good['.dat'][:-8], 'shorter'), ('.dat', good['.dat'] * 2, 'more than'), ('.vif', b'[', '.vif'),
+        for suffix, bad, words in (('.dat', good['.dat'][:-8], 'shorter'), ('.dat', good['.dat'] * 2, 'more data'), ('.vif', b'[', '.vif'),
                                    ('.dat', good['.dat'][::-1], 'no valid superblock'), ('.idx', b'\1' * len(good['.idx']), 'corrupt')):
             liar.files = good | {suffix: bad}
             said = rejection(b, 'VolumeCopy', {1: 1, 5: a.full})

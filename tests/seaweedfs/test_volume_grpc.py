@@ -40,7 +40,7 @@ DIFFERENCES = {
     'BatchDelete of another cookie': ([[404]], 'a wrong cookie'),
     'BatchDelete of it again, with any': ([[404]], 'deleted already'),
     'BatchDelete of no volume': ([[500]], 'a filer tries again'),
-    'a delete in a tail': ([404], 'a delete stays one'),
+    'a delete in a tail': ([404], 'is stored as a delete'),
     'SetState without a version': ('done', 'version 0'),
     'health after it': (200, '`/healthz` stays'),
 }
