@@ -129,7 +129,7 @@ static void show_option(const struct config *c, const struct option *o)
 
 static void show_all(const struct config *c)
 {
-    printf(ROW, "OPTION", "VALUE", "TAKES A", "FROM");
+    printf(ROW, "OPTION", "VALUE", "NEEDS", "FROM");
     for (const struct option *o = option_table; o < option_table + option_count; o++)
         if (option_is_shown(o, c->cmd))
             show_option(c, o);

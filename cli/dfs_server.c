@@ -151,8 +151,8 @@ static void say_hello(const struct config *c, bool with_master, bool with_volume
     if (with_master)
         log_info("dfs %s: master at %s:%u", version_text(), c->common.ip, c->master.port);
     if (with_volume)
-        log_info("dfs %s: volume server at %s:%u, %u folder%s", version_text(), c->common.ip, c->volume.port,
-                 c->volume.dir_count, c->volume.dir_count == 1 ? "" : "s");
+        log_info("dfs %s: volume server at %s:%u, %u data %s", version_text(), c->common.ip, c->volume.port,
+                 c->volume.dir_count, c->volume.dir_count == 1 ? "directory" : "directories");
     if (strncmp(c->common.ip, "127.", 4) == 0 || strcmp(c->common.ip, "localhost") == 0)
         log_info("-ip is %s: other machines cannot reach this node", c->common.ip);
 }

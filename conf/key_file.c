@@ -174,7 +174,8 @@ static int create_key_file(const char *path, char why[KEY_FILE_WHY_MAX])
     printf("wrote %s, the cluster key\n", path);
     rc = write_settings(path, why);
     if (rc == 0)
-        printf("Copy both files to the same directory on every server, then restart the servers.\n");
+        printf("Copy both files to the same path on every server, then restart the servers.\n"
+               "For a cluster that is in use, follow \"Turn on keys without downtime\" in security.md instead.\n");
     return rc;
 }
 

@@ -583,7 +583,7 @@ const struct command command_table[CMD_COUNT] = {
                    "dfs purge -master 127.0.0.1:9333 3,01637037d6", true},
     [CMD_CLUSTER] = {"cluster",
                      "status | repair -now | scrub SERVER ID | clear-disk SERVER ID | remove MASTER | add MASTER | transfer "
-                     "[MASTER]", "show masters and replicas, add or remove a master, or transfer leadership",
+                     "[MASTER]", "show masters and replicas, start a repair or a scrub, or change the masters",
                      "dfs cluster status -master 127.0.0.1:9333,127.0.0.1:9334,127.0.0.1:9335", true},
     [CMD_BALANCE] = {"balance", NULL, "even out disk usage across volume servers (a dry run without -apply)",
                      "dfs balance -master 127.0.0.1:9333 -apply", false},
@@ -602,5 +602,9 @@ const struct command command_table[CMD_COUNT] = {
                   "dfs show ./data 3,01637037d6", true},
     [CMD_CERT] = {"cert", "HOST[,HOST ...] ...", "create certificates for nodes, this machine first, and enable TLS",
                   "dfs cert 10.0.0.1 10.0.0.2 node3.example,10.0.0.3", true},
-    [CMD_KEY] = {"key", "new | add | drop", "generate or rotate the cluster key", "dfs key new -file /etc/dfs/cluster.key", true},
+    [CMD_KEY] = {"key", "new | add | drop", "generate or rotate the cluster key",
+                 "dfs key new -file /etc/dfs/cluster.key     # writes the key, and a security.toml next to it\n"
+                 "  dfs key add -file /etc/dfs/cluster.key     # starts a rotation: adds a second key\n"
+                 "  dfs key drop -file /etc/dfs/cluster.key    # ends it: removes the old key",
+                 true},
 };

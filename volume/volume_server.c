@@ -565,7 +565,8 @@ int volume_server_start(struct volume_server *s)
         return rc;
     }
     (void)run_on_loop(s, NULL, on_control_start);
-    log_info("volume server %s is at %s:%u, gRPC at %u, %u loops", s->node.self_url, o->ip_bind, o->port, o->port_grpc, o->loops);
+    log_info("volume server %s listens on %s:%u and gRPC port %u, with %u HTTP threads", s->node.self_url, o->ip_bind, o->port,
+             o->port_grpc, o->loops);
     return 0;
 }
 

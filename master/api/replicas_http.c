@@ -55,7 +55,7 @@ static bool give_up_dirs(struct master_req *q)
         return false;
     struct reporter s = begin_story(q, &w);
 
-    reportf(&s, "%s no longer waited for.", phrase_count(count, "missing directory is", "missing directories are").text);
+    reportf(&s, "%s now declared lost.", phrase_count(count, "missing directory is", "missing directories are").text);
     end_array_and_reply(q, &w);
     return true;
 }
@@ -71,7 +71,7 @@ void master_repair(struct master_req *q)
 
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
-    reportf(&s, "Replicas that are offline now are no longer waited for; `dfs cluster status` shows the progress of their repair.");
+    reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
     end_array_and_reply(q, &w);
 }
 

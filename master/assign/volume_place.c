@@ -286,10 +286,10 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
     if (replica_placement_copies(rp) > 1) {
         replica_placement_format(rp, rp_text);
         add(&out,
-            "; those with free slots are in %u rack%s of %u data center%s; replication %s needs %u servers with free slots: 1 and "
-            "%u more in its rack, %u in other racks, %u in other data centers",
+            "; those with free slots are in %u rack%s of %u data center%s; replication %s needs %u servers with free slots: "
+            "%u in one rack, %u in other racks, %u in other data centers",
             t.racks.count, t.racks.count == 1 ? "" : "s", t.centers.count, t.centers.count == 1 ? "" : "s", rp_text,
-            replica_placement_copies(rp), rp.same_rack, rp.other_racks, rp.other_data_centers);
+            replica_placement_copies(rp), rp.same_rack + 1u, rp.other_racks, rp.other_data_centers);
     }
     add(&out, "; add servers or disks%s%s", t.full > 0 ? ", raise -max, or free volumes" : "",
         t.no_room > 0 ? ", or free disk space" : "");

@@ -153,15 +153,16 @@ static void why_seeking(const struct node *n, struct raft_view *v)
             choice->name, choice->name);
         return;
     }
+    const char *opening = v->notice_count > 0 ? "waiting for " : "Start ";
+
     PEERS_EACH(p, &n->peers)
         if (!peer_up(p) && peer_list_has(&n->list, &p->addr))
-            say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? "waiting for " : ", ", p->name,
-                peer_raft_port(&n->options, &p->addr));
+            say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? opening : ", ", p->name, peer_raft_port(&n->options, &p->addr));
     if (v->notice_count > 0)
         say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster has been bootstrapped yet", v->notices[0]);
     else if (missing > 0)
         say(v->trouble,
-            ": start them or, if they are running, open their Raft ports to this master.  A cluster is bootstrapped only when all "
+            " or, if they are running, open their Raft ports to this master.  A cluster is bootstrapped only when all "
             "of -master.peers have responded, because a missing master may already have one; with -master.found=%u a majority is "
             "enough",
             n->list.count / 2 + 1);

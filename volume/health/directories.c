@@ -41,7 +41,7 @@ static void report_missing(const struct visit *v)
         finding_say(f.doing, "Reads of %s go to other replicas, if there are any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
     finding_say(f.advice,
-                "Check the disk (dmesg, findmnt) and restore the directory. After replacing the disk, restart the server.");
+                "Check the disk (dmesg, findmnt) and mount it again. If it has failed, replace it and restart the server.");
     add(v, &f);
 }
 

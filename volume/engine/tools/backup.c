@@ -158,7 +158,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     if (c->status == 0)
         b->backup_dir.info.complete_s = began_s;
     write_info(b);
-    console_say(c, "The backup is %s: %s up to date, with %s. Fetched and checked: %" PRIu64 " bytes.",
+    console_say(c, "The backup is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.",
                 c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,
                 phrase_bytes(b->bytes).text, b->fetched_bytes);
 }
