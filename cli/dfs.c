@@ -25,6 +25,7 @@
 #include "conf/security.h"
 #include "conf/settings_file.h"
 #include "master/raft/seed.h"
+#include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"

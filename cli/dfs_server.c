@@ -6,6 +6,7 @@
 #include "cli/dfs_server.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli/daemon.h"

@@ -1,6 +1,7 @@
 /* Finds a command by its words, and for a word that names none the command that was probably meant. */
 #include <ctype.h>
 #include <limits.h>
+#include <stdint.h>
 #include <string.h>
 
 #include "conf/option.h"

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "conf/config_error.h"
+#include "conf/option.h"
 #include "conf/own_address.h"
 #include "needle/array.h"
 #include "needle/check.h"

@@ -707,8 +707,10 @@ static void stop_loops(struct volume_server *s)
 /* Requests may still be held by the store or by calls to others: those end first, then the ports close what is left. */
 static void free_ports(struct volume_server *s)
 {
-    work_pool_free(s->data.images);
-    work_pool_free(s->data.pool);
+    if (s->data.images != NULL)
+        work_pool_free(s->data.images);
+    if (s->data.pool != NULL)
+        work_pool_free(s->data.pool);
     work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
     s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = NULL;
@@ -721,7 +723,8 @@ static void free_ports(struct volume_server *s)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
     }
     for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
-        http_server_free(s->ports[i].listener.http);
+        if (s->ports[i].listener.http != NULL)
+            http_server_free(s->ports[i].listener.http);
 }
 
 void volume_server_free(struct volume_server *s)
@@ -765,10 +768,12 @@ void volume_server_free(struct volume_server *s)
     }
     scrub_free(s->scrub);
     /* Its threads may still be waking a loop that has taken their message already. */
-    store_free(s->store);
+    if (s->store != NULL)
+        store_free(s->store);
     for (uint32_t i = 0; i < s->data.loop_count; i++)
         loop_free(s->data.loops[i].loop);
-    loop_free(s->control);
+    if (s->control != NULL)
+        loop_free(s->control);
     free(s->data.loops);
     free(s->loop_list);
     gate_release(&s->gate);

@@ -2,6 +2,7 @@
 #include "bench/mode.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "bench/mix/mix_report.h"
 #include "bench/mix/mix_source.h"

@@ -292,9 +292,11 @@ int mode_agent(const struct mode_options *o, int argc, char **argv)
         loop_join(a.loop);
     }
     loop_timer_release(&a.lease);
-    http_server_free(a.server);
+    if (a.server != NULL)
+        http_server_free(a.server);
     /* Whoever asks from here on is told at once that nobody listens; what was written is deleted first. */
     agent_session_free(a.session);
-    loop_free(a.loop);
+    if (a.loop != NULL)
+        loop_free(a.loop);
     return rc == 0 ? 0 : 1;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 
 static const char *const side_names[RECORD_SIDES] = {"read", "write"};

@@ -1,5 +1,6 @@
 /* An outcome on its way from an agent to the client that asked for it. */
 #include <math.h>
+#include <string.h>
 
 #include "bench/records/record_outcome.h"
 #include "bench/report/run_histogram.h"

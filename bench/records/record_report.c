@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "bench/report/run_stats.h"
+#include "needle/check.h"
 
 #define MB 1e6
 

@@ -2,9 +2,11 @@
 #include "bench/records/records_run.h"
 
 #include <inttypes.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "bench/records/record_report.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"

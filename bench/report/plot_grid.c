@@ -1,6 +1,7 @@
 /* The grids: bandwidth, requests and latency over processes, a line for each number of clients. */
 #include <inttypes.h>
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "bench/report/plot_page.h"

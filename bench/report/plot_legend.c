@@ -1,5 +1,6 @@
 /* The legend is a table: what each line is, and the figures that one would ask for next. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "bench/report/plot_page.h"
 

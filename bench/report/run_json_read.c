@@ -10,6 +10,7 @@
 
 #include "bench/report/run_histogram.h"
 #include "bench/report/run_json.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/text/ascii.h"
 

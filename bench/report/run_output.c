@@ -9,6 +9,7 @@
 #include "bench/report/plot.h"
 #include "bench/report/run_csv.h"
 #include "bench/report/run_json.h"
+#include "needle/check.h"
 #include "needle/err.h"
 
 enum { JSON, CSV, SVG, FILES };

@@ -1,6 +1,8 @@
 /* The master's HTTP API: a table of routes, and what each answers. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"

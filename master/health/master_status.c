@@ -1,4 +1,5 @@
 /* Status documents. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

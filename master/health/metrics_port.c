@@ -4,6 +4,7 @@
 #include "master/health/health.h"
 #include "master/master.h"
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/sys/work.h"
 
 /* In the request's memory; the request is held while the worker writes. */

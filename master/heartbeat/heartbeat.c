@@ -5,6 +5,7 @@
  *
  * Every master takes the streams of servers that talk to all masters.  Other servers are sent on to the leader. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "master/api/grpc_serve.h"
@@ -18,6 +19,7 @@
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/vacuum/vacuum_policy.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
 #include "net/cluster/heartbeat_digest.h"

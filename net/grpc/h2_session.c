@@ -1,4 +1,5 @@
 /* HTTP/2 connections: settings and callbacks of the nghttp2 session, keepalive, draining, floods. */
+#include <stdlib.h>
 
 #include "needle/err.h"
 #include "net/grpc/h2_internal.h"

@@ -1,5 +1,6 @@
 /* One request and its reply: begins when the head is parsed, ends when the reply is sent, the body is over and nobody holds
  * it. */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "needle/check.h"

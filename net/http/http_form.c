@@ -2,7 +2,9 @@
 #include "net/http/http_form.h"
 
 #include <stdlib.h>
+#include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/multipart.h"
 #include "net/text/ascii.h"

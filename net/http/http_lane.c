@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/http/http_conn.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"

@@ -1,4 +1,5 @@
 /* Building replies: a head text that grows in the exchange, then one of the ways to finish. */
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

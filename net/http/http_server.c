@@ -1,6 +1,7 @@
 /* The server as a whole: options, listener, one lane per loop, start and end. */
 #include "net/http/http_server.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "needle/check.h"

@@ -3,6 +3,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/idx.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/volume.h"
 

@@ -1,5 +1,7 @@
 /* What the store does every few seconds: looks at its folders, checkpoints, lets expired volumes go. */
+#include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "needle/check.h"
 #include "needle/err.h"

@@ -5,6 +5,7 @@
  * point, because a removed volume's reference is dropped through the epoch as well. */
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"

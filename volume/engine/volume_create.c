@@ -2,6 +2,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -157,7 +159,8 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
         int err = errno;
         bool dat = fd >= 0, rest = idx_fd >= 0;
 
-        needle_map_free(map);
+        if (map != NULL)
+            needle_map_free(map);
         disk_close(&fd);
         disk_close(&idx_fd);
         take_back(v, dat, rest);

@@ -2,6 +2,7 @@
 #include "volume/health/volume_status.h"
 
 #include <malloc.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -11,6 +12,7 @@
 #include "needle/err.h"
 #include "net/health/findings_format.h"
 #include "net/health/process_metrics.h"
+#include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "net/tls/setup.h"
 #include "net/version.h"

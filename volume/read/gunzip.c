@@ -103,7 +103,8 @@ static void end_count(struct gunzip *g, uint64_t bytes, int rc)
 void gunzip_free(struct gunzip *g)
 {
     end_count(g, 0, 0);
-    gzip_inflate_free(g->z);
+    if (g->z != NULL)
+        gzip_inflate_free(g->z);
     free(g->in_buf);
     free(g->out);
     answer_share_give(&g->share);
@@ -112,7 +113,8 @@ void gunzip_free(struct gunzip *g)
 
 static int restart(struct gunzip *g)
 {
-    gzip_inflate_free(g->z);
+    if (g->z != NULL)
+        gzip_inflate_free(g->z);
     g->z = NULL;
     g->in_pos = 0;
     g->in = BYTES_NONE;

@@ -1,6 +1,7 @@
 /* See late_write.h. */
 #include "volume/replica/late_write.h"
 
+#include <stddef.h>
 #include <string.h>
 
 #include "needle/check.h"

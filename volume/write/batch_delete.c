@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/rand.h"
 #include "volume/replica/replicate.h"
 
 struct batch_slot {

@@ -3,6 +3,7 @@
 #include "volume/write/handlers_write.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

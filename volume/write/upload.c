@@ -2,6 +2,7 @@
 #include "volume/write/upload.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "net/client/manifest.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
@@ -711,7 +713,8 @@ int upload_end(struct upload *u)
 
 void upload_release(struct upload *u)
 {
-    multipart_free(u->form);
+    if (u->form != NULL)
+        multipart_free(u->form);
     u->form = NULL;
     stage_free(u->stage);
     u->stage = NULL;

@@ -7,10 +7,12 @@
  *   3. A key stands once in all batches that are under way: what comes for it later waits, and sees what became of it. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/file_check.h"
@@ -21,6 +23,7 @@
 #include "volume/engine/replica/replica_rules.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
+#include "volume/engine/store_internal.h"
 #include "volume/engine/trash/segment.h"
 
 /* Heads, trails and small records of one batch. */

@@ -7,8 +7,10 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/store.h"
 
 /* ---- may it be written? ---- */
 

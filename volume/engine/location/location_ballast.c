@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 

@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/preallocate.h"
 

@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"

@@ -17,6 +17,8 @@
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/repair_rows.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/replica/digest_state.h"

@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/store.h"
 #include "volume/engine/trash/segment.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */

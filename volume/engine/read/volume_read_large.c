@@ -16,6 +16,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 

@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/file_check.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/copy_check.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"

@@ -3,6 +3,7 @@
  * The .idx is read, whose rows stand in the order of the .dat; a row whose needle is still there is copied, byte for byte.
  * A record that does not verify is copied all the same and counted: what cannot be read today may be mended from a replica,
  * and throwing it away is not ours to decide.  A file call that fails ends the run. */
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
