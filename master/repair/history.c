@@ -24,7 +24,7 @@ static const struct {
     [EVENT_MADE] = {"rebuilt ", "missing replica", "missing replicas", "", true, true},
     [EVENT_MOVED] = {"took over ", "replica", "replicas", "", true, true},
     [EVENT_STUCK] = {"failed ", "time", "times", " to create a replica", true, true},
-    [EVENT_QUARANTINED] = {"was told to quarantine ", "replica", "replicas", "", true, true},
+    [EVENT_QUARANTINED] = {"quarantined ", "replica", "replicas", " that the cluster no longer needs", true, true},
     [EVENT_DRAINED] = {"was drained", NULL, NULL, "", false, false},
     [EVENT_ACCEPTED] = {"had its replica accepted by an operator", NULL, NULL, "", false, false},
     [EVENT_WRITTEN_OFF] = {"had ", "volume", "volumes", " that an operator wrote off", true, false},

@@ -97,7 +97,7 @@ static void count_rejection(struct access_check *v, const char *peer)
         reject_for_key(v);
     atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
     if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
-        log_warning("rejected %s (and %llu earlier requests): %s", peer, (unsigned long long)before, v->why);
+        log_warning("rejected %s: %s (%llu more since the last such message)", peer, v->why, (unsigned long long)before);
 }
 
 static bool address_is_listed(struct access_check *v, struct bytes address)
@@ -147,8 +147,8 @@ static bool tolerate(struct access_check *v, const char *peer)
 
     atomic_fetch_add_explicit(&v->gate->tolerated, 1, memory_order_relaxed);
     if (log_every(&rate, LOG_EVERY_MS, &before))
-        log_info("admitted %s (and %llu earlier requests) only because a key is optional: %s", peer, (unsigned long long)before,
-                 v->why);
+        log_info("admitted %s only because a key is optional: %s (%llu more since the last such message)", peer, v->why,
+                 (unsigned long long)before);
     return true;
 }
 

@@ -80,7 +80,7 @@ def five_servers_and_nobody_looks(c):
         had = len(killed.dats())
         killed.start()
         s.wait('its replicas to be quarantined', lambda: not killed.dats())
-        told(s, f'{killed.volume} was told to quarantine {had} replicas')
+        told(s, f'{killed.volume} quarantined {had} replicas')
         s.wait('and kept', lambda: len(killed.status()['SetAside']) == had)
 
 

@@ -256,7 +256,7 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
     c->unreported = true;
     snprintf(c->why, sizeof c->why, "%s", why);
     if (c->stepped_down)
-        log_info("volume %" PRIu32 " steps down from generation %" PRIu32 " of its replica set: %s", c->id,
+        log_info("the local replica of volume %" PRIu32 " leaves its replica set (generation %" PRIu32 "): %s", c->id,
                  local_replica_generation(c), why);
     local_replica_refresh(t, c);
 }
