@@ -40,7 +40,7 @@ def takeover_s(w, sent):
     leader = w.g.start().settled()
     time.sleep(random.uniform(0.3, 0.6))  # anywhere between two heartbeats
     others, began = w.g.others(leader), time.monotonic()
-    leader.process.p.send_signal(sent)
+    leader.p.send_signal(sent)
     until(lambda: any(n.status().get('IsLeader') for n in others))
     until(lambda: 'fid' in (a := w.assign(others[0])) and w.put(a) in WRITTEN)
     took = time.monotonic() - began
@@ -102,7 +102,7 @@ def single(dfs):
         g.volume_server()
         until(lambda: 'fid' in master.assign())
         us = assign_us(master)
-        return first_s, master.process.rss_mb(), us
+        return first_s, master.rss_mb(), us
 
 
 def single_rows(dfs, rounds):
