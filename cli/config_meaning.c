@@ -39,11 +39,13 @@ static void print_replication(struct text_buffer *out, const char *text)
     if (replica_placement_parse(bytes_str(text), &rp) != 0)
         return;
     replica_placement_format(rp, digits);
+    if (strcmp(text, digits) != 0)
+        text_printf(out, "%s: ", digits);
     if (replica_placement_copies(rp) == 1) {
-        text_printf(out, "%s: 1 replica of each file, so no redundancy", digits);
+        text_printf(out, "1 replica of each file, so no redundancy");
         return;
     }
-    text_printf(out, "%s: %u replicas of each file, each on its own server: %u in one rack", digits, replica_placement_copies(rp),
+    text_printf(out, "%u replicas of each file, each on its own server: %u in one rack", replica_placement_copies(rp),
                 1u + rp.same_rack);
     if (rp.other_racks > 0)
         text_printf(out, ", %u in other racks", rp.other_racks);

@@ -199,8 +199,9 @@ static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
     k.count = add ? 2 : 1;
     rc = write_keys(path, &k, true, why);
     if (rc == 0)
-        printf("%s now has %s.  Copy it to every server and send each server SIGHUP%s.\n", path,
-               add ? "a new key and the old one" : "only the new key", add ? "; after that, run `dfs key drop`" : "");
+        printf("%s now has %s. Copy it to every server and send each server SIGHUP.%s\n", path,
+               add ? "a new key and the old one" : "only the new key",
+               add ? " When the status of every server shows \"ClusterKeys\":2, run `dfs key drop`." : "");
     return rc;
 }
 

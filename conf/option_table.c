@@ -490,7 +490,9 @@ const struct option option_table[] = {
      "Remove volumes from the backup that no longer exist in the cluster.", NULL},
     {"dir", NULL, IN(RESTORE), OPTION_TEXT, FILES(dirs), 0, 0, 0, NULL, "", "dir[,dir]", "Data directories to restore into.", NULL},
     {"mdir", NULL, IN(RESTORE), OPTION_TEXT, FILES(master_dir), 0, 0, 0, NULL, "", "dir",
-     "State directory of the first master. If empty, the first directory of -dir is used, or none with -volumes.", NULL},
+     "State directory of the first master. The default is the first directory of -dir. With -volumes there is no default, so the "
+     "master's state is written only if you give -mdir.",
+     NULL},
     {"volumes", NULL, IN(RESTORE) | IN(CHECK) | IN(FIX) | IN(EXPORT) | IN(SHOW), OPTION_TEXT, FILES(volumes), 0, 0, 0, NULL, "",
      "list", "Act only on these volumes, such as 3,7-12.", volume_choice_check},
     {"rows", NULL, IN(SHOW), OPTION_BOOL, FILES(rows), 0, 0, 0, NULL, "false", NULL, "List the index entries.", NULL},

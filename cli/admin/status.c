@@ -60,8 +60,8 @@ static void report_no_response(const struct survey *s, const struct surveyed *be
     uint64_t now_s = clock_wall_s();
 
     if (best == NULL) {
-        finding_say(f.what, "No master responds (%s: %s), so the state of the cluster is unknown.", s->masters[0].name,
-                    s->masters[0].error);
+        finding_say(f.what, "No master responds, so the state of the cluster is unknown. The first one tried was %s: %s.",
+                    s->masters[0].name, s->masters[0].error);
         finding_say(f.advice, "Start the masters, or name them with -master.");
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);

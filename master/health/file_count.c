@@ -107,7 +107,7 @@ void file_count_say(const struct file_count *c, const struct topology *t, bool v
         snprintf(replicas, sizeof replicas, "%u%s%s replicas", c->least, c->most > c->least ? " or more" : "",
                  verified && !c->foreign ? " verified" : "");
     if (c->files == 0)
-        finding_say(text, "The cluster had no files at the last count.");
+        finding_say(text, "The cluster is empty, or its first files have not been counted yet.");
     else if (c->files == 1)
         finding_say(text, "The one file has %s.", replicas);
     else if (safe == 0 || c->sole == 0)

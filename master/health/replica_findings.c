@@ -117,7 +117,8 @@ static void check_placement(const struct cluster_check *e)
     struct reporter what = finding_reporter(f.what, e->now_s);
 
     say_count(f.what, c->with[TRAIT_MISPLACED], "volume has", "volumes have", "a misplaced replica");
-    say_count(f.what, c->with[TRAIT_OVER_REPLICATED], "volume is", "volumes are", "over-replicated");
+    say_count(f.what, c->with[TRAIT_OVER_REPLICATED], "volume is", "volumes are",
+              "over-replicated, counting stale and offline replicas");
     say_count(f.what, c->balance_moves, "move remains", "moves remain", "in the balance");
     for (uint32_t i = 0; i < c->drained.count && i < STATS_SERVERS_MAX; i++)
         repair_stats_say_drain(&c->drained.first[i], &what);

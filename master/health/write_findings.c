@@ -142,11 +142,11 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
     if (check->example_rc == 0) {
         finding_say(f.doing, "The master has just started. It waits up to %u s for its volume servers.", MASTER_WARM_UP_MS / 1000);
     } else if (check->example_rc == DFS_EBUSY) {
-        finding_say(f.advice, "Remove the cause (%s).",
+        finding_say(f.advice, "Fix what prevents new volumes: %s.",
                     volume_growth_trouble(l)[0] != '\0' ? volume_growth_trouble(l) : "the creation of a volume has not finished");
     } else {
         volume_growth_explain_check(&e->master->grower, l, reason, sizeof reason);
-        finding_say(f.advice, "Remove the cause (%s).", reason);
+        finding_say(f.advice, "Fix what prevents new volumes: %s.", reason);
     }
     if (check->retry != NULL)
         finding_say(f.doing, "The master retries creating a volume at least once a minute.");

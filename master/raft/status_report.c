@@ -162,9 +162,8 @@ static void why_seeking(const struct node *n, struct raft_view *v)
         say(v->trouble, "%s: %s", missing > 0 ? "" : "no cluster has been bootstrapped yet", v->notices[0]);
     else if (missing > 0)
         say(v->trouble,
-            " or, if they are running, open their Raft ports to this master.  A cluster is bootstrapped only when all "
-            "of -master.peers have responded, because a missing master may already have one; with -master.found=%u a majority is "
-            "enough",
+            " or, if they are running, open their Raft ports to this master. A new cluster waits for all of -master.peers, "
+            "because a missing master may hold an existing cluster. To bootstrap with only a majority, set -master.found=%u",
             n->list.count / 2 + 1);
     else
         say(v->trouble, "the masters are bootstrapping their cluster");

@@ -115,7 +115,7 @@ def errors_name_the_cause():
     m.end()
     shutil.move(v.data, v.data + '.away')
     v.wait('the loss to be seen', lambda: v.status()['DiskStatuses'][0]['offline'])
-    c.ok('the loss is logged', v.says('is not the one that was opened'))
+    c.ok('the loss is logged', v.says('is missing or was replaced'))
     m = Master(o.dfs, directory=m.directory, ports=m.ports, name='again')
     wait_for('the server', m.nodes)
     a = m.assign()

@@ -18,7 +18,7 @@ static void set_offline(struct disk_location *loc, bool offline)
     if (atomic_exchange(&loc->offline, offline) == offline)
         return;
     if (offline)
-        log_error("data directory '%s' is not the one that was opened: its volumes are offline", loc->dir_as_given);
+        log_error("data directory '%s' is missing or was replaced: its volumes are offline", loc->dir_as_given);
     else
         log_info("data directory '%s' is available again", loc->dir_as_given);
     shared_changed(loc->shared);

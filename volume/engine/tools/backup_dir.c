@@ -176,6 +176,8 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
     if (dir[0] == '\0' || strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
         return console_error(c, "the directory name is empty or too long");
     int rc = to_write ? disk_mkdir(dir) : 0;
+    if (rc == DFS_ENOTFOUND)
+        return console_error(c, "cannot create '%s': its parent directory does not exist", dir);
     if (rc == 0)
         rc = (to_write ? disk_lock : disk_lock_existing)(path_of(s, LOCATION_LOCK_NAME, path), &s->lock_fd);
     if (rc == DFS_EBUSY || (rc != 0 && to_write))

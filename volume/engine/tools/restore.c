@@ -137,7 +137,8 @@ static int check_dirs(struct restore *r)
         store_location_info(r->store, i, &location);
         store_cluster(r->store, i, &mark);
         if (mark.id[0] != '\0' ? strcmp(mark.id, r->backup_dir.info.restored_id) != 0 || mark.term != 0 : location.volumes > 0)
-            return console_error(&r->console, "a server has used '%s': specify an empty directory", location.dir_as_given);
+            return console_error(&r->console, "'%s' is already a server's data directory: restore into an empty directory",
+                                 location.dir_as_given);
     }
     return 0;
 }
