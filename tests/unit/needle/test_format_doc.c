@@ -144,12 +144,12 @@ static void figures_hold(void **state)
     char *page = page_text();
 
     (void)state;
-    assert_non_null(strstr(page, "the CRC is e3069283, masked c78ab0e5"));
+    assert_non_null(strstr(page, "the CRC is e3069283, and the masked form is\nc78ab0e5"));
     assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
     assert_int_equal(crc32c_mask(0xe3069283), 0xc78ab0e5);
-    assert_non_null(strstr(page, "masked 0xa282ead8"));
+    assert_non_null(strstr(page, "0xa282ead8 when masked"));
     assert_int_equal(crc32c_mask(0), 0xa282ead8);
-    assert_non_null(strstr(page, "reach 32 GiB, rows of 17 bytes 8 TiB"));
+    assert_non_null(strstr(page, "address 32 GiB, and entries of 17 bytes 8 TiB"));
     assert_true(idx_addressable_end(4) == 32ull << 30 && idx_addressable_end(5) == 8ull << 40);
     assert_non_null(strstr(page, "month of 30 days, 6 year of 365 days"));
     assert_int_equal(ttl_minutes((struct ttl){1, TTL_MONTH}), 30 * 1440);
