@@ -90,7 +90,7 @@ static bool load_or_create_ca(struct identity *ca)
     return true;
 }
 
-static const char *folder_of(const char *hosts, char out[NODE_DIR_BYTES])
+static const char *node_dir_of(const char *hosts, char out[NODE_DIR_BYTES])
 {
     snprintf(out, NODE_DIR_BYTES, CERT_DIR "/%.*s", (int)strcspn(hosts, ","), hosts);
     return out;
@@ -102,7 +102,7 @@ static bool make_node(const struct identity *ca, const char *hosts, uint32_t day
     struct identity node = {0};
     bool ok = ca_issue(ca, hosts, days, &node) || cannot("create a certificate for", hosts, openssl_reason());
 
-    folder_of(hosts, dir);
+    node_dir_of(hosts, dir);
     ok = ok && save(ca, dir, "ca.crt") && save(&node, dir, "node.key") && save(&node, dir, "node.crt");
     if (ok)
         printf("%s: valid for %s and loopback for %u days\n", dir, hosts, days);
@@ -114,7 +114,7 @@ static bool link_own(const char *hosts)
 {
     char dir[NODE_DIR_BYTES];
 
-    if (symlink(folder_of(hosts, dir), OWN) == -1)
+    if (symlink(node_dir_of(hosts, dir), OWN) == -1)
         return errno == EEXIST || cannot("make", OWN, strerror(errno));
     printf(OWN ": this machine's certificate, a link to %s\n", dir);
     return true;

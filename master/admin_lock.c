@@ -20,8 +20,8 @@ void admin_lock_renew(const struct master_server *m, struct admin_lock *l)
 void admin_lock_give_back(struct master_server *m, struct admin_lock *l)
 {
     l->until_ms = 0;
-    if (admin_locks_logged(m) || fsm_lock(raft_cluster_fsm(m->raft), l->fsm.name) != NULL)
-        (void)raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_UNLOCK, .lock = l->fsm}, NULL, NULL);
+    if (admin_locks_logged(m) || fsm_lock(raft_cluster_fsm(m->raft), l->state.name) != NULL)
+        (void)raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_UNLOCK, .lock = l->state}, NULL, NULL);
 }
 
 void admin_locks_sweep(struct master_server *m)
@@ -37,7 +37,7 @@ void admin_locks_take_over(struct master_server *m)
 
     memset(m->locks, 0, sizeof m->locks);
     for (uint32_t i = 0; i < a->lock_count; i++) {
-        m->locks[i].fsm = a->locks[i];
+        m->locks[i].state = a->locks[i];
         admin_lock_renew(m, &m->locks[i]);
     }
 }
@@ -50,7 +50,7 @@ struct admin_lock *admin_lock_find(struct master_server *m, const char *name, bo
     for (size_t i = 0; i < ARRAY_LEN(m->locks); i++) {
         struct admin_lock *l = &m->locks[i];
 
-        if (l->until_ms != 0 && strcmp(l->fsm.name, name) == 0)
+        if (l->until_ms != 0 && strcmp(l->state.name, name) == 0)
             return l;
         if (l->until_ms == 0 && spare == NULL)
             spare = l;

@@ -13,7 +13,7 @@ struct master_server;
 
 /* A lock on the leader; free when zeroed. */
 struct admin_lock {
-    struct fsm_lock fsm;
+    struct fsm_lock state;
     uint64_t until_ms; /* 0 = free */
 };
 

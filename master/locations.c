@@ -95,7 +95,7 @@ static uint32_t enter_dir(struct locations *p, const struct data_node *n, const 
     const struct fsm *a = raft_cluster_fsm(p->raft);
     struct entry e = {.op = ENTRY_LOCATION, .location = {.use = LOCATION_IN_USE}};
     struct known_location *k;
-    const struct fsm_location *fsm;
+    const struct fsm_location *committed;
 
     snprintf(e.location.uuid, sizeof e.location.uuid, "%s", uuid);
     snprintf(e.location.server, sizeof e.location.server, "%s", server);
@@ -104,14 +104,14 @@ static uint32_t enter_dir(struct locations *p, const struct data_node *n, const 
         return 0;
     if (n == NULL && k->number != 0)
         return k->number;
-    fsm = k->number != 0 && k->number <= a->location_count ? &a->locations[k->number - 1] : NULL;
-    if (fsm != NULL && fsm->use == LOCATION_REPLACED) /* it is back after all, and is registered again */
-        fsm = NULL;
-    if (k->proposed_at != NULL ? k->proposed_at == n : fsm != NULL && strcmp(fsm->server, server) == 0)
+    committed = k->number != 0 && k->number <= a->location_count ? &a->locations[k->number - 1] : NULL;
+    if (committed != NULL && committed->use == LOCATION_REPLACED) /* it is back after all, and is registered again */
+        committed = NULL;
+    if (k->proposed_at != NULL ? k->proposed_at == n : committed != NULL && strcmp(committed->server, server) == 0)
         return k->number;
     e.location.number = k->number != 0 ? k->number : p->count + 1;
-    if (fsm != NULL)
-        e.location.use = fsm->use;
+    if (committed != NULL)
+        e.location.use = committed->use;
     if (raft_cluster_propose(p->raft, &e, on_entered, p) != 0)
         return 0;
     p->proposed++;

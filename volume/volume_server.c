@@ -116,7 +116,7 @@ void volume_options_init(struct volume_options *o)
     o->vacuum_bytes_per_s = so.vacuum_bytes_per_s;
     o->scrub_days = VOLUME_SCRUB_DAYS_DEFAULT;
     o->undo_days = VOLUME_UNDO_DAYS_DEFAULT;
-    o->aside_hours = VOLUME_ASIDE_HOURS_DEFAULT;
+    o->quarantine_hours = VOLUME_QUARANTINE_HOURS_DEFAULT;
     o->slow_ms = VOLUME_SLOW_MS_DEFAULT;
     o->max_connections = VOLUME_MAX_CONNECTIONS_DEFAULT;
     o->connections_per_ip = IP_QUOTA_DEFAULT;

@@ -156,7 +156,7 @@ static void on_changed(void *arg, enum grpc_status status, struct bytes message,
 }
 
 /* A follower forwards the call to the leader. */
-static int change(struct command *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *answer)
+static int change(struct command *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *response)
 {
     struct addr at = survey_grpc_address(o->best);
     struct grpc_channel *ch = NULL;
@@ -164,7 +164,7 @@ static int change(struct command *o, const char *path, const ProtobufCMessage *r
 
     rc = grpc_channel_new(o->survey->loop, &at, NULL, NULL, &ch);
     if (rc == 0)
-        rc = grpc_unary(ch, path, request, answer, CHANGE_TIMEOUT_MS, on_changed, o);
+        rc = grpc_unary(ch, path, request, response, CHANGE_TIMEOUT_MS, on_changed, o);
     if (rc == 0)
         loop_run(o->survey->loop);
     grpc_channel_free(ch);

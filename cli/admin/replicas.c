@@ -15,16 +15,16 @@
 
 static json_t *parse_response(const char *tool, const char *server, const struct sync_answer *a)
 {
-    json_t *answer = json_loadb(a->body, a->body_n, 0, NULL);
+    json_t *response = json_loadb(a->body, a->body_n, 0, NULL);
 
-    if (a->status / 100 == 2 && json_is_object(answer))
-        return answer;
-    if (survey_text(answer, "error")[0] != '\0')
-        tool_complain(tool, "%s", survey_text(answer, "error"));
+    if (a->status / 100 == 2 && json_is_object(response))
+        return response;
+    if (survey_text(response, "error")[0] != '\0')
+        tool_complain(tool, "%s", survey_text(response, "error"));
     else
         tool_complain(tool, "%s responds with status %d%s", server, a->status,
                       a->status == 404 ? ": it runs an older version of dfs" : "");
-    json_decref(answer);
+    json_decref(response);
     return NULL;
 }
 
@@ -36,15 +36,15 @@ static int post(struct sync_client *c, const struct addr *to, const char *target
 /* Takes the response of a call that ended with rc. */
 static json_t *take_response(const char *tool, const char *server, int rc, struct sync_answer *a)
 {
-    json_t *answer;
+    json_t *response;
 
     if (rc != 0) {
         tool_complain(tool, "cannot call %s: %s", server, dfs_err_text(rc));
         return NULL;
     }
-    answer = parse_response(tool, server, a);
+    response = parse_response(tool, server, a);
     sync_answer_release(a);
-    return answer;
+    return response;
 }
 
 /* Whether the admin port that the master announces is reachable from here.  It is usually a loopback address, where a master of
@@ -92,30 +92,30 @@ static json_t *ask(const char *tool, const struct tool_options *o, const char *t
 {
     struct sync_client *c;
     struct survey *s;
-    json_t *answer = NULL;
+    json_t *response = NULL;
 
     if (survey_group(tool, o, &s) != 0)
         return NULL;
     c = tool_client(tool, o);
     if (c != NULL) {
-        answer = ask_masters(tool, c, s, target);
+        response = ask_masters(tool, c, s, target);
         sync_client_free(c);
     }
     survey_free(s);
-    return answer;
+    return response;
 }
 
 /* Takes the response, which may be NULL, and returns the exit status. */
-static int print_response(const struct tool_options *o, json_t *answer)
+static int print_response(const struct tool_options *o, json_t *response)
 {
-    if (answer == NULL)
+    if (response == NULL)
         return 1;
     if (o->json)
-        survey_print_json(json_incref(answer));
+        survey_print_json(json_incref(response));
     else
-        survey_print_lines(json_object_get(answer, "Story"));
+        survey_print_lines(json_object_get(response, "Story"));
     fflush(stdout);
-    json_decref(answer);
+    json_decref(response);
     return 0;
 }
 
@@ -157,7 +157,7 @@ static int ask_volume_server(const struct tool_options *o, const char *path, con
     struct sync_client *c;
     struct sync_answer a;
     struct addr server;
-    json_t *answer;
+    json_t *response;
     int rc;
 
     if (argc != 2 || addr_parse(bytes_str(argv[0]), &server) != 0 || !is_number(argv[1]))
@@ -167,11 +167,11 @@ static int ask_volume_server(const struct tool_options *o, const char *path, con
         return 1;
     snprintf(target, sizeof target, "%s%.20s", path, argv[1]);
     rc = addr_look_up(&server);
-    answer = take_response("cluster", argv[0], rc != 0 ? rc : post(c, &server, target, &a), &a);
+    response = take_response("cluster", argv[0], rc != 0 ? rc : post(c, &server, target, &a), &a);
     sync_client_free(c);
-    if (answer != NULL && !o->json)
+    if (response != NULL && !o->json)
         printf("%s %s %s.\n", argv[0], done, argv[1]);
-    return print_response(o, answer);
+    return print_response(o, response);
 }
 
 int tool_scrub(const struct tool_options *o, int argc, char **argv)
@@ -190,15 +190,15 @@ static int wait_until_drained(const struct tool_options *o, const char *server)
 
     snprintf(target, sizeof target, "/vol/drain?server=%s", server);
     for (uint32_t polls = 1, failed = 0; failed < FAILED_POLLS_MAX; polls++) {
-        json_t *answer = ask("volume drain", o, target);
-        bool done = json_is_true(json_object_get(answer, "MayBeStopped"));
-        bool cancelled = json_is_false(json_object_get(answer, "Draining"));
+        json_t *response = ask("volume drain", o, target);
+        bool done = json_is_true(json_object_get(response, "MayBeStopped"));
+        bool cancelled = json_is_false(json_object_get(response, "Draining"));
 
-        failed = answer == NULL ? failed + 1 : 0;
+        failed = response == NULL ? failed + 1 : 0;
         if (done || cancelled || polls % POLLS_PER_LINE == 0)
-            print_response(o, answer);
+            print_response(o, response);
         else
-            json_decref(answer);
+            json_decref(response);
         if (done || cancelled)
             return done ? 0 : 1;
         clock_sleep_ms(POLL_EVERY_MS);

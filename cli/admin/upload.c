@@ -1,6 +1,6 @@
-/* dfs upload: files, or all files below a folder; large ones in chunks behind a manifest.
+/* dfs upload: files, or all files below a directory; large ones in chunks behind a manifest.
  *
- * Prints what `weed upload` prints: one JSON array for the named files, one for each file of a folder.  A file that fails has
+ * Prints what `weed upload` prints: one JSON array for the named files, one for each file of a directory.  A file that fails has
  * the error beside its name, a line on standard error, and its chunks are deleted again. */
 #include <dirent.h>
 #include <errno.h>
@@ -322,7 +322,7 @@ static void put_result(const struct upload *u, struct jsonw *w, const char *path
     jsonw_object_end(w);
 }
 
-/* below: the path from the folder of -dir on, or NULL. */
+/* below: the path from the directory of -dir on, or NULL. */
 static int upload_into(struct upload *u, const char *path, const char *below, struct jsonw *w)
 {
     struct stored s = {.addr = NULL};
@@ -369,8 +369,8 @@ static bool is_asked_for(const struct upload *u, const char *name)
     return u->o->include == NULL || u->o->include[0] == '\0' || fnmatch(u->o->include, name, 0) == 0;
 }
 
-/* Links to folders are not followed: they may lead in a circle.  Once ids cannot be printed, a file that is stored is lost. */
-static int upload_folder(struct upload *u, const char *dir, int depth)
+/* Links to directories are not followed: they may lead in a circle.  Once ids cannot be printed, a file that is stored is lost. */
+static int upload_directory(struct upload *u, const char *dir, int depth)
 {
     struct dirent **entries;
     int status = 0, n;
@@ -389,7 +389,7 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
         if (snprintf(path, sizeof path, "%s/%s", dir, name) >= (int)sizeof path)
             status |= tool_complain(TOOL, "path of '%s' is too long", name);
         else if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
-            status |= upload_folder(u, path, depth + 1);
+            status |= upload_directory(u, path, depth + 1);
         else if (!is_asked_for(u, name))
             continue;
         else if (stat(path, &st) != 0)
@@ -408,11 +408,11 @@ static int upload_folder(struct upload *u, const char *dir, int depth)
 
 int tool_upload(const struct tool_options *o, int argc, char **argv)
 {
-    bool folder = o->dir != NULL && o->dir[0] != '\0';
+    bool has_dir = o->dir != NULL && o->dir[0] != '\0';
     struct upload u = {.o = o};
     int status = 0;
 
-    if (argc == 0 && !folder)
+    if (argc == 0 && !has_dir)
         return tool_usage(TOOL, "name files, or a directory with -dir");
     u.client = tool_client(TOOL, o);
     if (u.client == NULL)
@@ -423,8 +423,8 @@ int tool_upload(const struct tool_options *o, int argc, char **argv)
         return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
     }
     make_texts(&u);
-    if (folder)
-        status |= upload_folder(&u, o->dir, 0);
+    if (has_dir)
+        status |= upload_directory(&u, o->dir, 0);
     if (argc > 0)
         status |= upload_files(&u, argc, argv);
     sync_client_free(u.client);

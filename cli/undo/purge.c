@@ -36,7 +36,7 @@ static bool purge_everywhere(struct trash_client *a, struct holdings volume, con
             continue;
         if (h->legacy)
             TRASH_FAIL(a, "%s cannot purge: it runs another program; vacuum volume %u there", h->server->url, h->volume_id);
-        else if (!a->o->dry_run && trash_call(a, h, ATTIC_SERVICE "Purge", (DfsPb__AtticRequest){0}, files, NULL, NULL) != 0)
+        else if (!a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Purge", (DfsPb__TrashRequest){0}, files, NULL, NULL) != 0)
             TRASH_FAIL(a, "not purged on %s", a->why);
         else
             continue;
@@ -89,7 +89,7 @@ static void purge_files(struct trash_client *a, struct holdings volume, const st
 {
     struct version_list all = {0};
 
-    if (trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
+    if (trash_list_versions(a, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
         for (size_t i = 0; i < files->count; i++)
             report_file(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key));
     free(all.v);
@@ -100,14 +100,14 @@ static void find_chunks(struct trash_client *a, struct holdings volume, const st
     struct fids *chunks = &CONTAINER_OF(a, struct purging, trash_client)->chunks;
     struct version_list all = {0};
 
-    (void)trash_list_versions(a, volume, (DfsPb__AtticRequest){.any_age = true}, files, &all);
+    (void)trash_list_versions(a, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all);
     for (size_t i = 0; i < all.count; i++) {
         const struct file_version *p = &all.v[i];
         struct version_list named = version_list_of_key(files, p->key);
 
         if (p->kind != VERSION_DEAD || named.count == 0 || named.v->cookie != p->cookie)
             continue;
-        int rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, p, chunks);
+        int rc = trash_call_version(a, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, p, chunks);
         if (rc != 0 && rc != DFS_ECORRUPT)
             TRASH_FAIL(a, "cannot determine whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
     }

@@ -27,37 +27,37 @@ static int call(struct trash_client *a, struct grpc_sync_call request, int (*tak
     return rc;
 }
 
-int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
+int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__TrashRequest q,
                const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *response), void *arg)
 {
     struct grpc_sync_call request = {.to = &h->server->addr,
-                                 .path = path,
-                                 .request = &q.base,
-                                 .silence_ms = WORK_MS,
-                                 .response_type = &dfs_pb__attic_answer__descriptor,
-                                 .message_max = RESPONSE_BYTES_MAX};
+                                     .path = path,
+                                     .request = &q.base,
+                                     .silence_ms = WORK_MS,
+                                     .response_type = &dfs_pb__trash_response__descriptor,
+                                     .message_max = RESPONSE_BYTES_MAX};
     size_t count = rows != NULL ? rows->count : 0;
 
-    q.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&dfs_pb__attic_request__descriptor);
+    q.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&dfs_pb__trash_request__descriptor);
     q.volume_id = h->volume_id;
-    q.rows = (ProtobufCBinaryData){count * VERSION_ENTRY_BYTES, calloc(count + 1, VERSION_ENTRY_BYTES)};
-    if (q.rows.data == NULL)
+    q.versions = (ProtobufCBinaryData){count * VERSION_ENTRY_BYTES, calloc(count + 1, VERSION_ENTRY_BYTES)};
+    if (q.versions.data == NULL)
         return DFS_ENOMEM;
     for (size_t i = 0; i < count; i++)
-        file_version_encode(&rows->v[i], q.rows.data + i * VERSION_ENTRY_BYTES);
+        file_version_encode(&rows->v[i], q.versions.data + i * VERSION_ENTRY_BYTES);
     int rc = call(a, request, take, arg);
-    free(q.rows.data);
+    free(q.versions.data);
     return rc;
 }
 
 static int take_rows(void *list, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)response;
+    const DfsPb__TrashResponse *m = (const DfsPb__TrashResponse *)response;
 
     return file_version_each(bytes_of(m->data.data, m->data.len), version_list_add, list);
 }
 
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct version_list *keys,
+bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__TrashRequest q, const struct version_list *keys,
                          struct version_list *all)
 {
     const char *why = "no online server has a complete replica of it and supports undo";
@@ -69,7 +69,7 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
         if (!h->member)
             continue;
         h->versions.count = 0;
-        rc = trash_call(a, h, ATTIC_SERVICE "List", q, keys, take_rows, &h->versions);
+        rc = trash_call(a, h, TRASH_SERVICE "List", q, keys, take_rows, &h->versions);
         why = rc != 0 ? a->why : "there are too many versions for one run";
         version_list_sort(&h->versions);
         for (size_t i = 0; i < h->versions.count && rc == 0; i++)
@@ -98,12 +98,12 @@ static int add_fids(struct fids *f, char *const *texts, size_t count)
 
 static int take_chunks(void *fids, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticAnswer *m = (const DfsPb__AtticAnswer *)response;
+    const DfsPb__TrashResponse *m = (const DfsPb__TrashResponse *)response;
 
     return add_fids(fids, m->chunks, m->n_chunks);
 }
 
-int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__AtticRequest q,
+int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__TrashRequest q,
                        const struct file_version *p, struct fids *chunks)
 {
     int rc = DFS_ECORRUPT;
@@ -234,7 +234,7 @@ static int add_holding(struct trash_client *a, const char *collection, struct ho
 
 static int take_volume(void *a, const ProtobufCMessage *response)
 {
-    const DfsPb__AtticVolume *v = (const DfsPb__AtticVolume *)response;
+    const DfsPb__TrashVolume *v = (const DfsPb__TrashVolume *)response;
 
     return add_holding(a, v->collection, (struct holding){.volume_id = v->id, .served = v->served, .member = v->member,
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
@@ -257,7 +257,7 @@ static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *nod
 static int query_server(void *arg, const MasterPb__DataNodeInfo *node)
 {
     struct trash_client *a = arg;
-    DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
+    DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
@@ -273,9 +273,9 @@ static int query_server(void *arg, const MasterPb__DataNodeInfo *node)
     a->servers = s;
     int rc = call(a,
                   (struct grpc_sync_call){.to = &s->addr,
-                                          .path = ATTIC_SERVICE "Volumes",
+                                          .path = TRASH_SERVICE "Volumes",
                                           .request = &q.base,
-                                          .response_type = &dfs_pb__attic_volume__descriptor,
+                                          .response_type = &dfs_pb__trash_volume__descriptor,
                                           .silence_ms = a->o->timeout_ms},
                   take_volume, a);
     if (rc == DFS_EUNSUPPORTED)

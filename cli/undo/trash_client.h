@@ -1,5 +1,5 @@
 /* The client side of the trash, for `dfs undo` and `dfs purge`: which volume servers there are, and which versions and dropped
- * volumes they keep (net/pb/attic.proto).  One thread; all calls block. */
+ * volumes they keep (net/pb/trash.proto).  One thread; all calls block. */
 #ifndef DFS_CLI_UNDO_TRASH_CLIENT_H
 #define DFS_CLI_UNDO_TRASH_CLIENT_H
 
@@ -8,7 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "net/client/master_survey.h"
 #include "net/cluster/file_version.h"
-#include "net/pb/attic.pb-c.h"
+#include "net/pb/trash.pb-c.h"
 
 struct trash_server {
     char url[ADDR_TEXT_MAX];
@@ -16,7 +16,7 @@ struct trash_server {
     struct trash_server *next;
 };
 
-/* What one server has of one volume: AtticVolume. */
+/* What one server has of one volume: TrashVolume. */
 struct holding {
     const struct trash_server *server;
     uint32_t volume_id;
@@ -68,15 +68,15 @@ void trash_each_volume_of(struct trash_client *a, struct fids files,
                           void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files));
 
 /* Calls the server of that holding; rows and take may be NULL.  Returns the errors of grpc_caller.h, described in a->why. */
-int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__AtticRequest q,
+int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__TrashRequest q,
                const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *response), void *arg);
 /* Adds the versions that the in-sync replicas have to `all`, sorted.  Returns false after an error message if one of them fails
  * or there is none. */
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__AtticRequest q, const struct version_list *keys,
+bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__TrashRequest q, const struct version_list *keys,
                          struct version_list *all);
 /* Makes a call about a dead version from the last list, trying each replica that has it.  Adds the chunk ids of the response to
  * `chunks` unless that is NULL. */
-int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__AtticRequest q,
+int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__TrashRequest q,
                        const struct file_version *p, struct fids *chunks);
 /* Returns /vol/sets for one volume, which the caller releases; NULL if the master keeps no replica sets. */
 json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id);

@@ -68,11 +68,11 @@ static struct choice choose(struct version_list versions, const struct file_vers
  * revert the files that were already restored. */
 static int rewrite_version(struct trash_client *a, struct holdings volume, struct choice c)
 {
-    DfsPb__AtticRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
+    DfsPb__TrashRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
     uint64_t until_ms = clock_mono_ms() + REJECTED_S * 1000;
 
     for (bool first = true;; first = false) {
-        int rc = trash_call_version(a, volume, ATTIC_SERVICE "Restore", q, c.dead, NULL);
+        int rc = trash_call_version(a, volume, TRASH_SERVICE "Restore", q, c.dead, NULL);
 
         if (rc != DFS_EBUSY || undoing_of(a)->waited_in_vain)
             return rc;
@@ -94,7 +94,7 @@ static bool restore(struct trash_client *a, struct holdings volume, struct choic
 static void undo_chunks(struct trash_client *a, struct holdings volume, const struct version_list *chunks)
 {
     struct version_list all = {0};
-    bool ok = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, chunks, &all);
+    bool ok = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, chunks, &all);
 
     for (size_t i = 0; i < chunks->count && ok; i++) {
         struct choice c = choose(version_list_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
@@ -110,7 +110,7 @@ static void undo_chunks(struct trash_client *a, struct holdings volume, const st
 static bool restore_chunks(struct trash_client *a, struct holdings volume, const struct file_version *dead)
 {
     struct fids chunks = {0};
-    int before = a->status, rc = trash_call_version(a, volume, ATTIC_SERVICE "Chunks", (DfsPb__AtticRequest){0}, dead, &chunks);
+    int before = a->status, rc = trash_call_version(a, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, dead, &chunks);
 
     a->status = 0;
     if (rc == 0)
@@ -139,7 +139,7 @@ static void undo_file(struct trash_client *a, struct holdings volume, struct cho
 static void undo_named(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
     struct version_list all = {0};
-    bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, files, &all);
+    bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, files, &all);
 
     for (size_t i = 0; i < files->count && listed; i++) {
         struct choice c = choose(version_list_of_key(&all, files->v[i].key), &files->v[i], undoing_of(a)->since_ns);
@@ -158,7 +158,7 @@ static void undo_named(struct trash_client *a, struct holdings volume, const str
 static void undo_recent(struct trash_client *a, struct holdings volume)
 {
     struct version_list all = {0};
-    bool listed = trash_list_versions(a, volume, (DfsPb__AtticRequest){0}, NULL, &all);
+    bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, NULL, &all);
 
     for (size_t i = 0; i < all.count && listed;) {
         struct version_list versions = version_list_of_key(&all, all.v[i].key);
@@ -225,9 +225,9 @@ static uint32_t restore_equal_replicas(struct trash_client *a, struct holdings v
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns == 0 || h->digest != best->digest || h->files != best->files || h->server == last)
             continue;
-        DfsPb__AtticRequest q = {.time_ns = h->dropped_ns};
+        DfsPb__TrashRequest q = {.time_ns = h->dropped_ns};
         last = h->server;
-        h->member = !a->o->dry_run && trash_call(a, h, ATTIC_SERVICE "Return", q, NULL, NULL, NULL) == 0;
+        h->member = !a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Return", q, NULL, NULL, NULL) == 0;
         if (h->member || a->o->dry_run)
             replicas++;
         else

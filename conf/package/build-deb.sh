@@ -1,7 +1,7 @@
 #!/bin/sh
 # Packages an existing binary for Debian, and prints the package's path.  Run it from the top of the tree; it does not need root.
 #
-# usage: build-deb.sh PROGRAM FOLDER [VERSION]
+# usage: build-deb.sh PROGRAM DIR [VERSION]
 set -eu
 umask 022
 program=$(realpath "$1")

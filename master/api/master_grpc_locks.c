@@ -11,7 +11,7 @@
 
 static bool is_holder(const struct admin_lock *l, int64_t token, int64_t time_ns)
 {
-    return l->fsm.token == (uint64_t)token && l->fsm.time_ns == (uint64_t)time_ns;
+    return l->state.token == (uint64_t)token && l->state.time_ns == (uint64_t)time_ns;
 }
 
 static void grant(struct grpc_call *call, struct admin_lock *l)
@@ -19,8 +19,8 @@ static void grant(struct grpc_call *call, struct admin_lock *l)
     MasterPb__LeaseAdminTokenResponse resp = MASTER_PB__LEASE_ADMIN_TOKEN_RESPONSE__INIT;
 
     admin_lock_renew(master_of_call(call), l);
-    resp.token = (int64_t)l->fsm.token;
-    resp.lock_ts_ns = (int64_t)l->fsm.time_ns;
+    resp.token = (int64_t)l->state.token;
+    resp.lock_ts_ns = (int64_t)l->state.time_ns;
     grpc_call_reply(call, &resp.base);
 }
 
@@ -35,7 +35,7 @@ static void on_committed(void *arg, int rc, const char *why)
         return;
     }
     for (size_t i = 0; i < ARRAY_LEN(m->locks); i++) {
-        if (p->call != NULL && m->locks[i].until_ms != 0 && m->locks[i].fsm.token == p->token) {
+        if (p->call != NULL && m->locks[i].until_ms != 0 && m->locks[i].state.token == p->token) {
             grant(p->call, &m->locks[i]);
             pending_free(p);
             return;
@@ -50,8 +50,8 @@ static void take(struct grpc_call *call, struct bytes message, struct admin_lock
     struct pending_call *p;
     int rc;
 
-    l->fsm.token = (rand_u64() >> 1) | 1; /* a client without a lock sends 0 */
-    l->fsm.time_ns = clock_wall_ns();
+    l->state.token = (rand_u64() >> 1) | 1; /* a client without a lock sends 0 */
+    l->state.time_ns = clock_wall_ns();
     if (!admin_locks_logged(m)) {
         grant(call, l);
         return;
@@ -59,8 +59,8 @@ static void take(struct grpc_call *call, struct bytes message, struct admin_lock
     p = pending_new(call, message);
     if (p == NULL)
         return;
-    p->token = l->fsm.token;
-    rc = raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_LOCK, .lock = l->fsm}, on_committed, p);
+    p->token = l->state.token;
+    rc = raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_LOCK, .lock = l->state}, on_committed, p);
     if (rc == 0)
         admin_lock_renew(m, l);
     else
@@ -74,15 +74,15 @@ static void on_lease_token(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    l = strlen(req->lock_name) < sizeof l->fsm.name ? admin_lock_find(master_of_call(call), req->lock_name, true) : NULL;
+    l = strlen(req->lock_name) < sizeof l->state.name ? admin_lock_find(master_of_call(call), req->lock_name, true) : NULL;
     if (l == NULL) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many locks are held");
     } else if (l->until_ms != 0 && !is_holder(l, req->previous_token, req->previous_lock_time)) {
-        grpc_call_finish(call, GRPC_UNKNOWN, "already locked by %s", l->fsm.client);
+        grpc_call_finish(call, GRPC_UNKNOWN, "already locked by %s", l->state.client);
     } else {
-        snprintf(l->fsm.name, sizeof l->fsm.name, "%s", req->lock_name);
-        snprintf(l->fsm.client, sizeof l->fsm.client, "%.100s", req->client_name);
-        snprintf(l->fsm.message, sizeof l->fsm.message, "%.100s", req->message);
+        snprintf(l->state.name, sizeof l->state.name, "%s", req->lock_name);
+        snprintf(l->state.client, sizeof l->state.client, "%.100s", req->client_name);
+        snprintf(l->state.message, sizeof l->state.message, "%.100s", req->message);
         if (l->until_ms != 0)
             grant(call, l);
         else
@@ -117,8 +117,8 @@ static void on_lock_status(struct grpc_call *call, struct bytes message)
     l = admin_lock_find(master_of_call(call), req->lock_name, false);
     if (l != NULL) {
         resp.is_locked = true;
-        resp.client_name = l->fsm.client;
-        resp.message = l->fsm.message;
+        resp.client_name = l->state.client;
+        resp.message = l->state.message;
     }
     grpc_call_reply(call, &resp.base);
     grpc_request_free(req);

@@ -234,7 +234,7 @@ static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q
     }
 }
 
-static void note_who_answers(struct master_req *q, struct bytes text, void *arg)
+static void note_responder(struct master_req *q, struct bytes text, void *arg)
 {
     enum handled_by *all = arg, by = lookup_handled_by(q->master, text);
 
@@ -253,7 +253,7 @@ void master_batch_lookup(struct master_req *q)
     enum handled_by by = BY_ANY;
     struct jsonw w;
 
-    each_volume_id(q, note_who_answers, &by);
+    each_volume_id(q, note_responder, &by);
     if (forwards(q, by))
         return;
     jsonw_init(&w, master_req_pretty(q));

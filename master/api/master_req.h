@@ -69,7 +69,7 @@ void master_accept(struct master_req *q);
 void master_assign_forward(struct master_req *q);
 
 /* ---- submit.c ---- */
-/* POST /submit: assign, then hand the body on to the volume server.  The handler's steps; submit_whole() sets q->body, or answers
+/* POST /submit: assign, then hand the body on to the volume server.  The handler's steps; submit_whole() sets q->body, or responds
  * and is false. */
 void submit_request(struct master_req *q);
 int submit_body(struct master_req *q, struct bytes in, size_t *taken);

@@ -28,7 +28,7 @@ struct ping {
     char target[ADDR_TEXT_MAX];
 };
 
-static void answer(struct grpc_call *call, int64_t start_ns, int64_t remote_ns)
+static void respond(struct grpc_call *call, int64_t start_ns, int64_t remote_ns)
 {
     MasterPb__PingResponse resp = MASTER_PB__PING_RESPONSE__INIT;
 
@@ -47,7 +47,7 @@ static void close_channel(struct ping *p)
     grpc_channel_free(ch);
 }
 
-static void on_answered(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     const MasterPb__PingResponse *r = (const MasterPb__PingResponse *)response;
     struct ping *p = arg;
@@ -55,7 +55,7 @@ static void on_answered(void *arg, enum grpc_status status, struct bytes message
     if (p->call != NULL) {
         grpc_call_set_user(p->call, NULL);
         if (status == GRPC_OK && r != NULL)
-            answer(p->call, p->start_ns, r->start_time_ns);
+            respond(p->call, p->start_ns, r->start_time_ns);
         else
             grpc_call_finish(p->call, GRPC_UNKNOWN, "ping %s: %s %.*s", p->target, grpc_status_name(status),
                              BYTES_SHOWN(message, 200));
@@ -69,7 +69,7 @@ static int ask(struct ping *p, struct grpc_channel *ch, const char *path)
 {
     MasterPb__PingRequest req = MASTER_PB__PING_REQUEST__INIT;
 
-    return grpc_unary(ch, path, &req.base, &master_pb__ping_response__descriptor, PING_TIMEOUT_MS, on_answered, p);
+    return grpc_unary(ch, path, &req.base, &master_pb__ping_response__descriptor, PING_TIMEOUT_MS, on_response, p);
 }
 
 static void look_up(struct work *w)
@@ -89,7 +89,7 @@ static void on_looked_up(struct work *w)
     if (rc == 0)
         rc = ask(p, p->channel, "/master_pb.Seaweed/Ping");
     if (rc != 0)
-        on_answered(p, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)), NULL);
+        on_response(p, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)), NULL);
 }
 
 static int start_to_master(struct ping *p, struct master_server *m)
@@ -178,7 +178,7 @@ static void on_ping(struct grpc_call *call, struct bytes message)
     if (req == NULL)
         return;
     if (is_self(master_of_call(call), req))
-        answer(call, now_ns, now_ns);
+        respond(call, now_ns, now_ns);
     else
         ping_other(call, message, req);
     grpc_request_free(req);

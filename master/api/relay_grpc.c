@@ -43,7 +43,7 @@ static void give_back(struct grpc_call *call)
     grpc_call_resume(call);
 }
 
-static void end_answered(struct grpc_task *g)
+static void end_responded(struct grpc_task *g)
 {
     give_back(g->request.call);
     forget_leader(g);
@@ -63,7 +63,7 @@ static void on_response(struct grpc_call *call, struct bytes message)
         grpc_call_finish(g->request.call, GRPC_RESOURCE_EXHAUSTED, "no buffer space for the leader's response");
     else if (!g->request.goes_on)
         grpc_call_finish(g->request.call, GRPC_OK, NULL);
-    end_answered(g);
+    end_responded(g);
 }
 
 static void on_leader_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -75,7 +75,7 @@ static void on_leader_closed(struct grpc_call *call, enum grpc_status status, st
         return;
     if (grpc_call_has_peer_status(call) && status != SENT_BACK) {
         grpc_call_finish(g->request.call, status, "%.*s", BYTES_SHOWN(message, GRPC_STATUS_MESSAGE_MAX));
-        end_answered(g);
+        end_responded(g);
         return;
     }
     untouched = status == SENT_BACK || (g->own_channel != NULL && !g->connected);

@@ -83,10 +83,10 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct http_task *h = arg;
-    bool recalled = h->call != call, answered = rc == 0 && !h->sent_back;
+    bool recalled = h->call != call, responded = rc == 0 && !h->sent_back;
 
     (void)status;
-    if (answered)
+    if (responded)
         http_reply_bytes(h->request.http, bytes_of(h->response, h->response_bytes));
     else if (rc == DFS_ENOMEM)
         refuse(h->request.http, 503, "memory",
@@ -94,7 +94,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     free(h->response);
     h->response = NULL;
     h->call = NULL;
-    if (answered || rc == DFS_ENOMEM) {
+    if (responded || rc == DFS_ENOMEM) {
         relay_task_end(&h->relay_task);
         http_req_drop(h->request.http);
     } else if (!recalled) {

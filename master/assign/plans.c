@@ -53,20 +53,20 @@ static void let_settle(struct plan *p)
     p->due_ms = loop_now_ms(p->plans->loop) + ((uint64_t)PLAN_SETTLE_MS << p->doublings);
 }
 
-static struct plan *plan_new(struct plans *ps, const struct fsm_plan *fsm)
+static struct plan *plan_new(struct plans *ps, const struct fsm_plan *committed)
 {
-    struct plan *p = calloc(1, sizeof *p + fsm->count * sizeof p->replicas[0]);
+    struct plan *p = calloc(1, sizeof *p + committed->count * sizeof p->replicas[0]);
 
     if (p == NULL)
         return NULL;
     p->plans = ps;
     p->leader_epoch = raft_view(ps->locations.raft)->leader_epoch;
-    p->volume_id = fsm->volume_id;
-    p->count = fsm->count;
+    p->volume_id = committed->volume_id;
+    p->count = committed->count;
     p->since_ms = loop_now_ms(ps->loop);
     let_settle(p);
     for (uint32_t i = 0; i < p->count; i++)
-        p->replicas[i] = (struct plan_replica){.plan = p, .location = fsm->locations[i]};
+        p->replicas[i] = (struct plan_replica){.plan = p, .location = committed->locations[i]};
     LIST_INSERT_HEAD(&ps->open, p, entry);
     return p;
 }

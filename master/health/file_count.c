@@ -10,7 +10,7 @@
 struct present {
     uint64_t files;
     uint32_t replicas;
-    bool foreign;
+    bool has_legacy;
     struct node_health *holder; /* of one of them */
 };
 
@@ -22,7 +22,7 @@ static struct present present_of(const struct topo_volume *v)
         if (node_health_of(r->node) == NULL || r->node->health->down_s != 0)
             continue;
         p.replicas++;
-        p.foreign |= !r->node->keeps_sets;
+        p.has_legacy |= !r->node->keeps_sets;
         p.holder = r->node->health;
         p.files = max_u64(p.files, replica_live_files(r));
     }
@@ -49,7 +49,7 @@ static void count_volume(struct topo_volume *v, void *arg)
     }
     c->least = c->least == 0 || p.replicas < c->least ? p.replicas : c->least;
     c->most = p.replicas > c->most ? p.replicas : c->most;
-    c->foreign |= p.foreign;
+    c->has_legacy |= p.has_legacy;
 }
 
 bool file_count_step(struct file_count *c, struct topology *t, const struct loop *loop)
@@ -105,7 +105,7 @@ void file_count_say(const struct file_count *c, const struct topology *t, bool v
 
     if (safe > 0)
         snprintf(replicas, sizeof replicas, "%u%s%s replicas", c->least, c->most > c->least ? " or more" : "",
-                 verified && !c->foreign ? " verified" : "");
+                 verified && !c->has_legacy ? " verified" : "");
     if (c->files == 0)
         finding_say(text, "The cluster is empty, or its first files have not been counted yet.");
     else if (c->files == 1)

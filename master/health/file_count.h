@@ -12,7 +12,7 @@ struct file_count {
     uint64_t files, under_replicated, sole; /* sole: they have exactly one replica */
     uint32_t under_replicated_volumes;
     uint32_t least, most;          /* replicas, among the files that have several */
-    bool foreign;                  /* one of those is on a server that does not verify replicas */
+    bool has_legacy;               /* one of those is on a server that does not verify replicas */
 };
 
 /* Counts about a thousand volumes.  True: the count is complete, and each server's node_health has its share. */

@@ -49,9 +49,9 @@ static void put_admin_locks(const struct master_server *m, struct text_buffer *o
         bool shown = l->until_ms > now_ms;
 
         for (const struct admin_lock *earlier = m->locks; shown && earlier < l; earlier++)
-            shown = earlier->until_ms <= now_ms || strcmp(earlier->fsm.client, l->fsm.client) != 0;
+            shown = earlier->until_ms <= now_ms || strcmp(earlier->state.client, l->state.client) != 0;
         if (shown)
-            metric_put(f, LABELS("client", l->fsm.client), 1);
+            metric_put(f, LABELS("client", l->state.client), 1);
     }
 }
 
@@ -69,7 +69,7 @@ static void put_volumes(struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("state", "running"), count_jobs(&m->jobs.running));
     metric_put(f, LABELS("state", "waiting"), count_jobs(&m->jobs.in_line));
     metric_put_gauge(out, "dfs_master_volume_servers", "Volume servers that are online.", m->topology.nodes_up);
-    metric_put_gauge(out, "dfs_master_volume_copies", "Replicas on online servers.", topology_usage(&m->topology, NULL).copies);
+    metric_put_gauge(out, "dfs_master_volume_copies", "Replicas on online servers.", topology_usage(&m->topology, NULL).replicas);
 }
 
 static void put_requests(const uint64_t *c, struct text_buffer *out)

@@ -276,7 +276,7 @@ struct collection_sums {
 
 static void put_sums(const struct collection_sums *c)
 {
-    uint64_t fronts = c->usage.copies * SUPERBLOCK_BYTES; /* a new volume is empty */
+    uint64_t fronts = c->usage.replicas * SUPERBLOCK_BYTES; /* a new volume is empty */
 
     jsonw_object(c->w);
     jsonw_put_str(c->w, "Collection", c->name);

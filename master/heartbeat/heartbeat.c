@@ -143,7 +143,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
                          hb->port);
         return NULL;
     }
-    if (hb->allegiance == NULL && heartbeat_response_redirect(m, call))
+    if (hb->leadership == NULL && heartbeat_response_redirect(m, call))
         return NULL;
     check_legacy_nodes(m, call);
     if (topology_node(&m->topology, &addr, &n) != 0) {
@@ -356,7 +356,7 @@ static void decay_ids(const struct master_server *m, struct data_node *n)
 /* A server ignores the masters that a follower names while it has a leader, so it may not know ours when it loses its own. */
 static void help_to_leader(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    bool has_lost_it = hb->ip[0] == '\0' && hb->allegiance != NULL && hb->allegiance->leader[0] == '\0';
+    bool has_lost_it = hb->ip[0] == '\0' && hb->leadership != NULL && hb->leadership->leader[0] == '\0';
 
     if (has_lost_it && !master_leads(m) && m->leader[0] != '\0')
         heartbeat_response_send(m, n);
@@ -410,8 +410,8 @@ static void take_message(struct grpc_call *call, struct bytes message)
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
-    if (n != NULL && hb->checkup.len > 0)
-        node_health_take(n, bytes_of(hb->checkup.data, hb->checkup.len), hb->peer_list, m->loop);
+    if (n != NULL && hb->health_check.len > 0)
+        node_health_take(n, bytes_of(hb->health_check.data, hb->health_check.len), hb->peer_list, m->loop);
     else if (n != NULL && review(m, n, hb))
         take_heartbeat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);

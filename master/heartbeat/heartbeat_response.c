@@ -24,7 +24,7 @@ void heartbeat_response_send(struct master_server *m, struct data_node *n)
 {
     const struct raft_view *view = raft_view(m->raft);
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    MasterPb__MasterGroup raft = MASTER_PB__MASTER_GROUP__INIT;
+    MasterPb__RaftCluster raft = MASTER_PB__RAFT_CLUSTER__INIT;
     char *masters[RAFT_MEMBERS_MAX + 1], shown[FENCING_TOKEN_TEXT_MAX] = "";
     struct fencing_token fencing_token;
 
@@ -44,13 +44,13 @@ void heartbeat_response_send(struct master_server *m, struct data_node *n)
         fencing_token_format(&fencing_token, shown);
     raft.self = m->self_grpc;
     raft.member = view->role == MASTER_LEADER || view->role == MASTER_FOLLOWER;
-    raft.mandate = shown;
+    raft.fencing_token = shown;
     raft.masters = masters;
     for (uint32_t i = 0; i < view->member_count; i++)
         masters[raft.n_masters++] = view->members[i].self ? m->self_grpc : pb_text(view->members[i].address);
     if (!raft.member && view->leader[0] != '\0') /* its list may be empty, or old */
         masters[raft.n_masters++] = resp.leader;
-    resp.group = n->claim.to_all ? &raft : NULL;
+    resp.raft_cluster = n->claim.to_all ? &raft : NULL;
     grpc_call_send(n->stream, &resp.base);
 }
 

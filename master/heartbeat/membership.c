@@ -22,7 +22,7 @@ static void claim_cluster(struct node_claim *c, const char *id)
 
 static void read_claim(const struct master_server *m, struct node_claim *c, const MasterPb__Heartbeat *hb)
 {
-    const MasterPb__Allegiance *a = hb->allegiance;
+    const MasterPb__Leadership *a = hb->leadership;
 
     for (size_t i = 0; i < hb->n_cluster_ids; i++)
         claim_cluster(c, hb->cluster_ids[i]);
@@ -114,7 +114,7 @@ static bool judge(struct master_server *m, struct grpc_call *call, struct data_n
 
 bool membership_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    struct node_claim c = {.to_all = hb->allegiance != NULL, .was_used_before = !hb->has_no_volumes};
+    struct node_claim c = {.to_all = hb->leadership != NULL, .was_used_before = !hb->has_no_volumes};
 
     read_claim(m, &c, hb);
     if (!judge(m, call, n, &c)) /* its volume ids are not ours */

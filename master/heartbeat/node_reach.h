@@ -1,7 +1,7 @@
 /* From the name that a volume server gives itself to an address that can be dialled.
  *
  * Names are looked up by a thread of their own, since a name server may be slow and the master's loop must not wait: when the
- * server connects, and periodically while it is up, because DNS may still have had its previous address.  Until the first answer
+ * server connects, and periodically while it is up, because DNS may still have had its previous address.  Until the first result
  * the server counts as loading; a failed lookup keeps the last address.
  * Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_NODE_REACH_H

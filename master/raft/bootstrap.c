@@ -379,7 +379,7 @@ const struct peer *bootstrap_choice(const struct node *n)
  * `again`, all must have confirmed that after our last question. */
 static bool may_bootstrap(const struct node *n, bool again)
 {
-    uint32_t answers = 1;
+    uint32_t responses = 1;
 
     PEERS_EACH(p, &n->peers) {
         const struct peer_status *s = &p->status;
@@ -392,9 +392,9 @@ static bool may_bootstrap(const struct node *n, bool again)
             return false;
         if (again && (s->your_incarnation != n->incarnation || s->your_question != n->question))
             return false;
-        answers++;
+        responses++;
     }
-    return answers >= (n->options.found != 0 ? n->options.found : n->list.count);
+    return responses >= (n->options.found != 0 ? n->options.found : n->list.count);
 }
 
 /* The second round of responses counts only if it comes from the same processes as the first. */

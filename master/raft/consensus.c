@@ -308,12 +308,12 @@ static void deliver(struct consensus *c, struct raft_message *m, const struct ra
  * which the sender, if it is the leader again by then, would take for the end of our log. */
 static bool is_current(struct consensus *c, uint64_t from, uint64_t term)
 {
-    struct raft_message answer = {.type = RAFT_APPEND_ENTRIES_RESULT, .server_id = from};
+    struct raft_message response = {.type = RAFT_APPEND_ENTRIES_RESULT, .server_id = from};
 
     if (term >= c->raftlog->term)
         return term > c->raftlog->term || c->raft.state != RAFT_LEADER;
-    answer.append_entries_result = (struct raft_append_entries_result){.term = c->raftlog->term};
-    send_message(c, &answer);
+    response.append_entries_result = (struct raft_append_entries_result){.term = c->raftlog->term};
+    send_message(c, &response);
     return false;
 }
 

@@ -11,7 +11,7 @@ static const char may_be_healthier[] = "it may have records that are corrupt in 
 
 bool replica_is_lost(const struct replica_view *c)
 {
-    return c->dir_gone || c->report->state == DFS_PB__COPY_STATE__COPY_BROKEN;
+    return c->dir_gone || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN;
 }
 
 bool replica_serves(const struct replica_view *c)
@@ -27,10 +27,11 @@ bool replica_is_backfilling(const struct replica_view *c)
 
 bool replica_is_stray(const struct replica_view *c)
 {
-    DfsPb__CopyState state = c->report->state;
+    DfsPb__ReplicaState state = c->report->state;
 
     return c->role == ROLE_OUTSIDE && c->node != NULL &&
-           (c->replica != NULL || (state != DFS_PB__COPY_STATE__COPY_ABSENT && state != DFS_PB__COPY_STATE__COPY_DELETED));
+           (c->replica != NULL ||
+            (state != DFS_PB__REPLICA_STATE__REPLICA_ABSENT && state != DFS_PB__REPLICA_STATE__REPLICA_DELETED));
 }
 
 bool replica_is_absent(const struct replica_view *c)
@@ -69,10 +70,10 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
         traits |= TRAIT(MOVING);
     if (c->report->corrupt > 0)
         traits |= TRAIT(CORRUPT);
-    if (c->report->state == DFS_PB__COPY_STATE__COPY_DIFFERS)
+    if (c->report->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT)
         traits |= TRAIT(INCONSISTENT);
     else if (!v->unmanaged &&
-             (c->report->state != DFS_PB__COPY_STATE__COPY_SOUND || c->report->generation != v->set_view.set.generation))
+             (c->report->state != DFS_PB__REPLICA_STATE__REPLICA_HEALTHY || c->report->generation != v->set_view.set.generation))
         traits |= TRAIT(UNVERIFIED);
     return traits;
 }
@@ -85,7 +86,7 @@ static unsigned traits_of_placement(struct condition *v, struct data_node *const
     if (v->full < wanted)
         return v->full == 0 ? TRAIT(UNAVAILABLE) : TRAIT(UNDER_REPLICATED);
     p = placement_best(v->rp, nodes, v->full, v->full);
-    v->crowded = p.count == wanted && p.hosts < wanted;
+    v->shares_host = p.count == wanted && p.hosts < wanted;
     return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (v->full > wanted ? TRAIT(OVER_REPLICATED) : 0);
 }
 
@@ -96,7 +97,7 @@ void condition_judge(struct condition *v)
 
     v->full = v->backfilling = 0;
     v->bytes = 0;
-    v->crowded = v->legacy = v->brought = false;
+    v->shares_host = v->legacy = v->brought = false;
     v->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
     replica_placement_from_byte(s->set.replication, &v->rp);
     FOREACH_REPLICA (c, s) {

@@ -11,7 +11,7 @@ struct condition {
     uint32_t full, backfilling; /* members that are up */
     uint64_t bytes;         /* of the largest full one */
     unsigned traits;        /* repair_stats.h; those that follow from the view alone */
-    bool crowded;           /* its placement is exact, but two replicas share a host */
+    bool shares_host;       /* its placement is exact, but two replicas share a host */
     bool legacy;            /* a full member that is up does not support generations */
     bool brought;           /* an operator has made one of its replicas */
     bool unmanaged;

@@ -263,7 +263,7 @@ static uint8_t urgency_of(const struct repair *r, const struct condition *v, uns
 {
     if (v->full < v->set_view.wanted)
         return (uint8_t)min_u64(v->full, URGENCY_LEAST - 1);
-    return (traits & OUT_OF_SHAPE) != 0 || (v->crowded && r->round.many_hosts) ? URGENCY_LEAST : URGENCY_NONE;
+    return (traits & OUT_OF_SHAPE) != 0 || (v->shares_host && r->round.many_hosts) ? URGENCY_LEAST : URGENCY_NONE;
 }
 
 void count_volume(struct repair *r, uint32_t volume_id)

@@ -108,7 +108,7 @@ static void begin_round(struct repair *r)
     r->round.repair_stats.began_ms = planner_now_ms(r);
     memcpy(r->round.repair_stats.master, r->master->self, sizeof r->round.repair_stats.master);
     if (lock != NULL)
-        memcpy(r->round.repair_stats.locked_by, lock->fsm.client, sizeof r->round.repair_stats.locked_by);
+        memcpy(r->round.repair_stats.locked_by, lock->state.client, sizeof r->round.repair_stats.locked_by);
     r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->repair_stats.locked && lock == NULL);
     if (r->round.whole)
         r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;

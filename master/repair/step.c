@@ -52,7 +52,7 @@ static bool is_held(const struct step *s)
  * is absent. */
 static bool has_vanished(const struct condition *v, const struct replica_view *c)
 {
-    bool explained = c->report->state == DFS_PB__COPY_STATE__COPY_ABSENT && c->report->why != NULL;
+    bool explained = c->report->state == DFS_PB__REPLICA_STATE__REPLICA_ABSENT && c->report->why != NULL;
 
     return (c->role == ROLE_EXPECTED || v->unmanaged) && c->heard && !c->legacy && c->missing && (!c->reported || explained);
 }
@@ -118,9 +118,10 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
         return TRAIT(CHANGING);
     /* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */
-    if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__COPY_STATE__COPY_BROUGHT))
+    if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROUGHT))
         return TRAIT(CHANGING);
-    if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged && c->report->state == DFS_PB__COPY_STATE__COPY_UNCHECKED)
+    if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged &&
+        c->report->state == DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED)
         return TRAIT(CHANGING); /* it may not have reported its stable watermark yet */
     rc = c->legacy ? unmanaged_unmount(s->repair, s->work_item, c->node)
                    : controller_retire(s->repair->master->controller, s->id, c->location);
@@ -151,7 +152,7 @@ static bool abandon_stuck_backfill(const struct step *s)
 {
     FOREACH_REPLICA (c, &s->volume->set_view) {
         bool stuck =
-            c->report->state == DFS_PB__COPY_STATE__COPY_STUCK && c->report->generation == s->volume->set_view.set.generation;
+            c->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK && c->report->generation == s->volume->set_view.set.generation;
 
         if (!replica_is_backfilling(c) || (!stuck && planner_now_ms(s->repair) - c->node->repair_node->progress_ms < STALL_MS))
             continue;

@@ -134,7 +134,7 @@ static void note_deferred_outs(struct controller *k, const struct set_view *s)
         member_history_note_stop(k, s->set.volume_id, c->location);
     }
     FOREACH_REPLICA (c, s)
-        if (c->reported && c->replica != NULL && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND)
+        if (c->reported && c->replica != NULL && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY)
             soft_state_find(c->node->session, s->set.volume_id)->out_deferred = deferred;
 }
 

@@ -37,11 +37,11 @@ void member_history_note(struct replica_note *c)
     const struct session *a = c->session;
     const struct replica_report *r = &c->report;
     struct controller *k = a->controller;
-    bool intact = r->state == DFS_PB__COPY_STATE__COPY_SOUND;
+    bool intact = r->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
     struct set_record set;
     struct member_history *p;
 
-    c->known_good &= intact || r->state == DFS_PB__COPY_STATE__COPY_DIFFERS;
+    c->known_good &= intact || r->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT;
     if (!k->rules || c->dir >= a->location_count || !fsm_sets_find(&k->fsm->sets, c->volume_id, &set))
         return;
     if ((set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) || set_record_role(&set, a->locations[c->dir]) != ROLE_FULL) {
@@ -66,7 +66,7 @@ void member_history_mark_known_good(const struct set_view *s)
     if (set_record_count(&s->set, ROLE_FULL) < s->set.count)
         return;
     FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND &&
+        if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY &&
             c->report->generation == s->set.generation)
             soft_state_find(c->node->session, s->set.volume_id)->known_good = true;
 }

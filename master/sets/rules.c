@@ -9,12 +9,12 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define STATE(name) DFS_PB__COPY_STATE__COPY_##name
+#define STATE(name) DFS_PB__REPLICA_STATE__REPLICA_##name
 #define ORDER(name) DFS_PB__ORDER_KIND__ORDER_##name
 
 /* ---- what a replica is ---- */
 
-static bool says(const struct set_view *s, const struct replica_view *c, DfsPb__CopyState state)
+static bool says(const struct set_view *s, const struct replica_view *c, DfsPb__ReplicaState state)
 {
     return c->report->state == state && c->report->generation == s->set.generation;
 }
@@ -32,7 +32,8 @@ static bool is_broken(const struct replica_view *c)
 
 static bool has_stepped_down(const struct set_view *s, const struct replica_view *c)
 {
-    return is_deleted(c) || c->elsewhere || says(s, c, STATE(RESIGNED)) || says(s, c, STATE(BROKEN)) || says(s, c, STATE(ABSENT));
+    return is_deleted(c) || c->elsewhere || says(s, c, STATE(STEPPED_DOWN)) || says(s, c, STATE(BROKEN)) ||
+           says(s, c, STATE(ABSENT));
 }
 
 static bool is_of_use(const struct replica_view *c)
@@ -117,7 +118,7 @@ static void check_managed(const struct set_view *s, const struct decision *v)
         if (c->role == ROLE_FULL && role_now(v, c) != ROLE_FULL)
             CHECK(c->fenced || c->legacy || has_stepped_down(s, c));
         if (c->role != ROLE_FULL && role_now(v, c) == ROLE_FULL)
-            CHECK((c->role == ROLE_BACKFILLING && says(s, c, STATE(FILLED))) || v->causes[c - s->replicas] == CAUSE_ACCEPTED);
+            CHECK((c->role == ROLE_BACKFILLING && says(s, c, STATE(BACKFILLED))) || v->causes[c - s->replicas] == CAUSE_ACCEPTED);
     }
 }
 
@@ -405,7 +406,7 @@ static void judge_deleted(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
         else if (c->replica != NULL || c->missing)
             v->orders[c - s->replicas] =
-                c->role != ROLE_OUTSIDE && (s->set.flags & SET_IS_DROPPED) ? ORDER(DROP) : ORDER(SET_ASIDE);
+                c->role != ROLE_OUTSIDE && (s->set.flags & SET_IS_DROPPED) ? ORDER(DROP) : ORDER(QUARANTINE);
     }
     if (!remains)
         create_set(s, v);
@@ -470,7 +471,7 @@ static bool needs_all_members(const struct set_view *s, const struct replica_vie
         return c->role == ROLE_BACKFILLING || c->replica != NULL || (c->reported && !replica_report_says_gone(c->report));
     if (!stays(s, c))
         return is_deleted(c);
-    return !c->reports_needs_out || c->report->state != STATE(SOUND) ||
+    return !c->reports_needs_out || c->report->state != STATE(HEALTHY) ||
            (c->report->needs_out && c->report->generation == s->set.generation);
 }
 
@@ -518,7 +519,7 @@ static void judge_members(const struct set_view *s, struct decision *v, uint32_t
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
     }
     FOREACH_REPLICA (c, s) /* a backup that was taken during its stop is then known by the older generation */
-        v->changes |= c->returned && stays(s, c) && says(s, c, STATE(SOUND));
+        v->changes |= c->returned && stays(s, c) && says(s, c, STATE(HEALTHY));
     if (staying >= s->wanted)
         stop_expecting(s, v);
     if (s->wanted == 1 && v->set.count == 1)
@@ -561,10 +562,10 @@ static void judge_no_live_member(const struct set_view *s, struct decision *v)
     uint32_t full = set_record_count(&s->set, ROLE_FULL), deleted = 0, stepped_down = 0;
 
     FOREACH_REPLICA (c, s) {
-        bool waits = c->role == ROLE_FULL && c->heard && says(s, c, STATE(RESIGNED)) && !c->restored;
+        bool waits = c->role == ROLE_FULL && c->heard && says(s, c, STATE(STEPPED_DOWN)) && !c->restored;
 
         if (c->restored && full == 1) /* beside another full member it stays unverified */
-            v->orders[c - s->replicas] = ORDER(RESIGN);
+            v->orders[c - s->replicas] = ORDER(STEP_DOWN);
         deleted += c->role == ROLE_FULL && is_deleted(c);
         stepped_down += waits;
         v->changes |= waits && (c->retiring || c->report->stalled);
@@ -581,7 +582,7 @@ static void judge_managed(const struct set_view *s, struct decision *v)
     if (unmanage_for_legacy(s, v))
         return;
     FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_BACKFILLING && c->heard && says(s, c, STATE(FILLED)))
+        if (c->role == ROLE_BACKFILLING && c->heard && says(s, c, STATE(BACKFILLED)))
             put(s, v, c, ROLE_FULL, CAUSE_BACKFILLED);
     if (staying > 0) {
         judge_members(s, v, staying);
@@ -599,9 +600,9 @@ static void order_retirements(const struct set_view *s, struct decision *v)
         if (!c->retiring || !may_retire(s, c))
             continue;
         if (c->role == ROLE_FULL && !(s->set.flags & SET_IS_UNMANAGED))
-            v->orders[c - s->replicas] = ORDER(RESIGN);
+            v->orders[c - s->replicas] = ORDER(STEP_DOWN);
         else if (c->role == ROLE_OUTSIDE && (c->replica != NULL || c->missing))
-            v->orders[c - s->replicas] = ORDER(SET_ASIDE);
+            v->orders[c - s->replicas] = ORDER(QUARANTINE);
     }
 }
 
@@ -620,7 +621,7 @@ static bool ask_those_ahead(const struct set_view *s, struct decision *v)
             continue;
         any = true;
         if (c->replica != NULL || (c->missing && s->set.generation != 0))
-            v->orders[c - s->replicas] = ORDER(TELL);
+            v->orders[c - s->replicas] = ORDER(SEND_SET);
     }
     return any;
 }

@@ -73,7 +73,7 @@ void session_tick(struct session *a, uint64_t paused_ms)
     a->heartbeat_ms = min_u64(a->heartbeat_ms + paused_ms, a->controller->ticked_ms);
     if (a->silent)
         ping(a);
-    if (a->heartbeat != a->answered)
+    if (a->heartbeat != a->acked_heartbeat)
         updates_wake(a);
 }
 
@@ -106,7 +106,7 @@ static void forget_stream(struct session *a)
 {
     grpc_call_set_user(a->stream, NULL);
     a->stream = NULL;
-    a->heartbeat = a->answered = 0;
+    a->heartbeat = a->acked_heartbeat = 0;
     a->greeted = a->listed = a->briefed = a->overflowed = false;
     updates_clear(a);
     while (!LIST_EMPTY(&a->notes)) {
@@ -166,22 +166,22 @@ static struct session *admit(struct controller *k, struct grpc_call *call, const
 /* ---- sets that the log does not know ---- */
 
 /* DFS_EAGAIN: a location is not committed yet; DFS_EINVAL. */
-static int take_members(struct controller *k, const DfsPb__SetBeat *b, const DfsPb__ReplicaSet *told, struct set_record *out)
+static int take_members(struct controller *k, const DfsPb__SetHeartbeat *b, const DfsPb__ReplicaSet *told, struct set_record *out)
 {
     int rc = 0;
 
-    if (told->n_full + told->n_filling > FSM_MEMBERS_MAX)
+    if (told->n_in_sync + told->n_backfilling > FSM_MEMBERS_MAX)
         return DFS_EINVAL;
-    for (size_t i = 0; i < told->n_full + told->n_filling; i++) {
-        uint32_t index = i < told->n_full ? told->full[i] : told->filling[i - told->n_full], location;
-        const DfsPb__Place *p = index < b->n_places ? b->places[index] : NULL;
+    for (size_t i = 0; i < told->n_in_sync + told->n_backfilling; i++) {
+        uint32_t index = i < told->n_in_sync ? told->in_sync[i] : told->backfilling[i - told->n_in_sync], location;
+        const DfsPb__Location *p = index < b->n_locations ? b->locations[index] : NULL;
         struct addr addr;
 
         if (p == NULL || (p->uuid[0] != '\0' && strlen(p->uuid) != UUID_BYTES) || addr_parse(bytes_str(p->url), &addr) != 0)
             return DFS_EINVAL;
         location = locations_find(k->locations, p->uuid, p->url);
         if (location != 0) {
-            set_record_put(out, location, i < told->n_full ? ROLE_FULL : ROLE_BACKFILLING);
+            set_record_put(out, location, i < told->n_in_sync ? ROLE_FULL : ROLE_BACKFILLING);
         } else {
             locations_enter_absent(k->locations, p->uuid, p->url);
             rc = DFS_EAGAIN;
@@ -190,16 +190,16 @@ static int take_members(struct controller *k, const DfsPb__SetBeat *b, const Dfs
     return rc;
 }
 
-static void adopt(struct session *a, const DfsPb__SetBeat *b, const DfsPb__ReplicaSet *told)
+static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__ReplicaSet *told)
 {
     struct set_record set = {
-        .volume_id = told->volume_id, .generation = told->generation, .flags = told->loose ? SET_IS_UNMANAGED : 0};
+        .volume_id = told->volume_id, .generation = told->generation, .flags = told->unmanaged ? SET_IS_UNMANAGED : 0};
     struct replica_note *c = soft_state_find(a, told->volume_id);
     struct set_view s;
     struct decision v;
     int rc;
 
-    if (c == NULL || c->order != DFS_PB__ORDER_KIND__ORDER_TELL)
+    if (c == NULL || c->order != DFS_PB__ORDER_KIND__ORDER_SEND_SET)
         return;
     set_view_get(a->controller, told->volume_id, &s);
     if (!rules_is_ahead(&s, told->generation))
@@ -219,22 +219,22 @@ static void adopt(struct session *a, const DfsPb__SetBeat *b, const DfsPb__Repli
 
 /* ---- Attend ---- */
 
-static void take_report(struct session *a, const DfsPb__CopyReport *r)
+static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 {
-    if (r->volume_id == 0 || r->folder >= DATA_NODE_UUIDS_MAX)
+    if (r->volume_id == 0 || r->dir_index >= DATA_NODE_UUIDS_MAX)
         return;
     if (r->generation != 0) /* a log that had sets was lost */
         raft_cluster_want_sets(a->controller->raft);
     if (!soft_state_report(a, r))
         a->overflowed = true;
-    else if (!a->controller->rules && r->state == DFS_PB__COPY_STATE__COPY_DELETED)
+    else if (!a->controller->rules && r->state == DFS_PB__REPLICA_STATE__REPLICA_DELETED)
         soft_state_forget(soft_state_find(a, r->volume_id));
     else
         member_history_note(soft_state_find(a, r->volume_id));
     updates_add_set(a, r->volume_id);
 }
 
-static void take_heartbeat(struct session *a, const DfsPb__SetBeat *b)
+static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     a->heartbeat = b->number;
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
@@ -242,8 +242,8 @@ static void take_heartbeat(struct session *a, const DfsPb__SetBeat *b)
     a->reports_needs_out = b->reports_needs_out != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;
-    for (size_t i = 0; i < b->n_copies; i++)
-        take_report(a, b->copies[i]);
+    for (size_t i = 0; i < b->n_reports; i++)
+        take_report(a, b->reports[i]);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)
         adopt(a, b, b->sets[i]);
@@ -258,7 +258,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetBeat *b)
 
 static void on_heartbeat(struct grpc_call *call, struct bytes message)
 {
-    DfsPb__SetBeat *b = (DfsPb__SetBeat *)grpc_unpack(&dfs_pb__set_beat__descriptor, message);
+    DfsPb__SetHeartbeat *b = (DfsPb__SetHeartbeat *)grpc_unpack(&dfs_pb__set_heartbeat__descriptor, message);
     struct session *a = grpc_call_user(call);
 
     if (b == NULL) {

@@ -82,7 +82,8 @@ const struct replica_view *set_view_replica(const struct set_view *s, uint32_t l
 bool set_view_has_expired(const struct set_view *s)
 {
     FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_FULL && !(c->heard && c->missing && c->reported && c->report->state == DFS_PB__COPY_STATE__COPY_SOUND))
+        if (c->role == ROLE_FULL &&
+            !(c->heard && c->missing && c->reported && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY))
             return false;
     return s->expires && s->volume == NULL;
 }

@@ -12,10 +12,10 @@
 
 struct controller;
 
-/* The last CopyReport of a replica (net/pb/sets.proto). */
+/* The last ReplicaReport of a replica (net/pb/sets.proto). */
 struct replica_report {
     uint32_t generation;
-    DfsPb__CopyState state;
+    DfsPb__ReplicaState state;
     bool needs_out;
     bool disk_failed, stalled;
     uint32_t corrupt, repaired;
@@ -70,7 +70,7 @@ struct set_view {
 
 static inline bool replica_report_says_gone(const struct replica_report *r)
 {
-    return r->state == DFS_PB__COPY_STATE__COPY_ABSENT || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
+    return r->state == DFS_PB__REPLICA_STATE__REPLICA_ABSENT || r->state == DFS_PB__REPLICA_STATE__REPLICA_DELETED;
 }
 
 /* The replica at that location, or NULL. */

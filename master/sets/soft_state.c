@@ -182,16 +182,16 @@ static void release_report(struct replica_report *r)
     free(r->corrupt_keys);
 }
 
-bool soft_state_report(struct session *a, const DfsPb__CopyReport *r)
+bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
 {
     struct replica_note *c = soft_state_find(a, r->volume_id);
 
     if (c == NULL && (c = new_replica(a, r->volume_id)) == NULL)
         return false;
     release_report(&c->report);
-    c->dir = (uint8_t)r->folder;
-    c->brought |= r->state == DFS_PB__COPY_STATE__COPY_BROUGHT;
-    c->out_deferred &= r->state == DFS_PB__COPY_STATE__COPY_SOUND || r->state == DFS_PB__COPY_STATE__COPY_DELETED;
+    c->dir = (uint8_t)r->dir_index;
+    c->brought |= r->state == DFS_PB__REPLICA_STATE__REPLICA_BROUGHT;
+    c->out_deferred &= r->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY || r->state == DFS_PB__REPLICA_STATE__REPLICA_DELETED;
     c->report = (struct replica_report){
         .generation = r->generation,
         .state = r->state,
@@ -199,7 +199,7 @@ bool soft_state_report(struct session *a, const DfsPb__CopyReport *r)
         .disk_failed = r->disk_failed,
         .stalled = r->stalled,
         .corrupt = r->corrupt,
-        .repaired = r->mended,
+        .repaired = r->repaired,
         .done_bytes = r->done_bytes,
         .total_bytes = r->total_bytes,
         .agreed_ns = r->agreed_ns,
@@ -274,12 +274,12 @@ static bool is_gone(struct controller *k, const struct fsm_location *location)
 unsigned soft_state_location_state(struct controller *k, uint32_t location)
 {
     const struct location_note *p = soft_state_location(k, location);
-    const struct fsm_location *fsm = &k->fsm->locations[location - 1];
+    const struct fsm_location *committed = &k->fsm->locations[location - 1];
     const struct data_node *n = p->owner != NULL ? p->owner->node : NULL;
-    unsigned state = fsm->use != LOCATION_IN_USE ? LOCATION_OUT_OF_USE : 0;
+    unsigned state = committed->use != LOCATION_IN_USE ? LOCATION_OUT_OF_USE : 0;
 
     if (n == NULL)
-        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | (is_gone(k, fsm) ? LOCATION_GONE : 0);
+        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | (is_gone(k, committed) ? LOCATION_GONE : 0);
     state |= LOCATION_UP | (!n->named_all || n->loading || p->owner->leaving ? 0 : LOCATION_NAMED_ALL);
     if (!n->keeps_sets)
         return state | LOCATION_LEGACY | LOCATION_HEARD;

@@ -29,7 +29,7 @@ struct session {
     uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its directories */
     uint32_t location_count;                 /* 0 until the log has them all at this server */
     struct grpc_call *stream;             /* Attend, or NULL */
-    uint64_t heartbeat, answered;         /* numbers of the last heartbeat, and of the last one responded to */
+    uint64_t heartbeat, acked_heartbeat;  /* numbers of the last heartbeat, and of the last one responded to */
     uint64_t heartbeat_ms;
     uint64_t background_bytes_per_s;
     bool greeted;
@@ -145,7 +145,7 @@ struct replica_note *soft_state_first(const struct controller *k, uint32_t volum
 /* What that server has reported of it, or NULL. */
 struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id);
 /* Stores the report, and touches the volume.  Returns false if there is no room. */
-bool soft_state_report(struct session *a, const DfsPb__CopyReport *r);
+bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r);
 void soft_state_forget(struct replica_note *c);
 
 /* For any location number in the log, while the controller is active. */

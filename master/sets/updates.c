@@ -1,4 +1,4 @@
-/* Builds the SetNews messages for volume servers, and grants their leases. */
+/* Builds the SetUpdate messages for volume servers, and grants their leases. */
 #include "master/sets/updates.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@ struct set_part {
 };
 
 struct update {
-    DfsPb__SetNews news;
+    DfsPb__SetUpdate message;
     struct id_list locations;
     bool failed;
 };
@@ -50,23 +50,23 @@ static size_t add_members(struct update *l, const struct set_record *set, enum r
 
 static void add_set(struct controller *k, struct update *l, const struct set_record *set)
 {
-    struct set_part *p = CONTAINER_OF(l->news.sets[l->news.n_sets], struct set_part, set);
+    struct set_part *p = CONTAINER_OF(l->message.sets[l->message.n_sets], struct set_part, set);
     const struct topo_volume *v = topology_find(k->topology, set->volume_id);
 
-    l->news.n_sets++;
+    l->message.n_sets++;
     dfs_pb__replica_set__init(&p->set);
     p->set.volume_id = set->volume_id;
     p->set.generation = set->generation;
-    p->set.loose = (set->flags & SET_IS_UNMANAGED) != 0;
+    p->set.unmanaged = (set->flags & SET_IS_UNMANAGED) != 0;
     p->set.awaits = set_record_count(set, ROLE_EXPECTED) > 0;
-    p->set.full = p->members;
-    p->set.n_full = add_members(l, set, ROLE_FULL, p->set.full);
-    if (p->set.loose && (set->flags & SET_WAS_MANAGED) && set->replication != 0) /* extra replicas get no writes, so they must
-                                                                                  * forward */
-        p->set.n_full = min_u64(p->set.n_full, fsm_replica_count(set->replication));
-    p->set.filling = p->members + p->set.n_full;
-    p->set.n_filling = add_members(l, set, ROLE_BACKFILLING, p->set.filling);
-    if (p->set.n_filling == 0 || v == NULL || topo_volume_named(v) == 0)
+    p->set.in_sync = p->members;
+    p->set.n_in_sync = add_members(l, set, ROLE_FULL, p->set.in_sync);
+    /* Extra replicas get no writes, so they must forward. */
+    if (p->set.unmanaged && (set->flags & SET_WAS_MANAGED) && set->replication != 0)
+        p->set.n_in_sync = min_u64(p->set.n_in_sync, fsm_replica_count(set->replication));
+    p->set.backfilling = p->members + p->set.n_in_sync;
+    p->set.n_backfilling = add_members(l, set, ROLE_BACKFILLING, p->set.backfilling);
+    if (p->set.n_backfilling == 0 || v == NULL || topo_volume_named(v) == 0)
         return;
     dfs_pb__volume_kind__init(&p->kind);
     p->kind.collection = v->layout->collection;
@@ -76,12 +76,12 @@ static void add_set(struct controller *k, struct update *l, const struct set_rec
     p->set.kind = &p->kind;
 }
 
-static void describe_place(struct controller *k, uint32_t number, DfsPb__Place *out)
+static void describe_location(struct controller *k, uint32_t number, DfsPb__Location *out)
 {
     const struct fsm_location *location = &k->fsm->locations[number - 1];
     struct data_node *n = topology_node_at(k->topology, bytes_str(location->server));
 
-    dfs_pb__place__init(out);
+    dfs_pb__location__init(out);
     out->uuid = pb_text(location->uuid);
     out->url = pb_text(location->server);
     out->stopped = k->rules && (soft_state_location_state(k, number) & LOCATION_STOPPED) != 0;
@@ -89,22 +89,22 @@ static void describe_place(struct controller *k, uint32_t number, DfsPb__Place *
         return;
     out->public_url = n->public_url;
     out->grpc_port = n->addr.grpc_port;
-    out->foreign = !n->keeps_sets;
+    out->is_legacy = !n->keeps_sets;
 }
 
 static void add_locations(struct controller *k, struct update *l)
 {
     id_list_tidy(&l->locations);
-    l->news.places = new_array(l, l->locations.count, sizeof(DfsPb__Place));
+    l->message.locations = new_array(l, l->locations.count, sizeof(DfsPb__Location));
     if (l->failed)
         return;
-    for (; l->news.n_places < l->locations.count; l->news.n_places++)
-        describe_place(k, l->locations.ids[l->news.n_places], l->news.places[l->news.n_places]);
-    for (size_t i = 0; i < l->news.n_sets; i++) {
-        DfsPb__ReplicaSet *set = l->news.sets[i];
+    for (; l->message.n_locations < l->locations.count; l->message.n_locations++)
+        describe_location(k, l->locations.ids[l->message.n_locations], l->message.locations[l->message.n_locations]);
+    for (size_t i = 0; i < l->message.n_sets; i++) {
+        DfsPb__ReplicaSet *set = l->message.sets[i];
 
-        for (size_t at = 0; at < set->n_full + set->n_filling; at++)
-            set->full[at] = id_list_position(&l->locations, set->full[at]);
+        for (size_t at = 0; at < set->n_in_sync + set->n_backfilling; at++)
+            set->in_sync[at] = id_list_position(&l->locations, set->in_sync[at]);
     }
 }
 
@@ -114,22 +114,22 @@ static int send_update(struct controller *k, struct update *l, const uint32_t *v
     struct set_record set;
     int rc;
 
-    l->news.sets = new_array(l, count, sizeof(struct set_part));
+    l->message.sets = new_array(l, count, sizeof(struct set_part));
     for (uint32_t i = 0; !l->failed && i < count; i++)
         if (fsm_sets_find(&k->fsm->sets, volume_ids[i], &set) && (set.flags & SET_IS_PUBLISHED))
             add_set(k, l, &set);
     add_locations(k, l);
-    rc = l->failed ? DFS_ENOMEM : grpc_call_send(call, &l->news.base);
-    free(l->news.sets);
-    free(l->news.places);
-    free(l->news.orders);
+    rc = l->failed ? DFS_ENOMEM : grpc_call_send(call, &l->message.base);
+    free(l->message.sets);
+    free(l->message.locations);
+    free(l->message.orders);
     id_list_release(&l->locations);
     return rc;
 }
 
 void updates_reply(struct controller *k, struct grpc_call *call, const struct id_list *volume_ids)
 {
-    struct update l = {.news = DFS_PB__SET_NEWS__INIT};
+    struct update l = {.message = DFS_PB__SET_UPDATE__INIT};
 
     grpc_call_finish(call, grpc_status_from_err(send_update(k, &l, volume_ids->ids, volume_ids->count, call)), NULL);
 }
@@ -163,7 +163,7 @@ static bool is_member(const struct session *a, const struct set_record *set)
 /* A replica without a set may still join an unmanaged or deleted set, so it is not told that it is not a member. */
 static bool affects(const struct session *a, const struct replica_note *c, const struct set_record *set)
 {
-    if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__COPY_STATE__COPY_DELETED))
+    if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__REPLICA_STATE__REPLICA_DELETED))
         return false;
     if (is_member(a, set) && !(set->flags & SET_IS_DELETED))
         return true;
@@ -239,7 +239,7 @@ static bool may_grant_lease(struct session *a)
 {
     struct controller *k = a->controller;
 
-    if (a->heartbeat == a->answered || !a->listed || a->silent || k->short_of_memory || (k->rules && !a->briefed))
+    if (a->heartbeat == a->acked_heartbeat || !a->listed || a->silent || k->short_of_memory || (k->rules && !a->briefed))
         return false;
     for (uint32_t i = 0; i < a->location_count; i++)
         if (soft_state_location(k, a->locations[i])->outs > 0)
@@ -247,7 +247,7 @@ static bool may_grant_lease(struct session *a)
     return raft_cluster_is_confirmed(k->raft);
 }
 
-static void grant_lease(struct session *a, DfsPb__SetNews *news)
+static void grant_lease(struct session *a, DfsPb__SetUpdate *message)
 {
     CHECK(a->sets.count == 0 && !a->overflowed);
     for (uint32_t i = 0; i < a->location_count; i++) {
@@ -256,47 +256,47 @@ static void grant_lease(struct session *a, DfsPb__SetNews *news)
         CHECK(p->outs == 0 && p->left == a->leaving);
         p->promised_ms = clock_mono_ms() + LEASE_GRACE_MS;
     }
-    news->answered = a->answered = a->heartbeat;
-    news->in_force = a->controller->rules;
+    message->acked_heartbeat = a->acked_heartbeat = a->heartbeat;
+    message->in_force = a->controller->rules;
 }
 
 static void add_orders(struct session *a, struct update *l)
 {
     size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
 
-    l->news.orders = new_array(l, count, sizeof(DfsPb__CopyOrder));
+    l->message.orders = new_array(l, count, sizeof(DfsPb__ReplicaOrder));
     for (size_t i = 0; !l->failed && i < count; i++) {
         const struct replica_note *c = soft_state_find(a, a->orders.ids[--a->orders.count]);
-        DfsPb__CopyOrder *order = l->news.orders[l->news.n_orders];
+        DfsPb__ReplicaOrder *order = l->message.orders[l->message.n_orders];
 
         if (c == NULL || c->order == DFS_PB__ORDER_KIND__ORDER_NONE)
             continue;
-        dfs_pb__copy_order__init(order);
+        dfs_pb__replica_order__init(order);
         order->volume_id = c->volume_id;
         order->generation = c->order_generation;
         order->kind = c->order;
-        l->news.n_orders++;
+        l->message.n_orders++;
     }
 }
 
 /* Orders follow the sets that they refer to, and the heartbeat response comes last. */
 static int send_next(struct session *a)
 {
-    struct update l = {.news = DFS_PB__SET_NEWS__INIT, .locations = a->moved};
+    struct update l = {.message = DFS_PB__SET_UPDATE__INIT, .locations = a->moved};
     uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
     char shown[FENCING_TOKEN_TEXT_MAX] = "";
     struct fencing_token fencing_token;
 
     if (!a->greeted && master_fencing_token(a->controller->master, &fencing_token) == 0)
         fencing_token_format(&fencing_token, shown);
-    l.news.mandate = shown;
+    l.message.fencing_token = shown;
     a->greeted = true;
     a->moved = (struct id_list){0};
     a->sets.count -= count;
     if (a->sets.count == 0)
         add_orders(a, &l);
     if (a->sets.count + a->orders.count == 0 && may_grant_lease(a))
-        grant_lease(a, &l.news);
+        grant_lease(a, &l.message);
     return send_update(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
 }
 

@@ -168,7 +168,7 @@ int data_node_leader_channel(struct data_node *n, struct loop *loop, struct grpc
         return rc;
     rc = n->fencing_token(n->token_arg, &fencing_token);
     if (rc == 0)
-        grpc_channel_set_mandate(*out, &fencing_token);
+        grpc_channel_set_fencing_token(*out, &fencing_token);
     return rc;
 }
 

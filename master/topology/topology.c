@@ -317,8 +317,8 @@ static void grow_table(struct topology *t)
 static int add_volume(struct topology *t, const struct volume_report *r, struct volume_layout *l, struct topo_volume **out)
 {
     struct topo_volume *v;
-    uint32_t b, copies = replica_placement_copies(l->placement);
-    uint8_t inline_count = (uint8_t)(copies < INLINE_REPLICAS_MAX ? copies : INLINE_REPLICAS_MAX);
+    uint32_t b, replicas = replica_placement_copies(l->placement);
+    uint8_t inline_count = (uint8_t)(replicas < INLINE_REPLICAS_MAX ? replicas : INLINE_REPLICAS_MAX);
 
     if (t->volume_count >= TOPOLOGY_VOLUMES_MAX)
         return DFS_ENOSPC;
@@ -366,11 +366,11 @@ struct replica *topo_volume_replica(struct topo_volume *v, const struct data_nod
 
 uint32_t topo_volume_named(const struct topo_volume *v)
 {
-    uint32_t copies = replica_placement_copies(v->layout->placement);
+    uint32_t replicas = replica_placement_copies(v->layout->placement);
 
     if (v->by_set)
         return v->inside_count;
-    return v->replica_count < copies ? v->replica_count : copies;
+    return v->replica_count < replicas ? v->replica_count : replicas;
 }
 
 bool topo_volume_names(const struct topo_volume *v, const struct data_node *n)
@@ -403,7 +403,9 @@ uint64_t topo_volume_size(const struct topo_volume *v)
 
 static struct topo_usage usage_of(const struct topology *t, const struct topo_volume *v)
 {
-    struct topo_usage u = {.volumes = 1, .copies = v->replica_count, .deleted_files = v->replicas[0].delete_count,
+    struct topo_usage u = {.volumes = 1,
+                           .replicas = v->replica_count,
+                           .deleted_files = v->replicas[0].delete_count,
                            .deleted_bytes = v->replicas[0].deleted_bytes};
 
     for (uint32_t i = 0; i < v->replica_count; i++) {
@@ -432,7 +434,7 @@ static void add_usage(struct topo_usage *sums, struct topo_usage u, int64_t sign
     sums->deleted_files += times * u.deleted_files;
     sums->deleted_bytes += times * u.deleted_bytes;
     sums->volumes += times * u.volumes;
-    sums->copies += times * u.copies;
+    sums->replicas += times * u.replicas;
 }
 
 struct topo_usage topology_usage(struct topology *t, const char *collection)

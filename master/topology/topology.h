@@ -200,7 +200,7 @@ struct topo_usage {
     uint64_t limit_bytes; /* what all replicas may take */
     uint64_t files;
     uint64_t deleted_files, deleted_bytes; /* in the first replica */
-    uint64_t volumes, copies;
+    uint64_t volumes, replicas;
 };
 /* Of one collection, or of all (NULL); on all disks, or on those of one type.  Walks the layouts, not the volumes. */
 struct topo_usage topology_usage(struct topology *t, const char *collection);

@@ -46,7 +46,7 @@ static void tell(struct master_server *m, struct data_node *n, bool also_unchang
 void vacuum_policy_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     uint64_t review_s = m->options.vacuum_interval_s != 0 ? min_u64(m->options.vacuum_interval_s, REVIEW_S) : REVIEW_S;
-    bool has_new_leader = n->vacuum.leader_epoch != m->leader_epoch || (hb->ip[0] == '\0' && hb->allegiance != NULL);
+    bool has_new_leader = n->vacuum.leader_epoch != m->leader_epoch || (hb->ip[0] == '\0' && hb->leadership != NULL);
 
     n->vacuum.itself |= hb->vacuums_itself != 0;
     if (!n->vacuum.itself || !master_leads(m) || n->stream == NULL)

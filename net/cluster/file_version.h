@@ -7,7 +7,7 @@
 
 #include "needle/bytes.h"
 
-#define ATTIC_SERVICE "/dfs_pb.Attic/"
+#define TRASH_SERVICE "/dfs_pb.Attic/"
 
 /* These values are stored on disk and sent on the wire. */
 enum version_kind {

@@ -112,7 +112,7 @@ void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes);
 /* Whose certificate it shows from its next connection on; at first TLS_GRPC_CLIENT. */
 void grpc_channel_set_tls(struct grpc_channel *ch, enum tls_use use);
 /* Calls started from now on show it; it is copied. */
-void grpc_channel_set_mandate(struct grpc_channel *ch, const struct fencing_token *m);
+void grpc_channel_set_fencing_token(struct grpc_channel *ch, const struct fencing_token *m);
 /* The same for the issued key (net/http/cluster_key.h); "" for none. */
 void grpc_channel_set_issued_key(struct grpc_channel *ch, const char *key);
 
@@ -153,7 +153,7 @@ const char *grpc_call_peer(const struct grpc_call *call);
 bool grpc_call_certified(const struct grpc_call *call);
 size_t grpc_call_pending_bytes(const struct grpc_call *call);
 /* Server: what the caller shows, for fencing_token_parse(); empty when it shows none.  Valid as long as the call. */
-struct bytes grpc_call_mandate(const struct grpc_call *call);
+struct bytes grpc_call_fencing_token(const struct grpc_call *call);
 /* The same for proof_check(). */
 struct proof_headers grpc_call_proofs(const struct grpc_call *call);
 /* The same for the issued key. */

@@ -25,7 +25,7 @@ struct grpc_channel {
     enum tls_use tls;
     bool freed;
     char authority[ADDR_TEXT_MAX];
-    char mandate[FENCING_TOKEN_TEXT_MAX]; /* "" = none */
+    char fencing_token[FENCING_TOKEN_TEXT_MAX]; /* "" = none */
     char issued_key[CLUSTER_KEY_BYTES + 1];
 };
 
@@ -71,9 +71,9 @@ void grpc_channel_set_message_max(struct grpc_channel *ch, size_t bytes)
     ch->message_bytes_max = bytes;
 }
 
-void grpc_channel_set_mandate(struct grpc_channel *ch, const struct fencing_token *m)
+void grpc_channel_set_fencing_token(struct grpc_channel *ch, const struct fencing_token *m)
 {
-    fencing_token_format(m, ch->mandate);
+    fencing_token_format(m, ch->fencing_token);
 }
 
 bool grpc_channel_is_idle(const struct grpc_channel *ch)
@@ -198,8 +198,8 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
     size_t n = 7;
     if (deadline_ms != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY("grpc-timeout", timeout, grpc_timeout_format(deadline_ms, timeout));
-    if (ch->mandate[0] != '\0')
-        nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->mandate, strlen(ch->mandate));
+    if (ch->fencing_token[0] != '\0')
+        nv[n++] = (nghttp2_nv)GRPC_NV_COPY("dfs-mandate", ch->fencing_token, strlen(ch->fencing_token));
     if (ch->issued_key[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->issued_key, strlen(ch->issued_key));
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};

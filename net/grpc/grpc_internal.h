@@ -93,10 +93,11 @@ struct grpc_call {
     char path[GRPC_PATH_MAX + 1];
     uint8_t request_id_n; /* server: what the client calls its request */
     char request_id[HTTP_REQUEST_ID_MAX];
-    uint8_t mandate_n, legacy_proof_n, issued_key_n; /* server */
+    uint8_t fencing_token_n, legacy_proof_n, issued_key_n; /* server */
     bool legacy_agent;
     uint16_t proof_n;
-    char mandate[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX], issued_key[CLUSTER_KEY_BYTES];
+    char fencing_token[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX],
+        issued_key[CLUSTER_KEY_BYTES];
     uint32_t node_id; /* server: of its challenge; 0 = none */
 
     /* client, with a cluster key */

@@ -64,8 +64,8 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         return;
     case 11:
         if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
-            call->mandate_n = (uint8_t)(value.n < sizeof call->mandate ? value.n : sizeof call->mandate);
-            memcpy(call->mandate, value.p, call->mandate_n);
+            call->fencing_token_n = (uint8_t)(value.n < sizeof call->fencing_token ? value.n : sizeof call->fencing_token);
+            memcpy(call->fencing_token, value.p, call->fencing_token_n);
         } else if (bytes_eq(name, BYTES_LIT(PROOF_LEGACY_HEADER))) {
             call->legacy_proof_n = (uint8_t)min_u64(value.n, sizeof call->legacy_proof);
             memcpy(call->legacy_proof, value.p, call->legacy_proof_n);
@@ -98,9 +98,9 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
     }
 }
 
-struct bytes grpc_call_mandate(const struct grpc_call *call)
+struct bytes grpc_call_fencing_token(const struct grpc_call *call)
 {
-    return bytes_of(call->mandate, call->mandate_n);
+    return bytes_of(call->fencing_token, call->fencing_token_n);
 }
 
 struct proof_headers grpc_call_proofs(const struct grpc_call *call)

@@ -1,4 +1,4 @@
-/* What an answer says of trying again: for every client in this tree.  Pure; any thread. */
+/* Decides from a response whether a client should retry.  Pure; any thread. */
 #ifndef DFS_NET_HTTP_HTTP_RETRY_H
 #define DFS_NET_HTTP_HTTP_RETRY_H
 
@@ -14,7 +14,7 @@
 uint64_t http_retry_after_ms(const struct http_head *head);
 
 /* Whether a write that a volume server refused so may find its place under another file id: any 5xx, and 429; but not when it is
- * the content that was refused (its checksum), which some releases of SeaweedFS answer with 500.  text: the front of the body. */
+ * the content that was refused (its checksum), which some releases of SeaweedFS report with 500.  text: the front of the body. */
 bool http_write_elsewhere(int status, struct bytes text);
 /* How long to wait before such a write asks for its other id: as long as the refusal says, and until the master has heard as well
  * that the volume takes no more. */

@@ -53,7 +53,7 @@ struct totals {
 
 struct run {
     uint64_t seed, rng;
-    uint32_t copies, disks;
+    uint32_t replicas, disks;
     bool in_memory;      /* mode `none`: a killed process loses nothing, and the power stays on */
     bool lazy;           /* an opening flushes nothing, to see that the test notices */
     char *base, *root;
@@ -183,8 +183,8 @@ static void start_change(struct run *r, struct change *c, char *buf)
     k->deletes[c->version] = draw(r, 4) == 0;
     op.kind = k->deletes[c->version] ? ENGINE_DELETE : ENGINE_PUT;
     op.n = content(c->key, c->version, buf);
-    op.write.append_at_ns = r->copies > 1 ? clock_wall_ns() : 0;
-    for (uint32_t i = 0; i < r->copies; i++) {
+    op.write.append_at_ns = r->replicas > 1 ? clock_wall_ns() : 0;
+    for (uint32_t i = 0; i < r->replicas; i++) {
         c->ops[i] = op;
         engine_start(&r->e[i], 0, &c->ops[i]);
     }
@@ -195,7 +195,7 @@ static bool finish_change(struct run *r, struct change *c)
 {
     bool done = true;
 
-    for (uint32_t i = 0; i < r->copies; i++) {
+    for (uint32_t i = 0; i < r->replicas; i++) {
         (void)engine_wait(&c->ops[i]);
         done &= is_done(&c->ops[i]);
         engine_release(&c->ops[i]);
@@ -203,7 +203,7 @@ static bool finish_change(struct run *r, struct change *c)
     if (!done || simdisk_dead(r->sim)) /* without power, no client receives a response */
         return done;
     r->totals->acks++;
-    for (uint32_t i = 0; i < r->copies; i++)
+    for (uint32_t i = 0; i < r->replicas; i++)
         r->keys[c->key].floor[i] = c->version;
     return true;
 }
@@ -212,7 +212,7 @@ static bool finish_change(struct run *r, struct change *c)
 static bool write_some(struct run *r)
 {
     struct change c[AT_ONCE];
-    uint32_t n = r->copies > 1 ? 1 : 1 + (uint32_t)draw(r, AT_ONCE), first = (uint32_t)draw(r, KEYS), started = 0;
+    uint32_t n = r->replicas > 1 ? 1 : 1 + (uint32_t)draw(r, AT_ONCE), first = (uint32_t)draw(r, KEYS), started = 0;
     bool done = true;
 
     for (uint32_t i = 0; i < n; i++) {
@@ -262,7 +262,7 @@ static bool open_all(struct run *r, bool first)
 {
     bool writable = true;
 
-    for (uint32_t i = 0; i < r->copies; i++) {
+    for (uint32_t i = 0; i < r->replicas; i++) {
         struct store_options o;
         char name[12], *dir;
         int rc;
@@ -296,7 +296,7 @@ static bool open_all(struct run *r, bool first)
 
 static void close_all(struct run *r)
 {
-    for (uint32_t i = 0; i < r->copies; i++)
+    for (uint32_t i = 0; i < r->replicas; i++)
         if (r->is_open[i])
             engine_close(&r->e[i]);
     memset(r->is_open, 0, sizeof r->is_open);
@@ -335,7 +335,7 @@ static void work(struct run *r)
             r->totals->failed_flushes++;
         }
         if (draw(r, 12) == 0)
-            (draw(r, 2) == 0 ? vacuum : checkpoint)(&r->e[draw(r, r->copies)]);
+            (draw(r, 2) == 0 ? vacuum : checkpoint)(&r->e[draw(r, r->replicas)]);
         else if (!write_some(r))
             return; /* no power, or a flush failed: a restart helps */
     }
@@ -382,21 +382,21 @@ static void live(struct run *r, uint64_t number)
 /* ---- runs ---- */
 
 /* With a volume, which is open. */
-static struct run *begin(uint64_t seed, uint32_t copies, bool lazy, struct totals *t)
+static struct run *begin(uint64_t seed, uint32_t replicas, bool lazy, struct totals *t)
 {
     struct run *r = calloc(1, sizeof *r);
 
     CHECK(r != NULL);
     r->seed = seed;
-    r->rng = seed * 0x9e3779b97f4a7c15u + copies;
-    r->copies = copies;
+    r->rng = seed * 0x9e3779b97f4a7c15u + replicas;
+    r->replicas = replicas;
     r->in_memory = seed % 8 == 0;
     r->lazy = lazy;
     r->totals = t;
     r->base = tmpdir_new("order");
     r->root = tmpdir_path(r->base, "disk-0");
     CHECK(disk_mkdir(r->root) == 0);
-    for (uint32_t i = 0; i < copies; i++) {
+    for (uint32_t i = 0; i < replicas; i++) {
         char name[12], *dir;
 
         (void)snprintf(name, sizeof name, "%u", i);
@@ -419,9 +419,9 @@ static void end(struct run *r)
     free(r);
 }
 
-static void run_once(uint64_t seed, uint32_t copies, bool lazy, struct totals *t)
+static void run_once(uint64_t seed, uint32_t replicas, bool lazy, struct totals *t)
 {
-    struct run *r = begin(seed, copies, lazy, t);
+    struct run *r = begin(seed, replicas, lazy, t);
     uint64_t lives;
 
     work(r);
@@ -441,7 +441,7 @@ static uint64_t from_env(const char *name, uint64_t otherwise)
     return text != NULL && text[0] != '\0' ? strtoull(text, NULL, 10) : otherwise;
 }
 
-static void runs(uint32_t copies, uint64_t count)
+static void runs(uint32_t replicas, uint64_t count)
 {
     uint64_t first = from_env("DFS_CRASH_SEED", 1);
     struct totals t = {0};
@@ -449,14 +449,14 @@ static void runs(uint32_t copies, uint64_t count)
 
     count = from_env("DFS_CRASH_RUNS", count);
     for (uint64_t i = 0; i < count; i++)
-        run_once(first + i, copies, false, &t);
+        run_once(first + i, replicas, false, &t);
     openings = t.lives[RESTART] + t.lives[KILL] + t.lives[POWER_CUT] + (uint32_t)count;
     print_message("%llu runs from seed %llu on, %u copies: %u restarts, %u kills, %u power cuts, %u failed flushes; %u writes "
-                  "acknowledged, %u reads, %u of %u openings read-only\n", (unsigned long long)count, (unsigned long long)first,
-                  copies, t.lives[RESTART], t.lives[KILL], t.lives[POWER_CUT] + (uint32_t)count, t.failed_flushes, t.acks, t.reads,
-                  t.read_only, openings);
+                  "acknowledged, %u reads, %u of %u openings read-only\n",
+                  (unsigned long long)count, (unsigned long long)first, replicas, t.lives[RESTART], t.lives[KILL],
+                  t.lives[POWER_CUT] + (uint32_t)count, t.failed_flushes, t.acks, t.reads, t.read_only, openings);
     assert_int_equal(t.wrong, 0);
-    assert_true((uint64_t)t.read_only * READ_ONLY_ONE_IN <= (uint64_t)openings * copies);
+    assert_true((uint64_t)t.read_only * READ_ONLY_ONE_IN <= (uint64_t)openings * replicas);
 }
 
 static void one_store(void **state)

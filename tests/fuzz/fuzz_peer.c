@@ -1,4 +1,4 @@
-/* Fuzzes a peer's response. The first byte gives the volume's version and the requested offset, and the rest is a CopyAnswer.
+/* Fuzzes a peer's response. The first byte gives the volume's version and the requested offset, and the rest is a PeerResponse.
  * Accepted data lies within the message, and its index entries encode to the same bytes. */
 #include <stdlib.h>
 
@@ -32,8 +32,8 @@ static void check_records(uint8_t version, uint64_t offset, const struct replica
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    ProtobufCMessage *message = size > 0 ? grpc_unpack(&dfs_pb__copy_answer__descriptor, bytes_of(data + 1, size - 1)) : NULL;
-    const DfsPb__CopyAnswer *response = (const DfsPb__CopyAnswer *)message;
+    ProtobufCMessage *message = size > 0 ? grpc_unpack(&dfs_pb__peer_response__descriptor, bytes_of(data + 1, size - 1)) : NULL;
+    const DfsPb__PeerResponse *response = (const DfsPb__PeerResponse *)message;
     struct replica_entry rows[ROWS_MAX];
     struct entry_walk walk;
     ProtobufCBinaryData again;
@@ -44,8 +44,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)wire_response_crc(response);
     if (wire_walk_unpack(response->walk, &walk) == 0)
         CHECK(walk.next <= walk.end);
-    if (wire_rows_unpack(response->rows, ROWS_MAX, rows, &count) == 0 && wire_rows_pack(rows, count, &again) == 0) {
-        CHECK(bytes_eq(bytes_of(again.data, again.len), bytes_of(response->rows.data, response->rows.len)));
+    if (wire_rows_unpack(response->entries, ROWS_MAX, rows, &count) == 0 && wire_rows_pack(rows, count, &again) == 0) {
+        CHECK(bytes_eq(bytes_of(again.data, again.len), bytes_of(response->entries.data, response->entries.len)));
         free(again.data);
         check_records((uint8_t)(1 + data[0] % 3), data[0] / 4u, rows, count, response->records);
     }

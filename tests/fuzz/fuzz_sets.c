@@ -9,17 +9,17 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static size_t learn(struct member_locations *all, const DfsPb__SetNews *set_update, struct member_location **known)
+static size_t learn(struct member_locations *all, const DfsPb__SetUpdate *set_update, struct member_location **known)
 {
     size_t n = 0;
 
-    for (; n < set_update->n_places && n < PLACES; n++) {
+    for (; n < set_update->n_locations && n < PLACES; n++) {
         struct addr_sockets numeric;
         struct addr a;
 
-        if (addr_parse(bytes_str(set_update->places[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
+        if (addr_parse(bytes_str(set_update->locations[n]->url), &a) == 0 && addr_sockets(&a, false, &numeric) != 0)
             break; /* no name server is asked */
-        if (member_locations_learn(all, set_update->places[n], true, &known[n]) != 0)
+        if (member_locations_learn(all, set_update->locations[n], true, &known[n]) != 0)
             break;
     }
     return n;
@@ -32,7 +32,7 @@ static void there_and_back(struct member_locations *all, const struct members *m
     struct members *again;
 
     set_list_add(&list, 1, m);
-    DfsPb__SetNews set_update = set_list_news(&list);
+    DfsPb__SetUpdate set_update = set_list_news(&list);
     CHECK(members_from_message(set_update.sets[0], known, learn(all, &set_update, known), &again) == 0 && members_equal(m, again));
     free(again);
     set_list_release(&list);
@@ -46,17 +46,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t serial;
 
     (void)set_file_decode(body, &serial, &body); /* else all of it is the body: no checksum is found by chance */
-    DfsPb__KeptSets *kept = (DfsPb__KeptSets *)grpc_unpack(&dfs_pb__kept_sets__descriptor, body);
-    if (kept != NULL && kept->news != NULL) {
-        size_t count = learn(&all, kept->news, known);
+    DfsPb__SetFile *kept = (DfsPb__SetFile *)grpc_unpack(&dfs_pb__set_file__descriptor, body);
+    if (kept != NULL && kept->update != NULL) {
+        size_t count = learn(&all, kept->update, known);
         struct members *m;
 
-        for (size_t i = 0; i < kept->news->n_sets && members_from_message(kept->news->sets[i], known, count, &m) == 0; i++) {
+        for (size_t i = 0; i < kept->update->n_sets && members_from_message(kept->update->sets[i], known, count, &m) == 0; i++) {
             there_and_back(&all, m);
             free(m);
         }
     }
-    dfs_pb__kept_sets__free_unpacked(kept, NULL);
+    dfs_pb__set_file__free_unpacked(kept, NULL);
     member_locations_release(&all);
     return 0;
 }

@@ -2,19 +2,19 @@
 # Becomes the systemd of a container.  Its /usr, /etc and list of packages are this machine's, below a layer in memory that takes all
 # changes.  Of this machine's units it has only the journal's, and the kernel's settings are read-only.
 #
-# usage: boot.sh FOLDER     as the first process of new namespaces of every kind but users
+# usage: boot.sh DIR     as the first process of new namespaces of every kind but users
 set -eu
 mount -t tmpfs -o mode=755 none "$1"
 cd "$1"
-for folder in usr etc var/lib/dpkg; do
-    mkdir -p "$folder" "layers/$folder/upper" "layers/$folder/work"
-    mount -t overlay -o "lowerdir=/$folder,upperdir=layers/$folder/upper,workdir=layers/$folder/work" none "$folder"
+for dir in usr etc var/lib/dpkg; do
+    mkdir -p "$dir" "layers/$dir/upper" "layers/$dir/work"
+    mount -t overlay -o "lowerdir=/$dir,upperdir=layers/$dir/upper,workdir=layers/$dir/work" none "$dir"
 done
 mkdir -p proc sys dev run srv old var/log/apt var/cache/apt/archives/partial var/lib/apt/lists/partial
 mkdir -m 1777 tmp var/tmp
 ln -s usr/bin usr/sbin usr/lib usr/lib64 .
-for folder in sys dev run usr/local etc/systemd usr/lib/systemd/system usr/lib/systemd/system-generators; do
-    mount -t tmpfs -o mode=755 none "$folder"
+for dir in sys dev run usr/local etc/systemd usr/lib/systemd/system usr/lib/systemd/system-generators; do
+    mount -t tmpfs -o mode=755 none "$dir"
 done
 mkdir -p sys/fs/cgroup etc/systemd/system usr/local/bin
 mount -o remount,ro sys

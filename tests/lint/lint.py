@@ -65,7 +65,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
-FOLDER_MAY_INCLUDE = {
+DIRECTORY_MAY_INCLUDE = {
     'needle': set(),
     'conf/parsers': set(),
     'conf/security': {'conf', 'conf/parsers'},
@@ -243,15 +243,15 @@ def door_of(path):
 def may_include_folder(folder, name):
     """Whether a file of `folder` may include that header, as far as the two are of one module."""
     there = os.path.dirname(name)
-    return folder == there or folder.split('/')[0] != there.split('/')[0] or bool({there, name} & FOLDER_MAY_INCLUDE[folder])
+    return folder == there or folder.split('/')[0] != there.split('/')[0] or bool({there, name} & DIRECTORY_MAY_INCLUDE[folder])
 
 
 def check_include_direction(t):
     """cli > conf > master, volume, bench > net > needle; from the root; own header first, system's, then ours in order"""
     for path in t.c_files():
         folder = path.split('/')[0]
-        if folder != 'tests' and os.path.dirname(path) not in FOLDER_MAY_INCLUDE:
-            yield f'{os.path.dirname(path)}: a new folder: say in FOLDER_MAY_INCLUDE of tests/lint/lint.py what it may include'
+        if folder != 'tests' and os.path.dirname(path) not in DIRECTORY_MAY_INCLUDE:
+            yield f'{os.path.dirname(path)}: a new folder: say in DIRECTORY_MAY_INCLUDE of tests/lint/lint.py what it may include'
             continue
         own = {path[:-2] + '.h', path[:-2] + '_internal.h'} & set(t.text) if path.endswith('.c') else set()
         incs = includes(t.text[path])

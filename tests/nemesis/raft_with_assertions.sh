@@ -1,8 +1,8 @@
 #!/bin/sh
-# Builds FOLDER/libraft.a from Debian's source of the installed libraft-dev, with the assertions that Debian's build leaves out.
-# apt gets sources and lists of its own in FOLDER, so nothing of the system's changes.
+# Builds DIR/libraft.a from Debian's source of the installed libraft-dev, with the assertions that Debian's build leaves out.
+# apt gets sources and lists of its own in DIR, so nothing of the system's changes.
 set -eu
-mkdir -p "${1:?usage: raft_with_assertions.sh FOLDER}/lists/partial"
+mkdir -p "${1:?usage: raft_with_assertions.sh DIR}/lists/partial"
 cd "$1"
 version=$(dpkg-query -W -f='${source:Version}' libraft-dev)
 suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)

@@ -94,7 +94,7 @@ static void send_heartbeat(struct stream *st, MasterPb__Heartbeat m)
 {
     struct server *s = st->server;
     MasterPb__MaxVolumeCount slots = MASTER_PB__MAX_VOLUME_COUNT__INIT, *slots_p = &slots;
-    MasterPb__Allegiance allegiance = MASTER_PB__ALLEGIANCE__INIT;
+    MasterPb__Leadership leadership = MASTER_PB__LEADERSHIP__INIT;
     char *uuids[DISKS], *clusters[DISKS];
 
     for (uint32_t i = 0; i < DISKS; i++) {
@@ -102,9 +102,9 @@ static void send_heartbeat(struct stream *st, MasterPb__Heartbeat m)
         clusters[i] = s->cluster_id;
     }
     slots.count = s->slots;
-    allegiance.cluster_id = s->cluster_id;
-    allegiance.term = s->term;
-    allegiance.leader = s->leader;
+    leadership.cluster_id = s->cluster_id;
+    leadership.term = s->term;
+    leadership.leader = s->leader;
     m.ip = s->ip;
     m.port = fleet.o->port;
     m.grpc_port = fleet.o->port + 1;
@@ -118,7 +118,7 @@ static void send_heartbeat(struct stream *st, MasterPb__Heartbeat m)
     m.n_location_uuids = m.n_cluster_ids = DISKS;
     m.max_volume_id = s->max_volume_id;
     m.known_volume_id = s->known_volume_id;
-    m.allegiance = &allegiance;
+    m.leadership = &leadership;
     grpc_call_send(st->call, &m.base);
 }
 
@@ -193,13 +193,13 @@ static void ask_for_full(struct stream *st)
     heartbeat(st->server, false);
 }
 
-static void follow(struct server *s, const MasterPb__MasterGroup *group)
+static void follow(struct server *s, const MasterPb__RaftCluster *group)
 {
-    struct fencing_token mandate;
+    struct fencing_token token;
 
-    if (fencing_token_parse(bytes_str(group->mandate), &mandate) != 0 || mandate.term <= s->term)
+    if (fencing_token_parse(bytes_str(group->fencing_token), &token) != 0 || token.term <= s->term)
         return;
-    s->term = mandate.term;
+    s->term = token.term;
     snprintf(s->leader, sizeof s->leader, "%s", group->self);
     for (struct stream *st = s->streams; st < s->streams + fleet.o->master_count; st++)
         if (st->call != NULL && st->connected)
@@ -223,8 +223,8 @@ static void on_response(struct grpc_call *call, struct bytes message)
         snprintf(s->cluster_id, sizeof s->cluster_id, "%s", r->cluster_id);
         s->known_volume_id = r->known_volume_id;
     }
-    if (r->group != NULL)
-        follow(s, r->group);
+    if (r->raft_cluster != NULL)
+        follow(s, r->raft_cluster);
     if (r->resend_full_volume_list)
         ask_for_full(st);
     protobuf_c_message_free_unpacked(&r->base, NULL);

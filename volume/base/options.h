@@ -18,7 +18,7 @@
 #define VOLUME_IN_FLIGHT_WAIT_MS_DEFAULT 60000u
 #define VOLUME_MAX_CONNECTIONS_DEFAULT 65536u
 #define VOLUME_SCRUB_DAYS_DEFAULT 14
-#define VOLUME_ASIDE_HOURS_DEFAULT 24
+#define VOLUME_QUARANTINE_HOURS_DEFAULT 24
 #define VOLUME_SLOW_MS_DEFAULT 1000u
 #define VOLUME_UNDO_DAYS_DEFAULT 7
 #define VOLUME_LOOPS_MAX 64u
@@ -84,7 +84,7 @@ struct volume_options {
     uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = automatic */
     double scrub_days;               /* -scrubDays; 0 = never */
     double undo_days;                /* -undoDays; 0 = nothing is kept */
-    double aside_hours;              /* -asideHours: how long a retired replica stays in quarantine */
+    double quarantine_hours;         /* -asideHours: how long a retired replica stays in quarantine */
 
     uint32_t slow_ms; /* -slowMs: requests that take this long are logged; 0 = none */
 

@@ -282,7 +282,7 @@ static void start_waiting(struct rpc_server *g)
 static int job_start(struct job *j)
 {
     struct rpc_server *g = j->g;
-    struct bytes fencing_token = grpc_call_mandate(j->call);
+    struct bytes fencing_token = grpc_call_fencing_token(j->call);
     j->fenced = j->method->effect != RPC_LOOKS && fencing_token.n > 0;
     if (j->fenced && fencing_token_parse(fencing_token, &j->fencing_token) != 0)
         return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate must contain a cluster id and a term");

@@ -23,10 +23,10 @@
 /* The needle will be read or written in a moment: its place in the map is fetched while the request is looked at.  Loop thread. */
 void needle_prefetch(struct store *s, const struct fid *fid);
 
-/* Where the time went that a read or a write has spent with its folder. */
+/* The time that a read or a write has spent in each phase, and the data directory that it used. */
 struct disk_waits {
     uint64_t queue_ns, read_ns, write_ns, flush_ns;
-    uint32_t folder;
+    uint32_t dir_index;
 };
 
 /* ---- read ---- */

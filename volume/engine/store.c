@@ -97,7 +97,7 @@ int store_open(const struct store_options *o, struct store **out)
         rc = work_pool_new("store-admin", STORE_ADMIN_THREADS, &s->admin);
     if (rc == 0)
         rc = open_locations(s, o);
-    /* The names of folders were borrowed for this call. */
+    /* The names of the directories were borrowed for this call. */
     memset(s->shared.options.dirs, 0, sizeof s->shared.options.dirs);
     if (rc != 0) {
         store_stop(s);

@@ -367,7 +367,7 @@ static int set_copies_aside(const struct volume *v)
         (void)snprintf(path, sizeof path, "%s.dat", base);
         if (disk_stat(path, &st) != 0)
             continue;
-        rc = volume_set_aside(base, ".dat");
+        rc = volume_quarantine_file(base, ".dat");
         if (rc == 0)
             rc = disk_sync_folder(loc->dir);
         if (rc == 0)

@@ -59,7 +59,7 @@ struct arrival {
     const char *collection;
     const char *disk_type; /* canonical; NULL = any */
     uint64_t expected_bytes;
-    uint32_t copies; /* number of replicas on other servers; 0 = unknown */
+    uint32_t other_replicas; /* number of replicas on other servers; 0 = unknown */
     bool (*cancelled)(void *arg);
     void *arg;
 

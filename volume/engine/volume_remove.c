@@ -13,7 +13,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/vacuum.h"
 
-#define ASIDE_MAX 100
+#define QUARANTINE_NAMES_MAX 100
 
 static int unlink_in_folder(const char *name, void *arg)
 {
@@ -61,7 +61,7 @@ int volume_remove_files(struct volume *v)
     return 0;
 }
 
-int volume_set_aside(const char *base, const char *suffix)
+int volume_quarantine_file(const char *base, const char *suffix)
 {
     char from[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], to[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
@@ -71,8 +71,8 @@ int volume_set_aside(const char *base, const char *suffix)
     rc = disk_stat(from, &st);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    for (int i = 0; i < ASIDE_MAX; i++) {
-        (void)snprintf(to, sizeof to, i == 0 ? "%s" VOLUME_ASIDE_SUFFIX : "%s" VOLUME_ASIDE_SUFFIX ".%d", from, i);
+    for (int i = 0; i < QUARANTINE_NAMES_MAX; i++) {
+        (void)snprintf(to, sizeof to, i == 0 ? "%s" VOLUME_INCOMPLETE_SUFFIX : "%s" VOLUME_INCOMPLETE_SUFFIX ".%d", from, i);
         rc = disk_stat(to, &st);
         if (rc == DFS_ENOTFOUND)
             return disk_rename(from, to);

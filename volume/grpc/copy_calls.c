@@ -158,7 +158,7 @@ static int bring(struct copy *k)
         .collection = status->collection,
         .disk_type = store_has_disk_type(deps_of(k->call)->store, k->disk_type) ? k->disk_type : NULL,
         .expected_bytes = status->dat_file_size + status->idx_file_size,
-        .copies = replicas_elsewhere(k),
+        .other_replicas = replicas_elsewhere(k),
         .cancelled = is_cancelled,
         .arg = k->call,
     };

@@ -17,7 +17,7 @@ struct text_buffer;
 /* Appends the text of /metrics. */
 void vs_metrics(const struct health_sources *s, struct text_buffer *out);
 
-/* Each answers a request for its page, on the request's loop. */
+/* Each responds to a request for its page, on the request's loop. */
 void vs_page_status(struct http_req *r, const struct health_sources *s);
 void vs_page_findings(struct http_req *r, const struct health_sources *s);
 void vs_page_disk_stats(struct http_req *r, const struct health_sources *s);

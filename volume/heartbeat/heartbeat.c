@@ -384,7 +384,7 @@ static void dial_next_in_turn(struct heartbeat *h)
 }
 
 /* Only the leader removes masters from the list. The others may be stale, so they only add, and only while there is no leader. */
-static void dial_group(struct master *from, const MasterPb__MasterGroup *group)
+static void dial_group(struct master *from, const MasterPb__RaftCluster *group)
 {
     struct heartbeat *h = from->h;
     if (from == h->leader)
@@ -450,7 +450,7 @@ static void told_duplicate(struct heartbeat *h, const MasterPb__HeartbeatRespons
 
 static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
 {
-    const MasterPb__MasterGroup *g = r->group;
+    const MasterPb__RaftCluster *g = r->raft_cluster;
     struct master_stream *st = &m->stream;
     struct addr self;
     if (!st->taken)
@@ -465,8 +465,8 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
     m->h->to_all = true;
     snprintf(m->name, sizeof m->name, "%s", g->self);
     st->other_name = addr_parse(bytes_str(g->self), &self) == 0 && !same_addr(&self, &m->link.addr);
-    st->leads =
-        fencing_token_parse(bytes_str(g->mandate), &st->fencing_token) == 0 && fence_hear(m->h->deps.fence, &st->fencing_token);
+    st->leads = fencing_token_parse(bytes_str(g->fencing_token), &st->fencing_token) == 0 &&
+                fence_hear(m->h->deps.fence, &st->fencing_token);
     st->names_other = r->leader[0] != '\0' && strcmp(r->leader, g->self) != 0;
 }
 
@@ -497,8 +497,8 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
     send_leadership(h); /* also to masters that are about to leave the list */
     if (m == h->leader || !atomic_load(&h->connected))
         take_settings(h, r);
-    if (r->group != NULL)
-        dial_group(m, r->group);
+    if (r->raft_cluster != NULL)
+        dial_group(m, r->raft_cluster);
 }
 
 static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse *r)
@@ -508,7 +508,7 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
     bool greets = r->volume_size_limit != 0;
     if (greets || !r->takes_updates) /* otherwise it has only queued us, and may still reject us */
         h->untried = h->backoff_ms = 0;
-    if (h->to_all && !m->stream.taken && r->group == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
+    if (h->to_all && !m->stream.taken && r->raft_cluster == NULL && (greets || r->leader[0] != '\0') && !keep_one_stream(m))
         return;
     m->stream.takes_updates |= r->takes_updates != 0;
     if (greets)
@@ -569,7 +569,7 @@ bool heartbeat_has_leader(const struct heartbeat *h)
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
 {
     MasterPb__Heartbeat hb = MASTER_PB__HEARTBEAT__INIT;
-    hb.checkup = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
+    hb.health_check = (ProtobufCBinaryData){json.n, (uint8_t *)(uintptr_t)json.p};
     hb.peer_list = peer_list;
     for (uint32_t i = 0; i < h->count; i++) {
         struct master *m = h->masters[i];

@@ -140,9 +140,9 @@ static void fill_node(MasterPb__Heartbeat *m, const struct heartbeat_deps *deps)
     m->id = pb_text(deps->node->o.id);
 }
 
-static MasterPb__Allegiance leadership_message(const struct heartbeat_leadership *a)
+static MasterPb__Leadership leadership_message(const struct heartbeat_leadership *a)
 {
-    MasterPb__Allegiance m = MASTER_PB__ALLEGIANCE__INIT;
+    MasterPb__Leadership m = MASTER_PB__LEADERSHIP__INIT;
     m.cluster_id = pb_text(a->known.cluster_id);
     m.term = a->known.term;
     m.leader = pb_text(a->leader);
@@ -152,8 +152,8 @@ static MasterPb__Allegiance leadership_message(const struct heartbeat_leadership
 void heartbeat_send_leadership(struct grpc_call *call, const struct heartbeat_leadership *a)
 {
     MasterPb__Heartbeat m = MASTER_PB__HEARTBEAT__INIT;
-    MasterPb__Allegiance leadership = leadership_message(a);
-    m.allegiance = &leadership;
+    MasterPb__Leadership leadership = leadership_message(a);
+    m.leadership = &leadership;
     grpc_call_send(call, &m.base);
 }
 
@@ -231,7 +231,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     const struct heartbeat_deps *deps = now->deps;
     struct disk_maps maps;
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
-    MasterPb__Allegiance leadership = leadership_message(now->leadership);
+    MasterPb__Leadership leadership = leadership_message(now->leadership);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
     uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
@@ -268,7 +268,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     duplicate.uuid = pb_text(now->duplicate->uuid);
     m.duplicate_of = duplicate.url[0] != '\0' ? &duplicate : NULL;
     m.cluster_ids = clusters;
-    m.allegiance = &leadership;
+    m.leadership = &leadership;
     fill_room(&m, now, &maps);
     state.maintenance = atomic_load(&deps->node->maintenance);
     state.version = atomic_load(&deps->node->state_version);

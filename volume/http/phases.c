@@ -48,7 +48,7 @@ void phases_add_disk(struct http_req *r, struct disk_waits *waits)
 
     if (p == NULL)
         return;
-    p->slot = waits->folder + 1;
+    p->slot = waits->dir_index + 1;
     p->ns[PHASE_QUEUE] += waits->queue_ns;
     p->ns[PHASE_READ] += waits->read_ns;
     p->ns[PHASE_WRITE] += waits->write_ns;

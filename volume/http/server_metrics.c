@@ -102,7 +102,7 @@ static void put_replication(const struct server_metrics *m, struct text_buffer *
     f = metric_family(out, METRIC_HISTOGRAM, PREFIX "replication_targets", "Peer replicas that a write or delete was sent to.");
     metric_put_linear_histogram(f, m->replication_targets, SERVER_METRICS_TARGETS, metric_value(&m->replication_targets_sum));
     f = metric_family(out, METRIC_COUNTER, "SeaweedFS_upload_error_total", "Failed writes to peers, by status; 0: no response.");
-    metric_put(f, LABELS("code", "0"), metric_value(&m->uploads_unanswered));
+    metric_put(f, LABELS("code", "0"), metric_value(&m->uploads_without_response));
     for (unsigned c = 0; c < SERVER_METRICS_CODES; c++)
         if (metric_value(&m->upload_errors[c]) != 0)
             metric_put(f, LABELS("code", code_label(c).text), metric_value(&m->upload_errors[c]));
@@ -178,7 +178,7 @@ void server_metrics_replicated(struct server_metrics *m, bool is_delete, uint32_
 
 void server_metrics_upload_error(struct server_metrics *m, int status)
 {
-    metric_add(status == 0 ? &m->uploads_unanswered : &m->upload_errors[code_slot(status)], 1);
+    metric_add(status == 0 ? &m->uploads_without_response : &m->upload_errors[code_slot(status)], 1);
 }
 
 void server_metrics_request(struct server_metrics *m, enum http_method method, int status, uint64_t ns)

@@ -34,7 +34,7 @@ struct server_metrics {
     struct metric_counter replication_ok[2], replication_failed[2][REPLICATION_FAILURES]; /* 0 write, 1 delete */
     struct metric_histogram replication_seconds[2];
     struct metric_counter replication_targets[SERVER_METRICS_TARGETS + 1], replication_targets_sum;
-    struct metric_counter upload_errors[SERVER_METRICS_CODES], uploads_unanswered;
+    struct metric_counter upload_errors[SERVER_METRICS_CODES], uploads_without_response;
     struct metric_counter files_begun[SERVER_METRICS_METHODS], files_ended[SERVER_METRICS_METHODS];
     struct metric_counter read_failures, write_failures;
     struct metric_counter master_disconnections, fenced_calls;

@@ -95,9 +95,9 @@ static void report(struct legacy_watch *w, struct watched *v, const struct legac
     if (o->left > 0 && o->left != v->left)
         log_warning("volume %u: %u records differ between its replicas and were not repaired; %s", v->id, o->left, o->why);
     if (o->left > 0)
-        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_DIFFERS, o->why);
+        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT, o->why);
     else if (v->left > 0)
-        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__COPY_STATE__COPY_SOUND, NULL);
+        sets_report(w->deps.sets, v->id, v->generation, DFS_PB__REPLICA_STATE__REPLICA_HEALTHY, NULL);
     v->left = o->left;
 }
 

@@ -131,7 +131,7 @@ int scrub_volume(struct scrub_job *j)
         log_warning("scrub of volume %" PRIu32 ": %" PRIu32 " errors repaired, %" PRIu32 " remaining", j->volume.id,
                     j->order->repaired, j->order->corrupt);
     if (pass->irreparable && v.set.role == SET_IN_SYNC && v.set.full > 0)
-        sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__COPY_STATE__COPY_BROKEN,
+        sets_report(j->deps->sets, j->volume.id, v.set.generation, DFS_PB__REPLICA_STATE__REPLICA_BROKEN,
                     "scrub found damage that cannot be repaired in place");
     return rc;
 }

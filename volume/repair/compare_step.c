@@ -3,14 +3,14 @@
 
 #include "needle/err.h"
 
-DfsPb__CompareQuestion compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns)
+DfsPb__Comparison compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns)
 {
-    DfsPb__CompareQuestion q = DFS_PB__COMPARE_QUESTION__INIT;
+    DfsPb__Comparison q = DFS_PB__COMPARISON__INIT;
 
     q.volume_id = volume_id;
     q.generation = generation;
     q.step = step;
-    q.cut_ns = watermark_ns;
+    q.watermark_ns = watermark_ns;
     return q;
 }
 
@@ -23,14 +23,14 @@ uint32_t compare_peer_index(const struct set_view *view, const char *member)
     return i;
 }
 
-static bool both_are_members(struct repairer *m, const char *member, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+static bool both_are_members(struct repairer *m, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
 {
     struct set_view view;
 
     sets_view(m->deps.sets, q->volume_id, &view);
     out->generation = view.generation;
     out->leased = view.leased;
-    out->checked = view.checked;
+    out->verified = view.checked;
     if (view.generation != q->generation)
         return false;
     if (member == NULL)
@@ -38,7 +38,7 @@ static bool both_are_members(struct repairer *m, const char *member, const DfsPb
     return view.role == SET_IN_SYNC && compare_peer_index(&view, member) < (q->step == STEP(AGREE) ? view.full : view.count);
 }
 
-static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStanding *out)
+static bool describe(struct store *store, uint32_t volume_id, DfsPb__ReplicaStatus *out)
 {
     struct volume_info info;
 
@@ -54,21 +54,21 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__CopyStandin
     return true;
 }
 
-static int take_step(const struct repair_deps *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
-                     DfsPb__CopyStanding *out)
+static int take_step(const struct repair_deps *s, struct repair_volume *t, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
 {
-    if (!stamp_is_credible(max_u64(q->cut_ns, q->inherited_ns)))
+    if (!stamp_is_credible(max_u64(q->watermark_ns, q->inherited_ns)))
         return DFS_ESTALE;
-    stamps_seen(s->stamps, q->cut_ns);
+    stamps_seen(s->stamps, q->watermark_ns);
     switch (q->step) {
     case STEP(LOOK):
         /* This also waits for the writer: newest_ns must cover writes of older generations, which bypass a backfilling member. */
         return store_replica_inherit(s->store, t->id, q->inherited_ns);
     case STEP(CLOSE):
-        return stamps_oldest(s->stamps, t->id) <= q->cut_ns ? DFS_EBUSY
-                                                            : store_replica_close(s->store, t->id, q->cut_ns, &out->digest);
+        return stamps_oldest(s->stamps, t->id) <= q->watermark_ns
+                   ? DFS_EBUSY
+                   : store_replica_close(s->store, t->id, q->watermark_ns, &out->digest);
     case STEP(AGREE):
-        return store_replica_agree(s->store, t->id, q->generation, q->cut_ns);
+        return store_replica_agree(s->store, t->id, q->generation, q->watermark_ns);
     case STEP(SUM):
         atomic_store(&t->sum_unverified, true);
         return 0;
@@ -77,12 +77,12 @@ static int take_step(const struct repair_deps *s, struct repair_volume *t, const
     }
 }
 
-static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repair_volume *t, const DfsPb__CompareQuestion *q,
-                                        DfsPb__CopyStanding *out)
+static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repair_volume *t, const DfsPb__Comparison *q,
+                                        DfsPb__ReplicaStatus *out)
 {
     struct replica_facts facts;
 
-    out->mending = atomic_load(&t->repairing_threads) > 0; /* must be read before the digest */
+    out->repairing = atomic_load(&t->repairing_threads) > 0; /* must be read before the digest */
     int rc = take_step(s, t, q, out);
     if (store_replica_facts(s->store, t->id, &facts) != 0 || !describe(s->store, t->id, out))
         return OUTCOME(NOT_OPEN);
@@ -98,13 +98,13 @@ static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repa
     if (rc == DFS_EBUSY)
         return OUTCOME(WRITING);
     if (rc == DFS_ESTALE)
-        return OUTCOME(OTHER_CUT);
+        return OUTCOME(OTHER_WATERMARK);
     return rc == 0 ? OUTCOME(DONE) : OUTCOME(NOT_OPEN);
 }
 
-void compare_step_run(struct repairer *m, const char *member, const DfsPb__CompareQuestion *q, DfsPb__CopyStanding *out)
+void compare_step_run(struct repairer *m, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
 {
-    dfs_pb__copy_standing__init(out);
+    dfs_pb__replica_status__init(out);
     if (!both_are_members(m, member, q, out))
         return;
 

@@ -11,14 +11,14 @@
 #define WRITING_TRIES 200u
 #define OTHER_WATERMARK_TRIES 3u
 
-static int not_done(struct pair *p, const char *who, const DfsPb__CopyStanding *s)
+static int not_done(struct pair *p, const char *who, const DfsPb__ReplicaStatus *s)
 {
     static const char *const because[] = {
         [OUTCOME(NO_MEMBER)] = "has a different replica set",
         [OUTCOME(NOT_OPEN)] = "has not opened the volume",
         [OUTCOME(NOT_SUMMED)] = "is computing its digest",
         [OUTCOME(WRITING)] = "has a write that has not finished",
-        [OUTCOME(OTHER_CUT)] = "has timestamps that do not match the clock",
+        [OUTCOME(OTHER_WATERMARK)] = "has timestamps that do not match the clock",
     };
 
     if (s->outcome == OUTCOME(DONE))
@@ -39,7 +39,7 @@ static bool either(const struct pair *p, DfsPb__CompareOutcome outcome)
     return p->mine.outcome == outcome || p->theirs.outcome == outcome;
 }
 
-static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
+static int ask_peer(struct pair *p, DfsPb__Comparison *q)
 {
     int rc = pair_compare(p, q, 1, &p->theirs);
 
@@ -51,7 +51,7 @@ static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
         return digest_compare_done(p);
     if (p->theirs.generation != p->view.generation)
         return pair_bad_response(p);
-    if (p->view.role == SET_BACKFILLING && !(p->theirs.leased && p->theirs.checked))
+    if (p->view.role == SET_BACKFILLING && !(p->theirs.leased && p->theirs.verified))
         return pair_fail(p, DFS_EAGAIN, "%s %s", pair_url(p),
                          p->theirs.leased ? "is not verified yet" : "has no lease from the leader");
     if (p->theirs.version != p->version)
@@ -62,7 +62,7 @@ static int ask_peer(struct pair *p, DfsPb__CompareQuestion *q)
 
 int digest_compare_step(struct pair *p, DfsPb__CompareStep step, uint64_t watermark_ns)
 {
-    DfsPb__CompareQuestion q = compare_step_request(p->id, p->view.generation, step, watermark_ns);
+    DfsPb__Comparison q = compare_step_request(p->id, p->view.generation, step, watermark_ns);
 
     q.inherited_ns = p->inherited_ns;
     int rc = ask_peer(p, &q);
@@ -112,7 +112,7 @@ int digest_compare_at_watermark(struct pair *p, bool *equal)
     if (!stamp_is_credible(watermark_ns))
         return pair_fail(p, DFS_ECORRUPT, "this replica has a timestamp more than a year ahead of the clock");
     stamps_seen(stamps, watermark_ns);
-    for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_CUT))) && i < OTHER_WATERMARK_TRIES; i++) {
+    for (unsigned i = 0; rc == 0 && (i == 0 || either(p, OUTCOME(OTHER_WATERMARK))) && i < OTHER_WATERMARK_TRIES; i++) {
         uint64_t now_ns = max_u64(stamps_next(stamps), watermark_ns);
 
         if (i > 0 || now_ns - watermark_ns < RIPE_NS)

@@ -14,7 +14,7 @@ struct fetch {
     uint32_t count, next;
     fetch_fn *got;
     void *arg;
-    DfsPb__CopyRequest request; /* the last request */
+    DfsPb__PeerRequest request; /* the last request */
     struct replica_entry *rows; /* the entries of the last response */
     char *large;                /* the pieces of a large record received so far */
     size_t large_bytes;
@@ -23,7 +23,7 @@ struct fetch {
 
 static int ask_next(struct fetch *f, struct pair_call *call)
 {
-    DfsPb__CopyRequest *r = &f->request;
+    DfsPb__PeerRequest *r = &f->request;
     uint64_t bytes = 0, step = STEP_BYTES_MIN + f->pair->step_more_bytes;
 
     r->bytes_max = repair_step_bytes(f->pair->repairer, f->pair->dir_index);
@@ -53,7 +53,7 @@ static int add_piece(struct fetch *f, struct bytes piece)
 }
 
 /* Sets *count to the number of entries whose records this response completes. */
-static int read_response(struct fetch *f, const DfsPb__CopyAnswer *response, uint32_t *count, struct bytes *records)
+static int read_response(struct fetch *f, const DfsPb__PeerResponse *response, uint32_t *count, struct bytes *records)
 {
     *records = bytes_of(response->records.data, response->records.len);
     if (wire_rows_of_keys(&f->request, response, f->rows, count) != 0)
@@ -87,7 +87,7 @@ static void adapt_step(struct pair *p)
 
 static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *next)
 {
-    const DfsPb__CopyAnswer *response;
+    const DfsPb__PeerResponse *response;
     struct bytes records;
     uint32_t count = 0;
     int rc = pair_call_wait(f->pair, call, &response);
@@ -107,7 +107,7 @@ static int one_step(struct fetch *f, struct pair_call *call, struct pair_call *n
 
 int fetch_records(struct pair *p, const struct replica_entry *wanted, uint32_t count, uint64_t now_s, fetch_fn *got, void *arg)
 {
-    struct fetch f = {.pair = p, .wanted = wanted, .count = count, .got = got, .arg = arg, .request = DFS_PB__COPY_REQUEST__INIT};
+    struct fetch f = {.pair = p, .wanted = wanted, .count = count, .got = got, .arg = arg, .request = DFS_PB__PEER_REQUEST__INIT};
     struct pair_call calls[2] = {0};
 
     if (count == 0)

@@ -125,12 +125,13 @@ static int pull_winners(struct merge_walk *s, enum merge_side side)
 /* ---- the peer's entries ---- */
 
 /* Rejects a page that does not advance, because the walk would never end. */
-static int take_page(struct merge_walk *s, const DfsPb__CopyAnswer *response)
+static int take_page(struct merge_walk *s, const DfsPb__PeerResponse *response)
 {
     struct entry_walk now;
 
-    if (wire_walk_unpack(response->walk, &now) != 0 || wire_rows_unpack(response->rows, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 ||
-        now.files == 0 || (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
+    if (wire_walk_unpack(response->walk, &now) != 0 ||
+        wire_rows_unpack(response->entries, WIRE_ROWS_MAX, s->theirs, &s->count) != 0 || now.files == 0 ||
+        (s->walk.files != 0 && (now.end != s->walk.end || now.next <= s->walk.next)))
         return pair_bad_response(s->pair);
     s->walk.files = now.files;
     s->walk.next = now.next;
@@ -141,9 +142,9 @@ static int take_page(struct merge_walk *s, const DfsPb__CopyAnswer *response)
 
 static int list_theirs(struct merge_walk *s)
 {
-    DfsPb__RowWalk walk = wire_walk_pack(&s->walk);
-    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *response;
+    DfsPb__EntryWalk walk = wire_walk_pack(&s->walk);
+    DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
+    const DfsPb__PeerResponse *response;
     struct pair_call call;
 
     request.walk = &walk;
@@ -200,8 +201,8 @@ static int their_page(struct merge_walk *s)
 
 static int find_theirs(struct merge_walk *s)
 {
-    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *response;
+    DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
+    const DfsPb__PeerResponse *response;
     struct pair_call call;
     uint32_t count;
 
@@ -217,7 +218,7 @@ static int find_theirs(struct merge_walk *s)
 }
 
 /* Accounts for the peer's response to the first `count` chosen entries. */
-static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAnswer *response)
+static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__PeerResponse *response)
 {
     struct pair *p = s->pair;
     uint64_t unagreed = 0;
@@ -240,7 +241,7 @@ static void note_taken(struct merge_walk *s, uint32_t count, const DfsPb__CopyAn
 /* A peer whose disk is full must not prevent this member from fetching that peer's versions. */
 static int await_taken(struct merge_walk *s, uint32_t count, struct pair_call *call)
 {
-    const DfsPb__CopyAnswer *response;
+    const DfsPb__PeerResponse *response;
     int rc = pair_call_wait(s->pair, call, &response);
 
     if (rc == 0)
@@ -253,21 +254,21 @@ static int await_taken(struct merge_walk *s, uint32_t count, struct pair_call *c
 
 static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
 {
-    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
+    DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
     struct pair_call call = {0};
     uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
     s->pair->paced_bytes += bytes; /* they are charged to the budget when the peer fetches them */
-    request.cut_ns = s->pair->watermark_ns;
+    request.watermark_ns = s->pair->watermark_ns;
     int rc = pair_pace(s->pair, 0);
     if (rc == 0)
-        rc = wire_rows_pack(s->chosen, count, &request.rows);
+        rc = wire_rows_pack(s->chosen, count, &request.entries);
     if (rc == 0)
         rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, deadline_ms, &call);
     if (rc == 0)
         rc = await_taken(s, count, &call);
     pair_call_end(&call);
-    free(request.rows.data);
+    free(request.entries.data);
     return rc;
 }
 

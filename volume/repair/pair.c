@@ -128,10 +128,10 @@ static int await_response(struct pair *p, struct pair_call *call, const Protobuf
     }
 }
 
-int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *request, uint32_t deadline_ms, struct pair_call *call)
+int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t deadline_ms, struct pair_call *call)
 {
     struct grpc_sync_call ask = {
-        .path = path, .request = &request->base, .response_type = &dfs_pb__copy_answer__descriptor, .deadline_ms = deadline_ms};
+        .path = path, .request = &request->base, .response_type = &dfs_pb__peer_response__descriptor, .deadline_ms = deadline_ms};
 
     request->member = pb_text(p->repairer->deps.node->self_url);
     request->volume_id = p->id;
@@ -139,19 +139,19 @@ int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *reques
     return send_request(p, ask, call);
 }
 
-int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **response)
+int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__PeerResponse **response)
 {
     const ProtobufCMessage *message;
     int rc = await_response(p, call, &message);
 
     if (rc != 0)
         return rc;
-    *response = (const DfsPb__CopyAnswer *)message;
+    *response = (const DfsPb__PeerResponse *)message;
     return (*response)->crc == wire_response_crc(*response) ? 0 : pair_bad_response(p);
 }
 
-int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
-              const DfsPb__CopyAnswer **response)
+int pair_call(struct pair *p, const char *path, DfsPb__PeerRequest *request, struct pair_call *call,
+              const DfsPb__PeerResponse **response)
 {
     int rc = pair_call_begin(p, path, request, PAIR_CALL_MS, call);
 
@@ -166,42 +166,42 @@ void pair_call_end(struct pair_call *call)
 
 /* ---- Compare ---- */
 
-static int take_statuses(struct pair *p, const DfsPb__CompareAnswer *response, uint32_t count, DfsPb__CopyStanding *out)
+static int take_statuses(struct pair *p, const DfsPb__CompareResponse *response, uint32_t count, DfsPb__ReplicaStatus *out)
 {
-    if (response->n_copies != count)
+    if (response->n_statuses != count)
         return pair_bad_response(p);
     for (uint32_t i = 0; i < count; i++) {
-        out[i] = *response->copies[i];
+        out[i] = *response->statuses[i];
         if (stamp_is_credible(compare_latest_ns(&out[i])))
             stamps_seen(p->repairer->deps.stamps, compare_latest_ns(&out[i]));
         else
-            out[i].outcome = OUTCOME(OTHER_CUT);
+            out[i].outcome = OUTCOME(OTHER_WATERMARK);
     }
     return 0;
 }
 
-static int compare_within(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, uint32_t ms, DfsPb__CopyStanding *out)
+static int compare_within(struct pair *p, DfsPb__Comparison *comparisons, uint32_t count, uint32_t ms, DfsPb__ReplicaStatus *out)
 {
-    DfsPb__CompareQuestion *list[WIRE_COMPARISONS_MAX];
+    DfsPb__Comparison *list[WIRE_COMPARISONS_MAX];
     DfsPb__CompareRequest request = DFS_PB__COMPARE_REQUEST__INIT;
     struct grpc_sync_call ask = {.path = PEER_SERVICE "Compare",
                                  .request = &request.base,
-                                 .response_type = &dfs_pb__compare_answer__descriptor,
+                                 .response_type = &dfs_pb__compare_response__descriptor,
                                  .deadline_ms = ms};
     struct pair_call call;
     const ProtobufCMessage *response = NULL;
 
     CHECK(count <= WIRE_COMPARISONS_MAX);
     for (uint32_t i = 0; i < count; i++)
-        list[i] = &questions[i];
+        list[i] = &comparisons[i];
     request.member = pb_text(p->repairer->deps.node->self_url);
-    request.questions = list;
-    request.n_questions = count;
+    request.comparisons = list;
+    request.n_comparisons = count;
     int rc = send_request(p, ask, &call);
     if (rc == 0)
         rc = await_response(p, &call, &response);
     if (response != NULL)
-        rc = take_statuses(p, (const DfsPb__CompareAnswer *)response, count, out);
+        rc = take_statuses(p, (const DfsPb__CompareResponse *)response, count, out);
     pair_call_end(&call);
     return rc;
 }
@@ -237,17 +237,17 @@ static void note_speed(struct repairer *m, const struct peer *peer, struct suspe
     pthread_mutex_unlock(&m->lock);
 }
 
-int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, DfsPb__CopyStanding *out)
+int pair_compare(struct pair *p, DfsPb__Comparison *comparisons, uint32_t count, DfsPb__ReplicaStatus *out)
 {
     const struct peer *peer = p->view.peers[p->peer];
     uint64_t began_ms = clock_mono_ms();
     struct suspect *probe;
 
     if (p->responded)
-        return compare_within(p, questions, count, COMPARE_MS, out);
+        return compare_within(p, comparisons, count, COMPARE_MS, out);
     if (!may_call(p->repairer, peer, &probe))
         return pair_fail(p, DFS_EAGAIN, "%s does not respond", pair_url(p));
-    int rc = compare_within(p, questions, count, probe != NULL ? COMPARE_MS : FIRST_RESPONSE_MS, out);
+    int rc = compare_within(p, comparisons, count, probe != NULL ? COMPARE_MS : FIRST_RESPONSE_MS, out);
     note_speed(p->repairer, peer, probe, clock_mono_ms() - began_ms >= FIRST_RESPONSE_MS - GLANCE_MS);
     p->responded = rc == 0;
     return rc;

@@ -24,7 +24,7 @@ struct pair {
 
     uint32_t peer; /* index in the view */
     bool responded;
-    DfsPb__CopyStanding mine, theirs; /* after the last step */
+    DfsPb__ReplicaStatus mine, theirs; /* after the last step */
     uint64_t watermark_ns;            /* the last watermark that both have closed */
     bool walking;                     /* the peer has more pages to list */
     bool rejected;                    /* the peer did not accept the versions that it was offered */
@@ -61,16 +61,16 @@ struct pair_call {
     uint64_t until_ms;
 };
 /* Sets member, volume and generation in the request, and sends it. pair_call_end() must follow, also after an error. */
-int pair_call_begin(struct pair *p, const char *path, DfsPb__CopyRequest *request, uint32_t deadline_ms, struct pair_call *call);
+int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t deadline_ms, struct pair_call *call);
 /* The response is valid until pair_call_end(). */
-int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__CopyAnswer **response);
+int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__PeerResponse **response);
 /* pair_call_begin() followed by pair_call_wait(). */
-int pair_call(struct pair *p, const char *path, DfsPb__CopyRequest *request, struct pair_call *call,
-              const DfsPb__CopyAnswer **response);
+int pair_call(struct pair *p, const char *path, DfsPb__PeerRequest *request, struct pair_call *call,
+              const DfsPb__PeerResponse **response);
 /* Also accepts a call that is zeroed or has already ended. */
 void pair_call_end(struct pair_call *call);
 
 /* Runs up to WIRE_COMPARISONS_MAX comparison steps on the peer, for any volumes. */
-int pair_compare(struct pair *p, DfsPb__CompareQuestion *questions, uint32_t count, DfsPb__CopyStanding *out);
+int pair_compare(struct pair *p, DfsPb__Comparison *comparisons, uint32_t count, DfsPb__ReplicaStatus *out);
 
 #endif

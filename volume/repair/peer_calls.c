@@ -23,33 +23,33 @@ static int send_counted(struct rpc *c, const ProtobufCMessage *response)
 static int run_compare(struct rpc *c)
 {
     const DfsPb__CompareRequest *request = c->request;
-    DfsPb__CompareAnswer response = DFS_PB__COMPARE_ANSWER__INIT;
-    DfsPb__CopyStanding copies[WIRE_COMPARISONS_MAX], *list[WIRE_COMPARISONS_MAX];
+    DfsPb__CompareResponse response = DFS_PB__COMPARE_RESPONSE__INIT;
+    DfsPb__ReplicaStatus statuses[WIRE_COMPARISONS_MAX], *list[WIRE_COMPARISONS_MAX];
 
-    if (request->n_questions > WIRE_COMPARISONS_MAX)
+    if (request->n_comparisons > WIRE_COMPARISONS_MAX)
         return rpc_fail(c, DFS_EINVAL, "more than %u volumes in one call", WIRE_COMPARISONS_MAX);
-    for (size_t i = 0; i < request->n_questions; i++) {
+    for (size_t i = 0; i < request->n_comparisons; i++) {
         if (rpc_gone(c))
             return DFS_ECANCELLED;
-        compare_step_run(repairer_of(c), request->member, request->questions[i], &copies[i]);
-        list[i] = &copies[i];
+        compare_step_run(repairer_of(c), request->member, request->comparisons[i], &statuses[i]);
+        list[i] = &statuses[i];
     }
-    response.copies = list;
-    response.n_copies = request->n_questions;
+    response.statuses = list;
+    response.n_statuses = request->n_comparisons;
     return send_counted(c, &response.base);
 }
 
 /* ---- calls about one volume ---- */
 
 struct visit {
-    const DfsPb__CopyRequest *request;
-    DfsPb__CopyAnswer response;
+    const DfsPb__PeerRequest *request;
+    DfsPb__PeerResponse response;
     struct pair pair;       /* the local replica and the caller */
     struct entry_page page; /* the keys of the request, and later the entries of the response */
 
     /* storage that the response points to */
     struct entry_walk walk;
-    DfsPb__RowWalk packed_walk;
+    DfsPb__EntryWalk packed_walk;
     uint64_t buckets[DIGEST_BUCKETS];
 };
 
@@ -100,11 +100,11 @@ static int take_versions(struct visit *v)
     struct replica_facts facts;
     uint32_t count;
 
-    p->watermark_ns = v->request->cut_ns;
+    p->watermark_ns = v->request->watermark_ns;
     if (p->view.role != SET_IN_SYNC || store_replica_facts(p->store, p->id, &facts) != 0 || p->watermark_ns == 0 ||
         p->watermark_ns > facts.closed_ns)
         return pair_fail(p, DFS_ESTALE, "this replica was not compared at that watermark");
-    if (wire_rows_unpack(v->request->rows, WIRE_ROWS_MAX, rows, &count) != 0)
+    if (wire_rows_unpack(v->request->entries, WIRE_ROWS_MAX, rows, &count) != 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < count; i++)
         if (rows[i].kind == ENTRY_ABSENT || rows[i].time_ns > p->watermark_ns)
@@ -118,7 +118,7 @@ static int take_versions(struct visit *v)
 
 static int admit(struct repairer *m, struct visit *v)
 {
-    const DfsPb__CopyRequest *r = v->request;
+    const DfsPb__PeerRequest *r = v->request;
     struct pair *p = &v->pair;
     int rc = pair_open(m, r->volume_id, p);
 
@@ -142,7 +142,7 @@ static int admit(struct repairer *m, struct visit *v)
 
 static int serve(struct rpc *c, int (*work)(struct visit *v))
 {
-    struct visit v = {.request = c->request, .response = DFS_PB__COPY_ANSWER__INIT};
+    struct visit v = {.request = c->request, .response = DFS_PB__PEER_RESPONSE__INIT};
     int rc = admit(repairer_of(c), &v);
 
     if (rc == 0)
@@ -150,13 +150,13 @@ static int serve(struct rpc *c, int (*work)(struct visit *v))
     if (rc == 0)
         rc = pair_pace(&v.pair, repair_count_read(repairer_of(c), &v.page));
     if (rc == 0)
-        rc = wire_rows_pack(v.page.entries, v.page.count, &v.response.rows);
+        rc = wire_rows_pack(v.page.entries, v.page.count, &v.response.entries);
     if (rc == 0) {
         v.response.crc = wire_response_crc(&v.response);
         rc = send_counted(c, &v.response.base);
     }
     free(v.page.entries);
-    free(v.response.rows.data);
+    free(v.response.entries.data);
     free(v.response.records.data);
     return rc == 0 ? 0 : rpc_fail(c, rc, "%s", v.pair.why);
 }
@@ -187,15 +187,15 @@ static int run_take(struct rpc *c)
     return serve(c, take_versions);
 }
 
-#define COPY_REQUEST &dfs_pb__copy_request__descriptor
+#define PEER_REQUEST &dfs_pb__peer_request__descriptor
 
 const struct rpc_method peer_calls[] = {
     {PEER_SERVICE "Compare", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, &dfs_pb__compare_request__descriptor, run_compare,
      WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Buckets", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_buckets, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "List", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Find", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Fetch", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, COPY_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
-    {PEER_SERVICE "Take", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, COPY_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Buckets", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_buckets, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "List", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Find", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Fetch", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Take", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, PEER_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
     {0},
 };

@@ -1,4 +1,4 @@
-/* Serves the calls of net/pb/sister.proto, with which peers compare and repair their replicas. */
+/* Serves the calls of net/pb/peer.proto, with which peers compare and repair their replicas. */
 #ifndef DFS_VOLUME_REPAIR_PEER_CALLS_H
 #define DFS_VOLUME_REPAIR_PEER_CALLS_H
 

@@ -20,7 +20,7 @@ static uint64_t repaired(const struct pair *p)
     return p->stored + p->given;
 }
 
-static struct replica_history past_of(const DfsPb__CopyStanding *s)
+static struct replica_history past_of(const DfsPb__ReplicaStatus *s)
 {
     return (struct replica_history){s->agreed_ns, s->forgot_ns, s->opened_ns, s->vacuumed};
 }
@@ -68,8 +68,8 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
 /* Removes the buckets that are now equal from the walk. */
 static int drop_equal_buckets(struct pair *p, struct entry_walk *walk)
 {
-    DfsPb__CopyRequest request = DFS_PB__COPY_REQUEST__INIT;
-    const DfsPb__CopyAnswer *response;
+    DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
+    const DfsPb__PeerResponse *response;
     struct pair_call call;
     uint64_t mine[DIGEST_BUCKETS];
     int rc = pair_call(p, PEER_SERVICE "Buckets", &request, &call, &response);

@@ -47,17 +47,17 @@ struct round {
     struct pair *pair;
     uint32_t count;
     struct round_volume round_volumes[WIRE_COMPARISONS_MAX];
-    DfsPb__CompareQuestion questions[WIRE_COMPARISONS_MAX];
-    DfsPb__CopyStanding statuses[WIRE_COMPARISONS_MAX];
+    DfsPb__Comparison comparisons[WIRE_COMPARISONS_MAX];
+    DfsPb__ReplicaStatus statuses[WIRE_COMPARISONS_MAX];
 };
 
-static void hear(struct round_volume *e, const DfsPb__CopyStanding *s)
+static void hear(struct round_volume *e, const DfsPb__ReplicaStatus *s)
 {
-    if (s->outcome != OUTCOME(DONE) || !s->checked)
+    if (s->outcome != OUTCOME(DONE) || !s->verified)
         e->unknown = true;
     else if (s->digest != e->digest)
         e->repair_volume->notes.differs = true;
-    e->cannot_agree |= !s->leased || s->mending;
+    e->cannot_agree |= !s->leased || s->repairing;
     e->news |= s->agreed_ns == 0 || compare_latest_ns(s) > s->agreed_ns;
 }
 
@@ -66,15 +66,15 @@ static void enter(struct round *r, struct repair_volume *t)
     const struct repair_deps *s = &r->pair->repairer->deps;
     const struct set_view *all = &r->pair->view;
     struct set_view view;
-    DfsPb__CopyStanding mine;
+    DfsPb__ReplicaStatus mine;
 
     sets_view(s->sets, t->id, &view);
     if (view.role != SET_IN_SYNC || view.full != all->full || memcmp(view.peers, all->peers, view.full * sizeof(void *)) != 0)
         return;
     uint64_t watermark_ns = min_u64(stamps_next(s->stamps) - WATERMARK_LAG_NS, stamps_oldest(s->stamps, t->id) - 1);
-    r->questions[r->count] =
+    r->comparisons[r->count] =
         compare_step_request(t->id, view.generation, STEP(CLOSE), watermark_ns - watermark_ns % WATERMARK_STEP_NS);
-    compare_step_run(r->pair->repairer, NULL, &r->questions[r->count], &mine);
+    compare_step_run(r->pair->repairer, NULL, &r->comparisons[r->count], &mine);
     stamps_seen(s->stamps, mine.newest_ns);
 
     struct round_volume e = {.repair_volume = t, .digest = mine.digest, .cannot_agree = !may_agree(&view)};
@@ -87,7 +87,7 @@ static void compare_with(struct round *r, uint32_t peer)
 {
     pair_with(r->pair, peer);
     bool stopped = (r->pair->view.stopped >> peer & 1) != 0;
-    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->questions, r->count, r->statuses);
+    int rc = stopped ? DFS_EUNAVAILABLE : pair_compare(r->pair, r->comparisons, r->count, r->statuses);
     for (uint32_t i = 0; i < r->count; i++) {
         if (rc == 0)
             hear(&r->round_volumes[i], &r->statuses[i]);
@@ -108,11 +108,11 @@ static void conclude(struct round *r)
         notes->round_ms = e->unknown || notes->differs ? 0 : clock_mono_ms();
         if (notes->round_ms == 0)
             continue;
-        notes->round_ns = r->questions[i].cut_ns;
+        notes->round_ns = r->comparisons[i].watermark_ns;
         notes->round_digest = e->digest;
         if (e->news && !e->cannot_agree) {
-            r->questions[i].step = STEP(AGREE);
-            r->questions[agreeing++] = r->questions[i];
+            r->comparisons[i].step = STEP(AGREE);
+            r->comparisons[agreeing++] = r->comparisons[i];
         }
     }
     r->count = agreeing;
@@ -126,10 +126,10 @@ static int agree(struct round *r)
     for (uint32_t i = 0; i < r->pair->view.full && rc == 0; i++) {
         pair_with(r->pair, i);
         r->pair->responded = true;
-        rc = pair_compare(r->pair, r->questions, r->count, r->statuses);
+        rc = pair_compare(r->pair, r->comparisons, r->count, r->statuses);
     }
     for (uint32_t i = 0; i < r->count && rc == 0; i++)
-        compare_step_run(r->pair->repairer, NULL, &r->questions[i], &r->statuses[i]);
+        compare_step_run(r->pair->repairer, NULL, &r->comparisons[i], &r->statuses[i]);
     return rc;
 }
 

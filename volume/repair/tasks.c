@@ -14,7 +14,7 @@
 #include "volume/repair/reconcile.h"
 #include "volume/repair/trash_backfill.h"
 
-static void report(struct pair *p, DfsPb__CopyState state, const char *why)
+static void report(struct pair *p, DfsPb__ReplicaState state, const char *why)
 {
     sets_report(p->repairer->deps.sets, p->id, p->view.generation, state, why);
 }
@@ -38,7 +38,7 @@ static int leave_as_broken(struct pair *p, const char *why)
     int rc = pair_fail(p, DFS_EAGAIN, "%s on %s", why, pair_url(p));
 
     log_warning("volume %u leaves its replica set to be quarantined: %s", p->id, p->why);
-    report(p, COPY_STATE(BROKEN), p->why);
+    report(p, REPLICA_STATE(BROKEN), p->why);
     return rc;
 }
 
@@ -50,7 +50,7 @@ static int reject_another_volume(struct pair *p)
 
     if (rc != 0 || !unrelated)
         return rc;
-    if (!p->theirs.checked)
+    if (!p->theirs.verified)
         return pair_fail(p, DFS_ECORRUPT,
                          "%s has a different volume with this id: stop the server with the wrong one, and move its "
                          "files away",
@@ -61,7 +61,7 @@ static int reject_another_volume(struct pair *p)
 /* Follows a STEP_LOOK. A wrong clock has left a local timestamp that no write can exceed, and that no peer has accepted. */
 static int reject_wrong_times(struct pair *p)
 {
-    if (stamp_is_credible(compare_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.checked)
+    if (stamp_is_credible(compare_latest_ns(&p->mine)) || p->theirs.outcome != OUTCOME(DONE) || !p->theirs.verified)
         return 0;
     return leave_as_broken(p, "it has a timestamp over a year ahead of the clock, unlike the replica");
 }
@@ -126,7 +126,7 @@ static int reconcile_in_sync(struct pair *p)
 
 /* For replicas that differ. An older agreed watermark alone proves nothing, because a crash loses the latest ones. A replica
  * that has versions after the peer's watermark, and misses no dropped tombstone, is reconciled as an equal, which loses no data. */
-static bool comes_from_backup(const DfsPb__CopyStanding *copy, const DfsPb__CopyStanding *peer)
+static bool comes_from_backup(const DfsPb__ReplicaStatus *copy, const DfsPb__ReplicaStatus *peer)
 {
     return max_u64(copy->agreed_ns, copy->newest_ns) < peer->agreed_ns || compare_misses_tombstones(copy, peer);
 }
@@ -141,7 +141,7 @@ static int step_down(struct pair *p)
     int rc = pair_fail(p, DFS_EAGAIN, "it is older than the replica on %s, possibly after a restore from backup", pair_url(p));
 
     log_warning("volume %u leaves its replica set to be backfilled: %s", p->id, p->why);
-    report(p, COPY_STATE(RESIGNED), p->why);
+    report(p, REPLICA_STATE(STEPPED_DOWN), p->why);
     return rc;
 }
 
@@ -169,7 +169,7 @@ static int check_with_peer(struct pair *p)
         return backup && p->mine.newest_ns < p->theirs.newest_ns ? take_over_past(p, p->theirs.agreed_ns) : 0;
     if (backup)
         return step_down(p);
-    if (!p->theirs.checked && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is fetched from it until it is verified */
+    if (!p->theirs.verified && p->theirs.agreed_ns < p->mine.agreed_ns) /* nothing is fetched from it until it is verified */
         return comes_from_backup(&p->theirs, &p->mine) ? 0 : await_check(p);
     rc = reconcile_in_sync(p);
     if (rc != DFS_ECORRUPT && rc != DFS_EDENIED)
@@ -186,12 +186,12 @@ static int reconcile_with_peer(struct pair *p)
 
     if (rc != 0)
         return rc;
-    if (!p->theirs.checked)
+    if (!p->theirs.verified)
         return await_check(p);
     rc = digest_compare_at_watermark(p, &equal);
     if (rc != 0 || equal)
         return rc;
-    report(p, COPY_STATE(DIFFERS), NULL);
+    report(p, REPLICA_STATE(INCONSISTENT), NULL);
     return reconcile_in_sync(p);
 }
 
@@ -226,7 +226,7 @@ int task_reconcile(struct pair *p)
     int rc = with_in_sync_peers(p, reconcile_with_peer);
     if (rc == 0) {
         p->repair_volume->notes.differs = p->repair_volume->notes.scrubbed = false;
-        report(p, COPY_STATE(SOUND), NULL);
+        report(p, REPLICA_STATE(HEALTHY), NULL);
     }
     return rc;
 }
@@ -297,6 +297,6 @@ int task_backfill(struct pair *p)
            pair_url(p), p->stored, clock_mono_ms() - began_ms);
     p->repair_volume->notes.backfilled = true;
     metric_add(&p->repairer->backfills, 1);
-    report(p, COPY_STATE(FILLED), NULL);
+    report(p, REPLICA_STATE(BACKFILLED), NULL);
     return 0;
 }

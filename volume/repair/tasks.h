@@ -4,7 +4,7 @@
 
 #include "volume/repair/pair.h"
 
-#define COPY_STATE(name) DFS_PB__COPY_STATE__COPY_##name
+#define REPLICA_STATE(name) DFS_PB__REPLICA_STATE__REPLICA_##name
 
 /* Computes a digest that is unknown or suspect. */
 int task_sum(struct pair *p);

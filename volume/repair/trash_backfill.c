@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/pb/attic.pb-c.h"
+#include "net/pb/trash.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/base/node.h"
 #include "volume/base/volume_service.h"
@@ -34,13 +34,13 @@ static int next_response(struct pair *p, struct grpc_stream *stream, const Proto
     return rc;
 }
 
-static int ask(struct trash_copy *h, const char *path, DfsPb__AtticRequest *q, int (*take)(struct trash_copy *h, struct bytes data))
+static int ask(struct trash_copy *h, const char *path, DfsPb__TrashRequest *q, int (*take)(struct trash_copy *h, struct bytes data))
 {
     struct pair *p = h->pair;
     struct grpc_sync_call call = {.to = &p->view.peers[p->peer]->at.addr,
                                   .path = path,
                                   .request = &q->base,
-                                  .response_type = &dfs_pb__attic_answer__descriptor,
+                                  .response_type = &dfs_pb__trash_response__descriptor,
                                   .silence_ms = GLANCE_MS};
     const ProtobufCMessage *response = NULL;
     struct grpc_stream *stream = NULL;
@@ -48,7 +48,7 @@ static int ask(struct trash_copy *h, const char *path, DfsPb__AtticRequest *q, i
     q->volume_id = p->id;
     int rc = grpc_stream_open(p->repairer->deps.caller, &call, &stream);
     while (rc == 0 && (rc = next_response(p, stream, &response)) == 0 && response != NULL)
-        rc = take(h, bytes_in(((const DfsPb__AtticAnswer *)response)->data));
+        rc = take(h, bytes_in(((const DfsPb__TrashResponse *)response)->data));
     grpc_stream_close(stream);
     bool passes = rc == DFS_EUNAVAILABLE || rc == DFS_ESTALE || rc == DFS_ECANCELLED;
     return passes ? pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call.why) : rc;
@@ -75,13 +75,13 @@ static int take_records(struct trash_copy *h, struct bytes data)
 
 static int fetch(void *arg, const struct trash_span *span, char *out)
 {
-    DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
+    DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_copy *h = arg;
     struct pair *p = h->pair;
 
     for (size_t i = 0; i < span->count; i++)
         file_version_encode(&span->versions[i], h->rows + i * VERSION_ENTRY_BYTES);
-    q.rows = (ProtobufCBinaryData){span->count * VERSION_ENTRY_BYTES, h->rows};
+    q.versions = (ProtobufCBinaryData){span->count * VERSION_ENTRY_BYTES, h->rows};
     q.offset = span->offset;
     q.length = (uint32_t)span->n;
     h->out = out;
@@ -91,20 +91,20 @@ static int fetch(void *arg, const struct trash_span *span, char *out)
     sets_report_progress(p->repairer->deps.sets, p->id, min_u64(p->done_bytes, p->total_bytes), p->total_bytes);
     int rc = pair_pace(p, span->n);
     if (rc == 0)
-        rc = ask(h, ATTIC_SERVICE "Read", &q, take_records);
+        rc = ask(h, TRASH_SERVICE "Read", &q, take_records);
     return rc == 0 && h->out_bytes != 0 ? DFS_EPROTO : rc;
 }
 
 static int copy_trash(struct pair *p, bool *fetched)
 {
-    DfsPb__AtticRequest q = DFS_PB__ATTIC_REQUEST__INIT;
+    DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_copy *h = calloc(1, sizeof *h);
 
     if (h == NULL)
         return DFS_ENOMEM;
     h->pair = p;
     q.time_ns = p->mine.agreed_ns;
-    int rc = ask(h, ATTIC_SERVICE "ListForSister", &q, take_rows);
+    int rc = ask(h, TRASH_SERVICE "ListForSister", &q, take_rows);
     version_list_sort(&h->missing);
     if (rc == 0)
         rc = trash_keep_missing(p->store, p->id, &h->missing);

@@ -44,9 +44,9 @@ int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct replica_entry
     return 0;
 }
 
-DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk)
+DfsPb__EntryWalk wire_walk_pack(struct entry_walk *walk)
 {
-    DfsPb__RowWalk out = DFS_PB__ROW_WALK__INIT;
+    DfsPb__EntryWalk out = DFS_PB__ENTRY_WALK__INIT;
 
     out.keys_only = walk->keys_only;
     out.since_ns = walk->since_ns;
@@ -57,7 +57,7 @@ DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk)
     return out;
 }
 
-int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out)
+int wire_walk_unpack(const DfsPb__EntryWalk *in, struct entry_walk *out)
 {
     if (in == NULL || in->buckets.len != sizeof out->buckets || in->next > in->end)
         return DFS_EPROTO;
@@ -67,15 +67,15 @@ int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out)
     return 0;
 }
 
-uint32_t wire_response_crc(const DfsPb__CopyAnswer *response)
+uint32_t wire_response_crc(const DfsPb__PeerResponse *response)
 {
-    return crc32c(crc32c(0, response->rows.data, response->rows.len), response->records.data, response->records.len);
+    return crc32c(crc32c(0, response->entries.data, response->entries.len), response->records.data, response->records.len);
 }
 
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *response, struct replica_entry *rows,
+int wire_rows_of_keys(const DfsPb__PeerRequest *request, const DfsPb__PeerResponse *response, struct replica_entry *rows,
                       uint32_t *count)
 {
-    if (wire_rows_unpack(response->rows, (uint32_t)request->n_keys, rows, count) != 0 || *count == 0)
+    if (wire_rows_unpack(response->entries, (uint32_t)request->n_keys, rows, count) != 0 || *count == 0)
         return DFS_EPROTO;
     for (uint32_t i = 0; i < *count; i++)
         if (rows[i].key != request->keys[i] || rows[i].kind == ENTRY_TOMBSTONE)

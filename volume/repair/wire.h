@@ -1,10 +1,10 @@
-/* Encodes and validates the index entries, walks and records in sister.proto's messages. Nothing from a peer is trusted. Pure.
+/* Encodes and validates the index entries, walks and records in peer.proto's messages. Nothing from a peer is trusted. Pure.
  *
  * An entry ("row") has these big-endian fields: key 8, time 8, hash 8, Size 4, checksum 4, enum entry_kind 1. */
 #ifndef DFS_VOLUME_REPAIR_WIRE_H
 #define DFS_VOLUME_REPAIR_WIRE_H
 
-#include "net/pb/sister.pb-c.h"
+#include "net/pb/peer.pb-c.h"
 #include "volume/engine/store_entries.h"
 
 #define PEER_SERVICE            "/dfs_pb.Sister/"
@@ -22,14 +22,14 @@ int wire_rows_pack(const struct replica_entry *rows, uint32_t count, ProtobufCBi
 int wire_rows_unpack(ProtobufCBinaryData in, uint32_t room, struct replica_entry *rows, uint32_t *count);
 
 /* The message points into the walk. */
-DfsPb__RowWalk wire_walk_pack(struct entry_walk *walk);
+DfsPb__EntryWalk wire_walk_pack(struct entry_walk *walk);
 /* DFS_EPROTO, also for NULL. */
-int wire_walk_unpack(const DfsPb__RowWalk *in, struct entry_walk *out);
+int wire_walk_unpack(const DfsPb__EntryWalk *in, struct entry_walk *out);
 
 /* Returns the correct value of the response's `crc` field. */
-uint32_t wire_response_crc(const DfsPb__CopyAnswer *response);
+uint32_t wire_response_crc(const DfsPb__PeerResponse *response);
 /* Unpacks the entries of a response to Find or Fetch. DFS_EPROTO unless there are some and they match the first requested keys. */
-int wire_rows_of_keys(const DfsPb__CopyRequest *request, const DfsPb__CopyAnswer *response, struct replica_entry *rows,
+int wire_rows_of_keys(const DfsPb__PeerRequest *request, const DfsPb__PeerResponse *response, struct replica_entry *rows,
                       uint32_t *count);
 
 enum wire_records {

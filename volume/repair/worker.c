@@ -68,9 +68,9 @@ static void tell_trouble(struct pair *p, enum task task, bool stuck)
     if (log_every(&gate, LOG_EVERY_MS, &suppressed) || stuck)
         log_warning("volume %u cannot be %s: %s", p->id, doing[task], p->why);
     if (p->view.role == SET_BACKFILLING)
-        sets_report(sets, p->id, p->view.generation, stuck ? COPY_STATE(STUCK) : COPY_STATE(FILLING), p->why);
+        sets_report(sets, p->id, p->view.generation, stuck ? REPLICA_STATE(STUCK) : REPLICA_STATE(BACKFILLING), p->why);
     else if (task == TASK_RECONCILE)
-        sets_report(sets, p->id, p->view.generation, COPY_STATE(DIFFERS), p->why);
+        sets_report(sets, p->id, p->view.generation, REPLICA_STATE(INCONSISTENT), p->why);
 }
 
 /* Waiting never makes a backfill STUCK, because this replica may be the only one left if its source does not return. */

@@ -22,19 +22,19 @@
 
 /* ---- heartbeats ---- */
 struct set_heartbeat {
-    DfsPb__SetBeat m;
-    DfsPb__CopyReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
+    DfsPb__SetHeartbeat m;
+    DfsPb__ReplicaReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     struct set_list sets;
 };
 
 static void add_report(struct set_heartbeat *b, struct local_replica *c)
 {
-    DfsPb__CopyReport *r = &b->reports[b->m.n_copies];
-    b->pointers[b->m.n_copies++] = r;
-    dfs_pb__copy_report__init(r);
+    DfsPb__ReplicaReport *r = &b->reports[b->m.n_reports];
+    b->pointers[b->m.n_reports++] = r;
+    dfs_pb__replica_report__init(r);
     r->volume_id = c->id;
-    r->folder = local_replica_dir(c, c->set);
+    r->dir_index = local_replica_dir(c, c->set);
     r->generation = local_replica_generation(c);
     r->state = c->state;
     r->needs_out = c->needs_out_until_ms != 0;
@@ -45,7 +45,7 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
     r->total_bytes = c->total_bytes;
     r->agreed_ns = c->agreed_ns;
     r->corrupt = c->scrub.corrupt;
-    r->mended = c->scrub.repaired;
+    r->repaired = c->scrub.repaired;
     r->scrubbed_s = c->scrub.scrubbed_s;
     r->corrupt_keys = c->scrub.corrupt_keys;
     r->n_corrupt_keys = min_u64(c->scrub.corrupt, SCRUB_KEYS_REPORTED);
@@ -61,23 +61,23 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
 static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat *b)
 {
     struct local_replica *c = NULL;
-    dfs_pb__set_beat__init(&b->m);
+    dfs_pb__set_heartbeat__init(&b->m);
     b->sets = (struct set_list){.failed = false};
     b->m.number = a->heartbeat + 1;
-    while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_copies < REPORTS_MAX)
+    while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_reports < REPORTS_MAX)
         if (c->unreported && (c->coming == NULL || a->listed_heartbeat == 0))
             add_report(b, c);
     while (a->silent_count > 0)
         b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
     if (!a->greeted)
         b->m.url = pb_text(a->deps.node->self_url);
-    b->m.copies = b->pointers;
+    b->m.reports = b->pointers;
     b->m.silent = b->silent;
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
     b->m.reports_needs_out = true;
-    b->m.places = b->sets.member_locations;
-    b->m.n_places = b->sets.location_count;
+    b->m.locations = b->sets.member_locations;
+    b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
     b->m.n_sets = b->sets.set_count;
     return c != NULL;
@@ -132,7 +132,7 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);
         b->m.background_bytes_per_s = rate;
-        if (even_empty || b->m.n_copies + b->m.n_silent > 0)
+        if (even_empty || b->m.n_reports + b->m.n_silent > 0)
             rc = send_heartbeat(a, b);
         pthread_mutex_unlock(&a->table->lock);
         set_list_release(&b->sets);
@@ -187,18 +187,18 @@ void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void 
 }
 
 /* ---- messages from the leader ---- */
-static void obey_locked(struct replica_table *t, const DfsPb__CopyOrder *order)
+static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order)
 {
     struct local_replica *c = replica_table_find(t, order->volume_id);
     if (c == NULL)
         return;
-    if (order->kind == DFS_PB__ORDER_KIND__ORDER_TELL)
+    if (order->kind == DFS_PB__ORDER_KIND__ORDER_SEND_SET)
         c->report_set = c->unreported = true;
     else if (order->generation < local_replica_generation(c))
         return;
-    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_RESIGN)
-        local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_RESIGNED, "the leader requested it");
-    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_SET_ASIDE && members_ours(c->set) == NOT_OURS)
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
+        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN, "the leader requested it");
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
         c->set_task = SET_TASK_QUARANTINE;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
         c->set_task = SET_TASK_DROP;
@@ -206,14 +206,14 @@ static void obey_locked(struct replica_table *t, const DfsPb__CopyOrder *order)
     t->changed(t);
 }
 
-static void take_response_locked(struct leader_stream *a, const DfsPb__SetNews *m)
+static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate *m)
 {
-    if (a->listed_heartbeat == 0 || m->answered < a->listed_heartbeat || m->answered > a->heartbeat)
+    if (a->listed_heartbeat == 0 || m->acked_heartbeat < a->listed_heartbeat || m->acked_heartbeat > a->heartbeat)
         return;
-    bool leased = !a->leaving && a->heartbeat - m->answered < LEADER_STREAM_HEARTBEATS_KEPT;
-    replica_table_confirm(a->table, m->answered, m->in_force,
-                          leased ? a->sent_ms[m->answered % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
-    if (a->leaving_heartbeat != 0 && m->answered >= a->leaving_heartbeat)
+    bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
+    replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
+                          leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
+    if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)
         loop_timer_set(&a->leave_timer, 0);
 }
 
@@ -226,7 +226,7 @@ static bool passes_fence(struct leader_stream *a)
 }
 
 /* The sets in this message, and in all earlier ones, are already installed. */
-static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetNews *m)
+static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpdate *m)
 {
     pthread_mutex_lock(&a->table->lock);
     for (size_t i = 0; i < m->n_orders; i++)
@@ -252,18 +252,18 @@ static void on_message(struct grpc_call *call, struct bytes message)
     struct leader_stream *a = grpc_call_user(call);
     if (call != a->call)
         return;
-    DfsPb__SetNews *m = (DfsPb__SetNews *)grpc_unpack(&dfs_pb__set_news__descriptor, message);
+    DfsPb__SetUpdate *m = (DfsPb__SetUpdate *)grpc_unpack(&dfs_pb__set_update__descriptor, message);
     if (m == NULL) {
         give_up(a, "a message cannot be decoded");
         return;
     }
-    if (m->mandate[0] != '\0')
-        a->has_fencing_token = fencing_token_parse(bytes_str(m->mandate), &a->fencing_token) == 0;
+    if (m->fencing_token[0] != '\0')
+        a->has_fencing_token = fencing_token_parse(bytes_str(m->fencing_token), &a->fencing_token) == 0;
     if (!passes_fence(a)) {
-        dfs_pb__set_news__free_unpacked(m, NULL);
-    } else if (a->updates_pending == 0 && m->n_sets + m->n_places == 0) {
+        dfs_pb__set_update__free_unpacked(m, NULL);
+    } else if (a->updates_pending == 0 && m->n_sets + m->n_locations == 0) {
         take_orders_and_respond(a, m);
-        dfs_pb__set_news__free_unpacked(m, NULL);
+        dfs_pb__set_update__free_unpacked(m, NULL);
     } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
         a->updates_pending++;
     } else {

@@ -10,23 +10,23 @@
 
 /* ---- locations ---- */
 /* For a server that is offline, a master may know only the url. */
-static bool is_told_as(const struct peer *s, const DfsPb__Place *m)
+static bool is_told_as(const struct peer *s, const DfsPb__Location *m)
 {
     bool same_details =
-        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->is_legacy == (m->foreign != 0);
+        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->is_legacy == (m->is_legacy != 0);
     return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
 }
 
 /* A server that reports no directories is a single location, identified by its url. */
-static bool is_location(struct member_location *p, const DfsPb__Place *m)
+static bool is_location(struct member_location *p, const DfsPb__Location *m)
 {
     return strcmp(p->uuid, m->uuid) == 0 && (p->uuid[0] != '\0' || strcmp(atomic_load(&p->contact)->peer.at.url, m->url) == 0);
 }
 
 /* A name that does not resolve leaves the host empty, so the server is treated as down. */
-static struct peer resolve(const DfsPb__Place *m)
+static struct peer resolve(const DfsPb__Location *m)
 {
-    struct peer s = {.is_legacy = m->foreign != 0};
+    struct peer s = {.is_legacy = m->is_legacy != 0};
     snprintf(s.at.url, sizeof s.at.url, "%s", m->url);
     snprintf(s.at.public_url, sizeof s.at.public_url, "%s", m->public_url);
     if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up(&s.at.addr) != 0)
@@ -36,7 +36,7 @@ static struct peer resolve(const DfsPb__Place *m)
     return s;
 }
 
-static struct contact *contact_for(struct member_locations *all, const DfsPb__Place *m)
+static struct contact *contact_for(struct member_locations *all, const DfsPb__Location *m)
 {
     struct peer s = resolve(m);
     struct contact *c;
@@ -67,7 +67,7 @@ void member_location_exempt(const struct member_location *p)
     }
 }
 
-static int move_location(struct member_locations *all, struct member_location *p, const DfsPb__Place *m)
+static int move_location(struct member_locations *all, struct member_location *p, const DfsPb__Location *m)
 {
     struct contact *c = contact_for(all, m);
     if (c == NULL)
@@ -76,7 +76,7 @@ static int move_location(struct member_locations *all, struct member_location *p
     return 0;
 }
 
-static int add_location(struct member_locations *all, const DfsPb__Place *m, struct member_location **out)
+static int add_location(struct member_locations *all, const DfsPb__Location *m, struct member_location **out)
 {
     struct contact *c = contact_for(all, m);
     struct member_location *p = c != NULL && all->count < MEMBER_LOCATIONS_MAX ? calloc(1, sizeof *p) : NULL;
@@ -92,7 +92,7 @@ static int add_location(struct member_locations *all, const DfsPb__Place *m, str
     return 0;
 }
 
-int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, bool current, struct member_location **out)
+int member_locations_learn(struct member_locations *all, const DfsPb__Location *m, bool current, struct member_location **out)
 {
     struct member_location *p = all->first;
     if (strlen(m->uuid) >= LOCATION_UUID_MAX || strlen(m->url) >= ADDR_TEXT_MAX || strlen(m->public_url) >= ADDR_TEXT_MAX ||
@@ -109,15 +109,15 @@ int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, 
     return move_location(all, p, m);
 }
 
-static DfsPb__Place location_message(struct member_location *p)
+static DfsPb__Location location_message(struct member_location *p)
 {
     struct peer *s = &atomic_load(&p->contact)->peer;
-    DfsPb__Place m = DFS_PB__PLACE__INIT;
+    DfsPb__Location m = DFS_PB__LOCATION__INIT;
     m.uuid = p->uuid;
     m.url = s->at.url;
     m.public_url = s->at.public_url;
     m.grpc_port = s->at.addr.grpc_port;
-    m.foreign = s->is_legacy;
+    m.is_legacy = s->is_legacy;
     return m;
 }
 
@@ -125,7 +125,7 @@ void member_locations_resolve(struct member_locations *all)
 {
     for (struct member_location *p = all->first; p != NULL; p = p->next) {
         const struct addr *a = &atomic_load(&p->contact)->peer.at.addr;
-        DfsPb__Place m = location_message(p);
+        DfsPb__Location m = location_message(p);
         if (p->dir_index == NOT_OURS && (a->name[0] != '\0' || a->host[0] == '\0'))
             (void)move_location(all, p, &m); /* on failure it keeps its address */
         member_location_exempt(p);
@@ -156,15 +156,16 @@ static bool add_member(struct members *m, struct member_location *p)
 
 int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *const *known, size_t count, struct members **out)
 {
-    size_t n = m->n_full + m->n_filling;
+    size_t n = m->n_in_sync + m->n_backfilling;
     if (m->volume_id == 0 || m->generation == 0 || m->generation == UINT32_MAX || n > SET_MEMBERS_MAX)
         return DFS_EPROTO;
     struct members *set = malloc(sizeof *set + n * sizeof set->v[0]);
     if (set == NULL)
         return DFS_ENOMEM;
-    *set = (struct members){.generation = m->generation, .unmanaged = m->loose, .awaits = m->awaits, .full = (uint32_t)m->n_full};
+    *set = (struct members){
+        .generation = m->generation, .unmanaged = m->unmanaged, .awaits = m->awaits, .full = (uint32_t)m->n_in_sync};
     for (size_t i = 0; i < n; i++) {
-        uint32_t index = i < m->n_full ? m->full[i] : m->filling[i - m->n_full];
+        uint32_t index = i < m->n_in_sync ? m->in_sync[i] : m->backfilling[i - m->n_in_sync];
         if (index >= count || !add_member(set, known[index])) {
             free(set);
             return DFS_EPROTO;
@@ -203,7 +204,7 @@ static uint32_t index_of(struct set_list *l, struct member_location *p)
         if (l->member_locations[i]->uuid == p->uuid)
             return (uint32_t)i;
     l->member_locations = with_room(l, l->member_locations, l->location_count);
-    DfsPb__Place *m = l->failed ? NULL : malloc(sizeof *m);
+    DfsPb__Location *m = l->failed ? NULL : malloc(sizeof *m);
     l->failed = m == NULL;
     if (m == NULL)
         return 0;
@@ -215,29 +216,29 @@ static uint32_t index_of(struct set_list *l, struct member_location *p)
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m)
 {
     l->sets = with_room(l, l->sets, l->set_count);
-    DfsPb__ReplicaSet *set = l->failed ? NULL : malloc(sizeof *set + m->count * sizeof *set->full);
+    DfsPb__ReplicaSet *set = l->failed ? NULL : malloc(sizeof *set + m->count * sizeof *set->in_sync);
     l->failed = set == NULL;
     if (set == NULL)
         return;
     dfs_pb__replica_set__init(set);
     set->volume_id = volume_id;
     set->generation = m->generation;
-    set->loose = m->unmanaged;
+    set->unmanaged = m->unmanaged;
     set->awaits = m->awaits;
-    set->full = (uint32_t *)(set + 1);
-    set->n_full = m->full;
-    set->filling = set->full + m->full;
-    set->n_filling = m->count - m->full;
+    set->in_sync = (uint32_t *)(set + 1);
+    set->n_in_sync = m->full;
+    set->backfilling = set->in_sync + m->full;
+    set->n_backfilling = m->count - m->full;
     for (uint32_t i = 0; i < m->count; i++)
-        set->full[i] = index_of(l, m->v[i]);
+        set->in_sync[i] = index_of(l, m->v[i]);
     l->sets[l->set_count++] = set;
 }
 
-DfsPb__SetNews set_list_news(const struct set_list *l)
+DfsPb__SetUpdate set_list_news(const struct set_list *l)
 {
-    DfsPb__SetNews m = DFS_PB__SET_NEWS__INIT;
-    m.places = l->member_locations;
-    m.n_places = l->location_count;
+    DfsPb__SetUpdate m = DFS_PB__SET_UPDATE__INIT;
+    m.locations = l->member_locations;
+    m.n_locations = l->location_count;
     m.sets = l->sets;
     m.n_sets = l->set_count;
     return m;

@@ -48,7 +48,7 @@ struct members {
 };
 
 /* Finds or adds a location. A known address is replaced only if the new one is `current`. May query DNS. DFS_EPROTO, DFS_ENOMEM. */
-int member_locations_learn(struct member_locations *all, const DfsPb__Place *m, bool current, struct member_location **out);
+int member_locations_learn(struct member_locations *all, const DfsPb__Location *m, bool current, struct member_location **out);
 /* Exempts the server of a remote location from the per-IP quota (net/ip_quota.h). Replicated writes use many connections and
  * have a deadline, which a low-priority thread would miss on a busy machine. */
 void member_location_exempt(const struct member_location *p);
@@ -65,7 +65,7 @@ uint32_t members_ours(const struct members *m);
 
 /* Collects locations and sets for a message. It must be zeroed before use. */
 struct set_list {
-    DfsPb__Place **member_locations;
+    DfsPb__Location **member_locations;
     DfsPb__ReplicaSet **sets;
     size_t location_count, set_count;
     bool failed; /* for lack of memory */
@@ -73,7 +73,7 @@ struct set_list {
 /* m is copied. */
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m);
 /* The message points into l. */
-DfsPb__SetNews set_list_news(const struct set_list *l);
+DfsPb__SetUpdate set_list_news(const struct set_list *l);
 void set_list_release(struct set_list *l);
 
 #endif

@@ -17,7 +17,7 @@
 #include "volume/engine/store_replica.h"
 
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
-#define STATE(name) DFS_PB__COPY_STATE__COPY_##name
+#define STATE(name) DFS_PB__REPLICA_STATE__REPLICA_##name
 
 _Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
@@ -70,10 +70,10 @@ static bool is_of_no_use(const struct local_replica *c)
     return (c->broken && !c->open) || ((c->broken || c->unsaved) && !last);
 }
 
-static DfsPb__CopyState state_of(const struct local_replica *c)
+static DfsPb__ReplicaState state_of(const struct local_replica *c)
 {
     if (c->set_task == SET_TASK_CREATE)
-        return STATE(FILLING);
+        return STATE(BACKFILLING);
     if (c->reported_state == STATE(STUCK))
         return c->reported_state;
     if (!is_at_home(c, c->set))
@@ -81,13 +81,13 @@ static DfsPb__CopyState state_of(const struct local_replica *c)
     if (is_of_no_use(c) || c->reported_state == STATE(BROKEN))
         return STATE(BROKEN);
     if (c->stepped_down)
-        return STATE(RESIGNED);
+        return STATE(STEPPED_DOWN);
     if (c->brought || (c->arriving && members_ours(c->set) == NOT_OURS))
         return STATE(BROUGHT);
     if (is_backfilling(c->set))
-        return c->reported_state == STATE(FILLED) ? c->reported_state : STATE(FILLING);
+        return c->reported_state == STATE(BACKFILLED) ? c->reported_state : STATE(BACKFILLING);
     if (!c->open || (is_managed_member(c->set) && c->set->full > 1 && !c->checked))
-        return STATE(UNCHECKED);
+        return STATE(UNVERIFIED);
     return c->reported_state;
 }
 
@@ -158,7 +158,7 @@ static void settle(struct replica_table *t, struct local_replica *c, bool again)
     if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
         c->checked = true; /* later members are backfilled from this one */
     enum set_role role = role_of(t, c);
-    DfsPb__CopyState state = state_of(c);
+    DfsPb__ReplicaState state = state_of(c);
     CHECK(role != SET_IN_SYNC || (!c->partial && is_at_home(c, c->set)));
     if (set_guard(t, c, role) != 0)
         role = SET_UNKNOWN;                                        /* until the next scan */
@@ -221,7 +221,7 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     c->brought &= members_ours(m) == NOT_OURS;
     c->deleted &= !is_backfilling(m);
     c->stepped_down = false;
-    c->reported_state = STATE(SOUND);
+    c->reported_state = STATE(HEALTHY);
     c->done_bytes = c->total_bytes = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
         c->needs_out_until_ms = 0;
@@ -244,12 +244,12 @@ void local_replica_install(struct replica_table *t, struct local_replica *c)
     settle(t, c, true);
 }
 
-void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__CopyState state, const char *why)
+void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__ReplicaState state, const char *why)
 {
     if (c->stepped_down)
         return;
-    c->stepped_down = members_ours(c->set) != NOT_OURS && (state == STATE(RESIGNED) || state == STATE(BROKEN));
-    c->checked |= state == STATE(FILLED);
+    c->stepped_down = members_ours(c->set) != NOT_OURS && (state == STATE(STEPPED_DOWN) || state == STATE(BROKEN));
+    c->checked |= state == STATE(BACKFILLED);
     c->reported_broken |= state == STATE(BROKEN);
     c->broken |= c->reported_broken;
     c->reported_state = state;
@@ -286,7 +286,7 @@ static void drop_set(struct replica_table *t, struct local_replica *c)
     free(c->set);
     c->set = NULL;
     c->partial = c->unsaved = c->stepped_down = false;
-    c->reported_state = STATE(SOUND);
+    c->reported_state = STATE(HEALTHY);
 }
 
 static void appeared(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
@@ -313,8 +313,8 @@ static void opened(struct local_replica *c, const struct volume_info *v, const s
     c->unreported |= c->agreed_ns != facts->agreed_ns;
     c->agreed_ns = facts->agreed_ns;
     c->since_ms = clock_mono_ms();
-    if (c->reported_state == STATE(FILLED))
-        c->reported_state = STATE(FILLING);
+    if (c->reported_state == STATE(BACKFILLED))
+        c->reported_state = STATE(BACKFILLING);
 }
 
 /* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
@@ -322,7 +322,7 @@ static void note_disk(const struct replica_table *t, struct local_replica *c, un
 {
     const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
     bool failed = (faults & VOLUME_DISK_FAILED) != 0;
-    bool intact = (faults & ~of_disk) == 0 && !c->reported_broken && c->reported_state != STATE(RESIGNED);
+    bool intact = (faults & ~of_disk) == 0 && !c->reported_broken && c->reported_state != STATE(STEPPED_DOWN);
     bool stalled =
         intact && (faults != 0 ? store_disk_error(t->store, c->dir_index) == 0 : c->stalled && (c->stepped_down || c->unsaved));
     c->unreported |= c->disk_failed != failed || c->stalled != stalled;

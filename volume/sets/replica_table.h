@@ -56,13 +56,13 @@ struct local_replica {
 
     /* in this generation */
     bool stepped_down, checked;
-    DfsPb__CopyState reported_state;
+    DfsPb__ReplicaState reported_state;
     char why[REPLICA_WHY_MAX];
     uint64_t done_bytes, total_bytes;
     struct scrub_report scrub;
 
     /* reporting to the leader */
-    DfsPb__CopyState state;
+    DfsPb__ReplicaState state;
     bool unreported, report_set;
     uint64_t needs_out_until_ms;              /* 0: no change is waiting for a stopped member to be marked OUT */
     uint64_t first_heartbeat, last_heartbeat; /* heartbeats that reported it; the first is 0 until it has been reported */
@@ -116,7 +116,7 @@ void local_replica_refresh(struct replica_table *t, struct local_replica *c);
 /* Makes `coming` the current set. */
 void local_replica_install(struct replica_table *t, struct local_replica *c);
 /* Records the state of the replica in this generation. */
-void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__CopyState state, const char *why);
+void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__ReplicaState state, const char *why);
 /* Records that its files were deliberately removed or quarantined. */
 void local_replica_deleted(struct replica_table *t, struct local_replica *c);
 void local_replica_forget(struct replica_table *t, struct local_replica *c);

@@ -55,10 +55,10 @@ static int get_sets(struct grpc_channel *channel, uint32_t *ids, size_t count, g
     DfsPb__GetSetsRequest m = DFS_PB__GET_SETS_REQUEST__INIT;
     m.volume_ids = ids;
     m.n_volume_ids = count;
-    return grpc_unary(channel, GET_SETS_PATH, &m.base, &dfs_pb__set_news__descriptor, RESPONSE_MS, done, arg);
+    return grpc_unary(channel, GET_SETS_PATH, &m.base, &dfs_pb__set_update__descriptor, RESPONSE_MS, done, arg);
 }
 
-static bool has_newer(struct replica_table *t, const DfsPb__SetNews *m)
+static bool has_newer(struct replica_table *t, const DfsPb__SetUpdate *m)
 {
     bool newer = false;
     pthread_mutex_lock(&t->lock);
@@ -71,14 +71,14 @@ static bool has_newer(struct replica_table *t, const DfsPb__SetNews *m)
 }
 
 /* Failures are ignored, because the waiters ask again. */
-static void pass_on(struct set_queries *q, const DfsPb__SetNews *m, enum update_source source)
+static void pass_on(struct set_queries *q, const DfsPb__SetUpdate *m, enum update_source source)
 {
-    uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_news__get_packed_size(m)) : NULL;
+    uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_update__get_packed_size(m)) : NULL;
     if (packed == NULL)
         return;
-    ProtobufCMessage *own = grpc_unpack(&dfs_pb__set_news__descriptor, bytes_of(packed, dfs_pb__set_news__pack(m, packed)));
+    ProtobufCMessage *own = grpc_unpack(&dfs_pb__set_update__descriptor, bytes_of(packed, dfs_pb__set_update__pack(m, packed)));
     if (own != NULL)
-        (void)set_updates_submit(q->set_updates, (DfsPb__SetNews *)own, source, 0);
+        (void)set_updates_submit(q->set_updates, (DfsPb__SetUpdate *)own, source, 0);
     free(packed);
 }
 
@@ -86,10 +86,10 @@ static void pass_on(struct set_queries *q, const DfsPb__SetNews *m, enum update_
 static void poll_step(struct poll *p);
 
 /* Another server may have taken over the address. */
-static bool is_from(const DfsPb__SetNews *m, const struct member_location *member_location)
+static bool is_from(const DfsPb__SetUpdate *m, const struct member_location *member_location)
 {
-    for (size_t i = 0; i < m->n_folders; i++)
-        if (strcmp(m->folders[i], member_location->uuid) == 0)
+    for (size_t i = 0; i < m->n_dir_uuids; i++)
+        if (strcmp(m->dir_uuids[i], member_location->uuid) == 0)
             return true;
     return false;
 }
@@ -99,7 +99,7 @@ static void on_peer_response(void *arg, enum grpc_status status, struct bytes me
 {
     struct set_query *x = arg;
     struct poll *p = x->poll;
-    const DfsPb__SetNews *m = (const DfsPb__SetNews *)response;
+    const DfsPb__SetUpdate *m = (const DfsPb__SetUpdate *)response;
     (void)message;
     x->contact->silent = status != GRPC_OK;
     if (status == GRPC_OK && is_from(m, x->member_location) && m->n_sets == 1 && m->sets[0]->volume_id == p->volume_id) {
@@ -271,7 +271,7 @@ static void on_master_response(void *arg, enum grpc_status status, struct bytes 
 {
     (void)message;
     if (status == GRPC_OK)
-        pass_on(arg, (const DfsPb__SetNews *)response, UPDATE_FROM_MASTER);
+        pass_on(arg, (const DfsPb__SetUpdate *)response, UPDATE_FROM_MASTER);
 }
 
 static size_t awaited_ids(const struct set_queries *q, uint32_t ids[GET_SETS_MAX])

@@ -51,7 +51,7 @@ static void finish(struct set_tasks *h, int rc, const char *why)
     if (c != NULL && c->set_task == h->set_task && local_replica_generation(c) == h->generation) {
         c->set_task = SET_TASK_NONE;
         if (h->set_task == SET_TASK_CREATE && rc != 0)
-            local_replica_set_state(t, c, DFS_PB__COPY_STATE__COPY_STUCK, why);
+            local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STUCK, why);
         else if (h->set_task != SET_TASK_CREATE && !c->present && !store_has_unserved(t->store, c->id))
             local_replica_deleted(t, c);
         local_replica_refresh(t, c);

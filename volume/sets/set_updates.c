@@ -68,20 +68,20 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
     return 0;
 }
 
-static int stage(struct replica_table *t, const DfsPb__SetNews *set_update, enum update_source source)
+static int stage(struct replica_table *t, const DfsPb__SetUpdate *set_update, enum update_source source)
 {
-    struct member_location **known = calloc(set_update->n_places + 1, sizeof *known);
+    struct member_location **known = calloc(set_update->n_locations + 1, sizeof *known);
     int rc = known != NULL ? 0 : DFS_ENOMEM;
-    for (size_t i = 0; rc == 0 && i < set_update->n_places; i++) {
-        rc = member_locations_learn(&t->member_locations, set_update->places[i], source == UPDATE_FROM_LEADER, &known[i]);
+    for (size_t i = 0; rc == 0 && i < set_update->n_locations; i++) {
+        rc = member_locations_learn(&t->member_locations, set_update->locations[i], source == UPDATE_FROM_LEADER, &known[i]);
         if (rc == 0)
             member_location_exempt(known[i]);
         if (rc == 0 && source == UPDATE_FROM_LEADER)
-            known[i]->stopped = set_update->places[i]->stopped != 0;
+            known[i]->stopped = set_update->locations[i]->stopped != 0;
     }
     for (size_t i = 0; rc == 0 && i < set_update->n_sets; i++) {
         struct members *m;
-        rc = members_from_message(set_update->sets[i], known, set_update->n_places, &m);
+        rc = members_from_message(set_update->sets[i], known, set_update->n_locations, &m);
         pthread_mutex_lock(&t->lock);
         if (rc == 0)
             rc = stage_locked(t, set_update->sets[i], m, source);
@@ -120,15 +120,15 @@ static void end_write(void *arg)
     w->in->writing[w->dir_index] = false;
 }
 
-static int write_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__KeptSets *kept)
+static int write_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__SetFile *kept)
 {
     static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct sets_write)};
     if (in->writing[dir_index]) /* an earlier write still waits for the disk */
         return DFS_ETIMEOUT;
-    struct sets_write w = {in, dir_index, .packed = malloc(dfs_pb__kept_sets__get_packed_size(kept))};
+    struct sets_write w = {in, dir_index, .packed = malloc(dfs_pb__set_file__get_packed_size(kept))};
     if (w.packed == NULL)
         return DFS_ENOMEM;
-    w.bytes = dfs_pb__kept_sets__pack(kept, w.packed);
+    w.bytes = dfs_pb__set_file__pack(kept, w.packed);
     in->writing[dir_index] = true;
     if (!store_run_on_disk(in->table->store, dir_index, &job, &w))
         return DFS_ETIMEOUT;
@@ -139,7 +139,7 @@ static int write_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__K
 static int save_dir(struct set_updates *in, uint32_t dir_index)
 {
     struct replica_table *t = in->table;
-    DfsPb__KeptSets kept = DFS_PB__KEPT_SETS__INIT;
+    DfsPb__SetFile kept = DFS_PB__SET_FILE__INIT;
     struct set_list list = {.failed = false};
     pthread_mutex_lock(&t->lock);
     kept.incomplete = (t->incomplete >> dir_index & 1) != 0;
@@ -153,9 +153,9 @@ static int save_dir(struct set_updates *in, uint32_t dir_index)
             kept.partial[kept.n_partial++] = c->id;
     }
     pthread_mutex_unlock(&t->lock);
-    DfsPb__SetNews set_update = set_list_news(&list);
-    kept.folder = in->uuids[dir_index];
-    kept.news = &set_update;
+    DfsPb__SetUpdate set_update = set_list_news(&list);
+    kept.dir_uuid = in->uuids[dir_index];
+    kept.update = &set_update;
     int rc = kept.partial == NULL || list.failed ? DFS_ENOMEM : write_kept(in, dir_index, &kept);
     free(kept.partial);
     set_list_release(&list);
@@ -242,7 +242,7 @@ static void free_update(struct set_update *n)
 {
     for (struct set_update *next; n != NULL; n = next) {
         next = n->next;
-        dfs_pb__set_news__free_unpacked(n->m, NULL);
+        dfs_pb__set_update__free_unpacked(n->m, NULL);
         free(n);
     }
 }
@@ -275,18 +275,18 @@ void set_updates_wake(struct set_updates *in)
     work_submit(in->pool, &in->work);
 }
 
-int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_source source, uint64_t stream)
+int set_updates_submit(struct set_updates *in, DfsPb__SetUpdate *m, enum update_source source, uint64_t stream)
 {
     bool room = in->waiting_bytes < WAITING_BYTES_MAX;
     struct set_update *n = room ? malloc(sizeof *n) : NULL;
     if (n == NULL) {
-        dfs_pb__set_news__free_unpacked(m, NULL);
+        dfs_pb__set_update__free_unpacked(m, NULL);
         return room ? DFS_ENOMEM : DFS_EBUSY;
     }
     *n = (struct set_update){.m = m, .source = source, .stream = stream};
     *(in->waiting != NULL ? &in->last->next : &in->waiting) = n;
     in->last = n;
-    in->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_news__get_packed_size(m);
+    in->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_update__get_packed_size(m);
     set_updates_wake(in);
     return 0;
 }
@@ -300,14 +300,14 @@ static void on_maintenance(void *arg)
 }
 
 /* ---- lifecycle ---- */
-static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__KeptSets *kept)
+static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__SetFile *kept)
 {
     struct replica_table *t = in->table;
-    if (kept == NULL || kept->news == NULL)
+    if (kept == NULL || kept->update == NULL)
         return DFS_ECORRUPT;
-    if (strcmp(kept->folder, in->uuids[dir_index]) != 0)
+    if (strcmp(kept->dir_uuid, in->uuids[dir_index]) != 0)
         return DFS_ESTALE;
-    int rc = stage(t, kept->news, UPDATE_FROM_DISK);
+    int rc = stage(t, kept->update, UPDATE_FROM_DISK);
     for (size_t i = 0; i < kept->n_partial; i++) {
         struct local_replica *c = replica_table_find(t, kept->partial[i]);
         if (c != NULL && c->coming != NULL)
@@ -324,8 +324,8 @@ static void load_dir(struct set_updates *in, uint32_t dir_index)
     size_t bytes;
     int rc = set_file_read(&in->files[dir_index], &body, &bytes);
     if (rc == 0) {
-        ProtobufCMessage *kept = grpc_unpack(&dfs_pb__kept_sets__descriptor, bytes_of(body, bytes));
-        rc = take_kept(in, dir_index, (const DfsPb__KeptSets *)kept);
+        ProtobufCMessage *kept = grpc_unpack(&dfs_pb__set_file__descriptor, bytes_of(body, bytes));
+        rc = take_kept(in, dir_index, (const DfsPb__SetFile *)kept);
         protobuf_c_message_free_unpacked(kept, NULL);
         free(body);
     }
@@ -336,7 +336,7 @@ static void load_dir(struct set_updates *in, uint32_t dir_index)
                 in->files[dir_index].dir, rc == DFS_ESTALE ? "it belongs to another directory" : dfs_err_text(rc));
 }
 
-static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Place self)
+static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Location self)
 {
     struct location_info info;
     struct member_location *p;
@@ -352,7 +352,7 @@ static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Place self
     return 0;
 }
 
-int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Place self)
+int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Location self)
 {
     uint32_t dirs = store_location_count(table->store);
     in->table = table;

@@ -10,7 +10,7 @@ enum update_source { UPDATE_FROM_DISK, UPDATE_FROM_PEER, UPDATE_FROM_MASTER, UPD
 
 struct set_update {
     struct set_update *next;
-    DfsPb__SetNews *m;
+    DfsPb__SetUpdate *m;
     enum update_source source;
     uint64_t stream; /* identifies the leader's stream */
     int rc;          /* 0: all of it is installed */
@@ -36,7 +36,7 @@ struct set_updates {
 
 /* Reads the directories' files into the table.  `self` is this server.  Blocks; before the loop runs.  DFS_ENOMEM, DFS_ENOTHREAD.
  */
-int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Place self);
+int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Location self);
 void set_updates_start(struct set_updates *in);
 /* Finishes the current batch, and starts no other. Call it after the loop has ended. */
 void set_updates_stop(struct set_updates *in);
@@ -44,7 +44,7 @@ void set_updates_stop(struct set_updates *in);
 void set_updates_release(struct set_updates *in);
 
 /* Takes ownership of m, which comes from grpc_unpack(), even on failure. DFS_EBUSY: too many updates are pending. DFS_ENOMEM. */
-int set_updates_submit(struct set_updates *in, DfsPb__SetNews *m, enum update_source source, uint64_t stream);
+int set_updates_submit(struct set_updates *in, DfsPb__SetUpdate *m, enum update_source source, uint64_t stream);
 /* Writes the set files that the table has marked as dirty. */
 void set_updates_wake(struct set_updates *in);
 

@@ -188,7 +188,7 @@ void sets_confirm(struct sets *s, struct set_wait *w)
 }
 
 /* ---- reports ---- */
-void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why)
+void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__ReplicaState state, const char *why)
 {
     struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && local_replica_generation(c) == generation)
@@ -304,9 +304,9 @@ static int get_sets(struct rpc *call)
             set_list_add(&list, c->id, c->set);
         unlock(s);
     }
-    DfsPb__SetNews m = set_list_news(&list);
-    m.folders = s->set_updates.uuids;
-    m.n_folders = store_location_count(s->table.store);
+    DfsPb__SetUpdate m = set_list_news(&list);
+    m.dir_uuids = s->set_updates.uuids;
+    m.n_dir_uuids = store_location_count(s->table.store);
     int rc = list.failed ? DFS_ENOMEM : rpc_send(call, &m.base);
     set_list_release(&list);
     return rc;
@@ -350,7 +350,7 @@ void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)
 
 int sets_new(const struct sets_deps *deps, struct sets **out)
 {
-    DfsPb__Place self = DFS_PB__PLACE__INIT;
+    DfsPb__Location self = DFS_PB__LOCATION__INIT;
     struct sets *s = calloc(1, sizeof *s);
     if (s == NULL)
         return DFS_ENOMEM;
@@ -367,7 +367,7 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     set_queries_init(&s->set_queries, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
     store_on_delete(deps->store, on_deleted, s);
-    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.aside_hours * HOUR_S));
+    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.quarantine_hours * HOUR_S));
 }
 
 void sets_start(struct sets *s)

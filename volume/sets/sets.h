@@ -71,9 +71,9 @@ struct set_wait {
 void sets_await(struct sets *s, struct set_wait *w);
 
 /* ---- reports to the leader ---- */
-/* Reports the state of the replica, unless the set has a different generation by now. RESIGNED and BROKEN change the role to
+/* Reports the state of the replica, unless the set has a different generation by now. STEPPED_DOWN and BROKEN change the role to
  * SET_OUTSIDE before the leader learns of them. why may be NULL. */
-void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__CopyState state, const char *why);
+void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__ReplicaState state, const char *why);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
 /* Call these before and after an operator's VolumeCopy mounts a replica, which would otherwise be quarantined as
  * over-replicated. Deletions by the store are reported automatically. */

@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/pb/attic.pb-c.h"
+#include "net/pb/trash.pb-c.h"
 #include "net/sys/clock.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
@@ -51,13 +51,13 @@ static bool is_that_version(const struct file_version *p, const char *record, st
 
 int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n, struct bytes data))
 {
-    const DfsPb__AtticRequest *q = c->request;
+    const DfsPb__TrashRequest *q = c->request;
     struct bytes data;
     struct needle n;
     struct file_version p;
     char *record;
 
-    if (q->rows.len != VERSION_ENTRY_BYTES || file_version_decode(q->rows.data, &p) != 0 || p.key == 0)
+    if (q->versions.len != VERSION_ENTRY_BYTES || file_version_decode(q->versions.data, &p) != 0 || p.key == 0)
         return rpc_fail(c, DFS_EINVAL, "the request does not specify a version");
     int rc = load_record(deps_of(c)->store, q->volume_id, &p, &record);
     if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
@@ -165,7 +165,7 @@ static uint64_t text_bytes(const struct needle *n, struct bytes data)
 
 int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
 {
-    const DfsPb__AtticRequest *q = c->request;
+    const DfsPb__TrashRequest *q = c->request;
     struct restore_op r = {.msg.run = begin, .unstaged = data, .replaces_ns = q->time_ns};
 
     if (needle_expired(NEEDLE_V3, n, clock_wall_s()))

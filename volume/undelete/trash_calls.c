@@ -5,7 +5,7 @@
 
 #include "needle/err.h"
 #include "net/client/manifest.h"
-#include "net/pb/attic.pb-c.h"
+#include "net/pb/trash.pb-c.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
@@ -23,11 +23,11 @@
 #define VACUUM_TRIES 40
 #define VACUUM_PAUSE_MS 500u
 
-static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows))
+static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows))
 {
-    const DfsPb__AtticRequest *q = c->request;
+    const DfsPb__TrashRequest *q = c->request;
     struct version_list rows = {0};
-    int rc = file_version_each(bytes_in(q->rows), version_list_add, &rows);
+    int rc = file_version_each(bytes_in(q->versions), version_list_add, &rows);
 
     if (rc == 0)
         rc = use(c, q, &rows);
@@ -46,7 +46,7 @@ static const struct version_list *named(struct version_list *rows)
 
 static int send_data(struct rpc *c, const void *data, size_t n)
 {
-    DfsPb__AtticAnswer m = DFS_PB__ATTIC_ANSWER__INIT;
+    DfsPb__TrashResponse m = DFS_PB__TRASH_RESPONSE__INIT;
 
     m.data = binary_of(bytes_of(data, n));
     return rpc_send(c, &m.base);
@@ -56,7 +56,7 @@ static int send_data(struct rpc *c, const void *data, size_t n)
 
 static int send_kept(void *c, const struct trash_volume *v)
 {
-    DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
+    DfsPb__TrashVolume m = DFS_PB__TRASH_VOLUME__INIT;
 
     m.id = v->id;
     m.collection = (char *)(uintptr_t)v->collection;
@@ -102,7 +102,7 @@ static int run_volumes(struct rpc *c)
     int rc = store_snapshot(deps_of(c)->store, &all, &count);
 
     for (uint32_t i = 0; i < count && rc == 0; i++) {
-        DfsPb__AtticVolume m = DFS_PB__ATTIC_VOLUME__INIT;
+        DfsPb__TrashVolume m = DFS_PB__TRASH_VOLUME__INIT;
         struct set_view set;
 
         sets_view(deps_of(c)->sets, all[i].id, &set);
@@ -118,7 +118,7 @@ static int run_volumes(struct rpc *c)
 
 static int run_return(struct rpc *c)
 {
-    const DfsPb__AtticRequest *q = c->request;
+    const DfsPb__TrashRequest *q = c->request;
     int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(deps_of(c)->store, q->volume_id, q->time_ns);
 
     if (rc == 0)
@@ -146,7 +146,7 @@ static int add_to_page(void *arg, const struct file_version *p)
     return page->used == 0 ? send_data(page->call, page->rows, sizeof page->rows) : 0;
 }
 
-static int list(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
+static int list(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows)
 {
     struct trash_query query = {q->volume_id, q->time_ns, q->any_age, named(rows)};
     struct page page = {.call = c};
@@ -163,7 +163,7 @@ static int run_list(struct rpc *c)
     return with_rows(c, list);
 }
 
-static int read_records(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
+static int read_records(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows)
 {
     struct trash_span span = {rows->v, rows->count, q->offset, q->length};
     struct volume_info info;
@@ -189,7 +189,7 @@ static int run_read(struct rpc *c)
 
 static int send_chunks(struct rpc *c, const struct needle *n, struct bytes data)
 {
-    DfsPb__AtticAnswer m = DFS_PB__ATTIC_ANSWER__INIT;
+    DfsPb__TrashResponse m = DFS_PB__TRASH_RESPONSE__INIT;
     struct manifest manifest;
     int rc = n->flags & NEEDLE_CHUNK_MANIFEST ? manifest_parse_stored(data, n->flags & NEEDLE_COMPRESSED, &manifest) : DFS_EPROTO;
 
@@ -264,7 +264,7 @@ static int purge_quarantined(struct store *store, uint32_t volume_id)
     return rc;
 }
 
-static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct version_list *rows)
+static int purge(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows)
 {
     int rc = purge_served(c, q->volume_id);
 
@@ -277,7 +277,7 @@ static int purge(struct rpc *c, const DfsPb__AtticRequest *q, struct version_lis
                         q->volume_id);
     if (rc != 0)
         return rc;
-    log_info("volume %u: purged the old versions of %s files", q->volume_id, q->rows.len > 0 ? "some" : "all");
+    log_info("volume %u: purged the old versions of %s files", q->volume_id, q->versions.len > 0 ? "some" : "all");
     return rpc_send(c, NULL);
 }
 
@@ -286,16 +286,16 @@ static int run_purge(struct rpc *c)
     return with_rows(c, purge);
 }
 
-#define ASKED &dfs_pb__attic_request__descriptor
+#define ASKED &dfs_pb__trash_request__descriptor
 
 const struct rpc_method trash_calls[] = {
-    {ATTIC_SERVICE "Volumes", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_volumes, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "List", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "ListForSister", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "Read", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_read, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "Chunks", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_chunks, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "Restore", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_restore, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "Return", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_return, REQUEST_BYTES_MAX},
-    {ATTIC_SERVICE "Purge", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_purge, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Volumes", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_volumes, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "List", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "ListForSister", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_list, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Read", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_read, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Chunks", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_chunks, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Restore", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_restore, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Return", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_return, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Purge", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_purge, REQUEST_BYTES_MAX},
     {0},
 };

@@ -1,4 +1,4 @@
-/* The service dfs_pb.Attic (net/pb/attic.proto), which gives access to the trash. */
+/* The service dfs_pb.Attic (net/pb/trash.proto), which gives access to the trash. */
 #ifndef DFS_VOLUME_UNDELETE_TRASH_CALLS_H
 #define DFS_VOLUME_UNDELETE_TRASH_CALLS_H
 

@@ -289,14 +289,14 @@ static void nobody_waits_long_for_a_master_that_stops(void **state)
 /* ---- servers that are gone ---- */
 
 static int responded;
-static enum grpc_status answer;
+static enum grpc_status response_status;
 
 static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     (void)message;
     (void)response;
     responded++;
-    answer = status;
+    response_status = status;
     job_end(arg, DFS_EIO, "");
 }
 
@@ -324,7 +324,7 @@ static void a_job_ends_when_its_server_is_gone(void **state)
     n->last_heartbeat_ms = loop_now_ms(pair.loop) - 1;
     jobs_sweep(&jobs, 0);
     assert_int_equal(responded, 1);
-    assert_int_equal(answer, GRPC_CANCELLED);
+    assert_int_equal(response_status, GRPC_CANCELLED);
     assert_true(t.told == 1 && t.rc == DFS_EIO);
 }
 

@@ -111,7 +111,7 @@ static bool serves(const struct topo_volume *v, const struct placement_filter *f
 static int recount_layout(struct volume_layout *l, void *filter)
 {
     const struct topo_volume *picked = volume_layout_pick(l, filter, 1, 1, 1);
-    uint64_t bytes = 0, copies = 0, nearly_full = 0;
+    uint64_t bytes = 0, replicas = 0, nearly_full = 0;
     bool any = false;
 
     for (uint32_t id = 1; id <= FEW_VOLUMES; id++) {
@@ -121,7 +121,7 @@ static int recount_layout(struct volume_layout *l, void *filter)
             continue;
         any |= serves(v, filter);
         nearly_full += serves(v, &anywhere) && topo_volume_size(v) > LIMIT / 10 * 9;
-        for (uint32_t i = 0; i < v->replica_count; i++, copies++) {
+        for (uint32_t i = 0; i < v->replica_count; i++, replicas++) {
             const struct replica *r = &v->replicas[i];
 
             bytes += r->size_bytes;
@@ -131,7 +131,7 @@ static int recount_layout(struct volume_layout *l, void *filter)
         }
     }
     assert_int_equal(l->usage.disk_bytes, bytes);
-    assert_int_equal(l->usage.copies, copies);
+    assert_int_equal(l->usage.replicas, replicas);
     assert_int_equal(l->usage.volumes, l->volume_count);
     assert_int_equal(l->nearly_full_count, nearly_full);
     assert_int_equal(volume_layout_reaches(l, filter), any);

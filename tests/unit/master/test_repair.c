@@ -51,7 +51,7 @@ static const struct condition *volume_of(const char *letters)
 
         nodes[i] = (struct data_node){0};
         reports[i] = (struct replica_report){.generation = GENERATION + (c == 'n'), .corrupt = c == 'C'};
-        reports[i].state = c == 'U' ? DFS_PB__COPY_STATE__COPY_UNCHECKED : DFS_PB__COPY_STATE__COPY_SOUND;
+        reports[i].state = c == 'U' ? DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED : DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
         replicas[i] = (struct replica){.file_count = c == 'l' ? 11 : 10, .compact_revision = 1};
         if (c == 'b' || c == 'm')
             replicas[i] = (struct replica){.file_count = 15, .delete_count = c == 'b' ? 5 : 4};
@@ -66,7 +66,7 @@ static const struct condition *volume_of(const char *letters)
 static void the_better_replica_is_never_retired(void **state)
 {
     static const struct {
-        const char *copies;
+        const char *replicas;
         bool last_may_go;
     } cases[] = {{"FFF", true},  {"FFo", true},  {"FFC", true},  {"CCC", true},  {"FFl", true},  {"FWo", true},  {"CCF", false},
                  {"CCo", false}, {"FUF", false}, {"FGo", false}, {"FFn", false}, {"FWl", false}, {"FWF", false}, {"FFW", false},
@@ -74,10 +74,10 @@ static void the_better_replica_is_never_retired(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        const struct condition *v = volume_of(cases[i].copies);
+        const struct condition *v = volume_of(cases[i].replicas);
 
         if ((condition_is_checked(v) && condition_why_keep(v, &v->set_view.replicas[2]) == NULL) != cases[i].last_may_go)
-            fail_msg("%s", cases[i].copies);
+            fail_msg("%s", cases[i].replicas);
     }
 }
 

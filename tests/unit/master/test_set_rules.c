@@ -24,7 +24,7 @@
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
- * COPY_BROUGHT */
+ * REPLICA_BROUGHT */
 static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
@@ -75,7 +75,7 @@ static void add_replica(const char *word)
 }
 
 /* flags 0: there is no set. */
-static void set_view(uint8_t wanted, uint8_t flags, const char *words)
+static void build_view(uint8_t wanted, uint8_t flags, const char *words)
 {
     char word[8];
 
@@ -93,8 +93,8 @@ static void by_the_table(void **state)
 {
     static const struct {
         uint8_t wanted, flags;
-        const char *copies;
-        const char *then; /* the roles and the kind; or "=" and the orders: Resign, Set aside, Drop, Tell */
+        const char *replicas;
+        const char *then; /* the roles and the kind; or "=" and the orders: R step down, S quarantine, D drop, T send set */
     } rows[] = {
         {2, 0, "O O", "FF strict"},
         {2, 0, "O", "F loose"},
@@ -188,7 +188,7 @@ static void by_the_table(void **state)
         char letters[REPLICAS + 1] = "", got[32];
         struct decision v;
 
-        set_view(rows[i].wanted, rows[i].flags, rows[i].copies);
+        build_view(rows[i].wanted, rows[i].flags, rows[i].replicas);
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < s.count; k++)
             letters[k] = *(v.changes ? &roles[set_record_role(&v.set, k + 1)] : &".RSDT"[v.orders[k]]);
@@ -198,7 +198,7 @@ static void by_the_table(void **state)
                  : v.set.flags & SET_IS_UNMANAGED ? " loose"
                                                   : " strict");
         if (strcmp(got, rows[i].then) != 0)
-            fail_msg("row %zu, '%s': %s, not %s", i, rows[i].copies, got, rows[i].then);
+            fail_msg("row %zu, '%s': %s, not %s", i, rows[i].replicas, got, rows[i].then);
     }
 }
 
@@ -207,7 +207,7 @@ static void a_joiner_of_a_short_set_is_listed(void **state)
     struct decision v;
 
     (void)state;
-    set_view(3, MANAGED | SET_IS_UNMANAGED, "F! F! F Oc");
+    build_view(3, MANAGED | SET_IS_UNMANAGED, "F! F! F Oc");
     rules_judge(&s, &v);
     assert_true(v.changes && v.set.count == 4 && v.set.members[0].location == 3 && v.set.members[1].location == 4);
 }
@@ -215,7 +215,7 @@ static void a_joiner_of_a_short_set_is_listed(void **state)
 static void a_new_replica_settles_who_is_listed(void **state)
 {
     static const struct {
-        const char *copies, *order; /* of the members, by their positions in `copies` */
+        const char *replicas, *order; /* of the members, by their positions in `replicas` */
     } rows[] = {{"F Fb Fw Oc", "1342"}, {"F F! F! Oc", "1423"}, {"F F- Fw Oc", "134"}, {"F F Fw Oc", "1234"}};
 
     (void)state;
@@ -223,7 +223,7 @@ static void a_new_replica_settles_who_is_listed(void **state)
         char order[REPLICAS + 1] = "";
         struct decision v;
 
-        set_view(3, SET_IS_UNMANAGED | SET_IS_PUBLISHED, rows[i].copies);
+        build_view(3, SET_IS_UNMANAGED | SET_IS_PUBLISHED, rows[i].replicas);
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < v.set.count; k++)
             order[k] = (char)('0' + v.set.members[k].location);
@@ -237,7 +237,7 @@ static void a_replica_without_a_source_settles_nothing(void **state)
     struct decision v;
 
     (void)state;
-    set_view(2, SET_IS_UNMANAGED | SET_IS_PUBLISHED, "F! F! O+");
+    build_view(2, SET_IS_UNMANAGED | SET_IS_PUBLISHED, "F! F! O+");
     rules_judge(&s, &v);
     assert_false(v.set.flags & SET_WAS_MANAGED);
 }
@@ -262,7 +262,7 @@ static bool random_survey(void)
             *at++ = marks[below(sizeof marks - 1)];
         *at++ = ' ';
     }
-    set_view((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
+    build_view((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
     return set_record_is_valid(&s.set);
 }
 
@@ -290,7 +290,7 @@ static void whatever_servers_say(void **state)
         if (s.set.generation == 0 || (s.set.flags & SET_IS_DELETED))
             continue;
         assert_null(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_DROP, s.count));
-        assert_true(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_SET_ASIDE, s.count) == NULL || a_full_member_is_left(&v));
+        assert_true(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_QUARANTINE, s.count) == NULL || a_full_member_is_left(&v));
         for (size_t i = 0; i < ARRAY_LEN(asked); i++)
             if (asked[i](&s, 1 + below(REPLICAS + 1), &v) == 0 && v.changes)
                 assert_true(set_record_count(&v.set, ROLE_FULL) > 0 && v.set.generation > GENERATION);

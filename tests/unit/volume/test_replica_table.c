@@ -18,10 +18,10 @@
 #include "volume/sets/set_updates.h"
 
 #define ID 7u
-#define EXPECT(want_role, want_state)                                     \
-    do {                                                                  \
-        assert_int_equal(view().role, want_role);                         \
-        assert_int_equal(entry()->state, DFS_PB__COPY_STATE__##want_state); \
+#define EXPECT(want_role, want_state)                                                                                              \
+    do {                                                                                                                           \
+        assert_int_equal(view().role, want_role);                                                                                  \
+        assert_int_equal(entry()->state, DFS_PB__REPLICA_STATE__##want_state);                                                     \
     } while (0)
 
 static const struct fid file = {.volume_id = ID, .key = 1, .cookie = 2};
@@ -56,7 +56,7 @@ static void start(void)
     replica_table_init(&x.table, x.engine.store, on_change);
     x.set_updates.taken = on_taken;
     x.set_updates.arg = &x.rc;
-    assert_int_equal(set_updates_init(&x.set_updates, &x.table, x.loop, (DfsPb__Place)DFS_PB__PLACE__INIT), 0);
+    assert_int_equal(set_updates_init(&x.set_updates, &x.table, x.loop, (DfsPb__Location)DFS_PB__LOCATION__INIT), 0);
     assert_int_equal(set_tasks_init(&x.set_tasks, &x.table, x.loop, 3600), 0);
     replica_table_scan(&x.table);
 }
@@ -113,24 +113,24 @@ static struct local_replica *entry(void)
 static void send_set(uint32_t generation, const char *full, const char *backfilling)
 {
     char names[3][2] = {"a", "b", "c"};
-    DfsPb__Place member_locations[3], *place_list[3];
+    DfsPb__Location member_locations[3], *place_list[3];
     DfsPb__VolumeKind kind = DFS_PB__VOLUME_KIND__INIT;
     DfsPb__ReplicaSet set = DFS_PB__REPLICA_SET__INIT, *set_list = &set;
     uint32_t members[2][4];
     uint8_t packed[512];
     for (size_t i = 0; i < 3; i++) {
-        dfs_pb__place__init(place_list[i] = &member_locations[i]);
+        dfs_pb__location__init(place_list[i] = &member_locations[i]);
         member_locations[i].uuid = i == 0 ? x.set_updates.uuids[0] : names[i];
     }
     set.volume_id = ID;
     set.generation = generation;
     set.kind = &kind;
-    for (set.full = members[0]; *full != '\0'; full++)
-        set.full[set.n_full++] = (uint32_t)(*full - 'a');
-    for (set.filling = members[1]; *backfilling != '\0'; backfilling++)
-        set.filling[set.n_filling++] = (uint32_t)(*backfilling - 'a');
-    DfsPb__SetNews m = set_list_news(&(struct set_list){place_list, &set_list, 3, 1, false});
-    DfsPb__SetNews *own = dfs_pb__set_news__unpack(NULL, dfs_pb__set_news__pack(&m, packed), packed);
+    for (set.in_sync = members[0]; *full != '\0'; full++)
+        set.in_sync[set.n_in_sync++] = (uint32_t)(*full - 'a');
+    for (set.backfilling = members[1]; *backfilling != '\0'; backfilling++)
+        set.backfilling[set.n_backfilling++] = (uint32_t)(*backfilling - 'a');
+    DfsPb__SetUpdate m = set_list_news(&(struct set_list){place_list, &set_list, 3, 1, false});
+    DfsPb__SetUpdate *own = dfs_pb__set_update__unpack(NULL, dfs_pb__set_update__pack(&m, packed), packed);
     assert_int_equal(set_updates_submit(&x.set_updates, own, UPDATE_FROM_LEADER, 0), 0);
 }
 
@@ -185,7 +185,7 @@ static void test_the_disk_comes_first(void **state)
     assert_int_equal(tell(6, "az", ""), DFS_EPROTO);
     struct set_view v = view();
     assert_true(v.generation == 5 && v.rank == 1 && v.full == 1 && v.count == 2 && !v.leased);
-    EXPECT(SET_IN_SYNC, COPY_UNCHECKED);
+    EXPECT(SET_IN_SYNC, REPLICA_UNVERIFIED);
     assert_int_equal(put(4), DFS_EVERSION);
     assert_int_equal(put(5), 0);
 }
@@ -195,9 +195,9 @@ static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
     (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = SET_FILE_NAME, .every = 1, .err = ENOSPC});
     tell(1, "ab", "");
-    EXPECT(SET_OUTSIDE, COPY_BROKEN);
+    EXPECT(SET_OUTSIDE, REPLICA_BROKEN);
     tell(2, "a", "");
-    EXPECT(SET_IN_SYNC, COPY_SOUND);
+    EXPECT(SET_IN_SYNC, REPLICA_HEALTHY);
     assert_int_equal(put(2), DFS_EVERSION);
     fault_clear();
     tell(3, "a", "");
@@ -208,20 +208,20 @@ static void test_a_lease_is_for_what_was_reported(void **state)
 {
     (void)state;
     tell(1, "ab", "");
-    EXPECT(SET_IN_SYNC, COPY_SOUND);
+    EXPECT(SET_IN_SYNC, REPLICA_HEALTHY);
     response(false);
     assert_false(view().leased);
     response(true);
     assert_true(view().leased);
     assert_int_equal(store_unmount(x.engine.store, ID), 0);
     replica_table_scan(&x.table);
-    EXPECT(SET_OUTSIDE, COPY_ABSENT);
+    EXPECT(SET_OUTSIDE, REPLICA_ABSENT);
     assert_int_equal(store_mount(x.engine.store, ID), 0);
     replica_table_scan(&x.table);
     response(true);
-    EXPECT(SET_OUTSIDE, COPY_RESIGNED);
+    EXPECT(SET_OUTSIDE, REPLICA_STEPPED_DOWN);
     tell(2, "ab", "c");
-    EXPECT(SET_IN_SYNC, COPY_UNCHECKED);
+    EXPECT(SET_IN_SYNC, REPLICA_UNVERIFIED);
     assert_false(view().leased);
 }
 
@@ -243,7 +243,7 @@ static void test_a_backfill_overwrites_no_unmounted_replica(void **state)
     (void)state;
     assert_int_equal(store_unmount(x.engine.store, ID), 0);
     tell(2, "b", "a");
-    EXPECT(SET_OUTSIDE, COPY_STUCK);
+    EXPECT(SET_OUTSIDE, REPLICA_STUCK);
     assert_int_equal(store_mount(x.engine.store, ID), 0);
     assert_int_equal(engine_check(&x.engine, file, "data", 4), 0);
 }
@@ -255,7 +255,7 @@ static void test_a_backfill_replaces_a_broken_replica_and_stays_partial(void **s
     vrig_write_file(dir, "7.dat", "no volume at all", 16);
     start();
     tell(2, "b", "a");
-    EXPECT(SET_BACKFILLING, COPY_FILLING);
+    EXPECT(SET_BACKFILLING, REPLICA_BACKFILLING);
     assert_int_equal(put(2), 0);
     tell(3, "b", "");
     restart();

@@ -615,7 +615,7 @@ static void note_waits(const struct append_batch *b)
         if (w->queued_ns == 0)
             continue;
         w->waits = (struct disk_waits){
-            .queue_ns = turn_ns - w->queued_ns, .write_ns = b->write_ns, .flush_ns = b->sync_ns, .folder = loc->index};
+            .queue_ns = turn_ns - w->queued_ns, .write_ns = b->write_ns, .flush_ns = b->sync_ns, .dir_index = loc->index};
         metric_observe_ns(&loc->queue_seconds, w->waits.queue_ns);
     }
 }

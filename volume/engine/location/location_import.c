@@ -89,7 +89,7 @@ static int move_file(const struct disk_location *loc, const char *from_dir, stru
  * SeaweedFS would rebuild them only from the position that they have reached. */
 static void remove_stale_files(const char *from_dir, struct bytes base)
 {
-    int rc = volume_set_aside(path_of(from_dir, base, "").text, ".idx");
+    int rc = volume_quarantine_file(path_of(from_dir, base, "").text, ".idx");
 
     if (rc != 0)
         log_warning("'%s' is stale and cannot be removed: %s", path_of(from_dir, base, ".idx").text, dfs_err_text(rc));

@@ -33,17 +33,17 @@ static int set_aside(struct disk_location *loc, const char *base)
 
     (void)snprintf(note, sizeof note, "%s" SIDE_SUFFIX_NOTE, base);
     if (disk_stat(note, &st) == 0 && !S_ISREG(st.st_mode)) {
-        log_warning("'%s' is not a regular file: renamed to *" VOLUME_ASIDE_SUFFIX, note);
-        return volume_set_aside(base, SIDE_SUFFIX_NOTE);
+        log_warning("'%s' is not a regular file: renamed to *" VOLUME_INCOMPLETE_SUFFIX, note);
+        return volume_quarantine_file(base, SIDE_SUFFIX_NOTE);
     }
     for (size_t i = 0; i < ARRAY_LEN(suffixes) && rc == 0; i++)
-        rc = volume_set_aside(base, suffixes[i]);
+        rc = volume_quarantine_file(base, suffixes[i]);
     if (rc == 0)
         rc = disk_sync_folder(loc->dir);
     if (rc == 0)
         rc = disk_unlink(note);
     if (rc == 0)
-        log_warning("'%s' is an unfinished copy of a volume: its files are renamed to '*%s'", base, VOLUME_ASIDE_SUFFIX);
+        log_warning("'%s' is an unfinished copy of a volume: its files are renamed to '*%s'", base, VOLUME_INCOMPLETE_SUFFIX);
     else
         log_error("cannot rename the unfinished copy '%s': %s", base, strerror(errno));
     return rc;

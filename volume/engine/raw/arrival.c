@@ -92,7 +92,8 @@ int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece
 
 static bool is_under_replicated(const struct arrival *a, const struct volume_vif *vif)
 {
-    return a->copies > 0 && a->copies < replica_placement_copies(volume_vif_placement(vif, a->volume->sb.placement));
+    return a->other_replicas > 0 &&
+           a->other_replicas < replica_placement_copies(volume_vif_placement(vif, a->volume->sb.placement));
 }
 
 static int check_records(struct arrival *a, const struct volume_vif *vif)

@@ -217,7 +217,7 @@ static void note_waits(struct needle_read *r, uint64_t began_ns)
     struct disk_location *loc = r->volume->location;
     uint64_t took_ns = clock_mono_ns() - began_ns;
 
-    r->waits.folder = loc->index;
+    r->waits.dir_index = loc->index;
     r->waits.queue_ns += began_ns - r->queued_ns;
     r->waits.read_ns += took_ns;
     metric_observe_ns(&loc->queue_seconds, began_ns - r->queued_ns);

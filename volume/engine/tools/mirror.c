@@ -53,13 +53,13 @@ static int ask_status(struct update *u)
                                  .path = SERVICE "ReadVolumeFileStatus",
                                  .request = &q.base,
                                  .response_type = &volume_server_pb__read_volume_file_status_response__descriptor};
-    ProtobufCMessage *answer;
+    ProtobufCMessage *response;
 
     q.volume_id = u->next.id;
-    int rc = grpc_caller_call(u->mirror->caller, &ask, &answer);
+    int rc = grpc_caller_call(u->mirror->caller, &ask, &response);
     if (rc != 0)
         return failed(u, rc, ask.why);
-    const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)answer;
+    const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)response;
     uint32_t width = m->volume_info != NULL ? m->volume_info->bytes_offset : 0;
     addr_format(u->server, u->next.server);
     u->next.bytes[ARRIVAL_DAT] = m->dat_file_size;
@@ -68,7 +68,7 @@ static int ask_status(struct update *u)
     u->next.offset_width = width == 4 || width == 5 ? width : 0;
     u->version = m->version;
     u->copies_parts = m->copies_parts && u->next.offset_width != 0;
-    protobuf_c_message_free_unpacked(answer, NULL);
+    protobuf_c_message_free_unpacked(response, NULL);
     return 0;
 }
 

@@ -172,11 +172,11 @@ static int refuse_copy(const struct swap_paths *p, const char *base, const char 
         log_error("'%s' is all that is left of its volume and cannot replace it: %s; left unchanged", p->new_dat, why);
         return DFS_ECORRUPT;
     }
-    rc = volume_set_aside(base, VACUUM_DAT_SUFFIX);
+    rc = volume_quarantine_file(base, VACUUM_DAT_SUFFIX);
     if (rc == 0)
-        rc = volume_set_aside(base, VACUUM_IDX_SUFFIX);
+        rc = volume_quarantine_file(base, VACUUM_IDX_SUFFIX);
     if (rc == 0 && half_done && copy_check_pair(p->dat, p->idx, &old) != 0)
-        rc = volume_set_aside(base, ".idx");
+        rc = volume_quarantine_file(base, ".idx");
     if (rc == 0)
         rc = disk_sync_folder(p->folder);
     if (rc == 0)
@@ -195,8 +195,8 @@ static int look_for_marker(const struct swap_paths *p, const char *base, bool *f
 
     *found = rc == 0 && S_ISREG(st.st_mode);
     if (rc == 0 && !*found) {
-        log_warning("'%s' is not a regular file: renamed to *" VOLUME_ASIDE_SUFFIX, p->commit);
-        return volume_set_aside(base, VACUUM_COMMIT_SUFFIX);
+        log_warning("'%s' is not a regular file: renamed to *" VOLUME_INCOMPLETE_SUFFIX, p->commit);
+        return volume_quarantine_file(base, VACUUM_COMMIT_SUFFIX);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
