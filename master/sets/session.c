@@ -262,7 +262,7 @@ static void on_heartbeat(struct grpc_call *call, struct bytes message)
     struct session *a = grpc_call_user(call);
 
     if (b == NULL) {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the message is not a valid SetBeat");
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the message is not a valid SetHeartbeat");
         return;
     }
     if (a == NULL)
