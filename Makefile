@@ -197,20 +197,20 @@ test test-slow test-full: deps build/prometheus/usr/bin/prometheus
 # Everything is fetched and built before the first test runs.
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
-	@$(if $(filter quick,$(TIER)),,$(SUBMAKE) asan-programs tsan-programs clang-check)
+	@$(if $(filter quick,$(TIER)),,$(MAKE) --no-print-directory asan-programs tsan-programs clang-check)
 	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(TIER:%=--tier %)
 
 tests-fetch:
 	@python3 tests/prepare.py $(TIER:%=--tier %)
 
 asan-programs:
-	@$(ASAN_MAKE) asan-build
+	+@$(ASAN_MAKE) asan-build
 
 tsan-programs:
-	@$(TSAN_MAKE) tsan-build
+	+@$(TSAN_MAKE) tsan-build
 
 clang-check: ## compile everything with clang, warnings as errors
-	@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
+	+@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
 
 # clang-tidy checks a C file again only when its object file was rebuilt.  The static analyzer takes most of the time, so it is
 # limited to a third of its default number of steps.
