@@ -27,7 +27,7 @@ void process_metrics(struct text_buffer *out)
     struct metric_family f = metric_family(out, METRIC_GAUGE, "SeaweedFS_build_info", "Version and platform of this binary.");
 
     metric_put(f, LABELS("commit", "", "goarch", ARCH_NAME, "goos", "linux", "sizelimit", "8000GB",
-                         "version", DFS_NAME_AND_VERSION), 1);
+                         "version", (DFS_NAME_AND_VERSION)), 1);
     f = metric_family(out, METRIC_COUNTER, "process_cpu_seconds_total", "User and system CPU time.");
     metric_put_seconds(f, NULL, process_cpu_ns());
     metric_put_gauge(out, "process_max_fds", "Limit on open file descriptors.", process_limit(RLIMIT_NOFILE));
