@@ -44,6 +44,7 @@ def takeover_s(w, sent):
     until(lambda: any(n.status().get('IsLeader') for n in others))
     until(lambda: 'fid' in (a := w.assign(others[0])) and w.put(a) in WRITTEN)
     took = time.monotonic() - began
+    leader.p.send_signal(signal.SIGCONT)
     leader.end()
     return took
 
