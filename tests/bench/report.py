@@ -346,7 +346,7 @@ has 3 GiB for itself and its page cache. A server that does not flush starts fas
 def disturbance(r):
     """Describes how quiet the machine was."""
     shares, warmed = [x['others'] for x in r.rows if 'others' in x] or [0], r.head['warmed']
-    return (f'Other processes and kernel threads used a median of {statistics.median(shares):.0%} of the CPUs, and at most '
+    return (f'Kernel threads, other processes and the host took a median of {statistics.median(shares):.0%} of the CPUs, and at most '
             f"{max(shares):.0%}. {warmed['gib']:.0f} GiB of free memory were touched before the first test, because a virtual machine "
             'pays several times the measured cost for a page that its host has not yet backed.')
 
