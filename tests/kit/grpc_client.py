@@ -66,11 +66,16 @@ def fields_of(data):
 
 
 class Peer:
-    """A channel to one port."""
+    """A channel to one port, with a connection of its own.
+
+    By default, grpcio shares one connection between all channels to an address.  When it cancels a call that it has not sent yet,
+    it resets an idle stream, and the server must then close the connection (RFC 9113, section 6.4).  Another channel that is
+    waiting to become ready on that connection would wait forever."""
 
     def __init__(self, addr):
         self.addr = addr
-        self.channel = grpc.insecure_channel(addr, options=[('grpc.max_send_message_length', 128 << 20)])
+        options = [('grpc.max_send_message_length', 128 << 20), ('grpc.use_local_subchannel_pool', 1)]
+        self.channel = grpc.insecure_channel(addr, options=options)
         grpc.channel_ready_future(self.channel).result(timeout=PATIENCE_S)
 
     def __enter__(self):
