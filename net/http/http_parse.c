@@ -19,23 +19,25 @@
 /* A request line is method, target and "HTTP/1.1" with two blanks. */
 #define REQUEST_LINE_MAX (HTTP_TARGET_MAX + METHOD_MAX + 16u)
 
-enum { TCHAR = 1, TARGET = 2, VALUE = 4 };
+enum { TCHAR = 1, TARGET = 2, VALUE = 4, HOST = 8 };
 
 /* Classes of bytes: TCHAR may be in a token, TARGET in a request target (bytes above 127 are let through: many clients send
- * UTF-8 raw), VALUE in a header's value. */
+ * UTF-8 raw), VALUE in a header's value, HOST in the value of Host. */
 static const uint8_t byte_class[256] = {
     ['\t'] = VALUE, [' '] = VALUE,
-    ['!'] = 7, ['#'] = 7, ['$'] = 7, ['%'] = 7, ['&'] = 7, ['\''] = 7, ['*'] = 7, ['+'] = 7, ['-'] = 7, ['.'] = 7,
-    ['^'] = 7, ['_'] = 7, ['`'] = 7, ['|'] = 7, ['~'] = 7,
-    ['0' ... '9'] = 7, ['a' ... 'z'] = 7, ['A' ... 'Z'] = 7,
-    ['"'] = 6, ['('] = 6, [')'] = 6, [','] = 6, ['/'] = 6, [':'] = 6, [';'] = 6, ['<'] = 6, ['='] = 6, ['>'] = 6,
-    ['?'] = 6, ['@'] = 6, ['['] = 6, ['\\'] = 6, [']'] = 6, ['{'] = 6, ['}'] = 6,
-    [128 ... 255] = TARGET | VALUE,
+    [','] = TARGET | VALUE, ['/'] = TARGET | VALUE, ['@'] = TARGET | VALUE,
+    ['!'] = 15, ['#'] = 15, ['$'] = 15, ['%'] = 15, ['&'] = 15, ['\''] = 15, ['*'] = 15, ['+'] = 15, ['-'] = 15, ['.'] = 15,
+    ['^'] = 15, ['_'] = 15, ['`'] = 15, ['|'] = 15, ['~'] = 15,
+    ['0' ... '9'] = 15, ['a' ... 'z'] = 15, ['A' ... 'Z'] = 15,
+    ['"'] = 14, ['('] = 14, [')'] = 14, [':'] = 14, [';'] = 14, ['<'] = 14, ['='] = 14, ['>'] = 14,
+    ['?'] = 14, ['['] = 14, ['\\'] = 14, [']'] = 14, ['{'] = 14, ['}'] = 14,
+    [128 ... 255] = TARGET | VALUE | HOST,
 };
 
 static bool all_of(struct bytes b, uint8_t class)
 {
     uint8_t both = class;
+#pragma GCC unroll 4
     for (size_t i = 0; i < b.n; i++)
         both &= byte_class[(uint8_t)b.p[i]];
     return both == class;
@@ -229,11 +231,8 @@ static int take_coding(struct http_head *h, struct framing *f, struct bytes valu
 
 static int take_host(struct framing *f, struct bytes value)
 {
-    if (f->hosts++ > 0)
+    if (f->hosts++ > 0 || !all_of(value, HOST))
         return f->request ? 400 : 0;
-    for (size_t i = 0; i < value.n; i++)
-        if (value.p[i] == ' ' || value.p[i] == '\t' || value.p[i] == ',' || value.p[i] == '/' || value.p[i] == '@')
-            return f->request ? 400 : 0;
     return 0;
 }
 

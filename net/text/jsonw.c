@@ -76,7 +76,8 @@ static void put_char(struct jsonw *w, char c)
 /* Bytes that need no escape. */
 static bool is_plain(unsigned char c)
 {
-    return c >= 0x20 && c < 0x7f && c != '"' && c != '\\';
+    static const bool plain[256] = {[' ' ... '!'] = true, ['#' ... '['] = true, [']' ... '~'] = true};
+    return plain[c];
 }
 
 static void put_escaped(struct jsonw *w, unsigned char c)
