@@ -177,6 +177,9 @@ const struct option option_table[] = {
      "Interval between checks for volumes to vacuum; 0 disables automatic vacuum.", NULL},
     {"repairDelay", NULL, IN(MASTER) | LIVE, OPTION_DURATION, MASTER(repair_delay_ms), 0, 0, 0, NULL, "5m", NULL,
      "Time to wait for an offline volume server before its replicas are rebuilt on other servers.", NULL},
+    {"minReplicas", NULL, IN(MASTER) | LIVE, OPTION_CHOICE, MASTER(min_replicas), 0, 0, 0, "auto|all|majority|1", "auto", NULL,
+     "Number of a volume's replicas that must be in sync for it to accept writes. The cluster takes the value that more than half "
+     "of its masters have. With auto it keeps its value, which is majority in a new cluster and all in an upgraded one.", NULL},
     {"growth", NULL, IN(MASTER), OPTION_U32, MASTER(growth), 0, 0, 1000, NULL, "0", NULL,
      "Number of volumes to create when more are needed. With 0, it depends on the number of replicas.", NULL},
     {"growth.copy1", NULL, IN(MASTER), OPTION_U32, MASTER(growth_copy[0]), 0, 0, 1000, NULL, "0", NULL,

@@ -45,6 +45,7 @@ void leadership_update(void *arg)
         m->leader_epoch = v->leader_epoch;
         on_gained(m);
     }
+    min_replicas_update(m);
     controller_update(m->controller);
     repair_update(m->repair);
     if (strcmp(m->leader, v->leader) != 0) {

@@ -12,6 +12,7 @@
 #include "master/heartbeat/registration_queue.h"
 #include "master/job.h"
 #include "master/master_server.h"
+#include "master/min_replicas_setting.h"
 #include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
@@ -73,6 +74,7 @@ struct master_server {
     struct registration_queue registration_queue;
     struct jobs jobs;
     struct controller *controller;
+    struct min_replicas_setting min_replicas;
     struct grower grower;
     struct repair *repair;
     struct health *health;

@@ -68,6 +68,7 @@ static void on_sweep(void *arg)
 
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
     heartbeat_sweep(m);
+    min_replicas_update(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
     node_reach_sweep(m);
@@ -114,6 +115,8 @@ static void on_tune(struct loop_msg *msg)
     m->options.vacuum_interval_s = interval_s;
     m->options.garbage_threshold = t->options.garbage_threshold;
     m->options.repair_delay_ms = t->options.repair_delay_ms;
+    m->options.min_replicas = t->options.min_replicas;
+    raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);
     m->default_placement = t->placement;
     if (master_leads(m))
         vacuum_policy_enable(m, !m->vacuum_disabled); /* tells the servers */
@@ -146,6 +149,7 @@ static struct raft_options raft_options_of(const struct master_options *o)
             o->election_timeout_ms > ELECTION_MS_MIN ? (uint32_t)min_u64(o->election_timeout_ms, ELECTION_MS_MAX) : ELECTION_MS_MIN,
         .found = o->found,
         .recover = o->recover,
+        .min_replicas = (uint8_t)o->min_replicas,
         .probe_disk = true,
     };
 

@@ -41,6 +41,7 @@ struct master_options {
     double garbage_threshold;        /* 0 .. 1 */
     uint32_t vacuum_interval_s;      /* 0 = never by itself */
     uint32_t repair_delay_ms; /* a copy that is away is waited for so long */
+    int min_replicas;                /* MIN_REPLICAS_OPTION(); the cluster's value is fsm.min_replicas */
     uint32_t growth;                 /* volumes in one growth; 0 = by number of copies */
     uint32_t growth_copy[4];         /* [0] one copy, [1] two, [2] three, [3] more; 0 = by demand */
     uint32_t pulse_s;                /* heartbeats; three missed = down */

@@ -389,6 +389,7 @@ static void take_heartbeat(struct master_server *m, struct data_node *n, const M
     if (hb->stands_for_list)
         check_list(m, n, hb->list_digest);
     n->named_all |= (full || hb->stands_for_list) && !n->loading;
+    min_replicas_update(m);
     membership_announce(m, n);
     help_to_leader(m, n, hb);
     vacuum_policy_heartbeat(m, n, hb);

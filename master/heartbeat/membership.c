@@ -50,6 +50,7 @@ static void doubt_state(struct master_server *m, uint32_t known_volume_id)
     bool early = !sequencer_settled(m->sequencer) || loop_now_ms(m->loop) - m->start_ms < MASTER_WARM_UP_MS;
     bool is_news = sequencer_doubt(m->sequencer, known_volume_id);
 
+    m->min_replicas.adopted_volumes = true;
     if (!early || (!is_news && m->topology.nodes_up > 0))
         return;
     m->servers_before = sequencer_servers(m->sequencer);
@@ -159,6 +160,7 @@ static void check_numbers(struct master_server *m, const struct data_node *n, co
             missed = hb->volumes[i]->id;
     if (n->membership == MEMBERSHIP_MEMBER && missed != 0)
         doubt_state(m, missed);
+    m->min_replicas.adopted_volumes |= missed != 0;
     if (hb->max_volume_id != 0)
         sequencer_saw_volume(m->sequencer, hb->max_volume_id);
 }
@@ -173,6 +175,7 @@ void membership_note(struct master_server *m, struct data_node *n, const MasterP
 /* A follower tells the sequencer nothing: the id would pass for one of ours before it was checked. */
 void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_t volume_id)
 {
+    m->min_replicas.adopted_volumes |= sequencer_missed_volume(m->sequencer, volume_id);
     if (master_leads(m))
         sequencer_saw_volume(m->sequencer, volume_id);
     else if (volume_id > n->claim.unheeded_volume_id)
@@ -181,14 +184,14 @@ void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_
 
 /* ---- taking over ---- */
 
-static void heed_number(struct master_server *m, const struct data_node *n, uint32_t volume_id)
+static void heed_number(struct master_server *m, struct data_node *n, uint32_t volume_id)
 {
     if (n->membership == MEMBERSHIP_MEMBER && sequencer_missed_volume(m->sequencer, volume_id))
         doubt_state(m, volume_id);
-    sequencer_saw_volume(m->sequencer, volume_id);
+    membership_saw_volume(m, n, volume_id);
 }
 
-static void heed_numbers(struct master_server *m, const struct data_node *n)
+static void heed_numbers(struct master_server *m, struct data_node *n)
 {
     heed_number(m, n, n->claim.max_volume_id);
     heed_number(m, n, n->claim.unheeded_volume_id);

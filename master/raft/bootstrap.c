@@ -411,7 +411,7 @@ static void renew_question(struct node *n)
 
 static void bootstrap_cluster(struct node *n)
 {
-    struct fsm state = {.ids = {.key_high_water = 1, .open = true}};
+    struct fsm state = {.is_new = true, .ids = {.key_high_water = 1, .open = true}};
 
     uuid_new(state.ids.cluster_id);
     cluster_key_generate(state.ids.cluster_key);

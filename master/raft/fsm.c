@@ -97,6 +97,10 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_DROP:
         codec_u64(c, &e->collection);
         break;
+    case ENTRY_MIN_REPLICAS:
+        codec_u8(c, &e->min_replicas);
+        codec_require(c, e->min_replicas <= MIN_REPLICAS_ONE);
+        break;
     }
 }
 
@@ -127,7 +131,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_DROP || version != ENTRY_VERSION)
+    if (op > ENTRY_MIN_REPLICAS || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -253,6 +257,7 @@ int fsm_apply(struct fsm *a, const struct entry *e)
         if (e->ids.unconfirmed > a->ids.unconfirmed || e->ids.term_base > a->ids.term_base)
             fsm_sets_mark_unconfirmed(&a->sets);
         fsm_ids_merge(&a->ids, &e->ids);
+        a->is_new &= !a->ids.unconfirmed; /* the volume servers had data before this state existed */
         break;
     case ENTRY_LOCATION:
         return a->brief ? 0 : put_location(a, &e->location);
@@ -261,6 +266,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_MADE:
     case ENTRY_VOID:
         drop_plan(a, e->volume_id);
+        if (e->volume_id == 0)
+            a->is_new = e->op == ENTRY_MADE && !a->ids.unconfirmed;
         break;
     case ENTRY_LOCK:
         return put_lock(a, &e->lock);
@@ -278,6 +285,11 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_DROP:
         fsm_sets_drop(&a->sets, e->collection);
         break;
+    case ENTRY_MIN_REPLICAS:
+        if (a->feature_version >= FEATURE_MIN_REPLICAS)
+            a->min_replicas = e->min_replicas;
+        a->is_new = false;
+        break;
     }
     return 0;
 }
@@ -288,6 +300,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
 {
     entry_encode(&(struct entry){.op = ENTRY_FEATURE, .feature_version = a->feature_version}, out);
     entry_encode(&(struct entry){.op = ENTRY_IMPORT, .ids = a->ids}, out);
+    if (a->min_replicas != MIN_REPLICAS_ALL)
+        entry_encode(&(struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = a->min_replicas}, out);
     for (uint32_t i = 0; i < a->location_count; i++)
         entry_encode(&(struct entry){.op = ENTRY_LOCATION, .location = a->locations[i]}, out);
     for (uint32_t i = 0; i < a->plan_count; i++)
@@ -304,6 +318,8 @@ bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
 
     if (*cursor == 0)
         encode_without_sets(a, out);
+    if (*cursor == 0 && a->is_new) /* not part of the digest, which must equal that of an older master */
+        entry_encode(&ENTRY_CLUSTER_IS_NEW, out);
     while ((more = fsm_sets_next(&a->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
         set_change_code(&changes, &(uint32_t){0}, &set);
         *cursor = set.volume_id;

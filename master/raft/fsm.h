@@ -18,15 +18,17 @@
 #include "master/raft/codec.h"
 #include "master/raft/fsm_sets.h"
 #include "net/addr.h"
+#include "net/cluster/min_replicas.h"
 #include "net/cluster/uuid.h"
 #include "net/http/cluster_key.h"
 
 /* What a master must support to take part.  The version only rises, and only when every member supports the next one. */
 enum feature_version {
-    FEATURE_STATE_FILE,  /* one voter, which also maintains the file `state` for versions without a Raft log */
-    FEATURE_MULTI_VOTER, /* several voters */
-    FEATURE_SETS,        /* replica sets */
-    FEATURE_LATEST = FEATURE_SETS,
+    FEATURE_STATE_FILE,   /* one voter, which also maintains the file `state` for versions without a Raft log */
+    FEATURE_MULTI_VOTER,  /* several voters */
+    FEATURE_SETS,         /* replica sets */
+    FEATURE_MIN_REPLICAS, /* writes to under-replicated volumes */
+    FEATURE_LATEST = FEATURE_MIN_REPLICAS,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -78,6 +80,8 @@ struct fsm_lock {
 /* A zeroed fsm is the state before the first entry. */
 struct fsm {
     uint32_t feature_version;
+    enum min_replicas min_replicas; /* MIN_REPLICAS_ALL below FEATURE_MIN_REPLICAS */
+    bool is_new; /* the cluster was bootstrapped empty by a version that has min_replicas, and has not chosen a value yet */
     struct fsm_ids ids;
     struct fsm_location *locations; /* [number - 1] */
     struct fsm_plan *plans;         /* the unfinished ones, by ascending volume id */
@@ -100,7 +104,14 @@ enum entry_op {
     ENTRY_FEATURE,    /* feature_version */
     ENTRY_SETS,       /* changes: fsm_sets.h; from FEATURE_SETS on, as is the next */
     ENTRY_DROP,       /* collection: all its volumes are deleted */
+    ENTRY_MIN_REPLICAS, /* min_replicas: from FEATURE_MIN_REPLICAS on */
 };
+
+/* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
+ * are entries that those versions accept and ignore: volume id 0 never has a plan.  A snapshot that an older version writes drops
+ * the flag, and the cluster then keeps MIN_REPLICAS_ALL like an upgraded one. */
+#define ENTRY_CLUSTER_IS_NEW     ((struct entry){.op = ENTRY_MADE, .volume_id = 0})
+#define ENTRY_CLUSTER_IS_NOT_NEW ((struct entry){.op = ENTRY_VOID, .volume_id = 0})
 
 struct entry {
     enum entry_op op;
@@ -113,6 +124,7 @@ struct entry {
         uint32_t feature_version;
         struct bytes changes; /* borrowed */
         uint64_t collection;
+        uint8_t min_replicas; /* enum min_replicas */
     };
 };
 

@@ -166,6 +166,7 @@ void node_status(const struct node *n, struct peer_status *out)
         .cannot_write = node_disk_rc(n) != 0,
         .leaving = n->leaving,
         .halted = n->phase >= NODE_SUPERSEDED,
+        .min_replicas = n->options.min_replicas,
         .raft_cluster_id = n->raftlog.raft_cluster_id,
         .id = n->raftlog.self_id,
         .term = n->raftlog.term,

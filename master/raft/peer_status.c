@@ -62,6 +62,10 @@ void peer_status_code(struct codec *c, struct peer_status *s)
         codec_u64(c, &s->progress.clock_ms);
         codec_u64(c, &s->progress.your_clock_ms);
     }
+    if (s->understood >= FEATURE_MIN_REPLICAS)
+        codec_u8(c, &s->min_replicas);
+    if (s->min_replicas > MIN_REPLICAS_OPTION_LAST) /* a value of a newer version */
+        s->min_replicas = MIN_REPLICAS_AUTO;
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

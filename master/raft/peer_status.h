@@ -14,6 +14,7 @@ struct peer_status {
     char list_text[PEER_LIST_TEXT_MAX];
     uint64_t question; /* incremented when it is about to bootstrap; peers echo it */
     bool cannot_write, leaving, halted;
+    uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent last, and from FEATURE_MIN_REPLICAS on */
 
     /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;

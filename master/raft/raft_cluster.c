@@ -52,9 +52,9 @@ struct raft_cluster {
     bool stopped;
 
     /* Set by either, read by the Raft thread at each step. */
-    atomic_bool leaving, out_of_memory, wants_sets;
+    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas;
     _Atomic uint64_t volumes;
-    struct loop_msg nudge; /* posted once */
+    _Atomic uint8_t min_replicas_option;
 
     /* Set by the Raft thread at each step, in this order. */
     _Atomic uint64_t confirmed_leader_epoch, confirmed_ms;
@@ -220,6 +220,8 @@ static void act(struct raft_cluster *g)
 
     n->leaving = g->leaving;
     n->wants_sets = g->wants_sets;
+    n->wants_min_replicas = g->wants_min_replicas;
+    n->options.min_replicas = g->min_replicas_option;
     n->volumes = g->volumes;
     if (g->out_of_memory)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
@@ -302,6 +304,7 @@ static int post(struct raft_cluster *g, struct request model, void (*run)(struct
 int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_done_fn *done, void *arg)
 {
     CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && (e->op < ENTRY_SETS || g->fsm.feature_version >= FEATURE_SETS));
+    CHECK(e->op < ENTRY_MIN_REPLICAS || g->fsm.feature_version >= FEATURE_MIN_REPLICAS);
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
@@ -343,15 +346,31 @@ void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, void *arg
 /* The step that follows does the work. */
 static void on_nudge(struct loop_msg *msg)
 {
-    (void)msg;
+    free(CONTAINER_OF(msg, struct request, msg));
+}
+
+/* If this fails, the next tick causes the step. */
+static void nudge(struct raft_cluster *g)
+{
+    (void)post(g, (struct request){0}, on_nudge);
 }
 
 void raft_cluster_want_sets(struct raft_cluster *g)
 {
-    if (g->stopped || atomic_exchange(&g->wants_sets, true))
-        return;
-    g->nudge.run = on_nudge;
-    loop_post(g->log_loop, &g->nudge);
+    if (!atomic_exchange(&g->wants_sets, true))
+        nudge(g);
+}
+
+void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted)
+{
+    if (atomic_exchange(&g->wants_min_replicas, wanted) != wanted)
+        nudge(g);
+}
+
+void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option)
+{
+    if (atomic_exchange(&g->min_replicas_option, option) != option)
+        nudge(g);
 }
 
 bool raft_cluster_is_confirmed(const struct raft_cluster *g)
@@ -398,6 +417,7 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
     g->loop = loop;
     g->on_change = on_change;
     g->arg = arg;
+    g->min_replicas_option = o->min_replicas;
     STAILQ_INIT(&g->incoming);
     STAILQ_INIT(&g->proposed);
     rc = node_init(&g->node, o, g->log_loop, on_applied);

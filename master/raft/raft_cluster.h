@@ -36,6 +36,7 @@ struct raft_options {
     uint32_t election_timeout_ms;
     uint32_t found; /* masters needed to bootstrap; 0 = all in the list */
     bool recover;
+    uint8_t min_replicas; /* this master's option (MIN_REPLICAS_OPTION()), which the others are told */
     bool probe_disk; /* otherwise only Raft's own writes reveal a bad disk */
 };
 
@@ -58,6 +59,7 @@ struct raft_member {
     uint64_t down_since_s; /* wall clock; 0 while it is up */
     uint64_t last_index;   /* of its log, as last reported */
     uint32_t feature_version; /* the highest that it supports */
+    uint8_t min_replicas;     /* its option (MIN_REPLICAS_OPTION()), as last reported */
 };
 
 struct raft_view {
@@ -106,6 +108,10 @@ const struct fsm *raft_cluster_fsm(const struct raft_cluster *g);
 void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, void *arg);
 /* Makes the leader move to FEATURE_SETS as soon as all members support it. */
 void raft_cluster_want_sets(struct raft_cluster *g);
+/* The same for FEATURE_MIN_REPLICAS, until it is called with false. */
+void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted);
+/* Replaces raft_options.min_replicas. */
+void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */
 bool raft_cluster_is_confirmed(const struct raft_cluster *g);
 

@@ -105,11 +105,21 @@ static bool promote(struct node *n)
     return true;
 }
 
+/* Whether a member is known to support the version although it may be down.  That is enough in a new cluster, which has no older
+ * version to go back to, and must get its default even if a master fails right after the start. */
+static bool understood_when_last_seen(const struct node *n, const struct member *m, uint32_t feature_version)
+{
+    const struct peer *p = peers_find(&n->peers, &m->addr);
+
+    return n->consensus.state.is_new && p != NULL && p->status.id == m->id && p->status.understood >= feature_version;
+}
+
 /* A member that is down may come back as an older program, and one that is about to join may be one. */
 static bool all_understand(const struct node *n, uint32_t feature_version)
 {
     MEMBERS_EACH (m, &n->consensus.member_list)
-        if (m->id != n->raftlog.self_id && node_peer(n, m) == NULL)
+        if (m->id != n->raftlog.self_id && node_peer(n, m) == NULL &&
+            (feature_version < FEATURE_MIN_REPLICAS || !understood_when_last_seen(n, m, feature_version)))
             return false;
     PEERS_EACH(p, &n->peers)
         if (peer_up(p) && p->status.understood < feature_version && (node_is_with(n, p) || !p->status.used))
@@ -117,14 +127,14 @@ static bool all_understand(const struct node *n, uint32_t feature_version)
     return true;
 }
 
-static bool raise_feature_version(struct node *n)
+static bool raise_feature_version(struct node *n, uint32_t version, const char *feature)
 {
-    if (!n->wants_sets || n->consensus.state.feature_version >= FEATURE_SETS || !all_understand(n, FEATURE_SETS) ||
-        node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_SETS}) != 0)
+    if (n->consensus.state.feature_version >= version || !all_understand(n, version) ||
+        node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = version}) != 0)
         return false;
     n->feature_index = raftlog_last(&n->raftlog);
-    log_info("the masters move to feature version %d: versions of dfs without replica sets reject their directories from now on",
-             FEATURE_SETS);
+    log_info("the masters move to feature version %d: versions of dfs without %s reject their directories from now on", version,
+             feature);
     return true;
 }
 
@@ -175,7 +185,8 @@ void reconfig_step(struct node *n)
         leave_to_a_working_disk(n);
         return;
     }
-    if (n->leaving || promote(n) || raise_feature_version(n))
+    if (n->leaving || promote(n) || (n->wants_sets && raise_feature_version(n, FEATURE_SETS, "replica sets")) ||
+        (n->wants_min_replicas && raise_feature_version(n, FEATURE_MIN_REPLICAS, "-minReplicas")))
         return;
     MEMBERS_EACH (m, &n->consensus.member_list)
         if (bring_up_to_date(n, m) || drop_former_self(n, m))
