@@ -8,6 +8,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/needle.h"
@@ -363,6 +364,14 @@ static bool hold_back(struct assign *a)
     return true;
 }
 
+/* The index of the replica whose server the client should write to. */
+static uint32_t pick_replica(const struct topo_volume *v)
+{
+    uint32_t targets[FSM_MEMBERS_MAX], count = listing_write_targets(v, targets);
+
+    return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
+}
+
 static int attempt(struct assign *a)
 {
     struct master_server *m = a->master;
@@ -390,7 +399,7 @@ static int attempt(struct assign *a)
     if (a->volume == NULL)
         return wait_for_growth(a);
     grow_ahead(a);
-    a->at = topo_volume_named(a->volume) > 1 ? rand_below(topo_volume_named(a->volume)) : 0;
+    a->at = pick_replica(a->volume);
     a->fid.volume_id = a->volume->id;
     do
         a->fid.cookie = rand_u32();

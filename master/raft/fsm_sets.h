@@ -43,7 +43,8 @@ enum set_flag {
     SET_IS_DELETED = 16,    /* deliberately; the members are those that may still have files */
     SET_IS_DROPPED = 32,    /* deleted with its collection */
     SET_EXPIRES = 64,       /* the volume has a ttl */
-    SET_FLAGS = 127,
+    SET_MAY_DEGRADE = 128,  /* -minReplicas applies: every member supported it when last heard; from FEATURE_MIN_REPLICAS on */
+    SET_FLAGS = 255,
 };
 
 struct set_record {

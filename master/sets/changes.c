@@ -54,6 +54,7 @@ static void log_moves(const struct batch *b)
         [CAUSE_PLANNED] = "is being backfilled",
         [CAUSE_BACKFILLED] = "is a full member",
         [CAUSE_ACCEPTED] = "is accepted as it is",
+        [CAUSE_CREATED_DEGRADED] = "belongs to a new volume that is under-replicated",
     };
 
     for (uint32_t cause = 0; cause < ARRAY_LEN(texts); cause++) {

@@ -181,6 +181,13 @@ static void relist_scanned(struct topo_volume *v, void *arg)
     topology_relist(arg, v);
 }
 
+static void relist_all(struct controller *k)
+{
+    k->min_replicas = k->fsm->min_replicas;
+    for (uint32_t cursor = 0; topology_scan(k->topology, &cursor, relist_scanned, k->topology);)
+        continue;
+}
+
 /* The server's report on its previous replica does not apply to the new one. */
 static void begin_backfill(struct session *a, uint32_t volume_id)
 {
@@ -224,11 +231,10 @@ static void on_set(void *arg, const struct set_record *before, const struct set_
 
     if (after == NULL) {
         end_leader_epoch(k, "this master now has a different Raft log");
-        for (uint32_t cursor = 0; topology_scan(k->topology, &cursor, relist_scanned, k->topology);)
-            continue;
+        relist_all(k);
         return;
     }
-    if ((before->flags | after->flags) & (SET_WAS_MANAGED | SET_IS_DELETED))
+    if (before->generation == 0 || ((before->flags | after->flags) & (SET_WAS_MANAGED | SET_IS_DELETED)))
         relist(k, after->volume_id);
     if (!k->rules)
         return;
@@ -279,6 +285,8 @@ static void activate(struct controller *k)
 
 void controller_update(struct controller *k)
 {
+    if (k->min_replicas != k->fsm->min_replicas)
+        relist_all(k);
     if (k->leader_epoch != k->master->leader_epoch) {
         end_leader_epoch(k, "this master is no longer the leader");
         k->leader_epoch = k->master->leader_epoch;

@@ -5,6 +5,7 @@
 
 #include "master/sets/rules.h"
 #include "master/sets/soft_state.h"
+#include "master/topology/volume_layout.h"
 
 static bool lies_at(const struct replica *r, const struct fsm_location *location)
 {
@@ -36,6 +37,37 @@ static bool takes_writes(struct controller *k, uint32_t location)
     return a != NULL && a->node->avoided == NULL;
 }
 
+/* Whether the volume, which has no set yet, is about to get an under-replicated one that accepts puts (rules.c).  An assign does
+ * not wait for that set. */
+static bool is_created_degraded(const struct controller *k, const struct topo_volume *v)
+{
+    uint32_t wanted = replica_placement_copies(v->layout->placement);
+    const struct fsm_plan *plan;
+
+    if (v->replica_count >= wanted || v->replica_count < min_replicas_required(k->fsm->min_replicas, wanted))
+        return false;
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
+        if (r->file_count != 0 || !controller_supports_degraded_writes(r->node))
+            return false;
+    plan = fsm_plan(k->fsm, v->id);
+    return plan == NULL || plan->count <= v->replica_count;
+}
+
+/* A put waits for the OUT of the members that it cannot reach, which an unconfirmed set cannot commit. */
+static bool is_degraded(const struct controller *k, const struct topo_volume *v, const struct set_record *set, uint32_t members)
+{
+    uint32_t wanted = fsm_replica_count(set->replication), required = min_replicas_required(k->fsm->min_replicas, wanted);
+    uint32_t usable = 0, avoided = 0;
+
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
+        usable += !r->outside && r->node->avoided == NULL;
+        avoided += !r->outside && r->node->avoided != NULL;
+    }
+    if (!(set->flags & SET_MAY_DEGRADE) || ((set->flags & SET_IS_UNCONFIRMED) && usable < members))
+        return false;
+    return (v->incomplete || avoided > 0) && required < wanted && usable >= required;
+}
+
 void listing_judge(void *arg, struct topo_volume *v)
 {
     struct controller *k = arg;
@@ -45,6 +77,7 @@ void listing_judge(void *arg, struct topo_volume *v)
     v->by_set = fsm_sets_find(&k->fsm->sets, v->id, &set) && (set.flags & (SET_WAS_MANAGED | SET_IS_DELETED));
     for (uint32_t i = 0; i < v->replica_count; i++)
         v->replicas[i].outside = v->by_set;
+    v->degraded = set.generation == 0 && is_created_degraded(k, v);
     if (!v->by_set)
         return;
     wanted = fsm_replica_count(set.replication);
@@ -55,6 +88,18 @@ void listing_judge(void *arg, struct topo_volume *v)
         present += m->role == ROLE_FULL ? list_member(k, v, m->location) : takes_writes(k, m->location);
     }
     v->incomplete = present < members || members < wanted;
+    v->degraded = is_degraded(k, v, &set, members);
+}
+
+uint32_t listing_write_targets(const struct topo_volume *v, uint32_t out[FSM_MEMBERS_MAX])
+{
+    uint32_t listed = (uint32_t)min_u64(topo_volume_named(v), FSM_MEMBERS_MAX), count = 0;
+    bool complete = v->by_set ? !v->incomplete : v->replica_count >= replica_placement_copies(v->layout->placement);
+
+    for (uint32_t i = 0; i < listed; i++)
+        if (v->replicas[i].node->avoided == NULL)
+            out[count++] = i;
+    return v->degraded || (complete && count == listed) ? count : 0;
 }
 
 static void put_members(const struct fsm *a, const struct set_record *set, enum replica_role role, const char *key, struct jsonw *w)

@@ -128,11 +128,24 @@ static bool differ(const struct set_record *a, const struct set_record *b)
            memcmp(a->members, b->members, a->count * sizeof *a->members) != 0;
 }
 
+/* The flag is granted only while all members are heard, expected ones included.  It then records in the log what they supported,
+ * for the time when one of them is offline.  It is withdrawn as soon as a member is heard without that support. */
+static bool may_degrade(const struct set_view *s, const struct decision *v)
+{
+    FOREACH_REPLICA (c, s)
+        if (role_now(v, c) != ROLE_OUTSIDE && !(c->heard ? c->supports_degraded_writes : s->set.flags & SET_MAY_DEGRADE))
+            return false;
+    return s->log_has_min_replicas && !(v->set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED));
+}
+
 static void conclude(const struct set_view *s, struct decision *v)
 {
     bool erased = v->set.count == 0 && !(v->set.flags & SET_IS_PUBLISHED);
 
     set_flag(v, SET_EXPIRES, s->expires);
+    /* Without a live member the flag alone must not cause a new generation, which would reinstate those that stepped down. */
+    if (v->changes || differ(&s->set, &v->set) || count_staying(s) > 0)
+        set_flag(v, SET_MAY_DEGRADE, may_degrade(s, v));
     v->changes = erased ? s->set.generation != 0 : v->changes || differ(&s->set, &v->set);
     v->changes &= s->set.generation < UINT32_MAX - RULES_LEAP;
     if (!v->changes)
@@ -362,6 +375,23 @@ static void judge_unmanaged(const struct set_view *s, struct decision *v)
         publish_unmanaged(s, v);
 }
 
+/* Whether a growth has created the volume with fewer replicas than it wants, but with enough for puts.  A volume that has files
+ * does not qualify, because it may have another replica, possibly a legacy one, on a server that is offline. */
+static bool was_created_degraded(const struct set_view *s, uint32_t holding)
+{
+    FOREACH_REPLICA (c, s)
+        if (!holds(c) || !c->supports_degraded_writes || c->retiring || c->replica->file_count != 0)
+            return false;
+    return holding >= s->required && holding < s->wanted && s->set.generation == 0;
+}
+
+static void create_degraded_set(const struct set_view *s, struct decision *v)
+{
+    FOREACH_REPLICA (c, s)
+        put(s, v, c, ROLE_FULL, CAUSE_CREATED_DEGRADED);
+    v->set.flags = SET_IS_PUBLISHED | SET_WAS_MANAGED;
+}
+
 static void create_set(const struct set_view *s, struct decision *v)
 {
     uint32_t holding = 0;
@@ -376,6 +406,10 @@ static void create_set(const struct set_view *s, struct decision *v)
     v->again = s->being_made && holding < s->wanted;
     if (v->again)
         return;
+    if (was_created_degraded(s, holding)) {
+        create_degraded_set(s, v);
+        return;
+    }
     v->set.flags = (v->set.flags & SET_IS_PUBLISHED) | SET_IS_UNMANAGED;
     judge_unmanaged(s, v);
 }
@@ -475,6 +509,13 @@ static bool needs_all_members(const struct set_view *s, const struct replica_vie
            (c->report->needs_out && c->report->generation == s->set.generation);
 }
 
+/* A put that would still have too few replicas takes nobody OUT, so a second stopped member remains in sync. */
+static bool put_needs_out(const struct set_view *s, const struct replica_view *c)
+{
+    return c->report->put_needs_out && c->report->generation == s->set.generation && (s->set.flags & SET_MAY_DEGRADE) &&
+           count_staying(s) >= s->required;
+}
+
 bool rules_defer_out(const struct set_view *s, const struct replica_view *c)
 {
     bool is_returning = c->fenced && c->node != NULL && !c->settled; /* its heartbeats precede its Attend call */
@@ -484,7 +525,7 @@ bool rules_defer_out(const struct set_view *s, const struct replica_view *c)
         (s->set.flags & (SET_IS_UNMANAGED | SET_IS_UNCONFIRMED | SET_IS_DELETED)))
         return false;
     FOREACH_REPLICA (o, s)
-        if (o->heard && needs_all_members(s, o))
+        if (o->heard && (needs_all_members(s, o) || put_needs_out(s, o)))
             return false;
     staying = count_staying(s);
     return staying > 0 && staying < s->wanted;

@@ -22,7 +22,7 @@ struct decision {
 void rules_judge(const struct set_view *s, struct decision *out);
 /* Whether this full member of a managed set stays one although its server has stopped.  No write is acknowledged without every
  * member, so it misses none, and is still valid if the others fail before it returns.  It goes OUT when another member needs
- * that. */
+ * that, which a put does only if it can then succeed. */
 bool rules_defer_out(const struct set_view *s, const struct replica_view *c);
 /* Whether a replica that reports this generation knows a newer set than the log. */
 bool rules_is_ahead(const struct set_view *s, uint32_t generation);

@@ -36,7 +36,7 @@ static void review_server(struct session *a)
         return;
     n->avoided = why;
     for (uint32_t i = 0; i < n->volume_count; i++)
-        topology_refresh(a->controller->topology, n->volumes[i]);
+        topology_relist(a->controller->topology, n->volumes[i]);
 }
 
 static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
@@ -240,6 +240,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
     a->background_bytes_per_s = b->background_bytes_per_s;
     a->reports_needs_out = b->reports_needs_out != 0;
+    a->supports_degraded_writes = b->supports_degraded_writes != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_reports; i++)

@@ -26,6 +26,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
 
     c->node = a->node;
     c->reports_needs_out = a->reports_needs_out;
+    c->supports_degraded_writes = controller_supports_degraded_writes(a->node);
     c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
         c->elsewhere = true;
@@ -185,6 +186,8 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
         disown(out);
     }
     out->wanted = fsm_replica_count(out->replication);
+    out->required = min_replicas_required(k->fsm->min_replicas, out->wanted);
+    out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     if (!(out->set.flags & SET_IS_UNMANAGED))
         mark_restored(k, out);
     return found && !(out->set.flags & SET_IS_DELETED);

@@ -16,7 +16,7 @@ struct controller;
 struct replica_report {
     uint32_t generation;
     DfsPb__ReplicaState state;
-    bool needs_out;
+    bool needs_out, put_needs_out;
     bool disk_failed, stalled;
     uint32_t corrupt, repaired;
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
@@ -46,6 +46,7 @@ struct replica_view {
     bool fenced;                      /* its server is lost or stopping, and holds no lease any more */
     bool stopped;                     /* fenced because its server is down or stopping, not because it hangs */
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
+    bool supports_degraded_writes;    /* its server is live, and follows -minReplicas */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
     bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */
@@ -59,6 +60,8 @@ struct set_view {
     bool expires;
     bool being_made;            /* its plan is open */
     uint32_t wanted;            /* replicas, by its replication */
+    uint32_t required;          /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
+    bool log_has_min_replicas;  /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
     bool changing;              /* a change of the set is in flight */
     bool partial;               /* a replica is left out: its directory is not known yet */
     bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */

@@ -196,6 +196,7 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
         .generation = r->generation,
         .state = r->state,
         .needs_out = r->needs_out != 0,
+        .put_needs_out = r->put_needs_out != 0,
         .disk_failed = r->disk_failed,
         .stalled = r->stalled,
         .corrupt = r->corrupt,
@@ -248,6 +249,11 @@ bool controller_sees_live(const struct data_node *n)
 
     return a != NULL && a->stream != NULL && a->listed && a->location_count > 0 && !a->leaving && !a->silent &&
            a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
+}
+
+bool controller_supports_degraded_writes(const struct data_node *n)
+{
+    return controller_sees_live(n) && n->session->supports_degraded_writes;
 }
 
 static bool is_fenced(const struct controller *k, const struct location_note *p)

@@ -36,7 +36,7 @@ struct session {
     bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
-    bool reports_needs_out;
+    bool reports_needs_out, supports_degraded_writes;
     bool pinged, silent;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
@@ -101,6 +101,7 @@ struct controller {
     struct controller_watch watch;
 
     uint64_t leader_epoch;
+    enum min_replicas min_replicas; /* the setting by which the volumes were last listed */
     bool rules;
     bool short_of_memory; /* state is incomplete: no lease is granted until it is rebuilt */
     bool unbound;         /* a server may not be bound to its locations yet */

@@ -59,6 +59,7 @@ static void add_set(struct controller *k, struct update *l, const struct set_rec
     p->set.generation = set->generation;
     p->set.unmanaged = (set->flags & SET_IS_UNMANAGED) != 0;
     p->set.awaits = set_record_count(set, ROLE_EXPECTED) > 0;
+    p->set.may_degrade = (set->flags & SET_MAY_DEGRADE) != 0;
     p->set.in_sync = p->members;
     p->set.n_in_sync = add_members(l, set, ROLE_FULL, p->set.in_sync);
     /* Extra replicas get no writes, so they must forward. */
@@ -258,6 +259,7 @@ static void grant_lease(struct session *a, DfsPb__SetUpdate *message)
     }
     message->acked_heartbeat = a->acked_heartbeat = a->heartbeat;
     message->in_force = a->controller->rules;
+    message->min_replicas = a->controller->fsm->min_replicas;
 }
 
 static void add_orders(struct session *a, struct update *l)

@@ -87,7 +87,8 @@ struct topo_volume {
     bool writable : 1;              /* counted in layout->writable_count, with its listed replicas in a disk_index */
     bool nearly_full : 1;           /* counted in layout->nearly_full_count */
     bool by_set : 1;                /* its replica set says which replicas count, not their sizes */
-    bool incomplete : 1;            /* by_set: a write would not reach all that it needs */
+    bool incomplete : 1;            /* by_set: a member is missing, or there are fewer members than the volume wants */
+    bool degraded : 1;              /* it accepts puts although replicas are missing, or are on servers that assigns avoid */
     struct volume_layout *layout;
     struct replica *replicas;       /* inline_replicas, until there are more */
     struct volume_due *due;         /* or NULL */
@@ -97,7 +98,7 @@ struct topo_volume {
 
 /* The replica sets; zeroed without any. */
 struct topology_sets {
-    /* Sets by_set, incomplete, and each replica's outside. */
+    /* Sets by_set, incomplete, degraded, and each replica's outside. */
     void (*judge)(void *arg, struct topo_volume *v);
     /* A replica was added, removed or has changed its kind.  Must only record that. */
     void (*on_replicas)(void *arg, uint32_t volume_id);

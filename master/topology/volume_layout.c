@@ -96,7 +96,7 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
 
     if (taken_as != NULL)
         return taken_as;
-    if (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement))
+    if (!v->degraded && (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement)))
         return "missing copies";
     if (topo_volume_is_stale(v))
         return "its newest copy is away";
@@ -104,7 +104,7 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
         if (v->replicas[i].node->maintenance)
             return "in maintenance";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (v->replicas[i].node->avoided != NULL)
+        if (v->replicas[i].node->avoided != NULL && !v->degraded)
             return v->replicas[i].node->avoided;
         else if (v->replicas[i].node->draining)
             return "on a server that is being drained";

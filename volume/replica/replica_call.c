@@ -45,8 +45,10 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
 {
     struct replica_call *s = arg;
     struct bytes reason = http_header_get(head, "X-Dfs-Reason"), last = http_header_get(head, "X-Dfs-Last-Ns");
-    uint64_t ns;
+    uint64_t ns, count;
     (void)call;
+    if (s->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
+        s->stored_on = (uint32_t)count;
     if (bytes_u64(last, &ns))
         s->last_ns = ns;
     s->takes_bare = http_header_get(head, REPLICA_HEADER).n > 0;

@@ -40,6 +40,7 @@ struct replica_call {
     bool touched;   /* one of the rounds may have changed this replica */
     bool had_other; /* it had another version before the first such round */
     uint32_t crc;
+    uint32_t stored_on; /* of a forwarded write: the number of replicas that have it, or 0 */
     struct number_scan size;
     struct replica_query query;
 

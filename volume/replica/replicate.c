@@ -11,12 +11,13 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/replica/put_rule.h"
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replica_call.h"
 #include "volume/replica/rollback.h"
 
-/* A delete that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
-#define DELETE_AGAIN_MS 1500u
+/* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
+#define AWAY_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);
 static void judge(struct replicated_write *w);
@@ -39,6 +40,12 @@ static uint32_t deadline_ms(const struct replicated_write *w)
 static uint64_t age_ms(const struct replicated_write *w)
 {
     return loop_now_ms(w->l->loop) - w->begun_ms;
+}
+
+static unsigned replicas_wanted(struct replicated_write *w)
+{
+    struct volume_facts v;
+    return store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
 }
 
 static void forget_replicas(struct replicated_write *w)
@@ -78,10 +85,16 @@ static void fail_because(struct replicated_write *w, const char *why)
 }
 
 /* ---- waiting for the set ---- */
+static uint32_t wait_limit_ms(const struct replicated_write *w)
+{
+    return w->awaits_members ? REPLICA_PUT_WAIT_MS : REPLICA_OUT_WAIT_MS;
+}
+
 static void on_set(struct set_wait *wait, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(wait, struct replicated_write, set_wait);
-    if (rc == 0 || (w->is_delete && age_ms(w) < REPLICA_OUT_WAIT_MS && !atomic_load(&data_of(w)->node->stopping)))
+    bool retries = w->is_delete || w->awaits_members;
+    if (rc == 0 || (retries && age_ms(w) < wait_limit_ms(w) && !atomic_load(&data_of(w)->node->stopping)))
         choose(w);
     else if (w->error[0] != '\0')
         fail(w, DFS_EUNAVAILABLE);
@@ -92,9 +105,9 @@ static void on_set(struct set_wait *wait, int rc)
 /* A new volume is assigned before it has a set, which needs a flush of the Raft log and several local flushes. */
 static uint32_t patience_ms(const struct replicated_write *w)
 {
-    uint32_t left_ms = REPLICA_OUT_WAIT_MS - (uint32_t)min_u64(age_ms(w), REPLICA_OUT_WAIT_MS - 1);
-    if (w->is_delete)
-        return (uint32_t)min_u64(left_ms, DELETE_AGAIN_MS);
+    uint32_t left_ms = wait_limit_ms(w) - (uint32_t)min_u64(age_ms(w), wait_limit_ms(w) - 1);
+    if (w->is_delete || w->awaits_members)
+        return (uint32_t)min_u64(left_ms, AWAY_AGAIN_MS);
     return w->known_generation == 0 ? left_ms : REPLICA_SET_WAIT_MS;
 }
 
@@ -110,15 +123,57 @@ static void await_set(struct replicated_write *w, uint32_t generation)
     sets_await(data_of(w)->sets, &w->set_wait);
 }
 
-/* A put needs every replica. A delete needs only the current members, so it waits until the offline one has left the set. */
-static void replica_is_away(struct replicated_write *w)
+/* Lets a put wait for the next generation, unless that could not help it either. */
+static void await_members(struct replicated_write *w, enum put_decision decision)
 {
-    if (w->is_delete && w->generation != 0)
-        sets_report_needs_out(data_of(w)->sets, w->fid.volume_id, w->generation);
-    if (w->is_delete && (w->generation != 0 || w->relaying))
-        await_set(w, w->known_generation + 1);
-    else
+    if (decision != PUT_AWAIT_OUT && decision != PUT_AWAIT_IN) {
         fail(w, DFS_EUNAVAILABLE);
+        return;
+    }
+    if (decision == PUT_AWAIT_OUT)
+        sets_report_put_needs_out(data_of(w)->sets, w->fid.volume_id, w->known_generation);
+    w->awaits_members = true;
+    await_set(w, w->known_generation + 1);
+}
+
+static bool may_degrade(struct replicated_write *w, struct set_view *set)
+{
+    uint32_t wanted = replicas_wanted(w);
+    sets_view(data_of(w)->sets, w->fid.volume_id, set);
+    return min_replicas_required(set->min_replicas, wanted) < wanted;
+}
+
+/* A peer that has stepped down rejects the generation before its OUT is committed, so a put may be waiting for that OUT. */
+static void await_next_generation(struct replicated_write *w)
+{
+    struct set_view set;
+    w->awaits_members |= !w->is_delete && may_degrade(w, &set);
+    await_set(w, w->known_generation + 1);
+}
+
+/* `away` has a bit for each of w->replicas that could not be reached. Their order is that of the set's peers. */
+static enum put_decision decide_without(struct replicated_write *w, uint32_t away)
+{
+    struct set_view set;
+    if (!may_degrade(w, &set))
+        return PUT_REJECT;
+    if (w->relaying || set.generation != w->generation) /* the next member, or the next generation, decides */
+        return PUT_AWAIT_OUT;
+    return put_rule_decide(&set, replicas_wanted(w), away | set.stopped);
+}
+
+/* A write needs all current members, so it waits until the offline one has left the set. A delete can always do without it. */
+static void replica_is_away(struct replicated_write *w, uint32_t away)
+{
+    if (w->generation == 0 && !w->relaying) {
+        fail(w, DFS_EUNAVAILABLE);
+    } else if (!w->is_delete) {
+        await_members(w, decide_without(w, away));
+    } else {
+        if (!w->relaying)
+            sets_report_needs_out(data_of(w)->sets, w->fid.volume_id, w->generation);
+        await_set(w, w->known_generation + 1);
+    }
 }
 
 /* ---- one round ---- */
@@ -280,7 +335,7 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
         metric_add(&m->replication_ok[w->is_delete], 1);
     if (v != REJECTED)
         return v;
-    if (t->lags && age_ms(w) < REPLICA_OUT_WAIT_MS)
+    if (t->lags && age_ms(w) < wait_limit_ms(w))
         return LAGS;
     metric_add(&m->replication_failed[w->is_delete][failure_kind(t->rc)], 1);
     if (!w->is_delete)
@@ -297,6 +352,7 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
 {
     w->unchanged = false;
     w->data_crc = t->crc;
+    w->stored_on = t->stored_on;
     w->old_body_bytes = t->size.first;
     finish(w, t->wrong_cookie ? DFS_ECOOKIE : t->gone ? DFS_ENOTFOUND : 0);
 }
@@ -306,6 +362,7 @@ static void judge(struct replicated_write *w)
     struct server_metrics *m = &data_of(w)->metrics;
     enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
     uint64_t took_ns = clock_mono_ns() - w->started_ns;
+    uint32_t away = 0;
     w->peers_ns += took_ns - w->local_ns;
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
         finish_relayed(w, w->replicas);
@@ -314,6 +371,7 @@ static void judge(struct replicated_write *w)
     for (uint32_t i = 0; i < w->replica_count; i++) {
         enum verdict v = replica_verdict(w, &w->replicas[i]);
         all = v > all ? v : all;
+        away |= (uint32_t)(v == AWAY) << i % SET_MEMBERS_MAX;
     }
     metric_observe_ns(&m->replica_write_seconds, took_ns);
     server_metrics_replicated(m, w->is_delete, w->replica_count, took_ns);
@@ -324,6 +382,7 @@ static void judge(struct replicated_write *w)
     }
     switch (all) {
     case STORED:
+        w->stored_on = w->replica_count + 1;
         finish(w, w->local_rc);
         return;
     case TOO_OLD:
@@ -334,13 +393,13 @@ static void judge(struct replicated_write *w)
         choose(w);
         return;
     case AWAY:
-        replica_is_away(w);
+        replica_is_away(w, away);
         return;
     case REJECTED:
         fail(w, here == REJECTED ? w->local_rc : DFS_EUNAVAILABLE);
         return;
     case OTHER_SET:
-        await_set(w, w->known_generation + 1);
+        await_next_generation(w);
     }
 }
 
@@ -367,8 +426,9 @@ static void on_prepared(struct replicated_write *w, int rc)
         round_start(w);
 }
 
-/* Checks, before anything is written, whether a write to one of the peers has just timed out. */
-static bool replica_is_silent(struct replicated_write *w)
+/* Checks, before anything is written, whether a write to one of the peers has just timed out. Returns the bit of the
+ * first such peer, or 0. */
+static uint32_t silent_replica(struct replicated_write *w)
 {
     for (uint32_t i = 0; i < w->replica_count; i++) {
         const char *url = w->replicas[i].url;
@@ -378,16 +438,17 @@ static bool replica_is_silent(struct replicated_write *w)
             continue;
         snprintf(w->error, sizeof w->error, "the replica of volume %u at %s has not responded for %" PRIu64 " ms", w->fid.volume_id,
                  url, silent_ms);
-        return true;
+        return 1u << i % SET_MEMBERS_MAX;
     }
-    return false;
+    return 0;
 }
 
 static void replicas_chosen(struct replicated_write *w)
 {
-    if (replica_is_silent(w)) {
+    uint32_t silent = silent_replica(w);
+    if (silent != 0) {
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
-        replica_is_away(w);
+        replica_is_away(w, silent);
     } else if (w->relaying || w->before_open) {
         round_start(w);
     } else {
@@ -415,16 +476,15 @@ static void add_replica(struct replicated_write *w, const struct volume_location
     t->touched = w->rounds > 0;
 }
 
-static unsigned replicas_wanted(struct replicated_write *w)
+static void describe_too_few(struct replicated_write *w, uint32_t found)
 {
-    struct volume_facts v;
-    return store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
+    snprintf(w->error, sizeof w->error, "writable replication locations [%u] is less than volume %u replication copy count [%u]",
+             found, w->fid.volume_id, replicas_wanted(w));
 }
 
 static void fail_too_few(struct replicated_write *w, uint32_t found)
 {
-    snprintf(w->error, sizeof w->error, "writable replication locations [%u] is less than volume %u replication copy count [%u]",
-             found, w->fid.volume_id, replicas_wanted(w));
+    describe_too_few(w, found);
     fail(w, DFS_EUNAVAILABLE);
 }
 
@@ -494,15 +554,16 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
     uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
-    uint32_t up = set->count + 1 - (uint32_t)__builtin_popcount(set->stopped);
-    if (!w->is_delete && up < replicas_wanted(w)) {
-        fail_too_few(w, up);
+    enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_wanted(w), set->stopped);
+    if (decision != PUT_SEND) {
+        describe_too_few(w, set->count + 1 - (uint32_t)__builtin_popcount(set->stopped));
+        await_members(w, decision);
         return;
     }
     w->generation = set->generation;
     w->relaying = false;
     if (w->is_delete && set->stopped != 0 && w->rounds == 0) { /* a call to a host that is switched off would only time out */
-        replica_is_away(w);
+        replica_is_away(w, set->stopped);
         return;
     }
     if (!new_replicas(w, count))
@@ -516,12 +577,16 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
 /* SeaweedFS would treat a forwarded write as a replicated one, and not pass it on. Returns NULL if no in-sync member runs dfs. */
 static const struct peer *relay_target(const struct set_view *set, uint64_t turn)
 {
+    const struct peer *stopped = NULL;
     for (uint32_t i = 0; i < set->full; i++) {
-        const struct peer *s = set->peers[(turn + i) % set->full];
-        if (!s->is_legacy)
-            return s;
+        uint32_t at = (uint32_t)((turn + i) % set->full);
+        if (set->peers[at]->is_legacy)
+            continue;
+        if ((set->stopped >> at & 1) == 0)
+            return set->peers[at];
+        stopped = set->peers[at];
     }
-    return NULL;
+    return stopped;
 }
 
 /* It does not matter what this replica has already stored of the write, because it will be backfilled or quarantined. */
@@ -547,7 +612,9 @@ static void choose(struct replicated_write *w)
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);
-    bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation;
+    /* A put that has waited counts the members again. The calls of its last round may belong to an earlier generation. */
+    bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation &&
+                (!w->awaits_members || (set.generation == w->generation && set.stopped == 0));
     w->known_generation = set.generation;
     if (set.role == SET_UNKNOWN)
         await_set(w, 0);

@@ -4,7 +4,8 @@
  * everything (bytes, flags, name, timestamps) and sends the same to each peer over HTTP with type=replicate. If too few replicas
  * are known, it rejects the write before storing anything. If one fails, all roll back to the previous version (or to a
  * tombstone if there was none) and the client gets an error; an undelivered rollback is retried for a while. A replica with a
- * newer timestamp or a newer generation rejects the write, which is then repeated everywhere with a newer timestamp.
+ * newer timestamp or a newer generation rejects the write, which is then repeated everywhere with a newer timestamp. If the set
+ * can do without an unreachable member (put_rule.h), the write waits for the generation without it, and is repeated there.
  *
  * A server that is not an in-sync member forwards the write to one, with a timestamp. That member uses another timestamp only
  * after this one was accepted locally, because only the server that the client still waits for may renew a write.
@@ -30,10 +31,14 @@
 #define REPLICA_BYTES_PER_MS    4000u /* extends the deadline for a body: 4 MB/s */
 #define REPLICA_ROUNDS_MAX 8u
 #define REPLICA_OUT_WAIT_MS     5000u          /* a delete waits this long for an offline peer's OUT, and any write for a new set */
+#define REPLICA_PUT_WAIT_MS     8000u          /* a degraded put waits this long: an election, and then the leases must end */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* total memory for previous versions that are read back for rollbacks */
 #define ROLLBACK_QUEUE_MAX      4096u
 #define ROLLBACK_TRIES_MAX      12u
 #define ROLLBACK_TRIES_IN_SET   2u /* repair handles the rest */
+
+/* The response header that carries `stored_on`. */
+#define STORED_ON_HEADER "X-Dfs-Replicas"
 
 struct replica_call;
 
@@ -52,6 +57,7 @@ struct replicated_write {
     bool unchanged;
     uint64_t old_body_bytes;
     uint32_t data_crc;
+    uint32_t stored_on; /* how many replicas have the successful write; 0 if an older server replicated it and did not say */
     uint64_t peers_ns; /* the time spent waiting for peers after the local write */
     char error[512];   /* details beyond the error code; may be "" */
 
@@ -62,6 +68,7 @@ struct replicated_write {
     uint32_t known_generation; /* at the time when the replicas were chosen */
     uint32_t generation;       /* named in the write; 0 unless the set is managed */
     bool relaying;
+    bool awaits_members; /* a put has begun to wait for an OUT or an IN */
     bool unchecked; /* the local replica is not verified yet */
     struct set_wait set_wait;
     struct stamp_hold hold;

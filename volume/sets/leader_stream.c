@@ -38,6 +38,7 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
     r->generation = local_replica_generation(c);
     r->state = c->state;
     r->needs_out = c->needs_out_until_ms != 0;
+    r->put_needs_out = c->put_needs_out_until_ms != 0;
     r->why = c->why;
     r->disk_failed = c->disk_failed;
     r->stalled = c->stalled;
@@ -75,7 +76,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.silent = b->silent;
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
-    b->m.reports_needs_out = true;
+    b->m.reports_needs_out = b->m.supports_degraded_writes = true;
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
@@ -211,6 +212,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
     if (a->listed_heartbeat == 0 || m->acked_heartbeat < a->listed_heartbeat || m->acked_heartbeat > a->heartbeat)
         return;
     bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
+    a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
     if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)
@@ -284,6 +286,15 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
         loop_timer_set(&a->leave_timer, 0);
 }
 
+/* Withdraws a request for an OUT that was not renewed in time, and returns whether it did. */
+static bool expire_request(uint64_t *until_ms)
+{
+    bool expired = *until_ms != 0 && clock_mono_ms() >= *until_ms;
+    if (expired)
+        *until_ms = 0;
+    return expired;
+}
+
 static void mark_unreported(struct leader_stream *a, bool all)
 {
     struct replica_table *t = a->table;
@@ -293,10 +304,9 @@ static void mark_unreported(struct leader_stream *a, bool all)
         bool agreed = c->set != NULL && store_replica_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
         if (agreed)
             c->agreed_ns = facts.agreed_ns;
-        bool wait_ended = c->needs_out_until_ms != 0 && clock_mono_ms() >= c->needs_out_until_ms;
-        if (wait_ended)
-            c->needs_out_until_ms = 0;
-        c->unreported |= all || agreed || wait_ended;
+        c->unreported |= all || agreed;
+        c->unreported |= expire_request(&c->needs_out_until_ms);
+        c->unreported |= expire_request(&c->put_needs_out_until_ms);
     }
     pthread_mutex_unlock(&t->lock);
 }

@@ -162,8 +162,11 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
     struct members *set = malloc(sizeof *set + n * sizeof set->v[0]);
     if (set == NULL)
         return DFS_ENOMEM;
-    *set = (struct members){
-        .generation = m->generation, .unmanaged = m->unmanaged, .awaits = m->awaits, .full = (uint32_t)m->n_in_sync};
+    *set = (struct members){.generation = m->generation,
+                            .unmanaged = m->unmanaged,
+                            .awaits = m->awaits,
+                            .may_degrade = m->may_degrade,
+                            .full = (uint32_t)m->n_in_sync};
     for (size_t i = 0; i < n; i++) {
         uint32_t index = i < m->n_in_sync ? m->in_sync[i] : m->backfilling[i - m->n_in_sync];
         if (index >= count || !add_member(set, known[index])) {
@@ -177,8 +180,8 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
 
 bool members_equal(const struct members *a, const struct members *b)
 {
-    return a->generation == b->generation && a->unmanaged == b->unmanaged && a->full == b->full && a->count == b->count &&
-           memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
+    return a->generation == b->generation && a->unmanaged == b->unmanaged && a->may_degrade == b->may_degrade &&
+           a->full == b->full && a->count == b->count && memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
 }
 
 uint32_t members_ours(const struct members *m)
@@ -225,6 +228,7 @@ void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *
     set->generation = m->generation;
     set->unmanaged = m->unmanaged;
     set->awaits = m->awaits;
+    set->may_degrade = m->may_degrade;
     set->in_sync = (uint32_t *)(set + 1);
     set->n_in_sync = m->full;
     set->backfilling = set->in_sync + m->full;

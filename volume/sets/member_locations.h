@@ -42,7 +42,7 @@ struct member_locations {
 /* One generation of a replica set. */
 struct members {
     uint32_t generation;
-    bool unmanaged, awaits;
+    bool unmanaged, awaits, may_degrade;
     uint32_t full, count; /* the first `full` members are in sync, the others are being backfilled */
     struct member_location *v[];
 };

@@ -141,6 +141,7 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
             c->shown.others[count++] = m->v[i];
     c->shown.count = count;
     c->shown.full = m != NULL ? m->full - is_full(m) : 0;
+    c->shown.may_degrade = m != NULL && m->may_degrade;
     c->shown.rank = is_full(m) ? ours : 0;
     c->shown.role = role;
     c->shown.generation = generation;
@@ -224,7 +225,7 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     c->reported_state = STATE(HEALTHY);
     c->done_bytes = c->total_bytes = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
-        c->needs_out_until_ms = 0;
+        c->needs_out_until_ms = c->put_needs_out_until_ms = 0;
     if (!c->deleted)
         c->since_ms = clock_mono_ms();
     if (is_full(c->set))
@@ -438,7 +439,7 @@ void replica_table_scan(struct replica_table *t)
 }
 
 /* ---- views ---- */
-static void read_shown(struct local_replica *c, struct set_view *out)
+static void read_shown(struct replica_table *t, struct local_replica *c, struct set_view *out)
 {
     out->role = (enum set_role)c->shown.role;
     out->generation = c->shown.generation;
@@ -447,6 +448,7 @@ static void read_shown(struct local_replica *c, struct set_view *out)
     out->rank = c->shown.rank;
     out->full = c->shown.full;
     out->count = c->shown.count;
+    out->min_replicas = c->shown.may_degrade ? t->min_replicas : MIN_REPLICAS_ALL;
     out->stopped = 0;
     for (uint32_t i = 0; i < out->count; i++) {
         struct member_location *p = c->shown.others[i];
@@ -461,7 +463,7 @@ static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set
     if (c == NULL)
         return false;
     uint32_t serial = c->shown.serial;
-    read_shown(c, out);
+    read_shown(t, c, out);
     return serial % 2 == 0 && c->shown.decided && c->id == volume_id && c->shown.serial == serial;
 }
 
@@ -474,7 +476,7 @@ static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct s
     pthread_mutex_lock(&t->lock);
     struct local_replica *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
     if (c != NULL)
-        read_shown(c, out);
+        read_shown(t, c, out);
     pthread_mutex_unlock(&t->lock);
 }
 

@@ -32,7 +32,7 @@ struct local_replica {
     struct {
         _Atomic uint32_t serial; /* odd while it changes */
         _Atomic uint32_t role, generation, rank, full, count;
-        atomic_bool decided, confirmed_by_leader, checked;
+        atomic_bool decided, confirmed_by_leader, checked, may_degrade;
         _Atomic(struct member_location *) others[SET_MEMBERS_MAX];
     } shown;
 
@@ -65,6 +65,7 @@ struct local_replica {
     DfsPb__ReplicaState state;
     bool unreported, report_set;
     uint64_t needs_out_until_ms;              /* 0: no change is waiting for a stopped member to be marked OUT */
+    uint64_t put_needs_out_until_ms;          /* the same for a put */
     uint64_t first_heartbeat, last_heartbeat; /* heartbeats that reported it; the first is 0 until it has been reported */
     bool confirmed_by_leader;                 /* the leader has responded to first_heartbeat */
 };
@@ -75,6 +76,7 @@ struct replica_table {
     _Atomic(struct local_replica *) chains[REPLICA_TABLE_CHAINS];
     _Atomic uint64_t lease_until_ms;
     atomic_bool in_force; /* the Raft log keeps replica sets */
+    _Atomic enum min_replicas min_replicas;
     _Atomic enum masters masters;
     struct store *store;
     void (*changed)(struct replica_table *t); /* a view or report has changed; must not block or lock */

@@ -17,9 +17,9 @@
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
-/* How long the leader is asked to take stopped members OUT.  A delete that waits renews its request; a local change makes only
+/* How long the leader is asked to take stopped members OUT.  A write that waits renews its request; a local change makes only
  * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
-#define NEEDS_OUT_DELETE_MS 2500u
+#define NEEDS_OUT_WRITE_MS  2500u
 #define NEEDS_OUT_CHANGE_MS 5000u
 
 struct sets {
@@ -253,10 +253,10 @@ void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_re
     unlock(s);
 }
 
-static void need_out_locked(struct sets *s, struct local_replica *c, uint32_t for_ms)
+static void need_out_locked(struct sets *s, struct local_replica *c, uint64_t *until_ms, uint32_t for_ms)
 {
-    c->unreported |= c->needs_out_until_ms == 0;
-    c->needs_out_until_ms = max_u64(c->needs_out_until_ms, clock_mono_ms() + for_ms);
+    c->unreported |= *until_ms == 0;
+    *until_ms = max_u64(*until_ms, clock_mono_ms() + for_ms);
     on_table_change(&s->table);
 }
 
@@ -264,7 +264,15 @@ void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generati
 {
     struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && local_replica_generation(c) == generation)
-        need_out_locked(s, c, NEEDS_OUT_DELETE_MS);
+        need_out_locked(s, c, &c->needs_out_until_ms, NEEDS_OUT_WRITE_MS);
+    unlock(s);
+}
+
+void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
+{
+    struct local_replica *c = lock_replica(s, volume_id);
+    if (c != NULL && local_replica_generation(c) == generation)
+        need_out_locked(s, c, &c->put_needs_out_until_ms, NEEDS_OUT_WRITE_MS);
     unlock(s);
 }
 
@@ -272,7 +280,7 @@ void sets_report_local_change(struct sets *s, uint32_t volume_id)
 {
     struct local_replica *c = lock_replica(s, volume_id);
     if (c != NULL && c->set != NULL)
-        need_out_locked(s, c, NEEDS_OUT_CHANGE_MS);
+        need_out_locked(s, c, &c->needs_out_until_ms, NEEDS_OUT_CHANGE_MS);
     unlock(s);
 }
 

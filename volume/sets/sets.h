@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/cluster/min_replicas.h"
 #include "net/pb/sets.pb-c.h"
 #include "net/sys/loop.h"
 #include "volume/base/volume_lookup.h"
@@ -41,6 +42,7 @@ struct set_view {
     uint32_t rank; /* of an in-sync member: how many members are listed before it */
     uint32_t full; /* the first `full` peers are in sync, and the others are being backfilled */
     uint32_t count;
+    enum min_replicas min_replicas;            /* as a leader last said; MIN_REPLICAS_ALL before, or if a member lacks support */
     uint32_t stopped;                          /* one bit for each peer that the leader reports as stopped; 0 without a lease */
     const struct peer *peers[SET_MEMBERS_MAX]; /* the other members */
 };
@@ -91,7 +93,9 @@ struct scrub_report {
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
 /* Reports that a delete cannot reach a member of that generation. For a few seconds the leader then marks stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
-/* The same after an admin request has changed this replica alone: a stopped member has missed that change. */
+/* The same for a put.  The leader complies only if as many in-sync members remain as a put needs. */
+void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
+/* As sets_report_needs_out(), after an admin request has changed this replica alone: a stopped member has missed that. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
 /* Reports that the server at "host:port" responded to neither a write nor a Ping. */
 void sets_report_silent(struct sets *s, const char *url);

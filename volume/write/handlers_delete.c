@@ -41,13 +41,15 @@ struct delete_op {
 
 static void remove_everywhere(struct delete_op *op);
 
-static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t last_ns)
+static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t last_ns, uint32_t stored_on)
 {
     char json[64];
     int n = snprintf(json, sizeof json, "{\"size\":%" PRIu64 "}", size);
     vs_reply_begin(r, status);
     if (last_ns != 0)
         http_reply_headerf(r, "X-Dfs-Last-Ns", "%" PRIu64, last_ns);
+    if (stored_on != 0)
+        http_reply_headerf(r, STORED_ON_HEADER, "%" PRIu32, stored_on);
     if (status == 404)
         http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("needle"));
     http_reply_json_type(r);
@@ -90,7 +92,7 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
     const char *reason;
     int status = vs_write_status(rc, &reason);
     if (rc == 0) {
-        reply_size(r, 202, op->was_manifest ? op->manifest_bytes : body_bytes, last_ns);
+        reply_size(r, 202, op->was_manifest ? op->manifest_bytes : body_bytes, last_ns, op->all.stored_on);
         return;
     }
     if (rc == DFS_ENOVOLUME && op->replicate) { /* other first servers, SeaweedFS too, take any 404 for done */
@@ -102,7 +104,7 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
         return;
     }
     if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) { /* one answer: a guess does not find out what exists */
-        reply_size(r, 404, 0, last_ns);
+        reply_size(r, 404, 0, last_ns, 0);
         return;
     }
     server_metrics_event(&s->metrics, EVENT_DELETE_FAILED);

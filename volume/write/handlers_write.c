@@ -418,13 +418,15 @@ static void fill_meta(struct write_op *op)
         n->flags |= NEEDLE_CHUNK_MANIFEST;
 }
 
-static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc)
+static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc, uint32_t stored_on)
 {
     struct http_req *r = op->u.r;
     char etag[VS_ETAG_BYTES];
     vs_etag(crc, etag);
     vs_reply_begin(r, unchanged && !op->u.replicate ? 204 : 201);
     http_reply_header(r, "ETag", bytes_of(etag, sizeof etag));
+    if (stored_on != 0)
+        http_reply_headerf(r, STORED_ON_HEADER, "%" PRIu32, stored_on);
     if (op->u.md5_wanted)
         http_reply_header(r, "Content-MD5", op->u.md5_text);
     if (op->u.replicate)
@@ -471,7 +473,7 @@ static void on_local(struct late_write *late, int rc)
     stamps_seen(s->stamps, w->last_ns);
     if (!r->dead) {
         if (rc == 0)
-            reply_stored(op, w->unchanged, w->data_crc);
+            reply_stored(op, w->unchanged, w->data_crc, 0);
         else if (rc == DFS_EVERSION && !op->u.replicate)
             store_everywhere(op);
         else
@@ -490,7 +492,7 @@ static void on_all(struct replicated_write *w, int rc)
     if (r->dead)
         ;
     else if (rc == 0)
-        reply_stored(op, w->unchanged, w->data_crc);
+        reply_stored(op, w->unchanged, w->data_crc, w->stored_on);
     else if (w->error[0] != '\0')
         vs_reply_refused(r, rc == DFS_EBUSY ? 503 : 500, "replicas", "%s", w->error);
     else

@@ -1,0 +1,20 @@
+/* Counts the members of a replica set that a put can reach, and compares them with -minReplicas. */
+#include "volume/replica/put_rule.h"
+
+enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable)
+{
+    uint32_t required = min_replicas_required(set->min_replicas, wanted), members = 1, in_sync = 1; /* the local replica */
+
+    for (uint32_t i = 0; i < set->count; i++) {
+        bool reachable = (unreachable >> i & 1) == 0;
+
+        members += reachable;
+        in_sync += reachable && i < set->full;
+    }
+    /* A backfilling member counts toward a complete set, but not toward `required`: it cannot serve if its source is lost. */
+    if (required >= wanted)
+        return members >= wanted ? PUT_SEND : PUT_REJECT;
+    if (members >= wanted || in_sync >= required)
+        return unreachable == 0 ? PUT_SEND : PUT_AWAIT_OUT;
+    return members >= required ? PUT_AWAIT_IN : PUT_REJECT;
+}
