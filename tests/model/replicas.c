@@ -3,20 +3,27 @@
  * The model has three servers, a log of OUT, FILL and IN, and clients that put and delete through any server. One needle stands
  * for all, so a digest is its version. Messages are never taken off the network: each may arrive late, twice or not at all. A
  * server that is down is one that no message reaches. A server's view of the set may be of any age.
- * A server that the leader knows to have stopped stays in sync until a delete, or the verification of a restarted member, waits
- * for it. So servers may stop in any order, and every one that has missed no write still counts.
+ * A server that the leader knows to have stopped stays in sync until a delete, the verification of a restarted member, or a put
+ * that can do without it, waits for it. So servers may stop in any order, and every one that has missed no write still counts.
+ * A put needs a complete set, or as many in-sync members as -minReplicas asks for. Further claims: an acknowledged put survives the
+ * loss of fewer disks than that, and such a loss right after a degraded put leaves an in-sync member.
  * Assumptions: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set unchanged, and
  * spares one in-sync member. Not modelled: buckets, TTL, equal timestamps, unmanaged sets, and sets that the log does not know. */
 #include "tests/model/replicas.h"
 
 #include <sys/param.h>
 
+#include "net/cluster/min_replicas.h"
 #include "tests/model/explore.h"
 
 #define REPLICAS (2 + bounds.three)
+#define MAJORITY .three = true, .setting = MIN_REPLICAS_MAJORITY
+#define ONE      .setting = MIN_REPLICAS_ONE
 
 struct bounds {
-    uint8_t writes, restarts, restores, outs, backfills, stops;
+    uint8_t writes, restarts, restores, outs, backfills, stops, losses;
+    enum min_replicas setting;
+    bool switches;  /* the operator switches between that setting and `all`, at any time */
     bool three;     /* replicas, in place of two */
     bool retries;   /* rejected requests are sent again */
     bool compares;  /* in-sync members repair and agree during the run, not only at the end */
@@ -37,6 +44,10 @@ struct bounds {
     X(A_BACKUP, 1, .restores = 1, .outs = 1, .compares = true, .slow = true)                                                       \
     X(TWO_STOP, 2, .stops = 2)                                                                                                     \
     X(THREE_STOP, 1, .stops = 3, .three = true)                                                                                    \
+    X(A_PUT_OUTLASTS_A_STOP, 1, MAJORITY, .stops = 1, .retries = true)                                                             \
+    X(A_SECOND_STOP_AND_A_LOSS, 1, MAJORITY, .stops = 1, .losses = 1)                                                              \
+    X(ONE_OF_TWO, 1, ONE, .stops = 2, .losses = 1, .backfills = 1, .returns = true, .retries = true)                               \
+    X(A_NEW_SETTING, 1, ONE, .stops = 2, .switches = true, .retries = true)                                                        \
     X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .backfills = 1, .returns = true, .compares = true)
 #define WIDE_SETTINGS(X)                                                                                                           \
     X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
@@ -47,6 +58,11 @@ struct bounds {
     X(A_BACKFILL_AND_TWO_WRITES, 2, .backfills = 1, .skew = true)                                                                  \
     X(A_RETURN_AND_RETRIES, 2, .outs = 1, .backfills = 1, .returns = true, .retries = true)                                        \
     X(A_STOP_OF_THREE_AND_WRITES, 2, .stops = 1, .three = true)                                                                    \
+    X(A_SECOND_OUT_AND_A_RETURN, 1, MAJORITY, .outs = 2, .backfills = 1, .returns = true, .losses = 1)                             \
+    X(DEGRADED_OVERWRITES, 2, MAJORITY, .stops = 1)                                                                                \
+    X(ALL_STOP_AND_ONE_RETURNS, 1, MAJORITY, .stops = 3, .backfills = 1, .returns = true, .retries = true)                         \
+    X(A_NEW_SETTING_FOR_THREE, 1, MAJORITY, .stops = 2, .losses = 1, .switches = true)                                             \
+    X(ONE_OF_TWO_AND_TWO_WRITES, 2, ONE, .outs = 1, .backfills = 1, .returns = true, .late_news = true, .skew = true)              \
     X(TWO_BACKFILLS, 1, .outs = 1, .backfills = 2, .compares = true)                                                               \
     X(TWO_BACKFILLS_AND_OUTS, 1, .outs = 2, .backfills = 2)
 
@@ -88,6 +104,13 @@ struct bounds {
     X(CHECK_TAKES_NOBODY_OUT, 1, .stops = 2)                                                                                       \
     X(STOPPED_GETS_NO_DELETE, 1, .stops = 2)                                                                                       \
     X(STOPPED_IS_NOT_ASKED, 1, .stops = 1, .outs = 1)                                                                              \
+    X(STOPPED_GETS_NO_PUT, 1, ONE, .stops = 2)                                                                                     \
+    X(PUT_TAKES_NOBODY_OUT, 1, MAJORITY, .stops = 1)                                                                               \
+    X(SECOND_STOPPED_GOES_OUT, 1, MAJORITY, .stops = 2)                                                                            \
+    X(MINORITY_IS_ENOUGH, 1, MAJORITY, .outs = 2, .losses = 1)                                                                     \
+    X(BACKFILLING_COUNTS, 1, MAJORITY, .outs = 2, .backfills = 1, .returns = true, .losses = 1)                                    \
+    X(EMPTY_DISK_STAYS_MEMBER, 1, ONE, .stops = 1, .losses = 1)                                                                    \
+    X(LEADER_KEEPS_OLD_SETTING, 1, ONE, .stops = 1, .switches = true)                                                              \
     X(OUTDATED_COUNTS_WHEN_ALONE, 2, .stops = 2)
 
 #define TRIALS(X)            SETTINGS(X) WIDE_SETTINGS(X) MISTAKES(X)
@@ -133,6 +156,16 @@ static uint8_t stopped_servers(const struct state *z)
     return bits;
 }
 
+static int count(unsigned servers)
+{
+    return __builtin_popcount(servers);
+}
+
+static int required(enum min_replicas setting)
+{
+    return (int)min_replicas_required(setting, REPLICAS);
+}
+
 /* A call names a generation. A server that sees a newer one first adopts the whole set. Returns false if the call is rejected. */
 static bool meet(struct server *s, struct set set)
 {
@@ -153,7 +186,10 @@ static bool hear_leader(void *state, int x, int way)
     struct state *z = state;
 
     (void)way;
-    return among(members(z->log), x) && meet(&z->s[x], z->log);
+    if (!among(members(z->log), x) || !meet(&z->s[x], z->log))
+        return false;
+    z->s[x].setting = z->setting;
+    return true;
 }
 
 /* OUT comes after the end of a lease, so who has one is a full member. */
@@ -177,11 +213,18 @@ static uint8_t receivers(const struct round *r)
     return mistake == NO_SPOOL ? r->set.full : members(r->set);
 }
 
+static bool accepts_puts(const struct server *s)
+{
+    uint8_t counted = mistake == BACKFILLING_COUNTS ? members(s->set) : s->set.full;
+
+    return count(members(s->set)) >= REPLICAS || count(counted) >= required(s->setting) || mistake == MINORITY_IS_ENOUGH;
+}
+
 static bool send_round(struct state *z, struct write *w, bool behind)
 {
     struct server *s = &z->s[w->first];
 
-    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && __builtin_popcount(members(s->set)) < REPLICAS))
+    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && !accepts_puts(s)))
         return false;
     w->stored = 0;
     w->now.set = s->set;
@@ -237,6 +280,13 @@ static bool store(struct state *z, int x, const struct write *w, const struct ro
     return true;
 }
 
+static void acknowledge(struct state *z, struct write *w)
+{
+    w->state = ACKNOWLEDGED;
+    if (w->bytes != 0 && count(w->stored) < REPLICAS && w->now.set.generation == z->log.generation && z->losses < bounds.losses)
+        z->tolerates = (uint8_t)(required(bounds.setting) - 1);
+}
+
 static bool get_write(void *state, int x, int i)
 {
     struct state *z = state;
@@ -246,10 +296,10 @@ static bool get_write(void *state, int x, int i)
         return false;
     if (w->state == RUNNING) {
         w->stored |= 1 << x;
-        if (mistake == STOPPED_GETS_NO_DELETE && w->bytes == 0)
+        if (mistake == (w->bytes == 0 ? STOPPED_GETS_NO_DELETE : STOPPED_GETS_NO_PUT))
             w->stored |= stopped_servers(z) & receivers(&w->now);
         if (w->stored == receivers(&w->now))
-            w->state = ACKNOWLEDGED;
+            acknowledge(z, w);
     }
     return true;
 }
@@ -283,6 +333,7 @@ static bool write_again(void *state, int x, int i)
         if (among(receivers(&w->now) & ~w->stored, y))
             rejected |= w->now.set.generation < s->set.generation || w->now.time <= s->closed || w->now.time < s->has.time;
     }
+    rejected |= (receivers(&w->now) & ~members(z->log)) != 0; /* it has waited for that OUT */
     meet(&z->s[x], z->log);
     see_members_times(z, w);
     w->earlier = w->now;
@@ -345,7 +396,7 @@ static bool writes_run(const struct state *z)
 static bool has_another_intact_member(const struct state *z, int x)
 {
     for (int y = 0; y < SERVERS; y++)
-        if (y != x && among(z->log.full, y) && !z->s[y].restored)
+        if (y != x && among(z->log.full, y) && !z->s[y].restored && !z->s[y].lost)
             return true;
     return false;
 }
@@ -354,6 +405,7 @@ static void start_with(struct state *z, struct server *s, struct version on_disk
 {
     keep(s, on_disk);
     s->job = (struct job){0};
+    s->setting = MIN_REPLICAS_ALL;
     if (mistake != START_FORGETS)
         close_watermark(s, now(z, s));
 }
@@ -391,14 +443,29 @@ static bool stop(void *state, int x, int way)
     return true;
 }
 
+/* To the leader this looks like a stop. A new disk would be another member. */
+static bool lose_disk(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (z->losses++ == bounds.losses || x >= REPLICAS || s->lost)
+        return false;
+    abandon_writes(z, x);
+    *s = (struct server){.life = STOPPED, .lost = true};
+    return true;
+}
+
 static bool start(void *state, int x, int way)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
     (void)way;
-    if (s->life != STOPPED)
+    if (s->life != STOPPED || (s->lost && mistake != EMPTY_DISK_STAYS_MEMBER))
         return false;
+    s->lost = false;
     s->life = UNCHECKED;
     start_with(z, s, s->has);
     if (mistake == OUTDATED_COUNTS_WHEN_ALONE && (z->log.full & ~stopped_servers(z)) == 0)
@@ -442,7 +509,20 @@ static bool runs_write(const struct state *z, int x, bool deletes)
     return false;
 }
 
-/* Whether a full member that is up needs the stopped ones to go OUT.  A put does not: without them it has too few replicas. */
+static bool enough_are_up(const struct state *z, enum min_replicas setting)
+{
+    return count(z->log.full & ~stopped_servers(z)) >= required(setting);
+}
+
+/* The leader counts for itself, by its own setting, because another member may have stopped since the put asked. */
+static bool put_takes_out(const struct state *z)
+{
+    if (mistake == REJECTED_PUT_TAKES_OUT || mistake == SECOND_STOPPED_GOES_OUT)
+        return true;
+    return enough_are_up(z, mistake == LEADER_KEEPS_OLD_SETTING ? bounds.setting : z->setting) && mistake != PUT_TAKES_NOBODY_OUT;
+}
+
+/* Whether a full member that is up needs the stopped ones to go OUT. */
 static bool out_is_needed(const struct state *z)
 {
     for (int y = 0; y < SERVERS; y++) {
@@ -450,7 +530,7 @@ static bool out_is_needed(const struct state *z)
             continue;
         if (runs_write(z, y, true) || (z->s[y].life == UNCHECKED && mistake != CHECK_TAKES_NOBODY_OUT) || z->log.backfilling != 0)
             return true;
-        if (mistake == STOPPED_GOES_OUT_AT_ONCE || (mistake == REJECTED_PUT_TAKES_OUT && runs_write(z, y, false)))
+        if (mistake == STOPPED_GOES_OUT_AT_ONCE || (runs_write(z, y, false) && put_takes_out(z)))
             return true;
     }
     return false;
@@ -465,7 +545,21 @@ static bool log_out(void *state, int x, int way)
         return false;
     if (z->s[x].life == STOPPED ? !out_is_needed(z) : z->outs++ == bounds.outs)
         return false;
+    z->tolerates = 0;
     commit(z, x, z->log.full & ~(1 << x), z->log.backfilling & ~(1 << x));
+    return true;
+}
+
+/* The setting belongs to no generation. Each server goes on with the old one until it hears the leader. */
+static bool log_setting(void *state, int x, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!bounds.switches || x != 0)
+        return false;
+    z->setting = (uint8_t)(z->setting == MIN_REPLICAS_ALL ? bounds.setting : MIN_REPLICAS_ALL);
+    z->floor = (uint8_t)MIN(required(z->setting), count(z->log.full));
     return true;
 }
 
@@ -749,16 +843,42 @@ static bool serves_reads(const struct state *z, int x)
     return true;
 }
 
-/* While servers only stop, and clients only put, every replica counts: whichever returns can serve. */
-static bool a_stop_has_cost_a_replica(const struct state *z)
+static bool has_seen_a_delete(const struct state *z)
 {
     for (int i = 0; i < WRITES; i++)
         if (z->w[i].state != UNUSED && z->w[i].bytes == 0)
-            return false;
+            return true;
+    return false;
+}
+
+/* While servers only stop, and clients only put, as many replicas stay in sync as a put needs: whichever returns can serve. */
+static bool a_stop_has_cost_a_replica(const struct state *z)
+{
     for (int x = 0; x < SERVERS; x++)
         if (z->s[x].life > STOPPED)
             return false;
-    return z->outs == 0 && z->backfills == 0 && __builtin_popcount(z->log.full) < REPLICAS;
+    return z->outs == 0 && z->backfills == 0 && !has_seen_a_delete(z) && count(z->log.full) < z->floor;
+}
+
+/* A delete makes no such promise: it is acknowledged by whichever members are left. */
+static bool a_loss_has_cost_a_put(const struct state *z)
+{
+    bool survives = false, in_sync = false;
+
+    for (int x = 0; x < SERVERS; x++) {
+        survives |= !z->s[x].lost && may_be_read(z, z->s[x].has.bytes);
+        in_sync |= !z->s[x].lost && among(z->log.full, x);
+    }
+    return (!survives && z->losses < required(bounds.setting) && !has_seen_a_delete(z)) || (!in_sync && z->losses <= z->tolerates);
+}
+
+/* A put must not wait for a stopped member that it can do without. */
+static bool a_put_is_stuck(const struct state *z)
+{
+    for (int x = 0; x < SERVERS; x++)
+        if (among(z->log.full, x) && runs_write(z, x, false) && (z->log.full & stopped_servers(z)) != 0)
+            return enough_are_up(z, z->setting) && !out_is_needed(z);
+    return false;
 }
 
 /* A member that has returned must not wait for one that may never do so. */
@@ -778,14 +898,14 @@ static bool ends_well(const struct state *z)
     for (int x = 0; x < SERVERS; x++) {
         const struct version *v = &z->s[x].has;
 
-        if (!among(z->log.full, x) || z->s[x].restored)
+        if (!among(z->log.full, x) || z->s[x].restored || z->s[x].lost)
             continue;
         if (latest != NULL && !same_content(*v, *latest) && (v->time == latest->time || mistake == ROLLBACKS_FORGOTTEN))
             return false;
         if (latest == NULL || v->time > latest->time)
             latest = v;
     }
-    return latest != NULL && may_be_read(z, latest->bytes);
+    return latest != NULL ? may_be_read(z, latest->bytes) : z->losses > 0;
 }
 
 static bool broken(const void *state)
@@ -795,7 +915,9 @@ static bool broken(const void *state)
     for (int x = 0; x < SERVERS; x++)
         if (serves_reads(z, x) && !may_be_read(z, z->s[x].has.bytes))
             return true;
-    return a_stop_has_cost_a_replica(z) || a_check_is_stuck(z) || (!writes_run(z) && !ends_well(z));
+    if (a_stop_has_cost_a_replica(z) || (z->losses > 0 && a_loss_has_cost_a_put(z)))
+        return true;
+    return a_check_is_stuck(z) || a_put_is_stuck(z) || (!writes_run(z) && !ends_well(z));
 }
 
 static void begin(void *state, int trial, bool wide)
@@ -807,9 +929,11 @@ static void begin(void *state, int trial, bool wide)
     mistake = trial;
     bounds = all[trial];
     z->clock = 1;
+    z->setting = (uint8_t)bounds.setting;
+    z->floor = (uint8_t)required(bounds.setting);
     z->log = (struct set){.generation = 1, .full = (1 << REPLICAS) - 1};
     for (int x = 0; x < REPLICAS; x++) {
-        z->s[x] = (struct server){.set = z->log, .agreed = bounds.compares};
+        z->s[x] = (struct server){.set = z->log, .agreed = bounds.compares, .setting = z->setting};
         keep(&z->s[x], (struct version){1, FIRST_BYTES});
     }
     for (int x = 0; x < SERVERS; x++)
@@ -835,10 +959,12 @@ int main(int argc, char **argv)
         {"dies and starts again", 1, restart},
         {"stops", 1, stop},
         {"starts after its stop", 1, start},
+        {"loses its disk", 1, lose_disk},
         {"starts from a backup", 1, restore},
         {"goes OUT in the log", 1, log_out},
         {"gets a FILL in the log", 1, log_backfill},
         {"goes IN in the log", 1, log_in},
+        {"sees the operator switch -minReplicas", 1, log_setting},
         {"hears the set from the leader", 1, hear_leader},
         {"fetches, with the present as the watermark, from source", SERVERS, fetch},
         {"fetches, with an earlier watermark, from source", SERVERS, fetch_at_earlier_watermark},

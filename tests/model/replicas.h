@@ -59,11 +59,17 @@ struct server {
     uint8_t in_asked;  /* its request for IN is on its way */
     uint8_t unwritten; /* its tombstone is in memory only: a mistake */
     uint8_t life;      /* enum life */
+    uint8_t lost;      /* its disk is gone, so it stays STOPPED */
+    uint8_t setting;   /* enum min_replicas, as it last heard it from the leader */
     struct job job;
 };
 
 struct state {
-    uint8_t clock, restarts, restores, outs, backfills, stops;
+    uint8_t clock, restarts, restores, outs, backfills, stops, losses;
+    uint8_t setting; /* enum min_replicas, in the log */
+    /* These two are only for the claims. */
+    uint8_t floor;     /* stops and puts alone must leave this many in-sync members */
+    uint8_t tolerates; /* after a degraded put and until the next OUT, the set must survive the loss of this many disks */
     struct set log;
     struct server s[SERVERS];
     struct write w[WRITES];
