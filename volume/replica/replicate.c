@@ -59,6 +59,8 @@ static void forget_replicas(struct replicated_write *w)
 
 static void finish(struct replicated_write *w, int rc)
 {
+    if (w->request != NULL)
+        w->request->client_ended = NULL;
     rollback_release(w);
     forget_replicas(w);
     replica_body_release(&w->body);
@@ -426,10 +428,10 @@ static void on_prepared(struct replicated_write *w, int rc)
         round_start(w);
 }
 
-/* Checks, before anything is written, whether a write to one of the peers has just timed out. Returns the bit of the
- * first such peer, or 0. */
-static uint32_t silent_replica(struct replicated_write *w)
+/* Checks, before anything is written, whether a write to one of the peers has just timed out. Returns a bit for each. */
+static uint32_t silent_replicas(struct replicated_write *w)
 {
+    uint32_t silent = 0;
     for (uint32_t i = 0; i < w->replica_count; i++) {
         const char *url = w->replicas[i].url;
         uint64_t silent_ms;
@@ -438,14 +440,14 @@ static uint32_t silent_replica(struct replicated_write *w)
             continue;
         snprintf(w->error, sizeof w->error, "the replica of volume %u at %s has not responded for %" PRIu64 " ms", w->fid.volume_id,
                  url, silent_ms);
-        return 1u << i % SET_MEMBERS_MAX;
+        silent |= 1u << i % SET_MEMBERS_MAX;
     }
-    return 0;
+    return silent;
 }
 
 static void replicas_chosen(struct replicated_write *w)
 {
-    uint32_t silent = silent_replica(w);
+    uint32_t silent = silent_replicas(w);
     if (silent != 0) {
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
         replica_is_away(w, silent);
@@ -603,12 +605,22 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
     }
 }
 
+/* A client that has given up may have written the file again through another server. A new timestamp would replace that. */
+static bool is_abandoned(const struct replicated_write *w)
+{
+    return w->awaits_members && age_ms(w) > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
+}
+
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
     /* After a stall, the process must not give a new timestamp to a write that its client abandoned long ago. */
     if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
         fail_because(w, "its replicas did not accept the same version in time");
+        return;
+    }
+    if (is_abandoned(w)) {
+        fail_because(w, "the client closed the connection while a replica was unreachable");
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);
@@ -644,8 +656,17 @@ static void start_later(struct loop_msg *msg)
         on_turn(&w->turn);
 }
 
+static void on_client_ended(struct http_req *r)
+{
+    ((struct replicated_write *)r->client_ended_arg)->client_ended = true;
+}
+
 void replicated_write_start(struct replicated_write *w)
 {
+    if (w->request != NULL) {
+        w->request->client_ended = on_client_ended;
+        w->request->client_ended_arg = w;
+    }
     w->msg.run = start_later;
     loop_post(w->l->loop, &w->msg);
 }

@@ -52,6 +52,7 @@ struct replicated_write {
     struct replica_params asked;                      /* from the client, or from the server that forwarded the write */
     uint64_t text_bytes;                              /* the size of the data after decompression, if any */
     void (*done)(struct replicated_write *w, int rc); /* called exactly once, asynchronously */
+    struct http_req *request;                         /* of a put, or NULL; the write uses its client_ended until done() */
 
     /* out */
     bool unchanged;
@@ -69,6 +70,7 @@ struct replicated_write {
     uint32_t generation;       /* named in the write; 0 unless the set is managed */
     bool relaying;
     bool awaits_members; /* a put has begun to wait for an OUT or an IN */
+    bool client_ended;   /* the client of `request` has closed its side of the connection */
     bool unchecked; /* the local replica is not verified yet */
     struct set_wait set_wait;
     struct stamp_hold hold;

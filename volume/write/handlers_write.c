@@ -533,6 +533,7 @@ static void store_everywhere(struct write_op *op)
     w->asked = op->u.terms;
     w->text_bytes = op->original_bytes;
     w->done = on_all;
+    w->request = op->u.r;
     http_req_hold(op->u.r);
     replicated_write_start(w);
 }
