@@ -16,16 +16,17 @@
 #define REPLICAS   4u
 #define GENERATION 5u
 #define MANAGED    (SET_IS_PUBLISHED | SET_WAS_MANAGED)
+#define DEGRADABLE (MANAGED | SET_MAY_DEGRADE)
 
 /* A replica is a word: its role (Full, fIlling, Awaited, Outside), then any of
  *   ?  its server is away       !  and no lease covers it     w  legacy             -  no heartbeat names it
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
- *   h  its disk hangs or hung
+ *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhPn%w-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -56,6 +57,7 @@ static void add_replica(const char *word)
     c->missing = strchr(word, '-');
     c->brought = strpbrk(word, "+c");
     replicas[i] = (struct replica){.node = c->node, .delete_count = strchr(word, '#') != NULL};
+    replicas[i].file_count = strchr(word, '%') != NULL;
     c->replica = c->missing ? NULL : &replicas[i];
     if (c->replica != NULL && (c->role == ROLE_FULL || !volume.by_set))
         listed[volume.replica_count++] = replicas[i];
@@ -63,6 +65,8 @@ static void add_replica(const char *word)
         return;
     c->reported = true;
     c->reports_needs_out = strchr(word, 'o') == NULL;
+    c->supports_degraded_writes = strpbrk(word, "on") == NULL;
+    reports[i].put_needs_out = strchr(word, 'P');
     c->out_deferred = strchr(word, 'e');
     c->returned = strchr(word, 'R');
     reports[i].needs_out = strchr(word, 'D');
@@ -81,7 +85,7 @@ static void build_view(uint8_t wanted, uint8_t flags, const char *words)
 
     layout.placement.same_rack = (uint8_t)(wanted - 1);
     volume = (struct topo_volume){.layout = &layout, .replicas = listed, .by_set = flags & (SET_WAS_MANAGED | SET_IS_DELETED)};
-    s = (struct set_view){.volume = &volume, .wanted = wanted, .replication = layout.placement.same_rack};
+    s = (struct set_view){.volume = &volume, .wanted = wanted, .required = wanted, .replication = layout.placement.same_rack};
     s.set = (struct set_record){
         .volume_id = 1, .generation = flags != 0 ? GENERATION : 0, .replication = s.replication, .flags = flags};
     for (int n = 0; sscanf(words, "%7s%n", word, &n) == 1; words += n)
@@ -202,6 +206,67 @@ static void by_the_table(void **state)
     }
 }
 
+static void with_min_replicas(void **state)
+{
+    static const struct {
+        uint8_t wanted, required, flags;
+        const char *replicas;
+        const char *then; /* "=", or the roles and then "+" with SET_MAY_DEGRADE, "-" without it, or "u" if the set is unmanaged */
+    } rows[] = {
+        /* A put takes a stopped member OUT only if it can then succeed. */
+        {3, 2, DEGRADABLE, "F F Fz", "="},
+        {3, 2, DEGRADABLE, "FP F Fz", "FFA+"},
+        {3, 2, DEGRADABLE, "FP< F Fz", "="},
+        {3, 2, DEGRADABLE, "FP F F?", "="},
+        {3, 2, DEGRADABLE, "FP F? Fz", "="},
+        {3, 2, DEGRADABLE, "FP Fz Fz", "="},
+        {3, 2, DEGRADABLE, "FP Fz Az", "="},
+        {3, 3, DEGRADABLE, "FP F Fz", "="},
+        {3, 2, MANAGED, "FP F Fz", "="},
+        {3, 2, DEGRADABLE | SET_IS_UNCONFIRMED, "FP F Fz", "="},
+        {2, 1, DEGRADABLE, "FP Fz", "FA+"},
+        /* The flag needs every member's word, and ends with the first older one. */
+        {3, 2, MANAGED, "F F F", "FFF+"},
+        {3, 3, MANAGED, "F F F", "FFF+"},
+        {3, 2, MANAGED, "F F Fn", "="},
+        {3, 2, MANAGED, "F F Az", "="},
+        {3, 2, MANAGED, "F F A<", "FFI+"},
+        {3, 2, MANAGED, "F F F On", "FFFO+"},
+        {3, 2, DEGRADABLE, "F F Fn", "FFF-"},
+        {3, 2, DEGRADABLE, "F F An<", "FFI-"},
+        {3, 2, DEGRADABLE, "F F Aw#", "FFA-"},
+        {3, 2, DEGRADABLE, "F F Fw", "FFFu"},
+        {2, 1, DEGRADABLE, "Fsn F!", "="},
+        /* New volumes. */
+        {3, 2, 0, "O O O", "FFF+"},
+        {3, 2, 0, "O O On", "FFF-"},
+        {3, 2, 0, "O O", "FF+"},
+        {2, 1, 0, "O", "F+"},
+        {3, 2, 0, "O", "Fu"},
+        {3, 3, 0, "O O", "FFu"},
+        {3, 2, 0, "O On", "FFu"},
+        {3, 2, 0, "O Ow", "FFu"},
+        {3, 2, 0, "O O%", "FFu"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char got[REPLICAS + 2] = "=";
+        struct decision v;
+
+        build_view(rows[i].wanted, rows[i].flags, rows[i].replicas);
+        s.required = rows[i].required;
+        s.log_has_min_replicas = true;
+        rules_judge(&s, &v);
+        for (uint32_t k = 0; v.changes && k < s.count; k++)
+            got[k] = roles[set_record_role(&v.set, k + 1)];
+        if (v.changes)
+            got[s.count] = *(v.set.flags & SET_MAY_DEGRADE ? "+" : v.set.flags & SET_IS_UNMANAGED ? "u" : "-");
+        if (strcmp(got, rows[i].then) != 0)
+            fail_msg("row %zu, '%s': %s, not %s", i, rows[i].replicas, got, rows[i].then);
+    }
+}
+
 static void a_joiner_of_a_short_set_is_listed(void **state)
 {
     struct decision v;
@@ -252,7 +317,8 @@ static uint32_t below(uint32_t n)
 static bool random_survey(void)
 {
     static const uint8_t kinds[] = {0,       SET_IS_UNMANAGED, SET_IS_UNMANAGED | SET_IS_PUBLISHED, SET_IS_UNMANAGED | MANAGED,
-                                    MANAGED, MANAGED,          MANAGED | SET_IS_UNCONFIRMED,        MANAGED | SET_IS_DELETED};
+                                    MANAGED, MANAGED,          MANAGED | SET_IS_UNCONFIRMED,        MANAGED | SET_IS_DELETED,
+                                    DEGRADABLE};
     char words[REPLICAS * 5 + 1] = "", *at = words;
     uint32_t members = below(REPLICAS + 1), count = members + below(REPLICAS + 1 - members);
 
@@ -263,6 +329,8 @@ static bool random_survey(void)
         *at++ = ' ';
     }
     build_view((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
+    s.log_has_min_replicas = (s.set.flags & SET_MAY_DEGRADE) || below(2) == 0;
+    s.required = s.log_has_min_replicas ? 1 + below(s.wanted) : s.wanted;
     return set_record_is_valid(&s.set);
 }
 
@@ -287,6 +355,7 @@ static void whatever_servers_say(void **state)
             continue;
         rules_judge(&s, &v);
         changes += v.changes;
+        assert_true(s.log_has_min_replicas || !(v.set.flags & SET_MAY_DEGRADE)); /* an older master would reject the entry */
         if (s.set.generation == 0 || (s.set.flags & SET_IS_DELETED))
             continue;
         assert_null(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_DROP, s.count));
@@ -300,7 +369,9 @@ static void whatever_servers_say(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table), cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table),
+                                       cmocka_unit_test(with_min_replicas),
+                                       cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
                                        cmocka_unit_test(a_new_replica_settles_who_is_listed),
                                        cmocka_unit_test(a_replica_without_a_source_settles_nothing),
                                        cmocka_unit_test(whatever_servers_say)};

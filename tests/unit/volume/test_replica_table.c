@@ -33,6 +33,7 @@ static struct {
     struct set_updates set_updates;
     struct set_tasks set_tasks;
     uint64_t heartbeat;
+    bool may_degrade; /* of the sets that are sent */
     int rc;
 } x;
 
@@ -125,6 +126,7 @@ static void send_set(uint32_t generation, const char *full, const char *backfill
     set.volume_id = ID;
     set.generation = generation;
     set.kind = &kind;
+    set.may_degrade = x.may_degrade;
     for (set.in_sync = members[0]; *full != '\0'; full++)
         set.in_sync[set.n_in_sync++] = (uint32_t)(*full - 'a');
     for (set.backfilling = members[1]; *backfilling != '\0'; backfilling++)
@@ -188,6 +190,23 @@ static void test_the_disk_comes_first(void **state)
     EXPECT(SET_IN_SYNC, REPLICA_UNVERIFIED);
     assert_int_equal(put(4), DFS_EVERSION);
     assert_int_equal(put(5), 0);
+}
+
+static void test_min_replicas_needs_the_flag_and_a_leader(void **state)
+{
+    (void)state;
+    x.table.min_replicas = MIN_REPLICAS_MAJORITY;
+    tell(1, "abc", "");
+    assert_int_equal(view().min_replicas, MIN_REPLICAS_ALL);
+    x.may_degrade = true;
+    tell(2, "ab", "");
+    assert_int_equal(view().min_replicas, MIN_REPLICAS_MAJORITY);
+    restart(); /* the flag is on disk, and the setting is not */
+    assert_int_equal(view().min_replicas, MIN_REPLICAS_ALL);
+    x.table.min_replicas = MIN_REPLICAS_ONE;
+    assert_int_equal(view().min_replicas, MIN_REPLICAS_ONE);
+    tell(3, "ab", "c");
+    assert_int_equal(view().min_replicas, MIN_REPLICAS_ALL);
 }
 
 static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
@@ -311,6 +330,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_the_disk_comes_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_min_replicas_needs_the_flag_and_a_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_set_that_cannot_be_written_takes_no_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_lease_is_for_what_was_reported, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_set_of_a_backup_proves_nothing, setup, teardown),
