@@ -5,9 +5,8 @@
 
 #define MB ((uint64_t)1 << 20)
 #define BURST (WRITE_CACHE_BURST_BYTES / MB)
-#define CHEAP_NS 300000u
-#define DEAR_NS 2000000u
 #define ROOMY "MemTotal: 33554432 kB\nMemFree: 8388608 kB\nMemAvailable: 16777216 kB\n"
+#define IN_USE "MemFree: 200000 kB\nMemAvailable: 16777216 kB\n"
 
 static void set_file(const struct fixture *f, const char *name, const char *text)
 {
@@ -31,7 +30,7 @@ static int setup(void **state)
 
 /* Files of a MB. */
 struct load {
-    uint64_t pause_ms, dear_until;  /* pages are cheap from that file on */
+    uint64_t pause_ms;
     uint64_t read_each, read_after; /* every n-th is read ten times, so many writes later; 0: none is */
     uint64_t readers_until;         /* 0: they stay */
 };
@@ -48,8 +47,6 @@ static uint64_t cached(const struct fixture *f, struct load l)
         bool reads = l.read_each != 0 && key % l.read_each == 0 && (l.readers_until == 0 || key < l.readers_until);
 
         assert_true(takes || key > BURST);
-        if (takes)
-            write_cache_took(c, MB, key < l.dear_until ? DEAR_NS : CHEAP_NS);
         write_cache_watch(c, VOLUME, key);
         for (int i = 0; reads && i < 10; i++)
             write_cache_asked(c, VOLUME, key - l.read_after, MB);
@@ -60,19 +57,30 @@ static uint64_t cached(const struct fixture *f, struct load l)
     return count;
 }
 
-static void only_a_heavy_load_on_dear_or_scarce_pages_goes_past(void **state)
+static void only_a_heavy_load_on_memory_in_use_goes_past(void **state)
 {
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .dear_until = UINT64_MAX}), 1000);
-    assert_in_range(cached(*state, (struct load){.pause_ms = 2, .dear_until = UINT64_MAX}), 0, 1);
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .dear_until = 1000}), 1000);
-    set_file(*state, "proc/meminfo", "MemFree: 200000 kB\nMemAvailable: 16777216 kB\n");
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2}), 1000);
+    set_file(*state, "proc/meminfo", IN_USE);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 100}), 1000);
     assert_int_equal(cached(*state, (struct load){.pause_ms = 2}), 0);
+}
+
+/* No time passes, so the kernel's figures are read only once. A quarter of the available memory stays free. */
+static void a_burst_takes_no_more_than_the_unused_memory(void **state)
+{
+    set_file(*state, "proc/meminfo", "MemFree: 4608000 kB\nMemAvailable: 5120000 kB\n");
+    assert_int_equal(cached(*state, (struct load){0}), 4500 - 5000 / 4 - 3000);
+    set_file(*state, "proc/meminfo", ROOMY);
+    set_file(*state, "proc/self/cgroup", "0::/\n");
+    set_file(*state, "sys/fs/cgroup/memory.max", "4404019200\n");
+    assert_int_equal(cached(*state, (struct load){0}), 4200 - 4200 / 4 - 3000);
 }
 
 static void readers_bring_the_cache_back(void **state)
 {
-    struct load l = {.pause_ms = 2, .dear_until = UINT64_MAX, .read_each = 3, .read_after = 1000};
+    struct load l = {.pause_ms = 2, .read_each = 3, .read_after = 1000};
 
+    set_file(*state, "proc/meminfo", IN_USE);
     assert_int_equal(cached(*state, l), 1000);
     l.readers_until = 1900;
     assert_in_range(cached(*state, l), 0, 1);
@@ -80,7 +88,7 @@ static void readers_bring_the_cache_back(void **state)
     l.read_each = 100;
     assert_in_range(cached(*state, l), 0, 50);
     l.read_each = 1;
-    set_file(*state, "proc/meminfo", "MemFree: 1000000 kB\nMemAvailable: 1000000 kB\n"); /* they come too late for that */
+    set_file(*state, "proc/meminfo", "MemFree: 10000 kB\nMemAvailable: 1000000 kB\n"); /* they come too late for that */
     assert_in_range(cached(*state, l), 0, 1);
 }
 
@@ -122,6 +130,8 @@ static void the_engine_follows_its_readers(void **state)
     struct write_cache *c;
 
     c = &f->e.store->shared.write_cache;
+    c->root = f->dir;
+    set_file(f, "proc/meminfo", IN_USE);
     assert_false(put_goes_direct(f, 1));
     if (disk_direct_block(volume_gen_peek(store_find(f->e.store, VOLUME))->fd, &(uint32_t){0}) != 0)
         skip(); /* temporary files are in memory here */
@@ -136,7 +146,8 @@ static void the_engine_follows_its_readers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(only_a_heavy_load_on_dear_or_scarce_pages_goes_past, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(only_a_heavy_load_on_memory_in_use_goes_past, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(a_burst_takes_no_more_than_the_unused_memory, setup, fixture_free),
         cmocka_unit_test_setup_teardown(readers_bring_the_cache_back, setup, fixture_free),
         cmocka_unit_test_setup_teardown(control_groups_limit_memory, setup, fixture_free),
         cmocka_unit_test_setup_teardown(the_engine_follows_its_readers, setup, fixture_free),

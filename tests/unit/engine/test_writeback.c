@@ -414,17 +414,19 @@ static void the_writer_is_held_to_the_window(void **state)
         writeback_set_writer(b.wb, on_cleaner, &told);
         fault_add(&(struct fault_rule){.calls = FAULT(FAULT_SYNC_FILE_RANGE) | FAULT(FAULT_FDATASYNC), .every = 1,
                                        .delay_ms = FAULT_UNTIL_RELEASED});
-        assert_true(writeback_may_write(b.wb, WINDOW * 10ull, false)); /* nothing is dirty */
+        assert_true(writeback_may_write(b.wb, WINDOW * 10ull, 0, false)); /* nothing is dirty */
+        assert_false(writeback_may_write(b.wb, WINDOW, 1, true));
         write_bytes(&b, WINDOW / 2);
-        assert_true(writeback_may_write(b.wb, WINDOW / 4, false));
-        assert_false(writeback_may_write(b.wb, WINDOW / 4 + 1, false));
-        assert_true(writeback_may_write(b.wb, WINDOW / 4 + 1, true)); /* a small one goes on */
-        assert_false(writeback_may_write(b.wb, WINDOW, true));
+        assert_true(writeback_may_write(b.wb, WINDOW / 4, 0, false));
+        assert_false(writeback_may_write(b.wb, WINDOW / 4, 1, false));
+        assert_false(writeback_may_write(b.wb, WINDOW / 4 + 1, 0, false));
+        assert_true(writeback_may_write(b.wb, WINDOW / 4 + 1, 0, true)); /* a small one goes on */
+        assert_false(writeback_may_write(b.wb, WINDOW, 0, true));
         assert_int_equal(atomic_load(&told), 0);
         fault_clear();
         fault_release();
         EVENTUALLY(atomic_load(&told) == 1);
-        EVENTUALLY(writeback_may_write(b.wb, WINDOW, true));
+        EVENTUALLY(writeback_may_write(b.wb, WINDOW, 0, true));
         assert_true(stats(&b).paced_ns > 0);
         bench_close(&b);
     }
@@ -673,7 +675,7 @@ static void *write_on(void *arg)
 {
     struct writer *w = arg;
     while (!atomic_load(&w->stop)) {
-        if (!writeback_may_write(w->b->wb, MB, true)) {
+        if (!writeback_may_write(w->b->wb, MB, 0, true)) {
             clock_sleep_ms(1);
             continue;
         }

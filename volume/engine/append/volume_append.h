@@ -66,6 +66,14 @@ enum append_route {
     APPEND_REST,   /* and has ended: what is left goes through the cache */
 };
 
+/* A turn of a batch that a pool thread writes to the page cache. */
+struct buffered_write {
+    uint64_t bytes; /* 0 = none is in flight */
+    int rc;
+    struct work work;
+    struct writer_cmd cmd; /* reports its completion to the writer thread */
+};
+
 /* Writes of one volume that are under way together. */
 struct append_batch {
     struct append_batch *next_free;
@@ -92,9 +100,12 @@ struct append_batch {
     struct needle_write *spoiled; /* the file did not give back what was put into it: the others are not to blame */
     char *buf;      /* heads, trails, small records */
     size_t buf_used;
-    struct iovec *iov;
+    struct iovec *iov; /* the bytes from iov_pos to written_pos, collected for one call */
+    uint64_t iov_pos;
+    uint32_t iov_count;
     enum append_route route;
     struct direct_run run;
+    struct buffered_write buffered;
 
     uint64_t write_ns;     /* how long its turns took */
     uint64_t turn_end_ns;
@@ -114,7 +125,7 @@ bool append_batch_fill(struct append_batch *b, struct volume *v);
 int append_batch_sync(struct append_batch *b);
 /* A sync that began after the batch was written has ended. */
 void append_batch_synced(struct append_batch *b, int rc, uint64_t took_ns);
-/* The volume's last batch, of which no piece is under way: the file is cut back to where it began, and the writes are answered
+/* The volume's last batch, with no write in flight: the file is cut back to where it began, and the writes are answered
  * (tombstones may go back into the queue). */
 void append_batch_fail(struct append_batch *b, int rc);
 /* The volume's first batch: publishes and answers. */
@@ -123,15 +134,24 @@ void append_batch_finish(struct append_batch *b);
 void append_batch_publish(struct append_batch *b);
 
 /* ---- batch_write.c; writer thread ---- */
-/* Writes the next part, and moves b->state on when that was the last or has failed.  False: a direct piece has to land first. */
+/* Writes the next part, and moves b->state on when that was the last or has failed.  False: it waits for a write in flight. */
 bool append_batch_write(struct append_batch *b);
 /* If it has a run; no piece of that is under way. */
 void append_batch_end_run(struct append_batch *b);
+
+/* Whether another thread is writing bytes of the batch. Until it is done, the batch must not end and the file must not shrink. */
+static inline bool append_batch_in_flight(const struct append_batch *b)
+{
+    return b->buffered.bytes > 0 || direct_under_way(&b->run);
+}
 
 /* ---- append_queue.c, for those two ---- */
 void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc);
 /* One buffer of CHUNK_BYTES for bodies that are staged in a file. */
 char *append_queue_bounce(struct append_queue *q);
+/* Bracket a buffered write on a pool thread, whose bytes count against -dirtyMB meanwhile. The end may free v's batches. */
+void append_queue_buffered_begins(struct append_queue *q, uint64_t bytes);
+void append_queue_buffered_ends(struct append_queue *q, struct volume *v, uint64_t bytes);
 /* True when the key is marked already since the last clear; else marks it. */
 bool append_queue_mark_key(struct append_queue *q, uint64_t key);
 void append_queue_clear_keys(struct append_queue *q);

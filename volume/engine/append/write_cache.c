@@ -7,12 +7,8 @@
 #define READ_EARNS 4u
 /* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
 #define READ_BURSTS 8u
-/* Memory counts as unused while this fraction (1/n) of the available memory is free. */
-#define UNUSED_PART 4u
-/* Copying a MB takes 0.2 to 0.4 ms into pages that are ready, and 1.4 ms or more if a hypervisor must allocate them first. */
-#define CHEAP_NS_PER_KB 700u
-/* The cost of pages can be measured only by writing, so the cache is probed again after this many direct bytes. */
-#define PROBE_BYTES ((uint64_t)1 << 30)
+/* Writes without credit leave this fraction (1/n) of the available memory free. */
+#define RESERVE_PART 4u
 
 void write_cache_init(struct write_cache *c, const char *root)
 {
@@ -40,9 +36,9 @@ static void look_at_memory_locked(struct write_cache *c, uint64_t now_ms)
     atomic_store(&c->reach_bytes, max_u64(c->memory.available_bytes / 2, WRITE_CACHE_BURST_BYTES));
 }
 
-static bool memory_is_unused_locked(const struct write_cache *c)
+static bool fits_unused_memory_locked(const struct write_cache *c, uint64_t bytes)
 {
-    return c->memory.free_bytes > c->memory.available_bytes / UNUSED_PART;
+    return c->memory.free_bytes >= c->memory.available_bytes / RESERVE_PART + bytes;
 }
 
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
@@ -54,22 +50,13 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
         c->credit_at_ms = now_ms;
     }
     earn_locked(c, READ_EARNS * atomic_exchange(&c->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool takes = c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES) ||
-                 (c->passed_bytes >= PROBE_BYTES && memory_is_unused_locked(c));
-    c->passed_bytes = takes ? 0 : c->passed_bytes + bytes;
+    bool takes = fits_unused_memory_locked(c, bytes) || c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
+    if (takes) /* until the kernel is asked again */
+        c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
     c->credit_bytes -= min_u64(c->credit_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
     return takes;
-}
-
-/* Cheap writes earn twice what they spent, so that the cache stays in use while most pages are cheap. */
-void write_cache_took(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns)
-{
-    pthread_mutex_lock(&c->lock);
-    if (cpu_ns <= (bytes >> 10) * CHEAP_NS_PER_KB && memory_is_unused_locked(c))
-        earn_locked(c, 2 * bytes, WRITE_CACHE_BURST_BYTES);
-    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- tracking reads of recent records ---- */

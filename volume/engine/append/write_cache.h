@@ -1,10 +1,10 @@
 /* Decides whether large records are written through the page cache: `-writeCache auto`.
  *
- * They are while the cache has credit.  Each large record spends its length, whichever way it goes.  Credit comes from
- *   time          a light load, and the start of a burst, stay in memory
- *   cheap pages   while memory is unused and fast to allocate, caching costs nothing
- *   readers       a record that is read while memory could still hold it earns four times its length, once
- * So a heavy load bypasses the cache when pages are scarce or slow, unless a quarter of it is read again soon.
+ * They are while memory is unused, because they then evict nothing.  Otherwise the cache needs credit, and each large record spends
+ * its length, whichever way it goes.  Credit comes from
+ *   time      a light load, and the start of a burst, stay in memory
+ *   readers   a record that is read while memory could still hold it earns four times its length, once
+ * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.
  *
  * One per store, since its directories share the memory.  Any thread; nothing here waits for a disk.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
@@ -17,7 +17,7 @@
 
 #include "net/sys/memory.h"
 
-#define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time and cheap pages */
+#define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time */
 #define WRITE_CACHE_BYTES_PER_S ((uint64_t)16 << 20)
 /* Approximately this many recent records are watched for reads. */
 #define WRITE_CACHE_WATCHED 8192u
@@ -29,7 +29,6 @@ struct write_cache {
     struct memory_room memory;
     uint64_t memory_until_ms;
     uint64_t credit_bytes, credit_at_ms;
-    uint64_t passed_bytes; /* written with direct I/O since the cache was last used */
     _Atomic uint64_t written_bytes, asked_bytes;
     _Atomic uint64_t reach_bytes;                  /* bytes of later writes that a record would survive in memory */
     _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, and the MB written before it; 0 = none */
@@ -41,8 +40,6 @@ void write_cache_release(struct write_cache *c);
 
 /* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms);
-/* Reports the CPU time that the writer needed to copy them into the cache. */
-void write_cache_took(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns);
 /* Reports that a large record was stored, by either path. */
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */

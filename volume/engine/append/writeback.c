@@ -276,11 +276,11 @@ void writeback_set_writer(struct writeback *wb, void (*on_cleaner)(void *arg), v
     pthread_mutex_unlock(&wb->lock);
 }
 
-bool writeback_may_write(struct writeback *wb, uint64_t n, bool all)
+bool writeback_may_write(struct writeback *wb, uint64_t n, uint64_t in_flight, bool all)
 {
     pthread_mutex_lock(&wb->lock);
     uint64_t most = all ? wb->window : wb->window / 4 * 3;
-    bool may = wb->dirty == 0 || wb->dirty + n <= most;
+    bool may = wb->dirty + in_flight == 0 || wb->dirty + in_flight + n <= most;
     if (!may && !wb->writer_waits) {
         wb->writer_waits = true;
         wb->writer_since_ns = clock_mono_ns();

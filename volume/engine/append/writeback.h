@@ -84,8 +84,9 @@ void writeback_direct_ends(struct writeback *wb, uint64_t began_ns);
 
 /* Whether the writer may write n more bytes now, so that no more than the window is ever dirty.  False: on_cleaner is called once
  * when less is dirty; then ask again.  What is more than the whole window may be written when nothing is dirty.  all: up to the
- * whole window, else three quarters of it: small writes go on beside a file of gigabytes.  Writer thread. */
-bool writeback_may_write(struct writeback *wb, uint64_t n, bool all);
+ * whole window, else three quarters of it: small writes go on beside a file of gigabytes.  in_flight: bytes that other
+ * threads are writing; they count as dirty, and the writer must also ask again when they complete.  Writer thread. */
+bool writeback_may_write(struct writeback *wb, uint64_t n, uint64_t in_flight, bool all);
 /* on_cleaner: any thread, under a lock: only to wake the writer.  Before the writer asks for the first time. */
 void writeback_set_writer(struct writeback *wb, void (*on_cleaner)(void *arg), void *arg);
 
