@@ -283,10 +283,20 @@ static void activate(struct controller *k)
     loop_timer_set(&k->tick, CONTROLLER_TICK_MS);
 }
 
+/* The sets that existed before FEATURE_MIN_REPLICAS get SET_MAY_DEGRADE now, while their members are still up. */
+static void follow_min_replicas(struct controller *k)
+{
+    struct set_record set = {0};
+
+    relist_all(k);
+    while (k->rules && fsm_sets_next(&k->fsm->sets, set.volume_id, &set))
+        soft_state_touch(k, set.volume_id);
+}
+
 void controller_update(struct controller *k)
 {
     if (k->min_replicas != k->fsm->min_replicas)
-        relist_all(k);
+        follow_min_replicas(k);
     if (k->leader_epoch != k->master->leader_epoch) {
         end_leader_epoch(k, "this master is no longer the leader");
         k->leader_epoch = k->master->leader_epoch;
