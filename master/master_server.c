@@ -218,6 +218,7 @@ static void init_grower(struct master_server *m)
         .topology = &m->topology,
         .jobs = &m->jobs,
         .sequencer = m->sequencer,
+        .fsm = raft_cluster_fsm(m->raft),
         .preallocate_bytes = o->volume_preallocate ? o->volume_size_limit_bytes : 0,
         .step = o->growth,
     };

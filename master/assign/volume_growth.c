@@ -293,6 +293,10 @@ static int begin_allocation(struct volume_growth *g, uint32_t placements_tried, 
              ? DFS_ENOMEM
              : (placements_tried == 0 ? volume_growth_place : volume_growth_place_prompt)(
                    g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes, &a->count, reason, cap);
+    if (rc == DFS_ENOSPC && !g->request.can_wait &&
+        volume_growth_place_degraded(g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes,
+                                     &a->count))
+        rc = 0;
     if (rc == 0) {
         a->growth = g;
         a->placements_tried = placements_tried;

@@ -5,6 +5,8 @@
  * layout is next, so that writes spread evenly however small the steps are; among equals the one with the least of its slots
  * used.
  *
+ * If servers are down and no complete placement is left, a volume is created on as many servers as -minReplicas requires, or more.
+ *
  * An unresponsive server blocks nothing: after a moment the volume is created elsewhere, under another id.  If that server
  * creates the first one in the end, it is a volume like any other.
  * Runs on the master's loop. */
@@ -40,6 +42,7 @@ struct grower {
     struct topology *topology;
     struct jobs *jobs;
     struct sequencer *sequencer;
+    const struct fsm *fsm; /* for -minReplicas and the servers that the log knows */
     struct plans plans;
     uint64_t preallocate_bytes; /* of new volumes; 0 = none */
     uint32_t step;              /* -master.growth; 0 = by replicas */
@@ -62,6 +65,10 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
 /* The same, but never with a server that is silent now; volume_growth_place() takes those when nothing else is left. */
 int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                                struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap);
+/* For when those two fail: the available servers of a placement whose other servers are down, stopping or unresponsive.  They are
+ * at least as many as -minReplicas requires, and all support degraded writes.  Returns false if there is no such placement. */
+bool volume_growth_place_degraded(struct grower *g, struct replica_placement rp, uint8_t disk_type,
+                                  const struct placement_filter *f, struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count);
 
 /* Whether volume_growth_place() would succeed now. */
 bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f);
@@ -70,7 +77,8 @@ bool volume_growth_can_place(struct grower *g, struct replica_placement rp, uint
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                            char *reason, size_t cap);
 
-/* Whether such a growth would succeed, judged by the last ping and the last allocation of each server.  A dry run.
+/* Whether such a growth would succeed, if only with a degraded volume, judged by the last ping and the last allocation of each
+ * server.  A dry run.
  * DFS_EAGAIN: only with a server whose last allocation failed; DFS_ENOSPC: not even then. */
 int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type);
 /* The reason for a failure of that check. */

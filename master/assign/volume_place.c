@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/assign/volume_growth.h"
+#include "master/sets/controller.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -23,7 +24,18 @@ struct placing {
     enum dry_run dry_run;
     struct data_node **chosen;
     uint32_t count;
+    /* A degraded placement is a complete one in which up to absent_max servers are absent.  Up to unseen_max of those are known
+     * only from the log, so their racks are unknown, and they are not in `chosen`. */
+    uint32_t absent_max, absent;
+    uint32_t unseen_max, unseen;
 };
+
+/* Whether the server is down, stopping or unresponsive.  One that is full, drained or in maintenance is not absent: the operator
+ * has to make room for complete volumes. */
+static bool is_absent(const struct data_node *n)
+{
+    return n->up ? n->avoided != NULL && !n->draining && !n->maintenance : n->away;
+}
 
 static bool has_failed(const struct placing *p, const struct data_node *n)
 {
@@ -34,6 +46,10 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
 
 static bool usable(const struct placing *p, const struct data_node *n)
 {
+    if (p->absent_max > 0 && is_absent(n))
+        return p->absent < p->absent_max && n->keeps_sets && data_node_disks(n, p->disk_type).max_volumes > 0;
+    if (p->absent_max > 0 && !controller_supports_degraded_writes(n))
+        return false;
     return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
 }
@@ -42,12 +58,13 @@ static bool usable(const struct placing *p, const struct data_node *n)
 static bool allowed(const struct placing *p, const struct data_node *n, struct replica_placement rp)
 {
     if (p->count == 0)
-        return !n->barred && placement_filter_match(p->filter, n);
+        return !n->barred && placement_filter_match(p->filter, n) && (!is_absent(n) || placement_filter_empty(p->filter));
     return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
 /* A server's score; smaller is better, in this order. */
 struct score {
+    bool absent;
     bool host_taken;   /* by another replica */
     uint32_t load;     /* volumes of the same layout: they share the writes */
     double slots_used; /* of 1, once it has this one */
@@ -57,11 +74,14 @@ static struct score score_of(const struct placing *p, const struct data_node *n)
 {
     uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
 
-    return (struct score){placement_has_host(p->chosen, p->count, n), n->load, (double)(slots - free_slots + 1) / (double)slots};
+    return (struct score){is_absent(n), placement_has_host(p->chosen, p->count, n), n->load,
+                          (double)(slots - free_slots + 1) / (double)slots};
 }
 
 static int compare(const struct score *a, const struct score *b)
 {
+    if (a->absent != b->absent)
+        return a->absent ? 1 : -1;
     if (a->host_taken != b->host_taken)
         return a->host_taken ? 1 : -1;
     if (a->load != b->load)
@@ -93,6 +113,16 @@ static bool choose(struct placing *p, struct replica_placement rp)
     if (pick == NULL)
         return false;
     p->chosen[p->count++] = pick;
+    p->absent += best.absent;
+    return true;
+}
+
+static bool choose_unseen(struct placing *p)
+{
+    if (p->unseen == p->unseen_max || p->absent == p->absent_max)
+        return false;
+    p->unseen++;
+    p->absent++;
     return true;
 }
 
@@ -102,8 +132,8 @@ static bool choose_others(struct placing *p, struct replica_placement rp)
     const struct replica_placement steps[] = {{0, 0, rp.same_rack}, {0, rp.other_racks, rp.same_rack}, rp};
 
     for (size_t i = 0; i < ARRAY_LEN(steps); i++)
-        while (p->count < replica_placement_copies(steps[i]))
-            if (!choose(p, steps[i]))
+        while (p->count + p->unseen < replica_placement_copies(steps[i]))
+            if (!choose(p, steps[i]) && !choose_unseen(p))
                 return false;
     return true;
 }
@@ -128,7 +158,7 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
     TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
         n->barred = false;
     for (unsigned racks = 0; racks < (best.count == 0 ? RACKS_TRIED_MAX : PLACEMENT_RACKS_MAX); racks++) {
-        p->count = 0;
+        p->count = p->absent = p->unseen = 0;
         if (!choose(p, rp))
             break;
         if (choose_others(p, rp) && placement_hosts(p->chosen, p->count) > best.hosts) {
@@ -144,6 +174,58 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
     p->count = best.count;
     memcpy(p->chosen, best.nodes, best.count * sizeof *p->chosen);
     return best.count > 0;
+}
+
+/* ---- degraded placements ---- */
+
+/* Counts, up to `enough`, the volume servers that the log knows but this master has not seen, because they were down before it
+ * started. */
+static uint32_t count_unseen(const struct grower *g, uint32_t enough)
+{
+    const char *servers[GROWTH_REPLICAS_MAX];
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < g->fsm->location_count && count < enough; i++) {
+        const struct fsm_location *location = &g->fsm->locations[i];
+        const struct data_node *n = topology_node_at(g->topology, bytes_str(location->server));
+        bool skip = location->use == LOCATION_REPLACED || (n != NULL && (n->up || n->away));
+
+        for (uint32_t k = 0; k < count; k++)
+            skip |= strcmp(servers[k], location->server) == 0;
+        if (!skip)
+            servers[count++] = location->server;
+    }
+    return count;
+}
+
+/* The absent servers take part in the choice, so that the planner can complete the volume when they return. */
+static bool choose_degraded(struct placing *p, struct replica_placement rp)
+{
+    uint32_t wanted = replica_placement_copies(rp), present = 0;
+
+    if (p->grower->fsm == NULL || wanted > GROWTH_REPLICAS_MAX)
+        return false;
+    p->absent_max = wanted - min_replicas_required(p->grower->fsm->min_replicas, wanted);
+    p->unseen_max = count_unseen(p->grower, p->absent_max);
+    if (p->absent_max == 0 || !choose_all(p, rp))
+        return false;
+    for (uint32_t i = 0; i < p->count; i++)
+        if (!is_absent(p->chosen[i]))
+            p->chosen[present++] = p->chosen[i];
+    p->count = present;
+    return true;
+}
+
+bool volume_growth_place_degraded(struct grower *g, struct replica_placement rp, uint8_t disk_type,
+                                  const struct placement_filter *f, struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count)
+{
+    struct placing p = {.grower = g, .filter = f, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop), .prompt = true,
+                        .chosen = out};
+
+    if (!choose_degraded(&p, rp))
+        return false;
+    *count = p.count;
+    return true;
 }
 
 /* Distinct racks or data centers, counted up to the most that a placement can ask for. */
@@ -349,7 +431,7 @@ static bool could_place(struct grower *g, struct replica_placement rp, uint8_t d
     struct placing p = {.grower = g, .filter = &anywhere, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop),
                         .dry_run = dry_run, .chosen = chosen};
 
-    return replica_placement_copies(rp) <= GROWTH_REPLICAS_MAX && choose_all(&p, rp);
+    return replica_placement_copies(rp) <= GROWTH_REPLICAS_MAX && (choose_all(&p, rp) || choose_degraded(&p, rp));
 }
 
 int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type)

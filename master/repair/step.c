@@ -298,6 +298,17 @@ static const char *why_no_replica(const struct step *s)
     return NULL;
 }
 
+/* A volume that was created degraded expects no particular replica.  While servers are down, it is not reported as blocked any
+ * sooner than a volume that has a replica on one of them. */
+static bool awaits_absent_server(const struct step *s)
+{
+    const struct master_server *m = s->repair->master;
+    const struct condition *v = s->volume;
+
+    return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && m->topology.nodes_away > 0 &&
+           waits(s, s->work_item->under_replicated_ms, m->options.repair_delay_ms);
+}
+
 /* `now` has too few replicas, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
@@ -321,6 +332,8 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return begin_backfill_on(s, target) | (exact ? TRAIT(MISPLACED) : 0);
     if (exact)
         return trim(s, now);
+    if (awaits_absent_server(s))
+        return TRAIT(WAITING);
     if (s->repair->round.repair_stats.blocked.count < STATS_EXAMPLES_MAX)
         choice_say_missing(s->repair, choice, &goal, &s->blocked);
     else

@@ -86,6 +86,7 @@ struct topo_volume {
     uint8_t inside_count;           /* by_set: replicas that are not outside; they come first */
     bool writable : 1;              /* counted in layout->writable_count, with its listed replicas in a disk_index */
     bool nearly_full : 1;           /* counted in layout->nearly_full_count */
+    bool counted_degraded : 1;      /* counted in layout->degraded_count */
     bool by_set : 1;                /* its replica set says which replicas count, not their sizes */
     bool incomplete : 1;            /* by_set: a member is missing, or there are fewer members than the volume wants */
     bool degraded : 1;              /* it accepts puts although replicas are missing, or are on servers that assigns avoid */

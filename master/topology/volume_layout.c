@@ -146,12 +146,19 @@ static void set_nearly_full(struct volume_layout *l, struct topo_volume *v, bool
     v->nearly_full = nearly_full;
 }
 
+static void count_degraded(struct volume_layout *l, struct topo_volume *v, bool degraded)
+{
+    l->degraded_count = l->degraded_count - v->counted_degraded + degraded;
+    v->counted_degraded = degraded;
+}
+
 static bool index_volume(struct volume_layout *l, struct topo_volume *v)
 {
     uint64_t size = topo_volume_size(v);
     uint32_t named = topo_volume_named(v);
 
     set_nearly_full(l, v, size > l->topology->size_limit_bytes / 10 * 9);
+    count_degraded(l, v, v->degraded);
     for (uint32_t i = named; i < v->replica_count; i++)
         volume_layout_unindex(&v->replicas[i]);
     for (uint32_t i = 0; i < named; i++)
@@ -178,6 +185,7 @@ void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
     v->writable = false;
     l->writable_count--;
     set_nearly_full(l, v, false);
+    count_degraded(l, v, false);
     for (uint32_t i = 0; i < v->replica_count; i++)
         volume_layout_unindex(&v->replicas[i]);
     if (l->newest == v)
@@ -207,6 +215,7 @@ enum room_class { ROOMY, GUESSED_FULL, FULL };
 
 struct rank {
     enum room_class class;
+    bool passed_over; /* it is degraded, and the layout has volumes that are not */
     uint64_t expected_bytes, size_bytes;
 };
 
@@ -226,6 +235,7 @@ static struct rank rank_of(const struct topo_volume *v, uint64_t more_bytes)
     uint64_t limit = v->layout->topology->size_limit_bytes, size = topo_volume_size(v);
     struct rank r = {.expected_bytes = expected_of(v), .size_bytes = size};
 
+    r.passed_over = v->degraded && v->layout->degraded_count < v->layout->writable_count;
     if (size + r.expected_bytes + doubt_of(v) + more_bytes < almost_full_bytes(v->layout))
         return r;
     /* A server reports at once when a volume enters its last quarter, so any other volume is full only by estimate. */
@@ -239,6 +249,8 @@ static bool before(const struct rank *a, const struct rank *b)
 {
     if (a->class != b->class)
         return a->class < b->class;
+    if (a->passed_over != b->passed_over)
+        return b->passed_over;
     if (a->expected_bytes != b->expected_bytes)
         return a->expected_bytes < b->expected_bytes;
     return a->size_bytes < b->size_bytes;
@@ -267,6 +279,11 @@ static void consider(struct best *best, struct topo_volume *v, struct disk_entry
 static bool found_room(const struct best *best)
 {
     return best->volume != NULL && best->rank.class == ROOMY;
+}
+
+static bool found_best(const struct best *best)
+{
+    return found_room(best) && !best->rank.passed_over;
 }
 
 /* The volume of the last run competes, too: it may be the only one with room among very many. */
@@ -304,7 +321,7 @@ static void consider_disks(struct best *best, struct disk_index *set, const stru
 {
     struct disk_range range = disk_index_range(set, w->filter);
 
-    for (uint32_t i = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_room(best); i--) {
+    for (uint32_t i = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_best(best); i--) {
         struct disk_entry *disk_entry = disk_range_at(&range, (*range.turn)++);
 
         if (placement_filter_match(w->filter, disk_entry->node)) {
@@ -329,7 +346,7 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
     struct best best = {0};
 
     consider_disks(&best, &l->open, w);
-    if (!found_room(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
+    if (!found_best(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
         struct rank r = rank_of(l->newest, w->more_bytes);
 
         if (r.class == ROOMY)

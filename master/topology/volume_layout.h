@@ -55,6 +55,7 @@ struct volume_layout {
     uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */
     uint64_t collection_hash;     /* fsm_collection_hash(), once collection.c has needed it; else 0 */
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
+    uint32_t degraded_count;      /* writable ones that are degraded */
     struct disk_index open,
         almost_full;              /* writable ones that report less than 15/16 of it, and the others, which pile up in time */
     struct topo_volume *newest;   /* the last one that became writable and open; or NULL */
@@ -82,7 +83,7 @@ bool volume_layout_reaches(struct volume_layout *l, const struct placement_filte
 void volume_layout_add_loads(const struct volume_layout *l);
 
 /* A writable volume with a replica that matches, or NULL.  expected_bytes of each id (0 = by what arrived lately).  Roomy ones go
- * first, then those that are full by estimate alone. */
+ * first, then those that are full by estimate alone.  Within each of these classes, degraded volumes go last. */
 struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                        uint64_t expected_bytes, uint64_t now_ms);
 

@@ -9,6 +9,7 @@
 
 #include "master/master.h"
 #include "master/vacuum/vacuum_history.h"
+#include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -351,7 +352,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
         return false; /* an older replica is standing in for the newest, which is offline */
     if (r->scope.only_volume != 0)
         return true;
-    if (v->replica_count < replica_placement_copies(v->layout->placement))
+    if (!vacuum_has_enough_replicas(v))
         return false; /* repair first */
     /* Sizes here are a heartbeat old: good enough for a periodic run, but not for a request just after a delete. */
     if (r->scope.asked_for)

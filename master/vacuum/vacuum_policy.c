@@ -10,11 +10,15 @@
 /* Other servers' reports also change the list of skipped volumes, so it is rebuilt this often, or once per vacuum interval. */
 #define REVIEW_S 60u
 
-/* A replica that is surplus, or stands in for a newer one, would look like the newest after a vacuum.  And an offline replica
- * needs the tombstones of the others. */
+bool vacuum_has_enough_replicas(const struct topo_volume *v)
+{
+    return v->replica_count >= replica_placement_copies(v->layout->placement) || (v->by_set && v->degraded);
+}
+
+/* A replica that is surplus, or stands in for a newer one, would look like the newest after a vacuum. */
 static bool is_left_alone(const struct topo_volume *v, const struct data_node *n)
 {
-    return !topo_volume_names(v, n) || topo_volume_is_stale(v) || v->replica_count < replica_placement_copies(v->layout->placement);
+    return !topo_volume_names(v, n) || topo_volume_is_stale(v) || !vacuum_has_enough_replicas(v);
 }
 
 static void tell(struct master_server *m, struct data_node *n, bool also_unchanged)
