@@ -58,6 +58,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} files are under-replicated."}
+      - alert: DfsDegradedWrites
+        expr: max by (job) (dfs_cluster_findings{kind="degraded"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Volumes are degraded but writable: new files get fewer replicas than their replication asks for."}
       - alert: DfsBrokenVolumes
         expr: dfs_volume_unreadable_volumes > 0
         for: 1m

@@ -30,7 +30,7 @@ void writes_retry_growth(struct master_server *m, const struct write_dry_run *ch
 /* Reports the layouts that accept no new files. */
 void check_writes(const struct cluster_check *e, const struct write_dry_run *check);
 
-/* Reports the state of the Raft cluster. */
+/* Reports the state of the Raft cluster, and what keeps -minReplicas from taking effect. */
 void check_masters(const struct cluster_check *e);
 /* Records in each node_health whether its server is responding.  Returns whether that has changed for any server. */
 bool update_presence(struct master_server *m);
@@ -38,7 +38,7 @@ bool update_presence(struct master_server *m);
 void check_servers(const struct cluster_check *e);
 /* Adds a note if no server has a free volume slot, unless there is a problem already. */
 void check_slots(const struct cluster_check *e);
-/* Reports unavailable, under-replicated, inconsistent and misplaced volumes.  Does not use e->master. */
+/* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->master. */
 void check_replicas(const struct cluster_check *e);
 
 #endif

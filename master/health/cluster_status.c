@@ -25,6 +25,7 @@ static void put_member(struct jsonw *w, const struct raft_view *v, const struct 
     jsonw_put_bool(w, "Up", m->up);
     jsonw_put_u64(w, "LastIndex", m->last_index);
     jsonw_put_u64(w, "Level", m->feature_version);
+    jsonw_put_str(w, "MinReplicas", min_replicas_option_name(m->min_replicas));
     if (!m->up)
         jsonw_put_u64(w, "DownSinceSecond", m->down_since_s);
     jsonw_object_end(w);

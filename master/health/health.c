@@ -5,6 +5,7 @@
 #include <sys/queue.h>
 
 #include "master/health/cluster_findings.h"
+#include "master/health/min_replicas_status.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
 #include "master/lookup.h"
@@ -154,6 +155,7 @@ static void check_settling(struct health *h, const struct cluster_check *e)
 void check_masters(const struct cluster_check *e)
 {
     raft_check(raft_view(e->master->raft), e->now_s, e->out);
+    min_replicas_check(e->master, e->out);
 }
 
 /* Returns false if this master may not know all volumes. */

@@ -131,6 +131,8 @@ static const char *volume_state(const struct topo_volume *v, enum severity sever
 {
     const char *why_not;
 
+    if (severity == SEVERITY_AT_RISK && v->degraded && v->writable)
+        return "under-replicated, writable";
     if (severity != SEVERITY_FINE)
         return severity == SEVERITY_AT_RISK ? "under-replicated" : "no current replica online";
     why_not = volume_layout_why_not(v->layout->topology, v);

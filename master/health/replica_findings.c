@@ -96,6 +96,21 @@ static void check_under_replicated(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static void check_degraded(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_DEGRADED, SEVERITY_AT_RISK, "");
+    uint32_t degraded = e->stats->with[TRAIT_DEGRADED], others = e->stats->with[TRAIT_UNDER_REPLICATED] - degraded;
+
+    if (degraded == 0)
+        return;
+    finding_say(f.what, "%s degraded but writable: with -minReplicas %s, writes continue on the remaining replicas.",
+                phrase_count(degraded, "volume is", "volumes are").text, min_replicas_name(e->stats->min_replicas));
+    say_count(f.what, others, "other under-replicated volume accepts", "other under-replicated volumes accept", "no new files");
+    finding_say(f.doing, "The missing replicas catch up when their servers return, or are rebuilt elsewhere.");
+    finding_say(f.advice, "Stop no other volume server until then.");
+    findings_add(e->out, &f);
+}
+
 static void check_consistency(const struct cluster_check *e)
 {
     const uint32_t *with = e->stats->with;
@@ -152,6 +167,7 @@ void check_replicas(const struct cluster_check *e)
     check_under_replicated(e);
     if (e->stats == NULL)
         return;
+    check_degraded(e);
     check_unavailable(e);
     check_corrupt(e);
     check_consistency(e);

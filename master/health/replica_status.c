@@ -3,6 +3,7 @@
 
 #include "master/health/cluster_findings.h"
 #include "master/health/health.h"
+#include "master/health/min_replicas_status.h"
 #include "master/repair/planner.h"
 #include "needle/check.h"
 #include "net/page/html.h"
@@ -16,6 +17,7 @@ static const struct {
     {TRAIT_MISPLACED, "Misplaced", "misplaced"},    {TRAIT_INCONSISTENT, "Differing", "differing"},
     {TRAIT_UNVERIFIED, "Unchecked", "unchecked"},   {TRAIT_MOVING, "Moving", "moving"},
     {TRAIT_WAITING, "Waiting", "waiting"},          {TRAIT_BLOCKED, "Blocked", "blocked"},
+    {TRAIT_DEGRADED, "Degraded", "degraded"},
 };
 
 static bool has_lone_server(const struct master_server *m)
@@ -51,6 +53,8 @@ static void say_summary(const struct master_server *m, const struct reporter *s)
         repair_stats_describe(&m->repair->repair_stats, has_loss(health_findings(m)), s);
     else if (!has_lone_server(m))
         s->say(s->arg, replica_status_why_not_ready(m));
+    if (!has_lone_server(m))
+        min_replicas_say(m, s);
 }
 
 static void put_counts(const struct master_server *m, struct jsonw *w, const struct reporter *s)
@@ -103,6 +107,7 @@ void replica_status_metrics(const struct master_server *m, struct text_buffer *o
     const struct repair_stats *c = &m->repair->repair_stats;
     struct metric_family f;
 
+    min_replicas_metrics(m, out);
     if (!planner_ready(m->repair))
         return;
     gauges_print(&m->repair->gauges, out);

@@ -2,6 +2,7 @@
 #include "master/repair/condition.h"
 
 #include "master/repair/repair_stats.h"
+#include "master/sets/listing.h"
 #include "master/topology/volume_layout.h"
 
 /* The largest volume there can be; so sums of what servers report do not overflow. */
@@ -90,6 +91,14 @@ static unsigned traits_of_placement(struct condition *v, struct data_node *const
     return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (v->full > wanted ? TRAIT(OVER_REPLICATED) : 0);
 }
 
+static bool is_writable_degraded(const struct condition *v)
+{
+    const struct set_view *s = &v->set_view;
+    uint32_t targets[FSM_MEMBERS_MAX];
+
+    return v->full >= s->required && s->volume != NULL && listing_write_targets(s->volume, targets) > 0;
+}
+
 void condition_judge(struct condition *v)
 {
     const struct set_view *s = &v->set_view;
@@ -113,6 +122,8 @@ void condition_judge(struct condition *v)
     v->traits = traits_of_placement(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
     FOREACH_REPLICA (c, s)
         v->traits |= traits_of_replica(v, c);
+    if ((v->traits & TRAIT(UNDER_REPLICATED)) != 0 && is_writable_degraded(v))
+        v->traits |= TRAIT(DEGRADED);
     if (set_view_has_expired(s))
         v->traits = 0;
 }

@@ -393,4 +393,5 @@ void count_end(struct repair *r)
     update_mass_failure_guard(r, last_went_ms);
     r->round.repair_stats.volumes = sets > r->round.deleted ? sets - r->round.deleted : 0;
     r->round.repair_stats.repaired_records = r->repaired_records;
+    r->round.repair_stats.min_replicas = raft_cluster_fsm(r->master->raft)->min_replicas;
 }

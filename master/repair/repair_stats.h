@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "net/addr.h"
+#include "net/cluster/min_replicas.h"
 #include "net/text/reporter.h"
 
 #define STATS_SERVERS_MAX   6u
@@ -25,6 +26,7 @@ enum trait {
     TRAIT_WAITING,  /* for the repair delay or the mass-failure guard */
     TRAIT_CHANGING, /* a change of its set is in flight */
     TRAIT_CORRUPT,
+    TRAIT_DEGRADED, /* under-replicated, but -minReplicas lets it accept puts */
     TRAITS,
 };
 #define TRAIT(name) (1u << TRAIT_##name)
@@ -58,6 +60,7 @@ struct repair_stats {
     uint32_t mass_failure_servers;    /* servers that failed together; 0 = the mass-failure guard is off */
     char locked_by[128];              /* who has the shell's lock */
     bool locked;
+    enum min_replicas min_replicas;
     char master[ADDR_TEXT_MAX + 8]; /* this master, for the suggested commands */
     struct stats_servers absent;    /* each with the volumes that it leaves under-replicated */
     struct stats_servers drained;   /* each with what is left on it */

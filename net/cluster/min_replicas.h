@@ -28,4 +28,10 @@ static inline const char *min_replicas_name(enum min_replicas setting)
     return setting == MIN_REPLICAS_ONE ? "1" : setting == MIN_REPLICAS_MAJORITY ? "majority" : "all";
 }
 
+/* The same for a master's option. */
+static inline const char *min_replicas_option_name(int option)
+{
+    return option == MIN_REPLICAS_AUTO ? "auto" : min_replicas_name((enum min_replicas)(option - 1));
+}
+
 #endif

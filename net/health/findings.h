@@ -31,6 +31,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(CORRUPT, "corrupt", "a record is corrupt") \
     X(STALE, "behind", "a replica is stale") \
     X(UNDER_REPLICATED, "few_copies", "files are under-replicated") \
+    X(DEGRADED, "degraded", "under-replicated volumes accept writes") \
     X(DISK_FULL, "disk_full", "a disk is full") \
     X(READ_ONLY, "read_only", "a volume accepts no writes") \
     X(NO_WRITES, "no_writes", "new files are rejected") \

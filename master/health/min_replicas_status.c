@@ -1,0 +1,94 @@
+/* Describes the cluster's -minReplicas in the status, the findings and the metrics. */
+#include "master/health/min_replicas_status.h"
+
+#include "master/health/raft_findings.h"
+#include "master/master.h"
+#include "master/sets/controller.h"
+
+void min_replicas_say(const struct master_server *m, const struct reporter *s)
+{
+    static const char *const needs[] = {
+        [MIN_REPLICAS_ALL] = "all its replicas",
+        [MIN_REPLICAS_MAJORITY] = "a majority of its replicas",
+        [MIN_REPLICAS_ONE] = "one replica",
+    };
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+    enum min_replicas now = state->min_replicas, wanted = min_replicas_decide(raft_view(m->raft), state).wanted;
+
+    if (wanted != now && min_replicas_awaits_servers(m, wanted))
+        reportf(s, "A volume needs %s to accept writes (-minReplicas %s; it becomes %s when another volume server joins).",
+                needs[now], min_replicas_name(now), min_replicas_name(wanted));
+    else
+        reportf(s, "A volume needs %s to accept writes (-minReplicas %s).", needs[now], min_replicas_name(now));
+}
+
+static void check_dissent(const struct min_replicas_decision *d, enum min_replicas now, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
+
+    if (d->dissenter == NULL)
+        return;
+    finding_say(f.what, "The master %s has -minReplicas %s, but the cluster uses %s.", master_name(d->dissenter->address).text,
+                min_replicas_option_name(d->dissenter->min_replicas), min_replicas_name(now));
+    finding_say(f.doing, "The cluster takes a value only when more than half of its masters have it.");
+    finding_say(f.advice, "Give all masters the same minReplicas in dfs.ini, and send them SIGHUP.");
+    findings_add(out, &f);
+}
+
+static void check_older_master(const struct raft_view *view, enum min_replicas wanted, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
+
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
+        if (m->up && m->feature_version >= FEATURE_MIN_REPLICAS)
+            continue;
+        finding_say(f.what, "-minReplicas %s is not in effect yet, because the master %s %s.", min_replicas_name(wanted),
+                    master_name(m->address).text, m->up ? "runs an older version" : "is down");
+        finding_say(f.advice, "%s that master.", m->up ? "Upgrade" : "Start or remove");
+        findings_add(out, &f);
+        return;
+    }
+}
+
+static void check_older_servers(const struct master_server *m, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
+    const struct data_node *example = NULL;
+    uint32_t count = 0;
+
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        if (!n->up || (n->keeps_sets && (!controller_sees_live(n) || controller_supports_degraded_writes(n))))
+            continue;
+        example = n;
+        count++;
+    }
+    if (example == NULL)
+        return;
+    finding_say(f.what, "%s SeaweedFS or a dfs without -minReplicas, for example %s.",
+                phrase_count(count, "volume server runs", "volume servers run").text, example->url);
+    finding_say(f.doing, "A volume with a replica on such a server needs all its replicas to accept writes.");
+    findings_add(out, &f);
+}
+
+void min_replicas_check(const struct master_server *m, struct findings *out)
+{
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+    struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
+
+    if (m->leader[0] == '\0')
+        return;
+    check_dissent(&d, state->min_replicas, out);
+    if (d.wanted != state->min_replicas && state->feature_version < FEATURE_MIN_REPLICAS &&
+        !min_replicas_awaits_servers(m, d.wanted))
+        check_older_master(raft_view(m->raft), d.wanted, out);
+    if (state->min_replicas != MIN_REPLICAS_ALL && controller_is_active(m->controller))
+        check_older_servers(m, out);
+}
+
+void min_replicas_metrics(const struct master_server *m, struct text_buffer *out)
+{
+    struct metric_family f = metric_family(out, METRIC_GAUGE, "dfs_master_min_replicas", "1 for the cluster's -minReplicas.");
+
+    for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
+        metric_put(f, LABELS("value", min_replicas_name(value)), value == raft_cluster_fsm(m->raft)->min_replicas);
+}

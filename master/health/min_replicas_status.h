@@ -1,0 +1,18 @@
+/* Shows the cluster's -minReplicas, and what keeps it from taking effect.  Runs on the master's loop. */
+#ifndef DFS_MASTER_HEALTH_MIN_REPLICAS_STATUS_H
+#define DFS_MASTER_HEALTH_MIN_REPLICAS_STATUS_H
+
+#include "net/health/findings.h"
+
+struct master_server;
+struct text_buffer;
+
+/* Reports the value and its meaning in one sentence. */
+void min_replicas_say(const struct master_server *m, const struct reporter *s);
+/* Adds findings about masters that are configured differently, and about servers that do not support the value.  They are only
+ * notes, because a rolling restart passes through these states and must not wait for their end. */
+void min_replicas_check(const struct master_server *m, struct findings *out);
+/* Appends the gauge dfs_master_min_replicas. */
+void min_replicas_metrics(const struct master_server *m, struct text_buffer *out);
+
+#endif
