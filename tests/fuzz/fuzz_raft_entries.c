@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         codec_release(&out);
     }
     if (size % 2 == 1) { /* sets need a feature version and locations, which random input rarely creates */
-        fsm_apply(&state, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SETS});
+        fsm_apply(&state, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_LATEST});
         for (uint32_t number = 1; number <= 40; number++)
             fsm_apply(&state, &(struct entry){ENTRY_LOCATION, .location = {.number = number}});
     }

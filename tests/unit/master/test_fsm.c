@@ -96,6 +96,50 @@ static void a_recovered_cluster_names_all_before_it(void **state)
     assert_false(uuid_succeeds(id, first));
 }
 
+/* Returns the state that a snapshot of `a` rebuilds; it owns no memory. */
+static struct fsm through_a_snapshot(void)
+{
+    struct codec bytes = {0};
+    struct fsm again = {0};
+
+    fsm_encode(&a, &bytes);
+    assert_int_equal(fsm_apply_bytes(&again, codec_written(&bytes)), 0);
+    codec_release(&bytes);
+    return again;
+}
+
+static void min_replicas_needs_its_feature_version(void **state)
+{
+    struct entry e;
+
+    (void)state;
+    assert_int_equal(entry_decode(BYTES_LIT("\0\14\0\1\0\0\0\1\3"), &e), DFS_ECORRUPT);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\14\0\1\0\0\0\1\1"), &e), 0);
+    assert_int_equal(fsm_apply(&a, &e), 0);
+    assert_int_equal(a.min_replicas, MIN_REPLICAS_ALL);
+    APPLY(ENTRY_FEATURE, .feature_version = FEATURE_MIN_REPLICAS);
+    assert_int_equal(fsm_apply(&a, &e), 0);
+    assert_int_equal(through_a_snapshot().min_replicas, MIN_REPLICAS_MAJORITY);
+}
+
+static void a_cluster_is_new_until_it_meets_older_data(void **state)
+{
+    uint32_t digest = fsm_digest(&a);
+
+    (void)state;
+    assert_int_equal(fsm_apply(&a, &ENTRY_CLUSTER_IS_NEW), 0);
+    APPLY(ENTRY_VOID, .volume_id = 1);
+    assert_true(through_a_snapshot().is_new);
+    assert_int_equal(fsm_digest(&a), digest);
+    assert_int_equal(fsm_apply(&a, &ENTRY_CLUSTER_IS_NOT_NEW), 0);
+    assert_false(through_a_snapshot().is_new);
+    a.is_new = true;
+    APPLY(ENTRY_KEYS, .ids.unconfirmed = true);
+    assert_false(a.is_new);
+    a.is_new = true; /* as during -recover */
+    assert_false(through_a_snapshot().is_new);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 
 int main(void)
@@ -103,6 +147,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(numbers_only_rise), TEST(plans_name_places_that_there_are), TEST(a_lock_goes_by_its_token),
         TEST(a_newer_entry_is_told_from_a_broken_one), TEST(a_recovered_cluster_names_all_before_it),
+        TEST(min_replicas_needs_its_feature_version), TEST(a_cluster_is_new_until_it_meets_older_data),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;

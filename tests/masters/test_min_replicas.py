@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""The cluster's -minReplicas: its default, how it is changed, and what happens when the masters are configured differently."""
+import os
+import pathlib
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import metric, nodes_of
+from kit.cluster import Cluster, ReplicaCluster
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+def setting(s):
+    group = s.wait('the group', lambda: s.leader().group())
+    return group['MinReplicas'], group['Level']
+
+
+def becomes(s, value):
+    s.wait(f'-minReplicas {value}', lambda: all(n.group().get('MinReplicas') == value for n in s.awake()))
+
+
+def configure(node, value):
+    pathlib.Path(node.directory, 'dfs.ini').write_text(f'[master]\nminReplicas = {value}\n')
+    if node.running:
+        node.hang_up()
+
+
+def notes(s):
+    return [f['What'] for f in s.ask_leader('/cluster/health').get('Findings', []) if 'minReplicas' in f['What']]
+
+
+def all_joined(s):
+    s.wait('the volume servers', lambda: len(s.leader().nodes()) == len(s.servers()))
+    return s
+
+
+def a_new_cluster_takes_a_majority_although_its_leader_dies(c):
+    with Cluster(o.dfs, 3, 'server') as s:
+        s.start().settled()
+        s.wait('the volume servers', lambda: all(len(nodes_of(n.master, '?local=true')) == 3 for n in s.nodes))
+        s.leader().kill()
+        becomes(s, 'majority')
+        c.equal('the metric', metric(s.leader().master, 'dfs_master_min_replicas', {'value': 'majority'}), 1)
+        s.wait('the status', lambda: '(-minReplicas majority)' in s.command('status')[1])
+
+
+def the_default_waits_for_a_third_server(c):
+    with ReplicaCluster(o.dfs).up() as s:
+        s.put(b'x')
+        c.equal('two servers stay at feature version 2', setting(s.converge()), ('all', 2))
+        s[0].restart()
+        s.add_server().start()
+        becomes(s, 'majority')
+
+
+def a_cluster_that_has_lost_its_log_keeps_all(c):
+    with ReplicaCluster(o.dfs, servers=3).up() as s:
+        becomes(s, 'majority')
+        s.put(b'x', '002')
+        s[0].wipe()
+        all_joined(s.up()).converge()
+        c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+
+
+def a_new_cluster_can_opt_out(c):
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-minReplicas=all']).up() as s:
+        s.put(b'x', '002')
+        s[0].options.remove('-minReplicas=all')
+        s[0].restart()
+        all_joined(s.up()).converge()
+        c.ok('and keeps its value without the option', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+
+
+def the_value_needs_most_masters(c):
+    with ReplicaCluster(o.dfs, 3, 3) as s:
+        for n in s.nodes:
+            configure(n, 'auto')
+            n.options.append(f'-conf={n.directory}/dfs.ini')
+        becomes(s.up(), 'majority')
+        first, second, third = s.leader(), *s.followers()
+        configure(first, '1')
+        s.wait('the note', lambda: notes(s) == [f'The master {first.master} has -minReplicas 1, but the cluster uses majority.'])
+        c.ok('one master changes nothing, even if it leads', s.holds(lambda: setting(s) == ('majority', 3), 1))
+        configure(second, '1')
+        becomes(s, '1')
+        s.wait('the end of the note', lambda: not notes(s))
+        configure(third, 'all')
+        s.wait('the note', lambda: notes(s) == [f'The master {third.master} has -minReplicas all, but the cluster uses 1.'])
+        first.kill()
+        c.ok('a new leader keeps the value', s.holds(lambda: setting(s) == ('1', 3), 1))
+        configure(second, 'all')
+        becomes(s, 'all')
+
+
+run_cases(checks, [a_new_cluster_takes_a_majority_although_its_leader_dies, the_default_waits_for_a_third_server,
+                   a_cluster_that_has_lost_its_log_keeps_all, a_new_cluster_can_opt_out, the_value_needs_most_masters], 5)
+checks.done()
