@@ -8,7 +8,6 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
-#include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/needle.h"
@@ -367,7 +366,7 @@ static bool hold_back(struct assign *a)
 /* The index of the replica whose server the client should write to. */
 static uint32_t pick_replica(const struct topo_volume *v)
 {
-    uint32_t targets[FSM_MEMBERS_MAX], count = listing_write_targets(v, targets);
+    uint32_t targets[LAYOUT_TARGETS_MAX], count = volume_layout_write_targets(v, targets);
 
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }

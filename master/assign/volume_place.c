@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "master/assign/volume_growth.h"
-#include "master/sets/controller.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -48,7 +47,7 @@ static bool usable(const struct placing *p, const struct data_node *n)
 {
     if (p->absent_max > 0 && is_absent(n))
         return p->absent < p->absent_max && n->keeps_sets && data_node_disks(n, p->disk_type).max_volumes > 0;
-    if (p->absent_max > 0 && !controller_supports_degraded_writes(n))
+    if (p->absent_max > 0 && !n->supports_degraded_writes)
         return false;
     return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);

@@ -57,7 +57,7 @@ static void check_older_servers(const struct master_server *m, struct findings *
     uint32_t count = 0;
 
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
-        if (!n->up || (n->keeps_sets && (!controller_sees_live(n) || controller_supports_degraded_writes(n))))
+        if (!n->up || (n->keeps_sets && (!controller_sees_live(n) || n->supports_degraded_writes)))
             continue;
         example = n;
         count++;

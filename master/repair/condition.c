@@ -2,7 +2,6 @@
 #include "master/repair/condition.h"
 
 #include "master/repair/repair_stats.h"
-#include "master/sets/listing.h"
 #include "master/topology/volume_layout.h"
 
 /* The largest volume there can be; so sums of what servers report do not overflow. */
@@ -94,9 +93,9 @@ static unsigned traits_of_placement(struct condition *v, struct data_node *const
 static bool is_writable_degraded(const struct condition *v)
 {
     const struct set_view *s = &v->set_view;
-    uint32_t targets[FSM_MEMBERS_MAX];
+    uint32_t targets[LAYOUT_TARGETS_MAX];
 
-    return v->full >= s->required && s->volume != NULL && listing_write_targets(s->volume, targets) > 0;
+    return v->full >= s->required && s->volume != NULL && volume_layout_write_targets(s->volume, targets) > 0;
 }
 
 void condition_judge(struct condition *v)

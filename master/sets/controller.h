@@ -57,8 +57,6 @@ bool controller_is_idle(const struct controller *k);
 uint32_t controller_location(struct controller *k, const struct data_node *n, uint32_t dir);
 /* Whether the server has a live Attend stream, so that it can receive a replica. */
 bool controller_sees_live(const struct data_node *n);
-/* Whether the server is live, and can be a member of a set that accepts puts with fewer replicas than the volume wants. */
-bool controller_supports_degraded_writes(const struct data_node *n);
 /* The bandwidth that its disks allow for background work; 0 = not reported. */
 uint64_t controller_background_bytes_per_s(const struct data_node *n);
 

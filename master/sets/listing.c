@@ -47,7 +47,7 @@ static bool is_created_degraded(const struct controller *k, const struct topo_vo
     if (v->replica_count >= wanted || v->replica_count < min_replicas_required(k->fsm->min_replicas, wanted))
         return false;
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
-        if (r->file_count != 0 || !controller_supports_degraded_writes(r->node))
+        if (r->file_count != 0 || !r->node->supports_degraded_writes)
             return false;
     plan = fsm_plan(k->fsm, v->id);
     return plan == NULL || plan->count <= v->replica_count;
@@ -89,17 +89,6 @@ void listing_judge(void *arg, struct topo_volume *v)
     }
     v->incomplete = present < members || members < wanted;
     v->degraded = is_degraded(k, v, &set, members);
-}
-
-uint32_t listing_write_targets(const struct topo_volume *v, uint32_t out[FSM_MEMBERS_MAX])
-{
-    uint32_t listed = (uint32_t)min_u64(topo_volume_named(v), FSM_MEMBERS_MAX), count = 0;
-    bool complete = v->by_set ? !v->incomplete : v->replica_count >= replica_placement_copies(v->layout->placement);
-
-    for (uint32_t i = 0; i < listed; i++)
-        if (v->replicas[i].node->avoided == NULL)
-            out[count++] = i;
-    return v->degraded || (complete && count == listed) ? count : 0;
 }
 
 static void put_members(const struct fsm *a, const struct set_record *set, enum replica_role role, const char *key, struct jsonw *w)

@@ -107,7 +107,7 @@ static void forget_stream(struct session *a)
     grpc_call_set_user(a->stream, NULL);
     a->stream = NULL;
     a->heartbeat = a->acked_heartbeat = 0;
-    a->greeted = a->listed = a->briefed = a->overflowed = false;
+    a->greeted = a->listed = a->briefed = a->overflowed = a->node->supports_degraded_writes = false;
     updates_clear(a);
     while (!LIST_EMPTY(&a->notes)) {
         member_history_note(LIST_FIRST(&a->notes));
@@ -240,7 +240,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
     a->background_bytes_per_s = b->background_bytes_per_s;
     a->reports_needs_out = b->reports_needs_out != 0;
-    a->supports_degraded_writes = b->supports_degraded_writes != 0;
+    a->node->supports_degraded_writes = b->supports_degraded_writes != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_reports; i++)

@@ -26,7 +26,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
 
     c->node = a->node;
     c->reports_needs_out = a->reports_needs_out;
-    c->supports_degraded_writes = controller_supports_degraded_writes(a->node);
+    c->supports_degraded_writes = a->node->supports_degraded_writes;
     c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
         c->elsewhere = true;

@@ -46,7 +46,7 @@ struct replica_view {
     bool fenced;                      /* its server is lost or stopping, and holds no lease any more */
     bool stopped;                     /* fenced because its server is down or stopping, not because it hangs */
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
-    bool supports_degraded_writes;    /* its server is live, and follows -minReplicas */
+    bool supports_degraded_writes;    /* its server has announced that it follows -minReplicas */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
     bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */

@@ -251,11 +251,6 @@ bool controller_sees_live(const struct data_node *n)
            a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
 }
 
-bool controller_supports_degraded_writes(const struct data_node *n)
-{
-    return controller_sees_live(n) && n->session->supports_degraded_writes;
-}
-
 static bool is_fenced(const struct controller *k, const struct location_note *p)
 {
     const struct session *a = p->owner;

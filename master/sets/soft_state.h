@@ -36,7 +36,7 @@ struct session {
     bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
-    bool reports_needs_out, supports_degraded_writes;
+    bool reports_needs_out;
     bool pinged, silent;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */

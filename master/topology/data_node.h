@@ -101,6 +101,7 @@ struct data_node {
     char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
+    bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
     bool keeps_sets;               /* it supports replica sets and generations */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */

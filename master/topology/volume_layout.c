@@ -89,6 +89,21 @@ void volume_layout_free(struct volume_layout *l)
 
 /* ---- writable or not ---- */
 
+static bool has_enough_replicas(const struct topo_volume *v)
+{
+    return v->degraded || (v->by_set ? !v->incomplete : v->replica_count >= replica_placement_copies(v->layout->placement));
+}
+
+uint32_t volume_layout_write_targets(const struct topo_volume *v, uint32_t out[LAYOUT_TARGETS_MAX])
+{
+    uint32_t listed = (uint32_t)min_u64(topo_volume_named(v), LAYOUT_TARGETS_MAX), count = 0;
+
+    for (uint32_t i = 0; i < listed; i++)
+        if (v->replicas[i].node->avoided == NULL)
+            out[count++] = i;
+    return has_enough_replicas(v) && (v->degraded || count == listed) ? count : 0;
+}
+
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v)
 {
     uint64_t size = topo_volume_size(v);
@@ -96,7 +111,7 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
 
     if (taken_as != NULL)
         return taken_as;
-    if (!v->degraded && (v->by_set ? v->incomplete : v->replica_count < replica_placement_copies(v->layout->placement)))
+    if (!has_enough_replicas(v))
         return "missing copies";
     if (topo_volume_is_stale(v))
         return "its newest copy is away";

@@ -109,6 +109,12 @@ void volume_layout_unindex(struct replica *r);
 
 /* Why a volume does not take writes, for errors: a short static text; NULL when it does. */
 const char *volume_layout_why_not(const struct topology *t, const struct topo_volume *v);
+/* Whether the volume's replica set accepts puts now, and through which servers.  Stores the indexes into v->replicas of the
+ * listed replicas whose servers are neither stopping nor unresponsive, and returns their number, or 0 if the set accepts no put.
+ * Reasons that do not concern the set, such as a full volume, are left to the function above.  Only the leader's result is
+ * complete. */
+#define LAYOUT_TARGETS_MAX 32u
+uint32_t volume_layout_write_targets(const struct topo_volume *v, uint32_t out[LAYOUT_TARGETS_MAX]);
 
 /* Calls fn once for each writable volume, disk by disk. */
 void volume_layout_each_writable(const struct volume_layout *l, void (*fn)(const struct topo_volume *v, void *arg), void *arg);

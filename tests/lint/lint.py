@@ -89,7 +89,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master': {'master/assign', 'master/raft', 'master/health', 'master/heartbeat', 'master/repair', 'master/sets',
                'master/topology', 'master/vacuum'},
     'master/api': {'master', 'master/assign', 'master/raft', 'master/health', 'master/repair', 'master/sets', 'master/vacuum'},
-    'master/assign': {'master', 'master/sets', 'master/topology'},
+    'master/assign': {'master', 'master/topology'},
     'master/raft': set(),
     'master/health': {'master', 'master/raft', 'master/repair', 'master/sets', 'master/topology'},
     'master/heartbeat': {'master', 'master/api', 'master/assign', 'master/raft', 'master/health', 'master/sets', 'master/topology',
