@@ -129,6 +129,19 @@ void sock_init(struct sock *s, struct event_base *base, int fd, event_callback_f
     event_assign(&s->send_event, base, fd, EV_WRITE | EV_PERSIST, on_send, arg);
 }
 
+void sock_move(struct sock *to, struct sock *from, event_callback_fn on_recv, event_callback_fn on_send, void *arg)
+{
+    event_del(&from->recv_event);
+    event_del(&from->send_event);
+    sock_init(to, event_get_base(&from->recv_event), from->fd, on_recv, on_send, arg);
+    to->layer = from->layer;
+    if (to->layer != NULL)
+        to->layer->ops->moved(to->layer, to);
+    from->fd = -1;
+    from->layer = NULL;
+    from->waits_recv = from->waits_send = false;
+}
+
 void sock_close(struct sock *s, bool reset)
 {
     if (s->fd == -1)

@@ -66,6 +66,7 @@ void sock_drop(int fd);
 /* ---- on a loop ---- */
 
 /* A layer between the owner and its descriptor.  It waits on the descriptor, and activates the owner's events. */
+struct sock;
 struct sock_layer {
     const struct sock_layer_ops *ops;
     bool passes_sends; /* sends go straight to the descriptor */
@@ -77,7 +78,11 @@ struct sock_layer_ops {
     ssize_t (*sendv)(struct sock_layer *l, const struct iovec *iov, size_t count, bool more);
     int (*end_sending)(struct sock_layer *l);        /* called before the descriptor's shutdown */
     void (*close)(struct sock_layer *l, bool reset); /* closes the descriptor and frees the layer */
+    void (*moved)(struct sock_layer *l, struct sock *to);
 };
+
+/* The fd of an open sock whose layer does all its work (net/mux.h).  System calls reject it. */
+#define SOCK_NO_DESCRIPTOR (-2)
 
 struct sock {
     int fd; /* -1: closed */
@@ -88,6 +93,8 @@ struct sock {
 
 /* Takes fd; waits for nothing yet.  A listening socket is one whose on_recv() accepts; it needs no on_send(). */
 void sock_init(struct sock *s, struct event_base *base, int fd, event_callback_fn on_recv, event_callback_fn on_send, void *arg);
+/* Gives the descriptor and its layer to a new owner, which waits for nothing yet.  `from` is closed afterwards. */
+void sock_move(struct sock *to, struct sock *from, event_callback_fn on_recv, event_callback_fn on_send, void *arg);
 /* Accepts a closed socket.  reset: the peer sees a reset, and so knows that its data is incomplete.  No callback follows. */
 void sock_close(struct sock *s, bool reset);
 

@@ -565,10 +565,15 @@ static void session_close(struct sock_layer *layer, bool reset)
         session_free(s, reset);
 }
 
+static void session_moved(struct sock_layer *layer, struct sock *to)
+{
+    session_of(layer)->owner = to;
+}
+
 static bool session_new(struct sock *owner, enum tls_use use, bool server, const char *host)
 {
-    static const struct sock_layer_ops ops = {set_waits,     connect_error,     session_recv,
-                                              session_sendv, send_close_notify, session_close};
+    static const struct sock_layer_ops ops = {set_waits,         connect_error, session_recv, session_sendv,
+                                              send_close_notify, session_close, session_moved};
     struct event_base *base = event_get_base(&owner->recv_event);
     size_t host_bytes = strlen(host) + 1;
     struct session *s = malloc(sizeof *s + host_bytes);
