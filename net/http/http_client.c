@@ -189,11 +189,22 @@ static bool peer_has_room(struct client_peer *peer)
     return true;
 }
 
+/* A call that fits on a channel takes a connection of its own only while no channel can be opened. */
+static struct client_conn *find_idle(const struct http_call *call)
+{
+    struct client_conn *conn;
+    LIST_FOREACH(conn, &call->peer->idle, link)
+        if (mux_is_channel(&conn->sock) ? call->multiplex : !call->multiplex || call->peer->mux == NULL)
+            return conn;
+    return NULL;
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
-    if (!call->fresh && !LIST_EMPTY(&peer->idle)) {
-        client_conn_use(LIST_FIRST(&peer->idle), call);
+    struct client_conn *idle = call->fresh ? NULL : find_idle(call);
+    if (idle != NULL) {
+        client_conn_use(idle, call);
         return true;
     }
     if (!peer_has_room(peer))

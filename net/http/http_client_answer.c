@@ -70,6 +70,7 @@ void client_answer_begin(struct client_conn *conn)
 static void frame_body(struct client_conn *conn, const struct http_head *head)
 {
     conn->keep = head->keep_alive;
+    conn->mux_after = head->multiplex && conn->call->multiplex && !mux_is_channel(&conn->sock);
     if (conn->call->method == HTTP_HEAD || head->status == 204 || head->status == 304) {
         conn->body = BODY_NONE;
     } else if (head->chunked) {
@@ -143,6 +144,12 @@ static int give_run(struct client_conn *conn, struct bytes run)
     return 0;
 }
 
+/* Returns false if the connection is of no further use.  One multiplexed connection to a peer makes the largest batches. */
+static bool conn_multiplex(struct client_conn *conn)
+{
+    return conn->peer->mux == NULL && mux_start_client(&conn->sock, conn->client->o.loop, &conn->peer->mux);
+}
+
 /* The answer is complete; `leftover` bytes came behind it, which nobody asked for. */
 static void conn_answered(struct client_conn *conn, size_t leftover)
 {
@@ -151,7 +158,7 @@ static void conn_answered(struct client_conn *conn, size_t leftover)
     struct client_peer *peer = conn->peer;
     bool all_sent = call->sent_bytes == call->send_bytes && !conn->send_failed;
 
-    if (conn->keep && leftover == 0 && all_sent && !c->closing) {
+    if (conn->keep && leftover == 0 && all_sent && !c->closing && (!conn->mux_after || conn_multiplex(conn))) {
         client_conn_detach(conn);
         client_conn_idle(conn);
     } else {
@@ -237,6 +244,8 @@ static bool conn_read(struct client_conn *conn)
     ssize_t n = sock_recv(&conn->sock, at, cap);
     if (n == -1 && errno == EAGAIN)
         return false;
+    if (n == -1 && errno == ECONNREFUSED && mux_is_channel(&conn->sock))
+        conn->call->sent_bytes = 0; /* the server declined the channel, so the call can be repeated */
     if (n <= 0) {
         conn_ended(conn, n == 0);
         return false;

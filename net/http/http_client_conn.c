@@ -236,6 +236,22 @@ static int conn_connect(struct client_conn *conn)
     return rc;
 }
 
+/* A channel counts as a kept connection, because the one that carries it may have been closed unnoticed. */
+static bool open_channel(struct client_conn *conn, struct http_call *call)
+{
+    struct mux *mux = conn->peer->mux;
+    struct mux_channel *channel = mux != NULL && call->multiplex && !call->fresh ? mux_open(mux) : NULL;
+    if (channel == NULL)
+        return false;
+    mux_attach(channel, &conn->sock, on_recv, on_send, conn);
+    sock_wait_recv(&conn->sock, true); /* cannot fail on a channel */
+    conn->used = true;
+    all_add(conn);
+    conn_bind(conn, call);
+    conn_begin(conn);
+    return true;
+}
+
 void client_conn_open(struct client_peer *peer, struct http_call *call)
 {
     struct http_client *c = peer->client;
@@ -247,6 +263,8 @@ void client_conn_open(struct client_peer *peer, struct http_call *call)
         return;
     }
     conn->peer = peer;
+    if (open_channel(conn, call))
+        return;
     conn->first = peer->to.first;
     c->stats.connects++;
     rc = conn_connect(conn);

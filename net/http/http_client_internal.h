@@ -16,6 +16,7 @@
 #include <sys/queue.h>
 
 #include "net/http/http_client.h"
+#include "net/mux.h"
 #include "net/sys/sock.h"
 #include "net/wheel.h"
 
@@ -52,6 +53,7 @@ struct http_call {
     bool fresh, retried, patient;
     bool timed; /* has a deadline; else its connection watches for progress */
     bool has_body, body_is_form;
+    bool multiplex; /* it fits on a channel, and offers to multiplex any other connection */
     int status;
 
     char *text; /* request head */
@@ -80,6 +82,7 @@ struct client_conn {
     bool used;             /* an answer came over it before */
     bool answer_begun;     /* a byte of this answer has come */
     bool keep;
+    bool mux_after; /* the server has accepted the offer to multiplex */
     bool paused;
     bool resume_seen; /* http_call_resume() inside on_body, before its DFS_EAGAIN */
     bool resumed;     /* look at the stash before reading */
@@ -105,7 +108,8 @@ struct client_peer {
     char host_text[ADDR_TEXT_MAX];
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
-    uint32_t conns;
+    struct mux *mux;        /* the connection on which channels can be opened, or NULL */
+    uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
     TAILQ_HEAD(, http_call) line;
 };

@@ -10,6 +10,7 @@
 #include "net/text/number_text.h"
 
 #define TOKEN_WAIT_S 60u /* of a call without a deadline */
+#define MUX_OFFER_LINE "Connection: " HTTP_MUX_TOKEN "\r\n"
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",
@@ -113,6 +114,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
+    need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
+    call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
     if (need > call->text_cap) {
         size_t cap = need < 512 ? 512 : need;
         char *text = realloc(call->text, cap);
@@ -133,6 +136,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, number, number_text_u64(body_bytes, number));
         w = put(w, "\r\n", 2);
     }
+    if (call->multiplex)
+        w = stpcpy(w, MUX_OFFER_LINE);
     w = put(w, req->headers.p, req->headers.n);
     w = put_token(w, req);
     call->target_n = req->target.n;

@@ -430,23 +430,66 @@ static void copy_peer(struct http_conn *c, const struct sockaddr_storage *peer)
         memcpy(&c->peer.v4, peer, sizeof c->peer.v4);
 }
 
-void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *peer, bool refuse)
+/* The connection has been counted already.  Returns NULL, and counts it as closed, if memory runs out. */
+static struct http_conn *conn_new(struct http_lane *lane, const struct sockaddr_storage *peer)
 {
     uint32_t row = ip_quota_bucket(&lane->server->ip_quota, peer);
     struct http_conn *c = calloc(1, sizeof *c);
     if (c == NULL) {
-        sock_drop(fd);
         lane_closed(lane, row);
-        return;
+        return NULL;
     }
     c->lane = lane;
     c->row = row;
     copy_peer(c, peer);
-    sock_init(&c->sock, loop_base(lane->loop), fd, on_readable, on_writable, c);
     lane_add(c);
+    return c;
+}
+
+void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *peer, bool refuse)
+{
+    struct http_conn *c = conn_new(lane, peer);
+    if (c == NULL) {
+        sock_drop(fd);
+        return;
+    }
+    sock_init(&c->sock, loop_base(lane->loop), fd, on_readable, on_writable, c);
     if (!tls_accept(&c->sock, lane->server->opts.tls))
         conn_kill(c, true);
     else if (refuse)
         conn_refuse(c, 503, "too many connections: unavailable now, try again");
     conn_run(c);
+}
+
+/* ---- multiplexing ---- */
+
+bool conn_may_multiplex(const struct http_lane *lane, const struct sockaddr_storage *peer)
+{
+    const struct http_server *s = lane->server;
+    uint32_t row = ip_quota_bucket(&s->ip_quota, peer);
+    return !lane->draining && __atomic_load_n(&s->connections, __ATOMIC_RELAXED) < lane_connection_limit(lane, row) &&
+           (!ip_quota_exceeded(&s->ip_quota, row) || ip_quota_is_exempt(peer));
+}
+
+static bool on_channel(void *arg, const struct sock *carrier, struct mux_channel *channel)
+{
+    struct http_lane *lane = arg;
+    struct ip_quota *quota = &lane->server->ip_quota;
+    struct sockaddr_storage peer;
+    if (sock_other_name(carrier->fd, &peer) == -1 || !conn_may_multiplex(lane, &peer))
+        return false;
+    ip_quota_acquire(quota, ip_quota_bucket(quota, &peer));
+    lane_opened(lane);
+    struct http_conn *c = conn_new(lane, &peer);
+    if (c == NULL)
+        return false;
+    mux_attach(channel, &c->sock, on_readable, on_writable, c);
+    conn_run(c);
+    return true;
+}
+
+void conn_multiplex(struct http_conn *c)
+{
+    if (conn_buffered(c) > 0 || !mux_start_server(&c->sock, c->lane->loop, on_channel, c->lane))
+        conn_kill(c, true);
 }

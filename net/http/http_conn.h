@@ -28,6 +28,7 @@
 
 #include "net/http/http_server.h"
 #include "net/listener.h"
+#include "net/mux.h"
 #include "net/sys/sock.h"
 
 #define READ_BUFFER_BYTES 16384u
@@ -213,6 +214,7 @@ struct http_exchange {
     uint32_t holds;
     bool shown; /* the handler has seen it: on_close is due */
     bool close_after;
+    bool mux_after; /* unless close_after: the connection is multiplexed once the reply is sent */
     char *head_buf; /* buffer that the head's views point into, when it is no longer the connection's */
     uint32_t head_buf_cap;
     struct exchange_body body;
@@ -280,6 +282,8 @@ enum feed {
 };
 
 /* ---- http_lane.c ---- */
+/* The number of connections up to which the server serves a client with that bucket in its ip_quota. */
+uint32_t lane_connection_limit(const struct http_lane *lane, uint32_t row);
 void lane_init(struct http_lane *lane, struct http_server *s, struct loop *loop);
 /* After its loop has ended: closes every connection.  False when a request is still held by work elsewhere, which will come
  * back to it: then the lane must not be freed. */
@@ -308,6 +312,10 @@ struct bytes lane_id(struct http_lane *lane, char out[HTTP_OWN_ID_BYTES]);
 /* ---- http_conn.c ---- */
 /* Takes fd.  The connection lives until it closes itself; one that is refused gets a 503 and is closed. */
 void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *peer, bool refuse);
+/* Whether its client may have more channels.  Those of a client over its quota would bypass the low-priority loops. */
+bool conn_may_multiplex(const struct http_lane *lane, const struct sockaddr_storage *peer);
+/* Between two exchanges: the connection becomes the first channel of a multiplexed one, or is killed. */
+void conn_multiplex(struct http_conn *c);
 /* Drives it as far as it goes; c may be freed. */
 void conn_run(struct http_conn *c);
 /* What sock_recv() said when it was not a count of bytes: notes the end or kills.  False when there was just nothing to read. */

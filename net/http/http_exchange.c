@@ -23,7 +23,7 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     r->dead = r->replied = r->cors = false;
     r->status = 0;
     x->holds = 0;
-    x->shown = false;
+    x->shown = x->mux_after = false;
     x->close_after = !r->head.keep_alive || c->lane->draining;
     x->head_buf = NULL;
     x->body = (struct exchange_body){.left = r->head.content_length};
@@ -181,10 +181,12 @@ static enum step step_sent(struct http_conn *c, struct http_exchange *x)
 {
     if (x->holds > 0 || (x->body.phase == BODY_COMING && !x->close_after))
         return STEP_WAIT;
-    bool close_now = x->close_after, unread_body = x->body.phase == BODY_COMING;
+    bool close_now = x->close_after, mux_now = x->mux_after, unread_body = x->body.phase == BODY_COMING;
     end_exchange(c);
     if (close_now && c->sock.fd != -1)
         conn_close(c, unread_body);
+    else if (mux_now && c->sock.fd != -1)
+        conn_multiplex(c);
     return STEP_AGAIN;
 }
 

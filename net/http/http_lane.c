@@ -17,6 +17,15 @@
 
 /* ---- counting ---- */
 
+/* Clients over quota cannot lock the others out: some of their connections count only against themselves. */
+uint32_t lane_connection_limit(const struct http_lane *lane, uint32_t row)
+{
+    const struct http_server *s = lane->server;
+    uint32_t most = s->opts.max_connections;
+    return ip_quota_exceeded(&s->ip_quota, row) ? most
+                                                : most + (uint32_t)min_u64(ip_quota_excess(&s->ip_quota), most / RESERVE_PART);
+}
+
 uint32_t lane_opened(struct http_lane *lane)
 {
     __atomic_add_fetch(&lane->connections, 1, __ATOMIC_RELAXED);

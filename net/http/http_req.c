@@ -45,7 +45,7 @@ bool http_req_is_lost(const struct http_req *r)
 
 bool http_req_certified(const struct http_req *r)
 {
-    return tls_is_certified(&r->conn->sock);
+    return tls_is_certified(mux_carrier(&r->conn->sock));
 }
 
 void http_req_resume(struct http_req *r)
@@ -91,7 +91,7 @@ struct bytes http_req_id(struct http_req *r)
 
 int http_req_fd(const struct http_req *r)
 {
-    return r->conn->sock.fd;
+    return mux_carrier(&r->conn->sock)->fd;
 }
 
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r)
@@ -122,6 +122,12 @@ const char *http_req_peer(struct http_req *r)
 void http_req_close_after(struct http_req *r)
 {
     exchange_of(r)->close_after = true;
+}
+
+void http_req_allow_mux(struct http_req *r)
+{
+    exchange_of(r)->mux_after =
+        r->head.multiplex && !mux_is_channel(&r->conn->sock) && conn_may_multiplex(r->conn->lane, http_req_peer_addr(r));
 }
 
 static void set_unsent(struct http_conn *c, int bytes)

@@ -30,20 +30,12 @@ static struct http_lane *lane_of(struct http_server *s, const struct loop *loop)
     return NULL;
 }
 
-/* Clients over quota cannot lock the others out: some of their connections count only against themselves. */
-static uint32_t limit_for(const struct http_server *s, uint32_t row)
-{
-    uint32_t most = s->opts.max_connections;
-    return ip_quota_exceeded(&s->ip_quota, row) ? most
-                                                : most + (uint32_t)min_u64(ip_quota_excess(&s->ip_quota), most / RESERVE_PART);
-}
-
 static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
 {
     struct http_server *s = arg;
     struct http_lane *lane = lane_of(s, loop);
     CHECK(lane != NULL);
-    uint32_t row = ip_quota_bucket(&s->ip_quota, peer), open = lane_opened(lane), limit = limit_for(s, row);
+    uint32_t row = ip_quota_bucket(&s->ip_quota, peer), open = lane_opened(lane), limit = lane_connection_limit(lane, row);
     if (open <= limit) {
         conn_open(lane, fd, peer, false);
         return;

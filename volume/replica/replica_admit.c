@@ -72,6 +72,7 @@ static bool is_in_sync_member(struct http_req *r, uint32_t volume_id)
 
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
+    http_req_allow_mux(r);
     if (!stamp_is_credible(t->stamp_ns)) {
         vs_reply_refused(r, 400, "clock", "the timestamp of this write is over a year ahead of the clock of %s",
                          vs_of(r)->node->self_url);

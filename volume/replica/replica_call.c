@@ -268,6 +268,7 @@ static int call_now(struct replica_call *s, bool fresh)
         .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, key)), /* for a delete; a body has its own */
         .deadline_ms = s->deadline_ms,
         .fresh_connection = fresh,
+        .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
         .arg = s,
