@@ -54,7 +54,7 @@ struct vacuum_history {
 
 enum master_count {
     COUNT_ASSIGN, COUNT_ASSIGN_REFUSED, COUNT_LOOKUP, COUNT_LOOKUP_FAILED, COUNT_BEAT, COUNT_BEAT_FULL, COUNT_BEAT_DELTA,
-    COUNT_BEAT_ERROR, COUNT_PICK_FAILED, COUNT_BROADCAST_FULL, COUNT_HTTP, MASTER_COUNTS,
+    COUNT_BEAT_ERROR, COUNT_PICK_FAILED, COUNT_BROADCAST_FULL, COUNT_HTTP, COUNT_ASSIGN_FROM_BLOCK, MASTER_COUNTS,
 };
 
 struct master_server {
@@ -83,6 +83,7 @@ struct master_server {
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
     struct relay *relay;
+    struct id_blocks *id_blocks; /* of a follower: api/follower_ids.h */
     struct gate gate;
     struct chunk_pool *chunks; /* bodies of /submit */
     uint64_t submit_bytes;     /* admitted and not yet answered */

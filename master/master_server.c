@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/follower_ids.h"
 #include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
@@ -16,6 +17,7 @@
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/id_blocks.h"
 #include "net/http/cluster_key.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
@@ -345,6 +347,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     init_grower(m);
     rc = relay_new(loop, raft_view(m->raft), &m->relay);
     if (rc == 0)
+        rc = follower_ids_init(m);
+    if (rc == 0)
         rc = controller_new(m, &m->controller);
     if (rc == 0)
         rc = repair_new(m, &m->repair);
@@ -467,6 +471,7 @@ void master_server_free(struct master_server *m)
     sequencer_free(m->sequencer);
     raft_cluster_free(m->raft);
     relay_free(m->relay);
+    id_blocks_free(m->id_blocks);
     chunk_pool_free(m->chunks);
     gate_release(&m->gate);
     registration_queue_release(&m->registration_queue);

@@ -6,6 +6,7 @@
 #include "net/health/peer_probe.h"
 #include "net/http/access_log.h"
 #include "net/keyring.h"
+#include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "volume/health/admin_requests.h"
@@ -47,6 +48,13 @@ static void write_file(struct http_req *r, struct bytes path)
 {
     if (!rejected_as_write(r))
         vs_write_request(r, path);
+}
+
+static void submit_file(struct http_req *r, const struct health_sources *s)
+{
+    (void)s;
+    if (!rejected_as_write(r))
+        vs_submit_request(r);
 }
 
 static void delete_file(struct http_req *r, struct bytes path)
@@ -105,6 +113,7 @@ static const struct route routes[] = {
     {"/stats/health", PERM_STATUS, MAIN | PUBLIC, ANY, vs_page_health_stats, NULL},
     {"/ui/index.html", PERM_UI, MAIN | PUBLIC, ANY, vs_page_ui, NULL},
     {"/delete", PERM_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), delete_batch, NULL},
+    {"/submit", PERM_WRITE, MAIN, WRITES, submit_file, NULL},
     {"/scrub", PERM_ADMIN, MAIN, WRITES, scrub_request, NULL},
     {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
     {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
@@ -185,7 +194,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
 
 static bool is_for_file(const struct http_req *r)
 {
-    return r->head.path.n > 1 && ascii_is_digit(r->head.path.p[1]);
+    return (r->head.path.n > 1 && ascii_is_digit(r->head.path.p[1])) || bytes_eq(r->head.path, BYTES_LIT(SUBMIT_PATH));
 }
 
 static void on_request(struct http_req *r)

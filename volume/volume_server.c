@@ -40,6 +40,7 @@
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
 #include "volume/undelete/trash_calls.h"
+#include "volume/write/id_source.h"
 
 #define SERVER_HEADER     "dfs Volume " DFS_VERSION
 #define WORK_THREADS_MIN 2u
@@ -427,6 +428,8 @@ static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
     if (rc == 0)
         rc = volume_lookup_new(l->loop, s->asker, &l->lookup);
     if (rc == 0)
+        rc = id_source_new(l, s->control, master_channel, s, &l->ids);
+    if (rc == 0)
         rc = rollback_queue_new(l, &l->rollbacks);
     if (rc == 0)
         rc = peer_watch_new(l->loop, s->sets, &l->watch);
@@ -714,6 +717,8 @@ static void free_ports(struct volume_server *s)
     work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
     s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = NULL;
+    for (uint32_t i = 0; i < s->data.loop_count; i++)
+        id_source_stop(s->data.loops[i].ids);
     if (s->store != NULL)
         store_stop(s->store);
     for (uint32_t i = 0; i < s->data.loop_count; i++) {
@@ -764,6 +769,7 @@ void volume_server_free(struct volume_server *s)
         rollback_queue_free(l->rollbacks);
         peer_watch_free(l->watch);
         volume_lookup_free(l->lookup);
+        id_source_free(l->ids);
         vs_read_loop_release(l);
     }
     scrub_free(s->scrub);

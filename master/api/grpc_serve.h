@@ -24,10 +24,9 @@ struct leader_method {
     const struct grpc_call_ops *ops; /* get messages only while this master leads, and the call has no user */
     enum handled_by by;
 };
-/* For the table of methods.  half_close: of a stream, else NULL. */
-#define LEADER_OPS(ops, by, half_close) \
-    &(const struct leader_method){ \
-        {.on_message = leader_method_message, .on_half_close = (half_close), .on_closed = leader_method_closed}, &(ops), (by)}.front
+/* For a unary call in the table of methods. */
+#define LEADER_OPS(ops, by) \
+    &(const struct leader_method){{.on_message = leader_method_message, .on_closed = leader_method_closed}, &(ops), (by)}.front
 /* The two steps of `front`. */
 void leader_method_message(struct grpc_call *call, struct bytes message);
 void leader_method_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/follower_ids.h"
 #include "master/assign/assign_error.h"
 #include "master/lookup.h"
 #include "master/sets/session.h"
@@ -74,6 +75,7 @@ static void answer_assign(struct grpc_assign *g, int rc)
     if (token_issue(&grant, token) != 0)
         resp.auth = token;
     resp.count = g->assign.count;
+    resp.for_any_client = g->request->http_client[0] != '\0' && gate_allowlist(&g->assign.master->gate)->n == 0;
     resp.n_replicas = describe_all(storage, list, g->assign.volume);
     if (g->assign.at < resp.n_replicas) {
         MasterPb__Location *first = list[0];
@@ -118,6 +120,33 @@ static void on_assigned(struct assign *a, int rc)
     free_assign(g);
 }
 
+static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignRequest *req)
+{
+    return (struct assign){
+        .master = master_of_call(call),
+        .count = req->count != 0 ? req->count : 1,
+        .collection = bytes_str(req->collection),
+        .replication = bytes_str(req->replication),
+        .ttl = bytes_str(req->ttl),
+        .disk = bytes_str(req->disk_type),
+        .filter = {bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)},
+        .preferred_node = bytes_str(req->upload_server),
+        .growth_count = req->writable_volume_count < 10000 ? req->writable_volume_count : 0,
+        .expected_bytes = req->expected_data_size,
+        .done = on_assigned,
+    };
+}
+
+/* Checks the client on whose behalf another server asks.  Returns false after the call was finished. */
+static bool admits_client(struct grpc_call *call, const MasterPb__AssignRequest *req)
+{
+    struct master_server *m = master_of_call(call);
+
+    if (req->upload_server[0] != '\0')
+        return gate_admits_uploader(&m->gate, call, req->http_client, !m->options.disable_http);
+    return gate_admits_forwarded(&m->gate, call, req->http_client);
+}
+
 static void start_assign(struct grpc_call *call, struct bytes message, bool streamed)
 {
     MasterPb__AssignRequest *req = grpc_request(call, &master_pb__assign_request__descriptor, message);
@@ -126,7 +155,7 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
 
     if (req == NULL)
         return;
-    if (!gate_admits_forwarded(&master_of_call(call)->gate, call, req->http_client)) {
+    if (!admits_client(call, req)) {
         grpc_request_free(req);
         return;
     }
@@ -142,18 +171,7 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
     g->call = call;
     g->request = req;
     g->streamed = streamed;
-    g->assign = (struct assign){
-        .master = master_of_call(call),
-        .count = req->count != 0 ? req->count : 1,
-        .collection = bytes_str(req->collection),
-        .replication = bytes_str(req->replication),
-        .ttl = bytes_str(req->ttl),
-        .disk = bytes_str(req->disk_type),
-        .filter = {bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)},
-        .growth_count = req->writable_volume_count < 10000 ? req->writable_volume_count : 0,
-        .expected_bytes = req->expected_data_size,
-        .done = on_assigned,
-    };
+    g->assign = assign_of(call, req);
     rc = assign_start(&g->assign);
     if (rc == DFS_EAGAIN)
         grpc_call_set_user(call, g);
@@ -191,6 +209,34 @@ static void on_assign_closed(struct grpc_call *call, enum grpc_status status, st
         return;
     assign_cancel(&g->assign);
     free_assign(g);
+}
+
+/* Returns whether a follower has responded with an id from one of its blocks. */
+static bool assign_from_block(struct grpc_call *call, struct bytes message, bool streamed)
+{
+    if (master_leads(master_of_call(call)) || grpc_call_user(call) != NULL || relay_is_marked(message))
+        return false;
+    MasterPb__AssignRequest *req = (void *)grpc_unpack(&master_pb__assign_request__descriptor, message);
+    if (req == NULL)
+        return false;
+    struct grpc_assign g = {.assign = assign_of(call, req), .call = call, .request = req, .streamed = streamed};
+    bool is_assigned = req->http_client[0] == '\0' && req->upload_server[0] == '\0' && follower_ids_assign(&g.assign, "");
+    if (is_assigned)
+        answer_assign(&g, 0);
+    grpc_request_free(req);
+    return is_assigned;
+}
+
+static void on_assign_at_any_master(struct grpc_call *call, struct bytes message)
+{
+    if (!assign_from_block(call, message, false))
+        leader_method_message(call, message);
+}
+
+static void on_stream_assign_at_any_master(struct grpc_call *call, struct bytes message)
+{
+    if (!assign_from_block(call, message, true))
+        leader_method_message(call, message);
 }
 
 /* ---- LookupVolume ---- */
@@ -313,6 +359,11 @@ static void on_configuration(struct grpc_call *call, struct bytes message)
 
 static const struct grpc_call_ops assign_ops = {.on_message = on_assign, .on_closed = on_assign_closed};
 static const struct grpc_call_ops stream_assign_ops = {.on_message = on_stream_assign, .on_closed = on_assign_closed};
+static const struct leader_method assign_method = {
+    {.on_message = on_assign_at_any_master, .on_closed = leader_method_closed}, &assign_ops, BY_LEADER};
+static const struct leader_method stream_assign_method = {
+    {.on_message = on_stream_assign_at_any_master, .on_half_close = on_stream_half_close, .on_closed = leader_method_closed},
+    &stream_assign_ops, BY_LEADER};
 static const struct grpc_call_ops lookup_ops = {.on_message = on_lookup, .on_closed = grpc_ignore_closed};
 static const struct grpc_call_ops configuration_ops = {.on_message = on_configuration, .on_closed = grpc_ignore_closed};
 
@@ -320,15 +371,16 @@ static const struct grpc_call_ops configuration_ops = {.on_message = on_configur
 
 /* LookupVolume and Ping pass on what only the leader knows; KeepConnected sends its client there. */
 #define ANY_MASTER(ops) (&(ops))
-#define LEADER(ops, by) LEADER_OPS(ops, by, NULL)
+#define LEADER(ops, by) LEADER_OPS(ops, by)
 
 const struct grpc_method master_grpc_methods[] = {
     {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, PERM_SERVER},
     {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, PERM_SERVER},
     {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, PERM_SERVER},
     {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, PERM_CLIENT},
-    {"/master_pb.Seaweed/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_CLIENT},
-    {"/master_pb.Seaweed/StreamAssign", LEADER_OPS(stream_assign_ops, BY_LEADER, on_stream_half_close), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/Assign", &assign_method.front, 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/StreamAssign", &stream_assign_method.front, 0, PERM_CLIENT},
+    {"/dfs_pb.Uploads/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_SERVER},
     {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, PERM_ADMIN},

@@ -78,7 +78,7 @@ void master_reply_assigned(struct master_req *q, struct bytes fid, const char *u
     reply_with_token(q, 200, &w, token);
 }
 
-static void reply_assign(struct master_req *q)
+void master_reply_assign(struct master_req *q)
 {
     const struct assign *a = &q->assign;
     const struct data_node *n = a->volume->replicas[a->at].node;
@@ -100,7 +100,7 @@ void master_reply_unassigned(struct master_req *q, int rc)
 static void finish_assign(struct master_req *q, int rc)
 {
     if (rc == 0)
-        reply_assign(q);
+        master_reply_assign(q);
     else
         master_reply_unassigned(q, rc);
 }

@@ -46,6 +46,8 @@ void master_req_forward(struct master_req *q, enum handled_by by);
 int master_req_assign(struct master_req *q);
 /* Responds to a successful assign. */
 void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count);
+/* The same for the result in q->assign. */
+void master_reply_assign(struct master_req *q);
 /* Responds to q->assign, which failed with rc; with DFS_ESTALE it is forwarded to the next leader. */
 void master_reply_unassigned(struct master_req *q, int rc);
 void master_assign(struct master_req *q);
@@ -65,7 +67,7 @@ void master_drain(struct master_req *q);
 void master_accept(struct master_req *q);
 
 /* ---- relay_assign.c ---- */
-/* master_req_forward() for /dir/assign. */
+/* /dir/assign on a follower: responds from a block of ids, or else acts as master_req_forward(). */
 void master_assign_forward(struct master_req *q);
 
 /* ---- submit.c ---- */

@@ -1,13 +1,16 @@
-/* A cheaper way to forward /dir/assign to the leader.
+/* /dir/assign on a follower: an id from a block (follower_ids.h), or else a cheaper way to forward the request to the leader.
  *
  * Forwarding by HTTP costs a follower two more system calls per assign, which doubles its work.  So concurrent assigns go as
  * gRPC calls, which share one connection and its system calls.  Only an immediate success is used: on any error or delay the
  * request is forwarded by HTTP after all, so every other response is still the leader's own. */
+#include "master/api/follower_ids.h"
 #include "master/api/master_req.h"
 #include "master/api/relay_grpc.h"
 #include "master/api/relay_http.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/id_blocks.h"
+#include "net/keyring.h"
 #include "net/pb/master.pb-c.h"
 
 #define REQUEST_BYTES_MAX 1024u
@@ -28,6 +31,7 @@ static void on_response(struct grpc_call *call, struct bytes message)
     if (r->location != NULL) {
         grpc_call_set_user(call, NULL);
         relay_task_end(&s->relay_task);
+        id_blocks_share(s->req->master->id_blocks, r->for_any_client);
         master_reply_assigned(s->req, bytes_str(r->fid), r->location->url, r->location->public_url, r->count);
         http_req_drop(s->req->http);
     }
@@ -91,21 +95,32 @@ static void pass_on_by_http(struct relay_task *e)
     http_req_drop(q->http);
 }
 
-/* A lone request has nothing to share a connection with, and growth parameters are left to HTTP. */
-static bool may_share(const struct master_req *q)
+/* Requests from another master, and growth parameters, are left to HTTP. */
+static bool is_plain(const struct master_req *q)
 {
-    return q->master->relay->count > 0 && http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL &&
-           http_params_get(&q->params, "preallocate").n == 0 && http_params_get(&q->params, "writableVolumeCount").n == 0;
+    return http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL && http_params_get(&q->params, "preallocate").n == 0 &&
+           http_params_get(&q->params, "writableVolumeCount").n == 0;
 }
 
 void master_assign_forward(struct master_req *q)
 {
     static const struct relay_task_ops ops = {.send = send_task, .recall = recall, .handle_locally = pass_on_by_http};
-    struct assign_task *s = may_share(q) ? http_req_alloc(q->http, sizeof *s) : NULL;
+    struct assign_task *s = NULL;
 
+    if (is_plain(q)) {
+        if (master_req_assign(q) != 0)
+            return;
+        /* With a key file, the leader does not check the client again. */
+        if (follower_ids_assign(&q->assign, keyring_enforced() ? "" : http_req_peer(q->http))) {
+            master_reply_assign(q);
+            return;
+        }
+        if (q->master->relay->count > 0) /* a lone request has nothing to share a connection with */
+            s = http_req_alloc(q->http, sizeof *s);
+    }
     if (s == NULL) {
         master_req_forward(q, q->route->by);
-    } else if (master_req_assign(q) == 0) {
+    } else {
         s->req = q;
         http_req_hold(q->http);
         relay_task_begin(q->master->relay, &s->relay_task, &ops, BY_LEADER_IF_ANY, 0);

@@ -167,13 +167,18 @@ static void on_client_closed(struct grpc_call *call, enum grpc_status status, st
     free(g);
 }
 
+bool relay_is_marked(struct bytes message)
+{
+    return message.n >= RELAY_MARK_BYTES && memcmp(message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0;
+}
+
 void relay_grpc(struct relay *r, const struct relay_message *m)
 {
     static const struct relay_task_ops ops = {send_task, recall, handle_locally, fail};
     static const struct grpc_call_ops paused_ops = {.on_closed = on_client_closed};
     struct grpc_task *g;
 
-    if (m->message.n >= RELAY_MARK_BYTES && memcmp(m->message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0) {
+    if (relay_is_marked(m->message)) {
         grpc_call_finish(m->call, SENT_BACK, "this master is not the leader");
         return;
     }

@@ -24,6 +24,9 @@ void relay_grpc(struct relay *r, const struct relay_message *m);
 #define RELAY_MARK "\xf0\x42\x01"
 #define RELAY_MARK_BYTES (sizeof RELAY_MARK - 1)
 
+/* Whether the message begins with that mark. */
+bool relay_is_marked(struct bytes message);
+
 struct relay_call {
     struct grpc_channel *channel; /* NULL: the one to the leader that relay tasks share */
     const char *path;

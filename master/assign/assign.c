@@ -10,7 +10,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "needle/needle.h"
+#include "net/cookie.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -363,11 +363,25 @@ static bool hold_back(struct assign *a)
     return true;
 }
 
-/* The index of the replica whose server the client should write to. */
-static uint32_t pick_replica(const struct topo_volume *v)
+/* A preference, unlike a filter, does not influence growth: where volumes are created stays the master's decision. */
+static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 {
-    uint32_t targets[LAYOUT_TARGETS_MAX], count = volume_layout_write_targets(v, targets);
+    struct placement_filter f = a->filter;
 
+    if (a->preferred_node.n == 0 || f.data_node.n != 0)
+        return NULL;
+    f.data_node = a->preferred_node;
+    return volume_layout_pick_roomy(a->layout, &f, count, a->expected_bytes, loop_now_ms(a->master->loop));
+}
+
+/* The index of the replica whose server the client should write to. */
+static uint32_t pick_replica(const struct assign *a)
+{
+    uint32_t targets[LAYOUT_TARGETS_MAX], count = volume_layout_write_targets(a->volume, targets);
+
+    for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++)
+        if (bytes_eq(a->preferred_node, bytes_str(a->volume->replicas[targets[i]].node->url)))
+            return targets[i];
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }
 
@@ -390,7 +404,9 @@ static int attempt(struct assign *a)
     if (rc != 0)
         return refuse(a, rc, 406, "count %llu: %s", (unsigned long long)count, dfs_err_text(rc));
     a->keyed = true;
-    a->volume = volume_layout_pick_roomy(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
+    a->volume = pick_preferred(a, count);
+    if (a->volume == NULL)
+        a->volume = volume_layout_pick_roomy(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
     if (a->volume == NULL && hold_back(a))
         return wait_for(a, ASSIGN_NEEDS_ROOM);
     if (a->volume == NULL)
@@ -398,11 +414,9 @@ static int attempt(struct assign *a)
     if (a->volume == NULL)
         return wait_for_growth(a);
     grow_ahead(a);
-    a->at = pick_replica(a->volume);
+    a->at = pick_replica(a);
     a->fid.volume_id = a->volume->id;
-    do
-        a->fid.cookie = rand_u32();
-    while (!needle_cookie_is_good(a->fid.cookie));
+    a->fid.cookie = fresh_cookie();
     return 0;
 }
 

@@ -171,6 +171,8 @@ void cluster_status_metrics(const struct master_server *m, struct text_buffer *o
     metric_put_counter(out, "dfs_master_raft_refused_total", "Connections rejected at the Raft port.", v->refused_connections);
     metric_put_gauge(out, "dfs_master_passing_on", "Forwarded requests that wait for a leader or its response.", m->relay->count);
     metric_put_counter(out, "dfs_master_passed_on_total", "Requests that had to be forwarded to the leader.", m->relay->begun);
+    metric_put_counter(out, "dfs_master_block_assigns_total", "Assigns that this master served as a follower, from blocks of ids.",
+                       m->counts[COUNT_ASSIGN_FROM_BLOCK]);
     metric_put_counter(out, "dfs_master_passed_on_failed_total", "Requests rejected for lack of a leader.", m->relay->failed);
     f = metric_family(out, METRIC_GAUGE, "dfs_master_losses_left", "Voters that may still fail; negative without a quorum.");
     metric_put_double(f, NULL, group_losses_left(v));

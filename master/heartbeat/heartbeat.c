@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/follower_ids.h"
 #include "master/api/grpc_serve.h"
 #include "master/assign/assign.h"
 #include "master/health/health.h"
@@ -370,8 +371,10 @@ static void take_heartbeat(struct master_server *m, struct data_node *n, const M
     take_capacity(m, n, hb);
     take_state(m, n, hb);
     duplicates_note(n, hb);
-    if (hb->max_file_key != 0)
+    if (hb->max_file_key != 0) {
         sequencer_saw_key(m->sequencer, hb->max_file_key);
+        follower_ids_saw_key(m, n, hb->max_file_key);
+    }
     if (full || hb->stands_for_list)
         membership_note(m, n, hb);
     if (full)

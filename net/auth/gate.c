@@ -413,6 +413,20 @@ bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *c
     return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || reject_call(&v, call);
 }
 
+/* The volume server knows neither this master's allowlist nor whether this master would accept the client's certificate. */
+bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *client, bool serves_http)
+{
+    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+
+    if (!serves_http)
+        reject(&v, REJECTED_CLOSED, "the masters run with -disableHttp: get an id by gRPC");
+    else if (settings.master_http_certified)
+        reject(&v, REJECTED_CLOSED, "the masters require a client certificate: get an id from /dir/assign");
+    else if (address_is_listed(&v, bytes_str(client)))
+        return true;
+    return reject_call(&v, call);
+}
+
 /* ---- what stays open ---- */
 
 static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])

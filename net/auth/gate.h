@@ -84,6 +84,9 @@ bool gate_gives_tokens(const struct http_head *head);
 bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server);
 /* Checks a message of that call that a master forwards for the client at that address; "" if it is not forwarded. */
 bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *client);
+/* Checks a message in which a volume server asks for ids for the client at that address, who has sent it an upload without one.
+ * The client must be one that this master's /dir/assign would admit; serves_http says whether the master has that route. */
+bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *client, bool serves_http);
 
 /* Writes the "Security" member of a status: what is enabled, what is unprotected, and the counts of rejections. */
 void gate_status(const struct gate *g, struct jsonw *w);

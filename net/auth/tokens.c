@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
+#include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
@@ -95,7 +96,11 @@ size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
     size_t n;
 
     out[0] = '\0';
-    if (!tokens_needed(g->use) || !name_file(g, claims.fid))
+    if (!tokens_needed(g->use))
+        return 0;
+    if (g->submit)
+        memcpy(claims.fid, SUBMIT_CLAIM, sizeof SUBMIT_CLAIM);
+    else if (!name_file(g, claims.fid))
         return 0;
     pthread_rwlock_rdlock(&lock);
     p = &pairs[g->use];
@@ -146,6 +151,8 @@ static bool covers(const struct jwt_claims *c, struct bytes file)
     struct fid_path asked;
     struct fid first;
 
+    if (bytes_eq(file, BYTES_LIT(SUBMIT_PATH)))
+        return strcmp(c->fid, SUBMIT_CLAIM) == 0;
     if (file.n == 0 || fid_parse(bytes_str(c->fid), &first) != 0 ||
         (file.p[0] == '/' ? fid_parse_path(file, &asked) : fid_parse_spelled(file, &asked.fid)) != 0)
         return false;

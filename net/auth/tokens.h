@@ -28,6 +28,7 @@ struct token_grant {
     struct bytes file; /* begins with a file id; "_N", an extension, a name or a query may follow */
     uint64_t count;    /* of the ids from that one on, "_N" included; 0: any "_N" that an assign can give */
     uint32_t longer_s; /* added to the configured lifetime */
+    bool submit;       /* instead of a file, it covers uploads without an id (net/submit.h) */
     bool no_manifest;  /* it writes no chunk manifest */
     bool no_chunks;    /* it neither reads nor deletes the files that a manifest names */
 };

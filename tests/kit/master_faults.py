@@ -3,6 +3,7 @@ ids, and after each fault the cluster must recover by itself.  Afterwards the ch
 import contextlib
 import time
 
+from kit.client import metric
 from kit.cluster import Cluster
 from kit.master_load import Load
 from kit.nemesis import Nemesis, fault, say
@@ -36,6 +37,25 @@ class MasterNemesis(Nemesis):
     def kill_leader(self, leader, a, b):
         leader.kill()
         self.go_on(a, b)
+
+    @fault('all')
+    def kill_leader_of_blocks(self, *_):
+        """A follower is frozen while it holds blocks of ids, and resumes after their leader was replaced."""
+        def from_blocks(n):
+            return metric(n.master, 'dfs_master_block_assigns_total') or 0
+
+        def holder():
+            n = self.rng.choice(self.g.followers())
+            before = from_blocks(n)
+            return self.w.burst(n, 5) and from_blocks(n) > before and n
+        follower = self.g.wait('assigns from blocks', holder)
+        others = self.g.others(follower)
+        follower.freeze()
+        for n in others:
+            n.restart()
+        self.go_on(*others)
+        follower.thaw()
+        self.w.burst(follower, 5)
 
     @fault('all')
     def kill_follower(self, leader, a, b):

@@ -1,4 +1,5 @@
-"""A light, steady load on the masters that continues through faults: files, key ranges that advance the Raft log, and volume growth."""
+"""A light, steady load on the masters that continues through faults: files, key ranges that advance the Raft log, bursts that followers
+serve from blocks of ids, and volume growth."""
 import collections
 import itertools
 import random
@@ -10,7 +11,7 @@ from kit.client import ask
 from kit.observer import KEY_BLOCK, RETRY_AFTER_S
 
 ASK_S = 5  # a master that is frozen or cut off holds a client up no longer
-WRITERS, WRITE_EVERY_S, GROW_EVERY_S = 3, 0.1, 0.4
+WRITERS, WRITE_EVERY_S, GROW_EVERY_S, BURST_EVERY_S = 3, 0.1, 0.4, 0.5
 COLLECTIONS_MAX = 20  # between two calls of tidy()
 
 
@@ -25,6 +26,7 @@ class Load:
         for _ in range(WRITERS):
             observer.every(WRITE_EVERY_S, self.write)
         observer.every(GROW_EVERY_S, self.grow)
+        observer.every(BURST_EVERY_S, lambda: observer.burst(self.any_node(), ASK_S))
 
     def any_node(self):
         """Frozen nodes are included, because they serve the requests queued in their sockets first when they resume."""

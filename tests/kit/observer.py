@@ -15,6 +15,7 @@ from kit.wait import PATIENCE_S, eventually
 RETRY_AFTER_S = 1
 WATCH_S = 0.2
 FAILED_PRECONDITION = b'grpc-status: 9'
+BURST_ASSIGNS = 24
 KEY_BLOCK = 100000  # an assign of so many keys needs an entry in the log
 
 
@@ -68,6 +69,10 @@ class Observer:
             volume, key, _ = split_fid(a['fid'])
             self.history.grants.append(Grant(time.monotonic(), node.name, int(key, 16), a['count'], int(volume), collection))
         return a
+
+    def burst(self, node, timeout=PATIENCE_S):
+        """Single assigns in quick succession, which make a follower use blocks of ids.  Ends at the first failure."""
+        return all('fid' in self.assign(node, timeout=timeout) for _ in range(BURST_ASSIGNS))
 
     def put(self, a, keep=True):
         """One try to write to what was assigned; the status.  What is kept is read at the end."""

@@ -11,6 +11,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/gzip.h"
+#include "net/http/access_log.h"
+#include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
@@ -19,6 +21,7 @@
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
 #include "volume/write/body_check.h"
+#include "volume/write/id_source.h"
 #include "volume/write/manifest_check.h"
 #include "volume/write/upload.h"
 
@@ -31,7 +34,9 @@ struct write_op {
     struct late_write local;
     uint64_t started_ns;
     struct stamp_hold hold; /* of a replica write */
-    bool ended;             /* before it began: the body is empty, and it waits for its set */
+    bool ended;             /* before it began: the body is empty, and it waits for its set or its id */
+    bool is_submit;         /* the request has no id */
+    struct id_wait id_wait;
 
     /* compressing and checking, on the work pool */
     struct work work;
@@ -57,6 +62,8 @@ static void reply_failed(struct write_op *op, int rc);
 static void on_close(struct http_req *r)
 {
     struct write_op *op = r->user;
+    if (op->is_submit && op->u.path.fid.volume_id != 0 && http_logged_status(r) >= 500)
+        id_source_drop_volume(op->u.l->ids, op->u.path.fid.volume_id);
     stamps_let_go(vs_of(r)->stamps, &op->hold);
     body_check_release(&op->check);
     upload_release(&op->u);
@@ -123,19 +130,49 @@ static void on_entered(struct http_req *r)
         http_req_resume(r);
 }
 
-void vs_write_request(struct http_req *r, struct bytes path)
+/* Returns NULL after responding with an error. */
+static struct write_op *new_op(struct http_req *r)
 {
     struct write_op *op = http_req_alloc(r, sizeof *op);
     if (op == NULL) {
         vs_reply_error(r, 503, "out of memory");
-        return;
+        return NULL;
     }
     op->q = (struct vs_request){on_body, on_end, on_close};
     op->u.l = vs_loop_of(r);
     r->user = op;
+    return op;
+}
+
+void vs_write_request(struct http_req *r, struct bytes path)
+{
+    struct write_op *op = new_op(r);
+    if (op == NULL)
+        return;
     int rc = upload_parse(&op->u, r, path);
     if (rc == 0 && op->u.replicate)
         rc = replica_admit(r, op->u.path.fid.volume_id, &op->u.terms, on_entered);
+    if (rc == 0)
+        begin(op);
+    else if (rc == DFS_EAGAIN)
+        http_req_pause(r);
+}
+
+static void on_id(struct id_wait *w, const struct fid *fid)
+{
+    struct write_op *op = CONTAINER_OF(w, struct write_op, id_wait);
+    op->u.path.fid = *fid;
+    on_entered(op->u.r);
+}
+
+void vs_submit_request(struct http_req *r)
+{
+    struct write_op *op = new_op(r);
+    if (op == NULL || upload_parse_submit(&op->u, r) != 0)
+        return;
+    op->is_submit = true;
+    op->id_wait.done = on_id;
+    int rc = id_source_take(op->u.l->ids, r, &op->id_wait, &op->u.path.fid);
     if (rc == 0)
         begin(op);
     else if (rc == DFS_EAGAIN)
@@ -421,12 +458,17 @@ static void fill_meta(struct write_op *op)
 static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc, uint32_t stored_on)
 {
     struct http_req *r = op->u.r;
-    char etag[VS_ETAG_BYTES];
+    char etag[VS_ETAG_BYTES], fid[FID_TEXT_MAX];
+    unchanged &= !op->is_submit; /* the client needs the body with the id */
     vs_etag(crc, etag);
     vs_reply_begin(r, unchanged && !op->u.replicate ? 204 : 201);
     http_reply_header(r, "ETag", bytes_of(etag, sizeof etag));
     if (stored_on != 0)
         http_reply_headerf(r, STORED_ON_HEADER, "%" PRIu32, stored_on);
+    if (op->is_submit)
+        http_reply_header(r, SUBMIT_FID_HEADER, bytes_of(fid, fid_format(&op->u.path.fid, fid)));
+    else if (!op->u.replicate)
+        http_reply_header(r, SUBMIT_OFFER_HEADER, BYTES_LIT("true"));
     if (op->u.md5_wanted)
         http_reply_header(r, "Content-MD5", op->u.md5_text);
     if (op->u.replicate)
@@ -441,6 +483,11 @@ static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc, uint
     struct bytes text = BYTES_LIT("{}");
     jsonw_init(&w, false);
     jsonw_object(&w);
+    if (op->is_submit) { /* the fields of a master's /submit */
+        jsonw_put_str(&w, "fid", fid);
+        jsonw_put_string(&w, "fileName", op->meta.name);
+        jsonw_put_printf(&w, "fileUrl", "%s/%s", vs_of(r)->node->public_url, fid);
+    }
     if (op->meta.name.n > 0)
         jsonw_put_string(&w, "name", op->meta.name);
     if (op->original_bytes > 0)

@@ -6,6 +6,8 @@
 
 /* Stores the body of a POST or PUT. */
 void vs_write_request(struct http_req *r, struct bytes path);
+/* The same for an upload without an id: the server gets one, and names it in the response. */
+void vs_submit_request(struct http_req *r);
 /* Deletes one file. */
 void vs_delete_request(struct http_req *r, struct bytes path);
 /* Deletes the files that a request to /delete lists. */

@@ -598,6 +598,19 @@ int upload_parse(struct upload *u, struct http_req *r, struct bytes path)
     return parse_query(u);
 }
 
+int upload_parse_submit(struct upload *u, struct http_req *r)
+{
+    u->r = r;
+    u->l = vs_loop_of(r);
+    u->last_element = BYTES_LIT("");
+    int rc = parse_query(u);
+    if (rc == 0 && u->replicate) {
+        vs_reply_error(r, 400, "type=replicate requires a file id");
+        return DFS_EINVAL;
+    }
+    return rc;
+}
+
 int upload_begin(struct upload *u)
 {
     struct http_req *r = u->r;

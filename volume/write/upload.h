@@ -50,6 +50,8 @@ struct upload {
 
 /* Reads path and query.  On failure the request has been answered. */
 int upload_parse(struct upload *u, struct http_req *r, struct bytes path);
+/* The same for an upload without an id.  The caller sets u->path.fid before upload_begin(). */
+int upload_parse_submit(struct upload *u, struct http_req *r);
 /* Then: checks volume and limits, reads the head, opens the stage.  On failure the request has been answered (or will be). */
 int upload_begin(struct upload *u);
 /* The handler's on_body. */
