@@ -104,6 +104,7 @@ static int make_load(struct bench *b)
     lo.assign_batch = b->o.assign_batch;
     lo.side_slots = b->o.write && b->o.delete_percent > 0;
     lo.weed_writes = true;
+    lo.submit = b->o.submit;
     lo.seed = 0; /* whoever has the list can check the objects */
     return load_new(&lo, &b->load, error) == 0 ? 0 : mode_complain("", "%s", error);
 }
@@ -113,8 +114,13 @@ static int prepare_list(struct bench *b)
     char error[LIST_FILE_ERROR_MAX];
 
     list_file_path(b->o.list, b->run.list, sizeof b->run.list);
-    if (b->o.write)
-        return list_file_create(&b->list_out, b->run.list, b->o.size_bytes, error) == 0 ? 0 : mode_complain("", "%s", error);
+    if (b->o.write) {
+        if (list_file_create(&b->list_out, b->run.list, b->o.size_bytes, error) != 0)
+            return mode_complain("", "%s", error);
+        if (b->o.submit)
+            list_file_make_foreign(&b->list_out);
+        return 0;
+    }
     if (list_read(&b->list, b->run.list, error) != 0)
         return mode_complain("", "%s", error);
     return b->list.count > 0 ? 0 : mode_complain("", "list '%s' has no ids to read", b->run.list);
@@ -285,7 +291,7 @@ static int read_phase(struct bench *b)
     char error[LIST_FILE_ERROR_MAX];
     uint64_t total = b->o.count;
 
-    if (b->o.write) { /* written by this run: nothing beside the list needs to say so */
+    if (b->o.write && !b->o.submit) { /* written by this run: nothing beside the list needs to say so */
         b->list.foreign = false;
         b->list.size_bytes = b->o.size_bytes;
     }

@@ -23,6 +23,7 @@ struct benchmark_options {
     const char *ttl;
     const char *disk;        /* accepted */
     bool fsync;
+    bool submit;             /* write without an assign */
     uint32_t assign_batch;   /* ids of one assign; 1 */
     uint32_t loops;          /* client threads; 0 = half as many as cores, 1 to 4 */
     uint64_t seed;           /* of the order of reads; 0 = a random one */

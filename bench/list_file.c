@@ -101,6 +101,12 @@ close:
     return rc;
 }
 
+void list_file_make_foreign(struct list_file *f)
+{
+    free(f->about);
+    f->about = NULL;
+}
+
 int list_file_append(struct list_file *f, struct bytes lines)
 {
     struct bytes all = lines;

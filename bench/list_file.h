@@ -35,6 +35,9 @@ void list_file_path(const char *given, char *out, size_t cap);
  * writes it). */
 int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes, char error[LIST_FILE_ERROR_MAX]);
 
+/* Call it before the first append if the content of the objects does not follow from their ids. */
+void list_file_make_foreign(struct list_file *f);
+
 /* Whole lines.  Any thread.  0 or DFS_ENOSPC, DFS_EIO. */
 int list_file_append(struct list_file *f, struct bytes lines);
 

@@ -90,6 +90,9 @@ struct load_options {
     /* LOAD_WRITE as `weed benchmark` does it: as a form of one part, 0 .. 63 bytes longer than size_bytes (payload_bytes()); the
      * histogram has the uploads that failed, too. */
     bool weed_writes;
+    /* LOAD_WRITE goes to a volume server without an id, where that is possible.  Its content then cannot depend on the id, so the
+     * object must be read as a foreign one. */
+    bool submit;
     uint64_t object_bytes_max; /* the largest upload that a source will ask for: bounds memory */
 };
 

@@ -34,6 +34,7 @@ struct load_slot {
     struct object_op object; /* the same, as the store is asked for it */
     bool corrupt;
     uint32_t retries;        /* of this operation */
+    struct fid content_id; /* of a write with load_options.submit */
     uint64_t content_key;
     char *body;              /* upload */
     size_t body_cap;
@@ -92,6 +93,7 @@ struct load_worker {
     struct load_slot *slots;
     uint32_t slot_count, busy; /* busy: slots that have not ended */
     struct id_pool ids;
+    struct submit_servers servers;
     char assign_query[LOAD_QUERY_MAX - 64];
     char upload_query[64];     /* with its question mark, or empty */
     struct object_form form;   /* around the content, when it is sent as a form */

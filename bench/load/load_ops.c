@@ -39,10 +39,16 @@ void load_ops_prepare(struct load_worker *w)
 
 /* ---- content ---- */
 
+/* A write that may have no id gets its length and content from a random one. */
+static const struct fid *content_id(const struct load_slot *s)
+{
+    return s->object.req.submit != NULL ? &s->content_id : &s->object.fid;
+}
+
 static uint64_t upload_bytes(const struct load_slot *s)
 {
     bool is_longer = s->worker->o->weed_writes && s->op.kind == LOAD_WRITE;
-    return is_longer ? payload_bytes(s->object.fid.key, s->op.size_bytes) : s->op.size_bytes;
+    return is_longer ? payload_bytes(content_id(s)->key, s->op.size_bytes) : s->op.size_bytes;
 }
 
 static int fill(struct object_op *object)
@@ -57,7 +63,7 @@ static int fill(struct object_op *object)
         s->body = p;
         s->body_cap = n;
     }
-    payload_fill(content_key(s->worker->o->seed, &object->fid, s->op.version), 0, s->body, n);
+    payload_fill(content_key(s->worker->o->seed, content_id(s), s->op.version), 0, s->body, n);
     s->parts[1] = bytes_of(s->body, n);
     return 0;
 }
@@ -154,6 +160,11 @@ static void begin_write(struct load_slot *s)
 {
     set_upload(s, OBJECT_WRITE);
     s->object.req.ids = &s->worker->ids;
+    if (s->worker->o->submit) {
+        s->object.req.submit = &s->worker->servers;
+        s->content_id.key = rand_u64();
+        s->parts[1] = (struct bytes){.n = upload_bytes(s)}; /* the client decides by the length; fill() supplies the bytes */
+    }
     if (s->query_n == 0 || s->query_size_bytes != s->op.size_bytes) {
         s->query_n = (size_t)snprintf(s->query, sizeof s->query, "%s&dataSize=%" PRIu64, s->worker->assign_query,
                                       s->op.size_bytes);

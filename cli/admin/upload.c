@@ -36,6 +36,7 @@ struct upload {
     struct sync_client *client;
     char assign_query[512];
     char upload_query[128]; /* with its question mark */
+    struct submit_servers servers;
     char *buffer;           /* STREAM_BYTES */
 
     /* The file that is being stored. */
@@ -152,7 +153,7 @@ static int store(struct upload *u, struct bytes manifest, struct stored *out)
     add_file_time(u, query + 1, sizeof query - 1);
     object_query_add(query + 1, sizeof query - 1, "cm", manifest.p != NULL ? "true" : "");
     struct object_op op = {.req = {.kind = OBJECT_WRITE, .verb = "store", .assign_query = bytes_str(u->assign_query),
-                                   .query = query_or_none(query), .produce = stream_file, .arg = u}};
+                                   .query = query_or_none(query), .submit = &u->servers, .produce = stream_file, .arg = u}};
     object_form_init(&form, name, manifest.p != NULL ? BYTES_LIT("application/json") : mime_of(name));
     object_form_attach(&form, manifest.p != NULL ? manifest : (struct bytes){.n = (size_t)u->size}, &op.req);
     u->buffered_bytes = 0;

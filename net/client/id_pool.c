@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/cookie.h"
 
 int id_pool_init(struct id_pool *p, uint32_t max_ranges, uint64_t ids_per_assign)
 {
@@ -35,6 +36,7 @@ bool id_pool_take(struct id_pool *p, uint64_t now_ms, struct fid *fid, const str
         return false;
     struct id_range *range = &p->ranges[p->count - 1];
     *fid = range->next;
+    fid->cookie = fresh_cookie();
     *addr = range->addr;
     range->next.key++;
     if (--range->left == 0)

@@ -32,7 +32,8 @@ void id_pool_release(struct id_pool *p);
 
 /* Keeps the ids that follow `first` in an assign of `count` ids.  addr is borrowed. */
 void id_pool_add_spares(struct id_pool *p, const struct fid *first, uint64_t count, const struct addr *addr, uint64_t now_ms);
-/* Hands out an id, each one once, and its server.  Returns false, and leaves both untouched, if the pool has no unexpired id. */
+/* Hands out an id, each one once, and its server.  Returns false, and leaves both untouched, if the pool has no unexpired id.
+ * Each id gets a random cookie of its own.  The token of the assign does not cover it, but this client signs its own tokens. */
 bool id_pool_take(struct id_pool *p, uint64_t now_ms, struct fid *fid, const struct addr **addr);
 /* Discards the ids of a volume in which a write has failed. */
 void id_pool_drop_volume(struct id_pool *p, uint32_t volume_id);

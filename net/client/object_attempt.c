@@ -11,10 +11,12 @@
 #include "net/auth/tokens.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
+#include "net/submit.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
 #define RANGE_LINES_MAX (OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
+#define TARGET_MAX      (1 + FID_TEXT_MAX + OBJECT_QUERY_MAX + 1 + OBJECT_SUBMIT_QUERY_MAX)
 
 /* ---- errors ---- */
 
@@ -41,8 +43,8 @@ void object_record_failure(struct object_op *op, int rc, const char *why)
     if (op->addr == NULL)
         object_record_error(op, rc, "cannot %s %s: %s", verb, op->req.kind == OBJECT_WRITE ? "an object" : fid, why);
     else
-        object_record_error(op, rc, "cannot %s %s at %.200s:%u: %s%s", verb, fid, op->addr->host, (unsigned)op->addr->port, why,
-                            lacks_key ? " (no signing key was found here: see -security)" : "");
+        object_record_error(op, rc, "cannot %s %s at %.200s:%u: %s%s", verb, op->is_submit ? "an object" : fid, op->addr->host,
+                            (unsigned)op->addr->port, why, lacks_key ? " (no signing key was found here: see -security)" : "");
 }
 
 /* ---- the headers of a response ---- */
@@ -143,6 +145,9 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
         op->is_gone |= head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
         op->lacks_volume = head->status == 404 && bytes_eq(reason, BYTES_LIT("volume"));
     }
+    op->offers_submit = op->req.submit != NULL && http_header_get(head, SUBMIT_OFFER_HEADER).p != NULL;
+    if (op->is_submit && op->is_wanted && fid_parse(http_header_get(head, SUBMIT_FID_HEADER), &op->fid) != 0)
+        op->rejected_rc = DFS_EPROTO;
     if (!object_is_read(op))
         return;
     op->is_stale = http_header_get(head, STALE_HEADER).p != NULL;
@@ -311,22 +316,39 @@ static bool has_body(const struct object_request *r)
     return false;
 }
 
+static struct bytes format_target(const struct object_op *op, char out[TARGET_MAX])
+{
+    struct bytes query = op->req.query, assign = op->req.assign_query;
+    char *w = out;
+
+    if (op->is_submit) {
+        w = stpcpy(w, SUBMIT_PATH);
+    } else {
+        *w++ = '/';
+        w += fid_format(&op->fid, w);
+    }
+    if (query.n > 0)
+        w = mempcpy(w, query.p, query.n);
+    if (op->is_submit && assign.n > 0) {
+        *w++ = query.n > 0 ? '&' : '?';
+        w = mempcpy(w, assign.p, assign.n);
+    }
+    return bytes_of(out, (size_t)(w - out));
+}
+
 int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
 {
     static const enum http_method methods[] = {HTTP_PUT, HTTP_PUT, HTTP_GET, HTTP_DELETE, HTTP_HEAD};
     const struct object_request *r = &op->req;
-    char target[1 + FID_TEXT_MAX + OBJECT_QUERY_MAX], range[RANGE_LINES_MAX];
+    char target[TARGET_MAX], range[RANGE_LINES_MAX];
     bool is_last = op->client->retries == 0 || (op->replica_count == 0 && r->locate == NULL);
     int rc = r->fill != NULL ? r->fill(op) : 0;
 
-    target[0] = '/';
-    size_t n = 1 + fid_format(&op->fid, target + 1);
-    if (r->query.n > 0)
-        memcpy(target + n, r->query.p, r->query.n);
     struct http_call_request call = {
         .addr = op->addr,
         .method = r->form ? HTTP_POST : methods[r->kind],
-        .target = bytes_of(target, n + r->query.n),
+        .target = format_target(op, target),
+        .is_submit = op->is_submit,
         .headers = r->headers,
         .body = r->body,
         .body_count = r->body_count,

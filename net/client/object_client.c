@@ -197,6 +197,16 @@ static void attempt_failed(struct object_op *op)
 {
     bool may_retry = may_try_elsewhere(op);
 
+    if (op->is_submit) {
+        submit_servers_drop(op->req.submit, op->addr, op->status, loop_now_ms(op->client->loop));
+        /* Whatever the reason was, an assign either avoids it or reports it in the usual way. */
+        if (op->abort_rc == 0 && op->status >= 300) {
+            op->addr = NULL;
+            op->resends++;
+            finish_unless_started(op, begin_round(op));
+            return;
+        }
+    }
     /* The server that the caller named does not speak for the replicas, so the round continues with them. */
     if (op->tries_hint && may_retry && (op->stale_at != NULL || (op->status == 404 && op->client->retries > 0))) {
         op->tries_hint = false;
@@ -231,6 +241,8 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     /* An attempt that seemed to fail in the outage may have deleted the object. */
     if (succeeded || (is_404 && op->req.kind == OBJECT_DELETE && op->outage_ms != 0 && !op->lacks_volume)) {
         op->rc = 0;
+        if (op->offers_submit && op->client->masters != NULL && op->req.addr == NULL)
+            submit_servers_add(op->req.submit, op->addr, loop_now_ms(op->client->loop));
         finish(op);
     } else if (is_404 && !op->has_reason && op->req.has_volume != NULL) {
         op->state = OBJECT_CHECKING_VOLUME;
@@ -269,6 +281,7 @@ static int assign(struct object_op *op)
 
     a->query = op->req.assign_query;
     a->done = on_assigned;
+    op->is_submit = false;
     op->state = OBJECT_ASSIGNING;
     rc = master_assign_start(op->client->masters, a);
     if (rc != 0)
@@ -342,6 +355,18 @@ static int begin_round(struct object_op *op)
 
 /* ---- operations ---- */
 
+/* The HTTP client may repeat a request that has no body, which would store a second file. */
+static bool may_submit(const struct object_request *r)
+{
+    uint64_t bytes = 0;
+
+    if (r->submit == NULL || r->once || r->locate != NULL || r->assign_query.n > OBJECT_SUBMIT_QUERY_MAX)
+        return false;
+    for (uint32_t i = 0; i < r->body_count; i++)
+        bytes += r->body[i].n;
+    return bytes > 0 && bytes <= OBJECT_SUBMIT_BYTES_MAX;
+}
+
 int object_start(const struct object_client *c, struct object_op *op)
 {
     CHECK(op->state == OBJECT_IDLE);
@@ -351,7 +376,7 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->addr = op->req.addr;
     op->replica_count = op->retries = op->resends = 0;
     op->rc = op->status = op->call_rc = op->abort_rc = 0;
-    op->is_looked_up = op->is_resumable = op->is_stale = op->is_gone = op->lacks_volume = false;
+    op->is_looked_up = op->is_resumable = op->is_stale = op->is_gone = op->lacks_volume = op->is_submit = false;
     op->outage_ms = op->elsewhere_ms = op->got_bytes = 0;
     op->size_bytes = OBJECT_SIZE_UNKNOWN;
     op->etag[0] = '\0';
@@ -362,6 +387,11 @@ int object_start(const struct object_client *c, struct object_op *op)
     }
     if (op->req.kind == OBJECT_WRITE && op->addr == NULL && op->req.ids != NULL)
         id_pool_take(op->req.ids, op->started_ms, &op->fid, &op->addr);
+    if (op->req.kind == OBJECT_WRITE && op->addr == NULL && may_submit(&op->req)) {
+        op->addr = submit_servers_next(op->req.submit, op->started_ms);
+        op->is_submit = op->addr != NULL;
+        op->fid = (struct fid){0};
+    }
     int rc = begin_round(op);
     if (rc != 0)
         op->state = OBJECT_IDLE;

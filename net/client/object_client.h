@@ -19,6 +19,8 @@
  * Retries:
  * - A write that is rejected (5xx, 429) or gets no response goes to another volume, under a new id.  If the master has no writable
  *   volume, the assign is repeated.  If only the response was lost, the content stays under the abandoned id, unreferenced.
+ * - A write without an id (`submit`) that a server rejects or redirects is repeated at once with an assign, whatever `retries`
+ *   says.  If it gets no response, it counts as an attempt like any other, and op->fid is zero.
  * - Other operations try each replica in random order, and wait for a Retry-After of the last one.  If all fail, the volume is
  *   looked up again, unless that has just been done, and the next round begins.
  * - A response that is marked as stale is not accepted.  The other replicas are tried, whatever `retries` says; if none is up to
@@ -39,12 +41,16 @@
 #include "net/client/call_reason.h"
 #include "net/client/id_pool.h"
 #include "net/client/master_client.h"
+#include "net/client/submit_servers.h"
 #include "net/http/http_client.h"
 #include "net/sys/loop.h"
 
 #define OBJECT_ERROR_MAX 640u
 #define OBJECT_QUERY_MAX 192u
 #define OBJECT_ETAG_MAX 48u
+/* A larger write always makes an assign, which costs little beside it.  A rejection would waste more than it could save. */
+#define OBJECT_SUBMIT_BYTES_MAX (2u << 20)
+#define OBJECT_SUBMIT_QUERY_MAX 512u /* of assign_query */
 #define OBJECT_SIZE_UNKNOWN UINT64_MAX
 #define OBJECT_PAUSE_FIRST_MS 100u /* before a retry; doubled each time */
 #define OBJECT_PAUSE_MAX_MS 2000u
@@ -109,6 +115,9 @@ struct object_request {
     /* Writes. */
     struct bytes assign_query; /* parameters of the assign: "collection=x&ttl=3d" */
     struct id_pool *ids;       /* supplies the first id if it has one, and receives the spare ids of an assign */
+    /* Lets the first attempt go to a volume server without an id, if `ids` has none.  It needs `body` at the start, and fill() sees
+     * a zero op->fid.  A parameter that is in both `query` and `assign_query` must have one value.  Ignored with `once`. */
+    struct submit_servers *submit;
 
     /* Writes and overwrites. */
     const struct bytes *body; /* pieces; at most one may be streamed, which has p == NULL and its length in n */
@@ -187,6 +196,8 @@ struct object_op {
     bool takes_stale;         /* this attempt accepts a stale response */
     bool tries_hint;          /* this attempt goes to req.addr, and the replicas have not been tried */
     bool is_looked_up;        /* the masters were asked for the replicas */
+    bool is_submit;           /* this attempt has no id */
+    bool offers_submit;       /* the response says that its server accepts such attempts */
     bool is_wanted;           /* the response is the requested one, not an error */
     bool has_reason;          /* the response has X-Dfs-Reason */
     bool is_resumable, is_paused, has_crc;

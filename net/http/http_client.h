@@ -67,6 +67,7 @@ struct http_call_request {
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
+    bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */
     bool fresh_connection;          /* do not reuse a kept one */
     bool multiplex;                 /* the response is small: if the request is too, it may share a connection (net/mux.h) */
     bool patient;                   /* an answer 429 or 503 that says Retry-After is not told: the call is made again when it says,

@@ -58,6 +58,7 @@ static char *put_token(char *w, const struct http_call_request *req)
     struct token_grant grant = {
         .use = req->method == HTTP_GET || req->method == HTTP_HEAD ? TOKEN_READ : TOKEN_WRITE,
         .file = bytes_of(req->target.p + 1, req->target.n - 1),
+        .submit = req->is_submit,
         .longer_s = req->deadline_ms != 0 ? req->deadline_ms / 1000 : TOKEN_WAIT_S,
     };
     struct bytes start = BYTES_LIT(TOKEN_LINE_START);
