@@ -60,7 +60,8 @@ struct bounds {
     X(A_STOP_OF_THREE_AND_WRITES, 2, .stops = 1, .three = true)                                                                    \
     X(A_SECOND_OUT_AND_A_RETURN, 1, MAJORITY, .outs = 2, .backfills = 1, .returns = true, .losses = 1)                             \
     X(DEGRADED_OVERWRITES, 2, MAJORITY, .stops = 1)                                                                                \
-    X(ALL_STOP_AND_ONE_RETURNS, 1, MAJORITY, .stops = 3, .backfills = 1, .returns = true, .retries = true)                         \
+    X(ALL_THREE_STOP, 1, MAJORITY, .stops = 3, .retries = true)                                                                    \
+    X(TWO_STOP_AND_ONE_RETURNS, 1, MAJORITY, .stops = 2, .backfills = 1, .returns = true)                                          \
     X(A_NEW_SETTING_FOR_THREE, 1, MAJORITY, .stops = 2, .losses = 1, .switches = true)                                             \
     X(ONE_OF_TWO_AND_TWO_WRITES, 2, ONE, .outs = 1, .backfills = 1, .returns = true, .late_news = true, .skew = true)              \
     X(TWO_BACKFILLS, 1, .outs = 1, .backfills = 2, .compares = true)                                                               \
@@ -453,6 +454,8 @@ static bool lose_disk(void *state, int x, int way)
     if (z->losses++ == bounds.losses || x >= REPLICAS || s->lost)
         return false;
     abandon_writes(z, x);
+    if (s->life > STOPPED) /* its verification may have taken members OUT */
+        z->floor = 0;
     *s = (struct server){.life = STOPPED, .lost = true};
     return true;
 }
