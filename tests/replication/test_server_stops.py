@@ -44,7 +44,8 @@ def in_sync(s, fid):
 
 
 def only_the_first_to_stop_returns(c, replicas, how):
-    with ReplicaCluster(o.dfs, 1, replicas, NO_REPAIR).up() as s:
+    """With a majority, the overwrite would succeed and make the first replica stale."""
+    with ReplicaCluster(o.dfs, 1, replicas, [*NO_REPAIR, '-minReplicas=all']).up() as s:
         fid = s.put(b'x', f'00{replicas - 1}')
         *earlier, last = s.converge().volume_nodes
         for server in earlier:
