@@ -46,9 +46,9 @@ def look_at_disks(s, h):
 
 
 def read_everything(caller):
-    h, servers, fids = caller.history, {v.name: v for v in caller.s.volume_nodes}, collections.defaultdict(set)
+    h, servers, fids = caller.history, {v.name: v for v in caller.s.volume_servers()}, collections.defaultdict(set)
     for r in h.requests:
-        if r.kind == 'write':
+        if r.kind == 'write' and r.fid:
             fids[dat.volume_of(r.fid)].add(r.fid)
     h.last_reads = []
     for volume in h.volumes:
@@ -80,7 +80,7 @@ def explain(s, h, finding):
     until = (finding.at or time.monotonic()) + 0.5
     if finding.fid:
         lines += sorted(str(r) for r in h.requests if r.fid == finding.fid and r.kind != 'lookup' and r.began < until)[-LINES_TOLD:]
-        for v in s.volume_nodes:
+        for v in s.volume_servers():
             with contextlib.suppress(KeyError, FileNotFoundError):
                 lines += [f'{v} has {r}' for r in dat.records(v.dats()[volume_id]) if r.key == dat.key_of(finding.fid)]
     if volume_id:

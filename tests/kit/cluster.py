@@ -111,8 +111,12 @@ class Cluster:
         return [n for n in self.everybody() if n.kind != 'master' and n.running and not n.frozen] + [
             x for x in self.extras if isinstance(x, VolumeServer)]
 
+    def volume_servers(self):
+        """The nodes that store volumes, whether or not they are running."""
+        return [n for n in self.everybody() if n.kind != 'master']
+
     def at(self, url):
-        return next(v for v in self.volume_nodes if v.volume == url)
+        return next(v for v in self.volume_servers() if v.volume == url)
 
     # ---- starting and stopping ----
 
@@ -193,6 +197,11 @@ class Cluster:
                     return None
             return leader if all(n.is_loaded() for n in self.awake() if n.kind == 'server') else None
         return self.wait(f'a group of {len(self.nodes)} with {voters} voters', test)
+
+    def requires(self, min_replicas):
+        """Waits until the Raft log has this value of -minReplicas."""
+        self.wait(f'-minReplicas {min_replicas}', lambda: self.leader().group().get('MinReplicas') == min_replicas)
+        return self
 
     def ask_leader(self, path):
         return self.leader().get(path)

@@ -31,6 +31,7 @@ class Node(Process):
         super().__init__(None, directory or temp_dir(), name, env)
         self.dfs, self.kind, self.options, self.host = dfs, kind, list(options), host
         self.peers, self.wrap, self.started = [], [], 0.0
+        self.center = self.rack = self.weed = None
         self.supervised = False  # set by Cluster: kill() fails if the daemon has already exited
         self.mdir, self.data = os.path.join(self.directory, 'm'), os.path.join(self.directory, 'data')
         self.use_ports(ports or [free_port() for _ in range(4 if kind == 'server' else 2)])
@@ -120,6 +121,33 @@ class Node(Process):
         self.wait(f'the volumes of {self}', self.is_loaded, seconds)
         return self
 
+    def sets(self):
+        """{volume id: the replica set as this server sees it}."""
+        return {x['Id']: x for x in json_of(ask(self.volume, '/status', timeout=STATUS_TIMEOUT_S)[2]).get('Sets') or []}
+
+    def dats(self):
+        """{volume id: path of its .dat}."""
+        return {int(m[1]): p for p in pathlib.Path(self.data).iterdir() if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', p.name))}
+
+    def made_dats(self):
+        """dats() without the empty files of volumes that are being created."""
+        return {volume_id: path for volume_id, path in self.dats().items() if path.stat().st_size}
+
+    def content(self, volume_id):
+        return dat.content(self.dats()[volume_id])
+
+    def write(self, fid, data, timeout=PATIENCE_S):
+        """The HTTP status, or 0 if there was no response."""
+        return ask(self.volume, '/' + fid, 'PUT', data, BINARY, timeout)[0]
+
+    def delete(self, fid, timeout=PATIENCE_S):
+        return ask(self.volume, '/' + fid, 'DELETE', timeout=timeout)[0]
+
+    def read(self, fid, timeout=PATIENCE_S):
+        """The bytes, or the status if that is not 200."""
+        status, _, body = ask(self.volume, '/' + fid, timeout=timeout)
+        return body if status == 200 else status
+
 
 class Master(Node):
     """A `dfs master` outside a Cluster, started at once."""
@@ -162,7 +190,6 @@ class VolumeServer(Node):
                  host='127.0.0.1'):
         super().__init__(dfs, name, 'volume', options, env, host, directory, ports)
         self.data = data or os.path.join(self.directory, name)
-        self.center = self.rack = self.weed = None
         if master is not None:
             self.peers = [master]
             self.start()
@@ -181,33 +208,6 @@ class VolumeServer(Node):
         self.dfs, self.options = weed, ['-max=50', '-minFreeSpace=0', '-preStopSeconds=0']
         self.weed, self.reports_to_leader_only = weed, True
         return self
-
-    def sets(self):
-        """{volume id: the replica set as this server sees it}."""
-        return {x['Id']: x for x in self.status().get('Sets') or []}
-
-    def dats(self):
-        """{volume id: path of its .dat}."""
-        return {int(m[1]): p for p in pathlib.Path(self.data).iterdir() if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', p.name))}
-
-    def made_dats(self):
-        """dats() without the empty files of volumes that are being created."""
-        return {volume_id: path for volume_id, path in self.dats().items() if path.stat().st_size}
-
-    def content(self, volume_id):
-        return dat.content(self.dats()[volume_id])
-
-    def write(self, fid, data, timeout=PATIENCE_S):
-        """The HTTP status, or 0 if there was no response."""
-        return ask(self.volume, '/' + fid, 'PUT', data, BINARY, timeout)[0]
-
-    def delete(self, fid, timeout=PATIENCE_S):
-        return ask(self.volume, '/' + fid, 'DELETE', timeout=timeout)[0]
-
-    def read(self, fid, timeout=PATIENCE_S):
-        """The bytes, or the status if that is not 200."""
-        status, _, body = ask(self.volume, '/' + fid, timeout=timeout)
-        return body if status == 200 else status
 
 
 def was_silent(m):
