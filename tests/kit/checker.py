@@ -30,6 +30,10 @@ Volume = collections.namedtuple('Volume', 'id replication replicas legacy')
 # A run of `dfs status` that exited 0, and the requests made right after it: `ended` is the end of the last, `failure` one that failed or None,
 # and `stretch` the factor of the time limits at that moment.
 Green = collections.namedtuple('Green', 'began ended failure stretch', defaults=(1,))
+# The acknowledgement of a put to a replicated volume.  `min_replicas` is the cluster's setting and `wanted` the size of the placement.
+# `claimed` is X-Dfs-Replicas: 0 if the header is missing, and None if an older program may have left it out.  `disks` is the number of
+# disks that held the bytes at the time `counted`.
+Ack = collections.namedtuple('Ack', 'min_replicas wanted claimed disks counted')
 Finding = collections.namedtuple('Finding', 'text fid volume at', defaults=(None, None, None))
 
 
@@ -38,8 +42,8 @@ def clock(moment):
     return time.strftime('%H:%M:%S', time.localtime(WALL_CLOCK + moment)) + f'.{int((WALL_CLOCK + moment) % 1 * 1000):03}'
 
 
-class Request(collections.namedtuple('Request', 'kind fid server began ended outcome version said', defaults=(None, ''))):
-    """kind: assign, lookup, write or read.  A delete is a write of GONE."""
+class Request(collections.namedtuple('Request', 'kind fid server began ended outcome version said ack', defaults=(None, '', None))):
+    """kind: assign, lookup, write or read.  A delete is a write of GONE.  `ack` is an Ack or None."""
 
     def __str__(self):
         return (f'{clock(self.began)} +{self.ended - self.began:.3f} s: {self.kind} of {self.fid} at {self.server}, '
@@ -168,6 +172,31 @@ def wrong_reads(h):
     return misreads(h, h.requests)
 
 
+def required(ack):
+    return {'all': ack.wanted, 'majority': ack.wanted // 2 + 1, '1': 1}[ack.min_replicas]
+
+
+def degraded_writes(h):
+    """The puts whose response says that they have fewer replicas than their placement."""
+    return [r for r in h.requests if r.ack and r.ack.claimed and r.ack.claimed < r.ack.wanted]
+
+
+def too_few_claimed(h):
+    """the response to a put names at least as many replicas as -minReplicas requires"""
+    return [Finding(f'{r}; {r.ack}', r.fid, at=r.ended) for r in h.requests
+            if r.ack and r.ack.claimed is not None and r.ack.claimed < required(r.ack)]
+
+
+def too_few_stored(h):
+    """an acknowledged put is on as many disks as -minReplicas requires, and as its response names"""
+    def may_be_replaced(r):
+        """A vacuum may then have removed it before the disks were counted."""
+        return any(w.kind == 'write' and w.fid == r.fid and w is not r and w.outcome != DECLINED and w.began < r.ack.counted and
+                   (w.ended > r.began or w.outcome == NO_RESPONSE) for w in h.requests)
+    return [Finding(f'{r}; {r.ack}', r.fid, at=r.ended) for r in h.requests
+            if r.ack and r.ack.disks < max(required(r.ack), r.ack.claimed or 0) and not may_be_replaced(r)]
+
+
 def failures_in_calm(h):
     """requests fail only during a fault and 10 s after"""
     return [Finding(str(r), r.fid, at=r.ended) for r in h.requests if r.outcome in (FAILED, NO_RESPONSE, STALE) and
@@ -245,7 +274,7 @@ def unrest(h):
 
 MASTER_RULES = (keys_twice, volumes_twice, above_high_water, two_leaders, states_differ, not_written, stale_calls, unequal_end)
 END_RULES = (wrong_at_the_end, unequal_records, wrong_digests, misplaced, leftovers, unrest)
-REPLICA_RULES = (ids_twice, wrong_reads, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
+REPLICA_RULES = (ids_twice, wrong_reads, too_few_claimed, too_few_stored, failures_in_calm, false_greens, unnoticed_disks, *END_RULES)
 
 
 def violations(h, rules):

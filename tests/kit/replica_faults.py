@@ -17,13 +17,13 @@ from kit.machines import Machines
 from kit.nemesis import Nemesis, fault, say
 from kit.network import sh
 from kit.system import run
-from kit.wait import PATIENCE_S
-from kit.workload import Caller, Mix, StatusCheck, Workers, version_in, watch_machine
+from kit.wait import PATIENCE_S, eventually
+from kit.workload import NO_ID, Caller, Mix, StatusCheck, Workers, version_in, watch_machine
 
 REPAIR_DELAY_S = 4
 MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', f'-repairDelay={REPAIR_DELAY_S}s']
 SERVER_OPTIONS = ['-max=100', '-scrubDays=0.0001', '-asideHours=0.001']
-NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache')  # the release does not know them
+NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache', '-minReplicas')  # the release does not know them
 PLACEMENTS = ('000', '001', '010', '002')
 # Five servers cannot leave room to move every placement: each layout does for some.
 LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1', 'r1', 'r2'), PLACEMENTS),
@@ -56,7 +56,7 @@ def replace_files(node, files):
 
 def is_corrupt(volume_id, record):
     fid = record.data.split(b' ')[0].decode(errors='replace')
-    return not fid.startswith(f'{volume_id},') or version_in(fid, record.data) == checker.GARBAGE
+    return not fid.startswith((f'{volume_id},', NO_ID)) or version_in(fid, record.data) == checker.GARBAGE
 
 
 class ReplicaNemesis(Nemesis):
@@ -114,6 +114,37 @@ class ReplicaNemesis(Nemesis):
             node.restart()
             time.sleep(self.rng.uniform(0, 0.6))
 
+    @fault('replicas', 'all')
+    def lose_second_server(self):
+        """One server of a volume with three replicas is killed, and the other two take writes without it.  Then one of those loses its power,
+        and half of the time its replicas too.  The first returns before the second, so it catches up from the third alone."""
+        volume_id = self.rng.choice(sorted(x['Id'] for x in self.s.sets().values() if x['Replication'] == '002'))
+        first, second = self.struck[:] = self.rng.sample([v for v in self.s.full(volume_id) if v in self.ours()], 2)
+        h, began = self.caller.history, time.monotonic()
+        first.kill()
+        if self.caller.min_replicas != 'all':
+            eventually(lambda: any(r.began > began for r in checker.degraded_writes(h)), checker.GRACE_S * h.stretch)
+        time.sleep(self.rng.uniform(0, 1))
+        self.caller.onset()
+        with self.caller.disks.disturbed(second):
+            self.m.cut_power([second])
+            if self.rng.random() < 0.5:
+                self.destroy_third_replicas(second)
+        yield
+        first.start()
+        time.sleep(self.rng.uniform(0, 3))
+        second.start()
+
+    def destroy_third_replicas(self, node):
+        """Removes the stopped server's replicas of the volumes with three replicas, where a running server has one that is in sync."""
+        running = {v.volume for v in self.s.servers()}
+        for x in self.s.sets().values():
+            if x['Replication'] == '002' and running & set(x['Full']) and x['Id'] in node.dats():
+                self.counts['(replicas destroyed with another server down)'] += 1
+                for path in list(pathlib.Path(node.data).glob(f"{x['Id']}.*")):
+                    path.unlink()
+        sh('sync', '--file-system', node.data)
+
     @fault()
     def kill_master(self):
         node = self.any_master().kill()
@@ -168,7 +199,8 @@ class ReplicaNemesis(Nemesis):
         return any(self.caller.read(server, fid).outcome == checker.DONE for server in servers)
 
     def without_power(self, nodes):
-        self.counts['(disks that lost unflushed bytes)'] += self.m.cut_power(nodes)
+        with self.caller.disks.disturbed(*nodes):
+            self.counts['(disks that lost unflushed bytes)'] += self.m.cut_power(nodes)
         yield
         for node in self.rng.sample(nodes, len(nodes)):
             node.start()
@@ -257,7 +289,7 @@ class ReplicaNemesis(Nemesis):
     @fault('replicas')
     def kill_disk(self):
         node = self.pick(self.ours())
-        with self.m.dead_disk(node):
+        with self.caller.disks.disturbed(node), self.m.dead_disk(node):
             yield from self.with_failed_disk()
             self.caller.onset()
         node.start()
@@ -265,7 +297,8 @@ class ReplicaNemesis(Nemesis):
     @fault('replicas')
     def empty_disk(self):
         node = self.pick(self.ours()).kill()
-        replace_files(node, {})
+        with self.caller.disks.disturbed(node):
+            replace_files(node, {})
         self.backups[node] = {}
         yield
         node.start()
@@ -279,7 +312,8 @@ class ReplicaNemesis(Nemesis):
     def restore_backup(self):
         """Half of the time it is back before its OUT."""
         node = self.pick(self.ours()).kill()
-        replace_files(node, self.backups[node])
+        with self.caller.disks.disturbed(node):
+            replace_files(node, self.backups[node])
         if self.rng.random() < 0.5:
             node.start()
         yield
@@ -341,7 +375,8 @@ class ReplicaNemesis(Nemesis):
 
     def upgrade(self):
         """Upgrades one process at a time, in random order.  No replica is replaced meanwhile, because the release has no leases."""
-        for node in self.plan.sample(self.s.everybody(), len(self.s.everybody())):
+        old = [n for n in self.s.everybody() if n.dfs != self.s.dfs]
+        for node in self.plan.sample(old, len(old)):
             time.sleep(self.plan.uniform(1, 3))
             say(f'upgrade {node}')
             with self.caller.fault():
@@ -355,6 +390,18 @@ class ReplicaNemesis(Nemesis):
                 node.restart()
             self.s.settled()
         self.counts['upgrade'] += 1
+
+    def allow_degraded_writes(self):
+        """Changes -minReplicas as an operator does after an upgrade."""
+        self.caller.min_replicas = 'majority'
+        with self.caller.fault():
+            for node in self.s.nodes:
+                node.options = [*node.options, '-minReplicas=majority']
+                stop(node)
+                node.start()
+                self.s.settled()
+        self.s.requires('majority')
+        self.counts['allow_degraded_writes'] += 1
 
     # ---- rounds ----
 
@@ -415,10 +462,15 @@ def keep_evidence(s, history, directory):
     (directory / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
 
 
-def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0, stretches=True, weed=None, release=None, evidence=None):
-    """weed: a program to run as one of the servers.  release: a program that all nodes begin with.  Returns the counts of events."""
+def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0, stretches=True, evidence=None, *, min_replicas='majority',
+                        weed=None, release=None, mixed=False):
+    """weed: a program to run as one of the servers.  release: a program that all nodes begin with; the upgraded cluster must keep requiring
+    all replicas, until the setting is changed after the faults.  With `mixed`, only one volume server runs the release, and it is upgraded
+    after the faults.  Returns the counts of events."""
     places, placements = LAYOUTS[layout]
-    with Machines(network) as machines, ReplicaCluster(dfs, 0, 0, MASTER_OPTIONS, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
+    faults, upgraded = ReplicaNemesis.faults() if faults is None else faults, release and not mixed
+    options = MASTER_OPTIONS if upgraded else [*MASTER_OPTIONS, f'-minReplicas={min_replicas}']
+    with Machines(network) as machines, ReplicaCluster(dfs, 0, 0, options, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
         machines.populate(s, 3, places)
         say(', '.join(f'{n} is {n.host}' for n in s.everybody()))
         if len(machines.images) < len(s.everybody()):
@@ -431,24 +483,31 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             for node in s.nodes:
                 node.options += ['-pulseSeconds=5',
                                  '-repairDelay=70s']  # as it sends heartbeats; one of its replicas that was replaced needs an operator
-        for node in s.everybody() if release else ():
+        for node in s.everybody() if upgraded else ():
             node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
-        caller = Caller(s, TIMEOUT_S)
+        if mixed:
+            s.volume_nodes[2].dfs = release
+        caller = Caller(s, TIMEOUT_S, 'all' if upgraded else min_replicas)
         workers = Workers(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
         monitor = Workers(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
         nemesis, h = ReplicaNemesis(machines, caller, workers, monitor, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         with caller.fault():  # a start is the end of one
-            s.up(0 if release else 2)
+            s.up(0 if upgraded else 2)
+        if not upgraded:
+            s.requires(min_replicas)
         with watch_machine(h, stretches):
             try:
                 with workers, monitor:
                     s.wait('the first files', lambda: len(mix.changed) > 40)
-                    if release:
+                    if upgraded:
                         nemesis.upgrade()
                     nemesis.back_up()
-                    nemesis.run(nemesis.faults() if faults is None else faults, seconds)
+                    nemesis.run(faults, seconds)
+                    if release:
+                        (nemesis.upgrade if mixed else nemesis.allow_degraded_writes)()
+                        nemesis.strike([ReplicaNemesis.lose_second_server])
                     nemesis.outlast_detection()
             except RuntimeError as e:  # what the checker says may tell why
                 c.ok('the store comes through every fault', False, e)
@@ -456,9 +515,13 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         c.equal('every placement had files', {v.replication for v in h.volumes if v.replicas and v.replicas[0].content}, set(placements))
         c.ok('dfs status exited 0 at times', h.greens)
+        degraded = len(checker.degraded_writes(h))
+        if caller.min_replicas != 'all' and nemesis.counts['lose_second_server']:
+            c.ok('some writes were acknowledged with a replica offline', degraded)
         c.equal('all end well', s.end(), {})
         counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
-                              '(green statuses)': len(h.greens),
+                              '(degraded writes)': degraded,
+                              '(writes counted on the disks)': sum(r.ack is not None for r in h.requests), '(green statuses)': len(h.greens),
                               '(green statuses without a recent fault)': len(checker.greens_after_detection(h))}.items()))
         say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')
         return counts

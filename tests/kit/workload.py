@@ -1,4 +1,5 @@
-"""Clients that record every request for the checker.  A file begins with its fid and version, which determine the rest of its bytes."""
+"""Clients that record every request for the checker.  A file begins with its fid and version, which determine the rest of its bytes.
+A file that is uploaded without an id begins with NO_ID instead of its fid."""
 import contextlib
 import itertools
 import os
@@ -8,14 +9,17 @@ import threading
 import time
 
 from kit import dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Green, History, Request
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, GRACE_S, STALE, NO_RESPONSE, Ack, Green, History, Request
 from kit.client import BINARY, Client, NoResponse, json_of
+from kit.disks import Disks
 from kit.system import run
 from kit.wait import PATIENCE_S
 
 LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
 STRETCH_MAX = 5
 ASSIGNS_MAX = 5
+NO_ID = 'unassigned'
+MARKER_BYTES = 32  # so many bytes identify a version, and flipped bits lie beyond them
 STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
 
 
@@ -26,19 +30,24 @@ def bytes_of(fid, version):
 
 def version_in(fid, data):
     m = re.match(rb'\S+ (\d+) ', data)
-    return int(m[1]) if m and data == bytes_of(fid, int(m[1])) else GARBAGE
+    return int(m[1]) if m and data == bytes_of(NO_ID if data.startswith(NO_ID.encode()) else fid, int(m[1])) else GARBAGE
 
 
 class Caller:
-    """One request at a time, on a connection of its own.  Each call returns its Request.  Any thread."""
+    """One request at a time, on a connection of its own.  Each call returns its Request.  Any thread.
 
-    def __init__(self, store, timeout=PATIENCE_S):
+    `min_replicas` is the cluster's -minReplicas.  If it is given, puts to the replicated volumes of this caller's ids get an Ack."""
+
+    def __init__(self, store, timeout=PATIENCE_S, min_replicas=None):
         self.s, self.timeout, self.history, self.versions = store, timeout, History(), itertools.count(1)
+        self.min_replicas, self.disks = min_replicas, Disks(store)
+        self.wanted = {}  # {volume id: the number of replicas of its placement}
 
     def ask(self, kind, fid, node, *request):
         """(the Request as a failure, status, headers, body)."""
         began, outcome = time.monotonic(), FAILED
-        with contextlib.closing(Client(f'{node.host}:{node.port}', self.timeout * self.history.stretch)) as client:
+        address = node.volume if kind in ('read', 'write') else node.master
+        with contextlib.closing(Client(address, self.timeout * self.history.stretch)) as client:
             try:
                 status, headers, body = client(*request)
             except NoResponse as e:
@@ -51,11 +60,15 @@ class Caller:
         self.history.requests.append(request)
         return request
 
+    def note_id(self, r, fid, replication):
+        self.wanted[dat.volume_of(fid)] = 1 + sum(map(int, replication))
+        return self.note(r._replace(kind='assign', fid=fid, outcome=DONE))
+
     def try_assign(self, master, replication):
         """(the Request, the server or None)."""
         r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?replication={replication}&dataSize=5000')
         a = json_of(body)
-        return (self.note(r._replace(fid=a['fid'], outcome=DONE)), self.s.at(a['url'])) if 'fid' in a else (self.note(r), None)
+        return (self.note_id(r, a['fid'], replication), self.s.at(a['url'])) if 'fid' in a else (self.note(r), None)
 
     def assign(self, master, replication):
         """(fid, server), or None."""
@@ -76,9 +89,23 @@ class Caller:
         declined = reason == 'full' or (reason == 'volume' and not listed)
         return self.note(r._replace(outcome=DONE if done else DECLINED if declined else r.outcome))
 
+    def with_ack(self, r, data, headers, must_claim):
+        wanted = self.wanted.get(dat.volume_of(r.fid), 1)
+        if wanted == 1 or not self.min_replicas:
+            return r
+        claimed = int(headers['x-dfs-replicas']) if 'x-dfs-replicas' in headers else 0 if must_claim else None
+        disks = self.disks.count(dat.volume_of(r.fid), data[:MARKER_BYTES], r.began, claimed or wanted)
+        return r._replace(ack=Ack(self.min_replicas, wanted, claimed, disks, time.monotonic()))
+
+    def all_current(self):
+        """Whether every volume server runs the program under test.  Any of them may be the one that a write is forwarded to."""
+        return all(v.dfs == self.s.dfs for v in self.s.volume_servers())
+
     def put(self, server, fid, listed=True):
-        version = next(self.versions)
-        r, status, headers, _ = self.ask('write', fid, server, 'PUT', '/' + fid, bytes_of(fid, version), BINARY)
+        version, must_claim = next(self.versions), self.all_current()
+        r, status, headers, _ = self.ask('write', fid, server, 'PUT', '/' + fid, data := bytes_of(fid, version), BINARY)
+        if status == 201:
+            r = self.with_ack(r, data, headers, must_claim)
         return self.note_write(r._replace(version=version), headers.get('x-dfs-reason'), status == 201, listed)
 
     def delete(self, server, fid, listed=True):
@@ -177,6 +204,11 @@ def watch_machine(history, stretches):
         if stretches:
             history.stretch = max(history.stretch, min(STRETCH_MAX, os.getloadavg()[0] / len(os.sched_getaffinity(0))))
     return Workers(look, 1, 0.05, 0)
+
+
+def during_stall(stalls, began, ended):
+    """Whether a request overlaps one of the machine's stalls, or the time after it in which requests may fail."""
+    return any(a <= ended and began <= b + GRACE_S for a, b in stalls)
 
 
 class StatusCheck:

@@ -14,6 +14,8 @@ __attribute__((constructor)) static void choose_mistake(void)
         [BUG_VACUUM_DROPS_TOMBSTONES] = "vacuum_drops_tombstones",
         [BUG_ROLLBACKS_FORGOTTEN] = "rollbacks_forgotten",
         [BUG_DIGEST_BLIND] = "digest_blind",
+        [BUG_TOO_FEW_REPLICAS] = "too_few_replicas",
+        [BUG_SILENT_PEER_COUNTS] = "silent_peer_counts",
     };
     const char *name = getenv("MISTAKE");
 

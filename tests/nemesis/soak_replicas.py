@@ -20,18 +20,25 @@ from kit.replica_faults import LAYOUTS, ReplicaNemesis, run_replica_nemesis
 from kit.system import ROOT, temp_dir, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
+# The clusters of the rounds, in turn.  Their number has no common factor with that of the layouts.
+CLUSTERS = ('majority', 'upgraded-184e384', 'majority', 'mixed-184e384', 'all', 'majority', f'upgraded-{BEFORE_SETS}')
+
 
 def one_round(directory):
-    """Two in three begin with an upgrade."""
     weed = weed_binary() if o.weed else None
-    release = released_program((BEFORE_SETS, '184e384')[SEED % 3]) if SEED % 3 < 2 and not weed else None
+    cluster = o.cluster or ('majority' if weed else CLUSTERS[SEED % len(CLUSTERS)])
+    kind, _, commit = cluster.partition('-')
+    print(f'# the cluster: {cluster}')
     faults = [f for f in ReplicaNemesis.faults() if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a replica in a set with SeaweedFS responds before it is compared, and SeaweedFS is not kept away for long
-        faults = [f for f in faults if f not in (ReplicaNemesis.restore_backup, ReplicaNemesis.stop_all_and_one_stays_away)]
+        faults = [f for f in faults if f.__name__ not in ('restore_backup', 'stop_all_and_one_stays_away', 'lose_second_server')]
+    if kind == 'mixed':  # beside that release, a replica that stops becomes stale at once
+        faults = [f for f in faults if f is not ReplicaNemesis.stop_all_and_one_stays_away]
     with make_network() as network:
-        counts = run_replica_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch,
-                                     weed, release, directory)
-    (directory / 'counts').write_text(json.dumps(counts))
+        counts = run_replica_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, directory,
+                                     min_replicas='all' if kind == 'all' else 'majority', weed=weed,
+                                     release=commit and released_program(commit), mixed=kind == 'mixed')
+    (directory / 'counts').write_text(json.dumps({**counts, f'(rounds: {cluster})': 1}))
 
 
 def rounds():
@@ -60,6 +67,7 @@ a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'), type=os.path.abspath)
 a.add_argument('--seconds', default=3600, type=int)
 a.add_argument('--round', default=280, type=int, help='seconds of faults in each')
 a.add_argument('--faults', default='', help='only those with one of these words in their names, as in kill,power')
+a.add_argument('--cluster', choices=sorted(set(CLUSTERS)), help='the same kind of cluster in every round')
 a.add_argument('--weed', action='store_true', help='SeaweedFS is one of the volume servers')
 a.add_argument('--stretch', action='store_true', help='time limits grow with the load of the machine')
 a.add_argument('--keep', default=os.path.join(ROOT, 'build', 'soak'), type=pathlib.Path, help='where a round leaves what it has found')

@@ -7,9 +7,9 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import checker, dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Green, History, Replica, Request, Volume
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Ack, Green, History, Replica, Request, Volume
 from kit.checks import Checks, arguments
-from kit.workload import bytes_of, version_in
+from kit.workload import NO_ID, bytes_of, version_in
 
 arguments(__doc__)
 c = Checks()
@@ -24,6 +24,11 @@ def write(at, version, outcome=DONE, fid=KEPT):
 
 def read(at, version, outcome=DONE, fid=KEPT):
     return Request('read', fid, 'b', at, at + 0.5, outcome, version)
+
+
+def put(min_replicas, wanted, claimed, disks):
+    """An acknowledged write at 5 s, whose disks were counted at 8 s."""
+    return write(5, 6)._replace(ack=Ack(min_replicas, wanted, claimed, disks, 8))
 
 
 def replica(server, place='d/r', record=RECORD):
@@ -70,6 +75,20 @@ for what, requests in {
     'a deleted file': [read(13, 5, fid=DELETED)],
 }.items():
     judged(what, checker.wrong_reads, requests=requests)
+for min_replicas, wanted, enough in (('all', 2, 2), ('all', 3, 3), ('majority', 2, 2), ('majority', 3, 2), ('majority', 4, 3), ('1', 2, 1)):
+    for claimed, disks, rule in ((enough, enough, None), (None, enough, None), (enough - 1, wanted, checker.too_few_claimed),
+                                 (enough, enough - 1, checker.too_few_stored), (None, enough - 1, checker.too_few_stored)):
+        judged(f'a put with -minReplicas {min_replicas} of {wanted} that names {claimed} replicas and is on {disks} disks', rule,
+               requests=[put(min_replicas, wanted, claimed, disks)])
+judged('a put that names more replicas than have it', checker.too_few_stored, requests=[put('majority', 3, 3, 2)])
+for other, rule in ((write(4, 7), None), (write(7.5, 7), None), (write(2, 7, NO_RESPONSE), None), (write(2, 7), checker.too_few_stored),
+                    (write(8.5, 7), checker.too_few_stored), (write(4, 7, DECLINED), checker.too_few_stored),
+                    (write(4, 7, fid=DELETED), checker.too_few_stored)):
+    judged(f'a put on too few disks, with a write of {other.fid} at {other.began} s that is {other.outcome},', rule,
+           requests=[put('majority', 3, 2, 1), other], faults=[(2, 4)])
+h = History()
+h.requests = [put('majority', 3, claimed, 3) for claimed in (None, 0, 2, 3, 4)]
+c.equal('degraded writes are counted', [r.ack.claimed for r in checker.degraded_writes(h)], [2])
 for outcome in (FAILED, NO_RESPONSE, STALE):
     judged(f'a read {outcome} before a fault', checker.failures_in_calm, requests=[read(15, 2, outcome)])
     judged(f'a read {outcome} 11 s after it', checker.failures_in_calm, requests=[read(36, 4, outcome)])
@@ -100,4 +119,5 @@ judged('a status that is not green', checker.unrest, unrest='a copy fills')
 c.equal('every rule was tried', tried, {None, *checker.REPLICA_RULES})
 data = bytes_of(KEPT, 7)
 c.equal('bytes tell their version', [version_in(KEPT, x) for x in (data, data[:-1], bytes_of(DELETED, 7), b'')], [7, *[GARBAGE] * 3])
+c.equal('also those of an upload without an id', [version_in(KEPT, bytes_of(NO_ID, 7)[:end]) for end in (None, -1)], [7, GARBAGE])
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Six known bugs (volume/engine/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker catches a
+"""Eight known bugs (volume/engine/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker catches a
 program with that bug.
 scale: full
 it waits"""
@@ -26,18 +26,20 @@ BUILD = os.path.dirname(o.dfs) if os.path.dirname(o.dfs) != ROOT else os.path.jo
 MISTAKEN = os.path.join(BUILD, 'tests', 'nemesis', 'mistaken')
 OPTIONS = ['-repairDelay=1h'], ['-asideHours=0.001']
 REPAIR_S = 30  # what a dead first server has left is repaired by then
+THREE_REPLICAS = ('too_few_replicas', 'silent_peer_counts')
 TRIES = 3  # a machine that stands still may let the moment pass at which a mistake shows
 
 
 class Scenario:
-    """It begins with files in one volume, on which the servers `a` and `b` have agreed; `spare` has nothing."""
+    """It begins with files in one volume, on which the servers `a` and `b` have agreed.  `spare` has nothing, or with replication
+    002 the third replica."""
 
-    def __init__(self, machines, s):
-        self.m, self.network, self.s, self.caller, self.master = machines, machines.network, s, Caller(s), s[0]
-        fids = [s.assign()[0] for _ in range(5)]
+    def __init__(self, machines, s, replication):
+        self.m, self.network, self.s, self.caller, self.master = machines, machines.network, s, Caller(s, min_replicas='majority'), s[0]
+        fids = [s.wait('an id', lambda: self.caller.assign(self.master, replication))[0] for _ in range(5)]
         self.volume = dat.volume_of(fids[0])
         self.fids = [fid for fid in fids if dat.volume_of(fid) == self.volume]
-        self.a, self.b = s.converge().full(self.volume)
+        self.a, self.b = s.converge().full(self.volume)[:2]
         self.spare, = set(s.volume_nodes) - {self.a, self.b}
 
     def insist(self, how, server, fid):
@@ -121,15 +123,36 @@ class Scenario:
     def digest_blind(self):
         self.insist(self.caller.put, self.a, self.fids[0])
 
+    def too_few_replicas(self):
+        """Two of three servers are down.  A delete, which needs no majority, leaves the last one as the only member."""
+        self.b.kill()
+        self.insist(self.caller.put, self.a, self.fids[0])
+        self.spare.kill()
+        self.insist(self.caller.delete, self.a, self.fids[1])
+        self.caller.put(self.a, self.fids[0])
+        self.s.start()
 
-CAUGHT_BY = {'rollbacks_forgotten': checker.unequal_records, 'digest_blind': checker.wrong_digests, 'no_generation_check': checker.wrong_reads,
-             'no_spool': checker.wrong_reads, 'returned_replica_serves': checker.wrong_reads, 'vacuum_drops_tombstones': checker.wrong_reads}
+    def silent_peer_counts(self):
+        """A server takes a write while it reaches neither peer, and then loses its disk."""
+        self.part(self.a, self.b, self.spare)
+        self.caller.put(self.a, self.fids[0])
+        self.a.wipe()
+        self.network.heal()
+        self.s.wait('a read', lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE)
+        self.a.start()
+
+
+CAUGHT_BY = {'rollbacks_forgotten': [checker.unequal_records], 'digest_blind': [checker.wrong_digests],
+             'no_generation_check': [checker.wrong_reads], 'no_spool': [checker.wrong_reads],
+             'returned_replica_serves': [checker.wrong_reads], 'vacuum_drops_tombstones': [checker.wrong_reads],
+             'too_few_replicas': [checker.too_few_claimed, checker.too_few_stored],
+             'silent_peer_counts': [checker.too_few_stored, checker.wrong_reads]}
 
 
 def play(program, name, verdict):
     with Preload() as network, Machines(network) as machines, ReplicaCluster(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
         machines.populate(s, 1, ['r1'] * 3)
-        scenario = Scenario(machines, s.up())
+        scenario = Scenario(machines, s.up().requires('majority'), '002' if name in THREE_REPLICAS else '001')
         with scenario.caller.fault():
             scenario.begin()
             getattr(scenario, name)()
@@ -142,13 +165,14 @@ def without(c, name):
 
 
 def mistake(c, name):
-    rule = CAUGHT_BY[name]
+    rules = CAUGHT_BY[name]
 
     def caught(caller):
-        findings = (audit(caller, REPAIR_S) if rule in checker.END_RULES else checker.violations(caller.history, [rule])).get(rule)
-        print(f'# {name}: {findings[0].text if findings else "did not show"}', flush=True)
-        return findings
-    c.ok(f'breaks "{rule.__doc__}"', any(play(MISTAKEN, name, caught) for _ in range(TRIES)))
+        found = audit(caller, REPAIR_S) if set(rules) & set(checker.END_RULES) else checker.violations(caller.history, rules)
+        for rule in rules:
+            print(f'# {name}: {found[rule][0].text if rule in found else "did not show"}', flush=True)
+        return all(rule in found for rule in rules)
+    c.ok('breaks ' + ' and '.join(f'"{rule.__doc__}"' for rule in rules), any(play(MISTAKEN, name, caught) for _ in range(TRIES)))
 
 
 run_cases(checks, [(case, name) for name in CAUGHT_BY for case in (mistake, without)], at_once=12)

@@ -10,11 +10,11 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.audit import audit, judge
-from kit.checker import DONE, GRACE_S, clock
+from kit.checker import DONE, clock
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.observer import RETRY_AFTER_S
-from kit.workload import Caller, Workers, watch_machine
+from kit.workload import Caller, Workers, during_stall, watch_machine
 
 o = arguments(__doc__)
 checks = Checks()
@@ -69,8 +69,7 @@ def rolling(c):
                     users.go_on()
                     s.up().converge()
             standstills = h.faults[:]
-        failed = [(clock(began), what) for began, ended, what in users.failed
-                  if not any(a <= ended and began <= b + GRACE_S for a, b in standstills)]
+        failed = [(clock(began), what) for began, ended, what in users.failed if not during_stall(standstills, began, ended)]
         c.ok(f'{len(failed)} of {len(users.tries) + len(failed)} requests fail after one retry; {users.tries.count(2)} needed it', not failed,
              '\n    '.join(map(str, [failed, *[r for r in h.requests if r.outcome != DONE and 'Refused' not in r.said][:40]])))
         judge(c, caller, audit(caller))

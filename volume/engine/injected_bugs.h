@@ -11,6 +11,8 @@ enum injected_bug_kind {
     BUG_VACUUM_DROPS_TOMBSTONES, /* including those after the agreed watermark, without recording it */
     BUG_ROLLBACKS_FORGOTTEN,     /* a write left incomplete by a dead primary is never repaired */
     BUG_DIGEST_BLIND,            /* an overwrite does not subtract the old version from the digest */
+    BUG_TOO_FEW_REPLICAS,        /* the primary requires one replica, whatever -minReplicas says */
+    BUG_SILENT_PEER_COUNTS,      /* the primary counts a peer that did not respond as having stored the write */
 };
 
 extern enum injected_bug_kind injected_bug;

@@ -1,10 +1,14 @@
 /* Counts the members of a replica set that a put can reach, and compares them with -minReplicas. */
 #include "volume/replica/put_rule.h"
 
+#include "volume/engine/injected_bugs.h"
+
 enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable)
 {
     uint32_t required = min_replicas_required(set->min_replicas, wanted), members = 1, in_sync = 1; /* the local replica */
 
+    if (injected_bug == BUG_TOO_FEW_REPLICAS)
+        required = 1;
     for (uint32_t i = 0; i < set->count; i++) {
         bool reachable = (unreachable >> i & 1) == 0;
 

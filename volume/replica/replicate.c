@@ -372,6 +372,8 @@ static void judge(struct replicated_write *w)
     }
     for (uint32_t i = 0; i < w->replica_count; i++) {
         enum verdict v = replica_verdict(w, &w->replicas[i]);
+        if (v == AWAY && injected_bug == BUG_SILENT_PEER_COUNTS)
+            v = STORED;
         all = v > all ? v : all;
         away |= (uint32_t)(v == AWAY) << i % SET_MEMBERS_MAX;
     }
