@@ -245,7 +245,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
-	soak-restarts soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
+	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-deploy soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (seven hours); tests/README.md lists the target of each
@@ -271,6 +271,9 @@ soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
 
 soak-restarts: dfs
 	@DFS_TEST_WHOLE=1 python3 tests/replication/test_rolling_restart.py
+
+soak-degraded: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/replication/test_degraded_writes.py
 
 soak-shell: dfs
 	@DFS_TEST_WHOLE=1 python3 tests/seaweedfs/test_shell.py
