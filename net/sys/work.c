@@ -148,7 +148,23 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-static int pool_new(const char *name, uint32_t threads, bool low_priority, struct work_pool **out)
+/* The caller holds the lock, unless no other thread can submit yet. */
+static int start_worker(struct work_pool *pool, bool privileged_only)
+{
+    struct worker *worker = &pool->worker[pool->started];
+    worker->pool = pool;
+    worker->privileged_only = privileged_only;
+    pthread_cond_init(&worker->wake, NULL);
+    int rc = thread_start(&worker->thread, worker_main, worker);
+    if (rc == 0)
+        pool->started++;
+    else
+        pthread_cond_destroy(&worker->wake);
+    return rc;
+}
+
+/* Starts `initial` of the threads. */
+static int pool_new(const char *name, uint32_t initial, uint32_t threads, bool low_priority, struct work_pool **out)
 {
     CHECK(threads >= 1);
     struct work_pool *pool = calloc(1, sizeof *pool + threads * sizeof pool->worker[0]);
@@ -161,19 +177,13 @@ static int pool_new(const char *name, uint32_t threads, bool low_priority, struc
     pool->threads = threads;
     pool->low_priority = low_priority;
 
-    uint32_t share = threads < 2 ? 0 : threads < 4 ? 1 : threads / 4;
-    for (uint32_t i = 0; i < threads; i++) {
-        struct worker *worker = &pool->worker[i];
-        worker->pool = pool;
-        worker->privileged_only = i < share;
-        pthread_cond_init(&worker->wake, NULL);
-        int rc = thread_start(&worker->thread, worker_main, worker);
+    uint32_t share = initial < 2 ? 0 : initial < 4 ? 1 : initial / 4;
+    for (uint32_t i = 0; i < initial; i++) {
+        int rc = start_worker(pool, i < share);
         if (rc != 0) {
-            pthread_cond_destroy(&worker->wake);
             work_pool_free(pool);
             return rc;
         }
-        pool->started++;
     }
     *out = pool;
     return 0;
@@ -181,12 +191,17 @@ static int pool_new(const char *name, uint32_t threads, bool low_priority, struc
 
 int work_pool_new(const char *name, uint32_t threads, struct work_pool **out)
 {
-    return pool_new(name, threads, false, out);
+    return pool_new(name, threads, threads, false, out);
 }
 
 int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_pool **out)
 {
-    return pool_new(name, threads, true, out);
+    return pool_new(name, threads, threads, true, out);
+}
+
+int work_pool_new_growing(const char *name, uint32_t threads, struct work_pool **out)
+{
+    return pool_new(name, 1, threads, false, out);
 }
 
 void work_submit(struct work_pool *pool, struct work *w)
@@ -200,6 +215,8 @@ void work_submit(struct work_pool *pool, struct work *w)
         worker = take_idle_locked(&pool->idle_privileged);
     if (worker == NULL)
         worker = take_idle_locked(&pool->idle_general);
+    if (worker == NULL && pool->started < pool->threads && !pool->stop)
+        (void)start_worker(pool, false);
     pthread_mutex_unlock(&pool->lock);
     if (worker != NULL)
         pthread_cond_signal(&worker->wake);

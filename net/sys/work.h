@@ -27,6 +27,9 @@ struct work {
 int work_pool_new(const char *name, uint32_t threads, struct work_pool **out);
 /* The same with low-priority threads: see thread_lower_priority(). */
 int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_pool **out);
+/* The same, but the pool begins with one thread, and work_submit() starts another whenever all are busy, up to `threads`.  If it
+ * cannot, the item waits for a running thread.  No thread is reserved for privileged items.  Do not submit from a loop. */
+int work_pool_new_growing(const char *name, uint32_t threads, struct work_pool **out);
 
 /* Any thread; never blocks.  The queue is bounded by what its callers hold; see each caller's own bound. */
 void work_submit(struct work_pool *pool, struct work *w);

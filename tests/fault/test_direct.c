@@ -384,7 +384,7 @@ static void the_seal_truncates_nothing_in_flight(void **state)
 
 static void more_volumes_are_busy_than_there_are_batches(void **state)
 {
-    const uint32_t volumes = 40;
+    const uint32_t volumes = 72;
 
     (void)state;
     begin(HELD_PIECE);
@@ -396,12 +396,60 @@ static void more_volumes_are_busy_than_there_are_batches(void **state)
         w->op.fid.volume_id += i % volumes;
         start(w);
     }
-    AWAIT(held_disk_counts().open_direct == 32);
+    AWAIT(held_disk_counts().open_direct == 64);
     for (uint32_t i = 0; i < 24; i++) {
         await_held(HELD_PIECE, 8);
         held_disk_end(HELD_PIECE, i * 5 % 8, WELL);
     }
     end_with_failures(0);
+}
+
+/* The device can merge only flushes that are waiting at the same time.  Still, each write depends on the flush of its own file alone. */
+static void fifty_volumes_are_flushed_at_once(void **state)
+{
+    const uint32_t volumes = 50, good = 30;
+    uint32_t stored = 0, failed = 0;
+
+    (void)state;
+    begin(0);
+    for (uint32_t i = 1; i < volumes; i++)
+        assert_int_equal(engine_allocate(&s.e, VOLUME + i), 0);
+    /* This flush is slow, so the writer does not make the next one itself. */
+    held_disk_hold(HELD_FLUSH);
+    struct write *slow = put(volumes + 1, SMALL);
+    await_held(HELD_FLUSH, 1);
+    clock_sleep_ms(2);
+    held_disk_end(HELD_FLUSH, 0, WELL);
+    assert_int_equal(response_to(slow), 0);
+
+    for (uint32_t i = 0; i < volumes; i++) {
+        struct write *w = new_write(1 + i, SMALL);
+
+        w->op.fid.volume_id += i;
+        start(w);
+    }
+    await_held(HELD_FLUSH, volumes);
+    for (uint32_t i = 0; i <= good; i++) {
+        assert_int_equal(pending(), volumes - i);
+        held_disk_end(HELD_FLUSH, 0, (struct held_fate){.err = i == good / 2 ? EIO : 0});
+        AWAIT(pending() < volumes - i);
+    }
+    for (const struct write *w = slow + 1; w < s.writes + s.count; w++) {
+        struct volume *v = store_get(s.e.store, w->op.fid.volume_id);
+        bool fails = atomic_load(&w->completed) && w->op.rc != 0;
+
+        assert_int_equal(atomic_load(&v->no_write), fails ? VOLUME_FLUSH_FAILED : 0);
+        failed += fails;
+        volume_unref(v);
+    }
+    assert_int_equal(failed, 1);
+    cut_power_and_open(1, SIMDISK_DROP_ALL);
+    for (const struct write *w = slow + 1; w < s.writes + s.count; w++) {
+        assert_int_equal(read_back(w), w->op.rc == 0 ? 0 : DFS_ENOTFOUND);
+        stored += w->op.rc == 0;
+    }
+    assert_int_equal(stored, good);
+    end();
 }
 
 /* Records begin and end on a boundary, and right before and after one. */
@@ -973,6 +1021,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_key_stands_in_one_batch_at_a_time),
         cmocka_unit_test(the_seal_truncates_nothing_in_flight),
         cmocka_unit_test(more_volumes_are_busy_than_there_are_batches),
+        cmocka_unit_test(fifty_volumes_are_flushed_at_once),
         cmocka_unit_test(pieces_are_whole_blocks_or_there_are_none),
         cmocka_unit_test(a_failed_open_or_fallocate_fails_no_write),
         cmocka_unit_test(a_head_that_the_disk_rejects_is_a_failed_flush),

@@ -136,6 +136,22 @@ static void a_share_is_kept_for_privileged_items(void **state)
     }
 }
 
+static void a_growing_pool_starts_threads_up_to_its_limit(void **state)
+{
+    (void)state;
+    struct work_pool *pool;
+    struct item item[20];
+    assert_int_equal(work_pool_new_growing("test", 12, &pool), 0);
+    for (int i = 0; i < 20; i++)
+        submit(pool, &item[i], run_held, false);
+    wait_ran(12);
+    clock_sleep_ms(20);
+    assert_int_equal(ran_now(), 12);
+    set_gate(true);
+    work_pool_free(pool);
+    assert_int_equal(ran_now(), 20);
+}
+
 static void privileged_items_use_every_thread(void **state)
 {
     (void)state;
@@ -303,6 +319,7 @@ int main(void)
         cmocka_unit_test_setup(items_run_in_order, setup),
         cmocka_unit_test_setup(a_share_is_kept_for_privileged_items, setup),
         cmocka_unit_test_setup(privileged_items_use_every_thread, setup),
+        cmocka_unit_test_setup(a_growing_pool_starts_threads_up_to_its_limit, setup),
         cmocka_unit_test_setup(kinds_take_turns_on_one_thread, setup),
         cmocka_unit_test_setup(results_come_to_the_asking_loop, setup),
         cmocka_unit_test_setup(items_without_done_may_free_themselves, setup),

@@ -17,7 +17,7 @@
 #include "volume/engine/replica/replica_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
-#define BATCHES_MAX 32u
+#define BATCHES_MAX 64u
 /* Batches kept for the next use. */
 #define BATCHES_KEPT 8u
 /* Less than this is written in no time: it waits for the end of the sync before it, and saves the calls of a batch. */
@@ -438,7 +438,8 @@ static bool idle_otherwise(const struct append_queue *q)
     return q->listed == NULL && q->todo == NULL && batches_under_way(q) == 1 && writer_inbox_empty(q->inbox);
 }
 
-/* All at once: each file has its own sync, and the file system's journal merges what they wait for. */
+/* Only a file's own fdatasync makes it durable and reports its errors, so each file gets one.  They run at once, because the kernel
+ * serves all that are waiting with one commit of the journal and one flush of the device. */
 static void start_syncs(struct append_queue *q)
 {
     /* A lone one that is short is done here: handing it over costs two changes of threads, and nobody else waits. */
@@ -454,7 +455,7 @@ static void start_syncs(struct append_queue *q)
             continue;
         }
         b->cmd = (struct writer_cmd){.run = on_synced, .at_once = true};
-        b->work = (struct work){.run = run_sync, .privileged = true}; /* every thread of the pool takes those */
+        b->work = (struct work){.run = run_sync};
         work_submit(q->loc->syncers, &b->work);
     }
     q->unsynced_count = 0;

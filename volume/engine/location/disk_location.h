@@ -21,9 +21,11 @@
 #include "volume/engine/volume.h"
 
 #define LOCATION_READERS 4
-#define LOCATION_SYNCERS 4
 /* Readers of all locations together. */
 #define LOCATION_READERS_ALL 32
+/* At most this many volumes are flushed at once, in one location and in all together.  The threads start on demand. */
+#define LOCATION_SYNCERS 64
+#define LOCATION_SYNCERS_ALL 1024
 
 #define LOCATION_LOCK_NAME "dfs.lock"
 #define LOCATION_UUID_NAME "vol_dir.uuid"

@@ -163,6 +163,7 @@ static int start_threads(struct disk_location *loc)
 {
     const struct store_options *o = &loc->shared->options;
     uint32_t readers = LOCATION_READERS_ALL / (o->dir_count == 0 ? 1 : o->dir_count);
+    uint32_t syncers = (uint32_t)min_u64(LOCATION_SYNCERS, LOCATION_SYNCERS_ALL / max_u64(o->dir_count, 1));
     struct writeback_options wb = {
         .name = "flusher",
         .window_bytes = o->dirty_bytes,
@@ -178,7 +179,7 @@ static int start_threads(struct disk_location *loc)
         readers = 2; /* one thread is reserved for work that others wait for */
     rc = work_pool_new("reader", readers, &loc->readers);
     if (rc == 0)
-        rc = work_pool_new("syncer", LOCATION_SYNCERS, &loc->syncers);
+        rc = work_pool_new_growing("syncer", syncers, &loc->syncers);
     if (rc == 0)
         rc = work_pool_new("buffered", readers, &loc->buffered_writers);
     if (rc == 0)
