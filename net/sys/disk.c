@@ -357,6 +357,16 @@ int disk_fstat(int fd, struct stat *out)
     return 0;
 }
 
+int disk_stat_brief(const char *path, struct stat *out)
+{
+    return done_or_failed(ops()->stat_brief(-1, path, out));
+}
+
+int disk_fstat_brief(int fd, struct stat *out)
+{
+    return done_or_failed(ops()->stat_brief(fd, NULL, out));
+}
+
 int disk_space(const char *folder, struct disk_space *out)
 {
     struct statvfs v;

@@ -30,6 +30,8 @@ struct disk_ops {
     int (*fadvise)(int fd, off_t pos, off_t bytes, int advice); /* returns an errno value, as posix_fadvise does */
     int (*fstat)(int fd, struct stat *out);
     int (*stat)(const char *path, struct stat *out);
+    /* stat() of path, or fstat() of fd if path is NULL, that fills in only st_dev, st_ino, st_mode and st_size. */
+    int (*stat_brief)(int fd, const char *path, struct stat *out);
     int (*statvfs)(const char *path, struct statvfs *out);
     int (*rename)(const char *from, const char *to);
     int (*link)(const char *from, const char *to);
@@ -96,6 +98,10 @@ int disk_truncate(int fd, uint64_t n);
 int disk_size(int fd, uint64_t *n);
 int disk_stat(const char *path, struct stat *out); /* DFS_ENOTFOUND */
 int disk_fstat(int fd, struct stat *out);
+/* The same two, but only st_dev, st_ino, st_mode and st_size are valid.  Use these between writes: since Linux 6.13, a query of a
+ * file's times makes the next write update its inode, which the next flush may then have to write too. */
+int disk_stat_brief(const char *path, struct stat *out);
+int disk_fstat_brief(int fd, struct stat *out);
 /* Whether anybody may write to it.  The kernel lets root write whatever the mode says, but a file that an operator has made
  * read-only is to stay as it is. */
 static inline bool disk_mode_writable(const struct stat *st)

@@ -17,6 +17,24 @@ static int posix_open(const char *path, int flags, mode_t mode)
     return open(path, flags, mode);
 }
 
+/* Falls back where a seccomp profile rejects statx(), or the file system leaves out a field. */
+static int posix_stat_brief(int fd, const char *path, struct stat *out)
+{
+    const unsigned mask = STATX_TYPE | STATX_MODE | STATX_INO | STATX_SIZE;
+    struct statx stx;
+    int rc = path != NULL ? statx(AT_FDCWD, path, 0, mask, &stx) : statx(fd, "", AT_EMPTY_PATH, mask, &stx);
+
+    if (rc == -1 && errno != EPERM && errno != ENOSYS)
+        return -1;
+    if (rc == -1 || (stx.stx_mask & mask) != mask)
+        return path != NULL ? stat(path, out) : fstat(fd, out);
+    *out = (struct stat){.st_dev = makedev(stx.stx_dev_major, stx.stx_dev_minor),
+                         .st_ino = stx.stx_ino,
+                         .st_mode = stx.stx_mode,
+                         .st_size = (off_t)stx.stx_size};
+    return 0;
+}
+
 static int posix_statvfs(const char *path, struct statvfs *out)
 {
     return statvfs(path, out);
@@ -106,6 +124,7 @@ static const struct disk_ops posix_ops = {
     .fadvise = posix_fadvise,
     .fstat = fstat,
     .stat = stat,
+    .stat_brief = posix_stat_brief,
     .statvfs = posix_statvfs,
     .rename = rename,
     .link = link,

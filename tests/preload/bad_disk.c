@@ -148,6 +148,11 @@ int fstat(int fd, struct stat *out)
     return fd_fails(fd, "stat") ? -1 : NEXT(fstat)(fd, out);
 }
 
+int statx(int fd, const char *path, int flags, unsigned mask, struct statx *out)
+{
+    return (path[0] != '\0' ? fails(path, "stat") : fd_fails(fd, "stat")) ? -1 : NEXT(statx)(fd, path, flags, mask, out);
+}
+
 int statvfs(const char *path, struct statvfs *out)
 {
     return fails(path, "stat") ? -1 : NEXT(statvfs)(path, out);

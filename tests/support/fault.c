@@ -235,6 +235,13 @@ static int fault_stat(const char *path, struct stat *out)
     return judge_path(FAULT_STAT, path, NULL) == -1 ? -1 : fault.under->stat(path, out);
 }
 
+static int fault_stat_brief(int fd, const char *path, struct stat *out)
+{
+    int verdict = path != NULL ? judge_path(FAULT_STAT, path, NULL) : judge_fd(FAULT_FSTAT, fd);
+
+    return verdict == -1 ? -1 : fault.under->stat_brief(fd, path, out);
+}
+
 static int fault_statvfs(const char *path, struct statvfs *out)
 {
     return judge_path(FAULT_STATVFS, path, NULL) == -1 ? -1 : fault.under->statvfs(path, out);
@@ -303,6 +310,7 @@ static const struct disk_ops table = {
     .fadvise = fault_fadvise,
     .fstat = fault_fstat,
     .stat = fault_stat,
+    .stat_brief = fault_stat_brief,
     .statvfs = fault_statvfs,
     .rename = fault_rename,
     .link = fault_link,

@@ -709,6 +709,11 @@ static int sim_stat(const char *path, struct stat *out)
     return rc;
 }
 
+static int sim_stat_brief(int fd, const char *path, struct stat *out)
+{
+    return path != NULL ? sim_stat(path, out) : sim_fstat(fd, out);
+}
+
 static int sim_statvfs(const char *path, struct statvfs *out)
 {
     return dead(current()) ? io_error() : statvfs(path, out);
@@ -870,6 +875,7 @@ static const struct disk_ops table = {
     .fadvise = sim_fadvise,
     .fstat = sim_fstat,
     .stat = sim_stat,
+    .stat_brief = sim_stat_brief,
     .statvfs = sim_statvfs,
     .rename = sim_rename,
     .link = sim_link,

@@ -42,7 +42,7 @@ int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_
 {
     struct stat st;
 
-    if (disk_fstat(g->fd, &st) != 0)
+    if (disk_fstat_brief(g->fd, &st) != 0)
         return 0; /* a failed fstat() says nothing about the file */
     note_mode(v, &st, ".dat");
     return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size)
@@ -58,7 +58,7 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     if (atomic_load(&v->swapping))
         return volume_file_check_open(v, g, end, true);
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
-    rc = disk_stat(path, &st);
+    rc = disk_stat_brief(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
         return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
     /* A vacuum may have started or finished swapping the file meanwhile. */

@@ -349,6 +349,25 @@ static void preallocation_keeps_the_size(void **state)
     assert_int_equal(disk_space("/nowhere/at/all", &space), DFS_ENOTFOUND);
 }
 
+static void a_brief_stat_agrees_with_the_full_one(void **state)
+{
+    (void)state;
+    char *path = tmpdir_path(dir, "brief");
+    int fd = open_in("brief", O_RDWR | O_CREAT);
+    struct stat full, brief[2];
+    assert_int_equal(disk_truncate(fd, (uint64_t)5 << 30), 0);
+    assert_int_equal(disk_fstat(fd, &full), 0);
+    assert_int_equal(disk_fstat_brief(fd, &brief[0]), 0);
+    assert_int_equal(disk_stat_brief(path, &brief[1]), 0);
+    for (int i = 0; i < 2; i++)
+        assert_true(brief[i].st_dev == full.st_dev && brief[i].st_ino == full.st_ino && brief[i].st_mode == full.st_mode &&
+                    brief[i].st_size == full.st_size);
+    assert_int_equal(disk_unlink(path), 0);
+    assert_int_equal(disk_stat_brief(path, &brief[1]), DFS_ENOTFOUND);
+    disk_close(&fd);
+    free(path);
+}
+
 static void names(void **state)
 {
     (void)state;
@@ -495,6 +514,7 @@ int main(void)
         TEST(residency_of_many_large_files),
         TEST(flushes_fail_once_and_are_not_repeated),
         TEST(preallocation_keeps_the_size),
+        TEST(a_brief_stat_agrees_with_the_full_one),
         TEST(names),
         TEST(listing_is_complete_and_sorted),
         TEST(one_holds_the_lock),
