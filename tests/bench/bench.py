@@ -35,21 +35,21 @@ class Sizes:
 
     def __init__(self, quick):
         self.rounds = 1 if quick else 3
-        self.small = {'weed': 20000, 'weed-fsync': 8000}
-        self.small_of_dfs = 50000
-        self.large = 1200
+        self.small = {'weed': 15000, 'weed-fsync': 6000}
+        self.small_of_dfs = 40000
+        self.large = 800
         self.fill_small, self.fill_large = 10000, 200
-        self.wrk_s = 3
-        self.calls_s = 2
+        self.wrk_s = 2
+        self.calls_s = 1
 
     def n(self, size, kind):
         return self.small.get(kind, self.small_of_dfs) if size == KB else self.large
 
 
-def write_then_read(setup, sizes, kind, size, c):
+def by_dfs_benchmark(setup, sizes, kind, size, c, phases=('write', 'read')):
     server = servers.start_store(setup, kind)
     try:
-        results = {phase: clients.dfs_benchmark(setup, server, phase, size, sizes.n(size, kind), c) for phase in ('write', 'read')}
+        results = {phase: clients.dfs_benchmark(setup, server, phase, size, sizes.n(size, kind), c) for phase in phases}
         return {**results, 'rss_mb': server.rss_mb()}
     finally:
         server.stop()
@@ -157,18 +157,16 @@ def calls_of_post(setup, sizes, kind, connections):
         server.stop()
 
 
-# name: (servers, function of (setup, sizes, kind), every round?, in a quick run?)
+# name: (servers, function of (setup, sizes, kind), every round? (or for which servers), in a quick run?)
 TESTS = {
-    '1k16': (STORES, lambda s, z, k: write_then_read(s, z, k, KB, 16), True, True),
-    '1k100': (STORES, lambda s, z, k: write_then_read(s, z, k, KB, 100), True, True),
-    '1m16': (STORES, lambda s, z, k: write_then_read(s, z, k, MB, 16), True, True),
-    '1m100': (STORES, lambda s, z, k: write_then_read(s, z, k, MB, 100), False, False),
+    '1k100': (STORES, lambda s, z, k: by_dfs_benchmark(s, z, k, KB, 100, ['write']), True, True),
+    '1m100': (('dfs', 'weed'), lambda s, z, k: by_dfs_benchmark(s, z, k, MB, 100), True, True),
     'get64': (('floor', 'dfs', 'nginx', 'weed'), lambda s, z, k: by_wrk_get(s, z, k, KB, 64), True, True),
     'get1m16': (('dfs', 'nginx', 'weed'), lambda s, z, k: by_wrk_get(s, z, k, MB, 16), True, True),
     'post64': (STORES, lambda s, z, k: by_wrk_post(s, z, k, KB, 64), True, True),
     'assign16': (('floor', 'dfs', 'weed'), lambda s, z, k: ask_master(s, z, k, 16), True, True),
     'lookup16': (('dfs', 'weed'), lambda s, z, k: ask_master(s, z, k, 16, lookup=True), False, False),
-    'assign-grpc': (('dfs',), grpc_assigns, True, True),
+    'assign-grpc': (('dfs',), grpc_assigns, False, True),
     'calls1': (('floor', 'dfs', 'nginx'), lambda s, z, k: calls_of_get(s, z, k, 1), False, False),
     'calls16': (('floor', 'dfs', 'nginx'), lambda s, z, k: calls_of_get(s, z, k, 16), False, True),
     'post-calls16': (('dfs', 'dfs-none'), lambda s, z, k: calls_of_post(s, z, k, 16), False, True),
@@ -177,9 +175,8 @@ TESTS = {
     'idle': (('dfs',), special.idle_connections, False, False),
     'startup': (('dfs',), special.start_up, False, False),
     'growth': (('dfs',), special.map_growth, False, True),
-    'fio': (('fio',), special.disk_limit, False, False),
     'cold': (('dfs',), special.cold_reads, False, False),
-    'cliff': (('dfs', 'weed'), special.cliff, False, False),
+    'cliff': (('dfs', 'weed'), special.cliff, ('dfs',), False),
     'cliff-raid10': (('dfs', 'weed'), special.cliff_raid10, False, False),
 }
 
@@ -242,8 +239,8 @@ def run(options, setup, sizes):
         for number in range(sizes.rounds):
             for test in chosen:
                 kinds, function, every_round, _ = TESTS[test]
-                if number > 0 and not every_round:
-                    continue
+                if number > 0 and every_round is not True:
+                    kinds = every_round or ()
                 if setup.baseline:
                     kinds = ('dfs', 'baseline')[::-1 if number % 2 else 1] * ('dfs' in kinds)
                 for kind in kinds:

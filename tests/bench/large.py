@@ -42,7 +42,7 @@ class Sizes:
         self.small, self.small_of_weed = scaled(30000), scaled(8000)
         self.fill_large, self.wrk_s, self.beside_s = scaled(300), scaled(2), scaled(2)
         self.steady_per_s = 200
-        self.cliff, self.seed = scaled(special.CLIFF_OBJECTS), scaled(40000)
+        self.cliff, self.seed = scaled(8500), scaled(40000)
 
     def objects(self, kind):
         return self.large if kind in ('dfs', 'baseline', 'fio-direct', 'fio-direct-huge') else self.large_short

@@ -57,7 +57,7 @@ def takeover_rows(dfs, rounds):
     with Cluster(dfs, 3).start() as g, Observer(g) as w:
         g.volume_server()
         w.use()
-        silent = [takeover_s(w, signal.SIGSTOP) for _ in range(rounds)]
+        silent = [takeover_s(w, signal.SIGSTOP) for _ in range(rounds // 2)]
     return [Row(f'failover after the leader of three `dfs server` nodes is killed, median of {rounds}', 1,
                 statistics.median(killed), unit=' s', detail=spread(killed, 's')),
             Row('the same, maximum', 2, max(killed), unit=' s'),

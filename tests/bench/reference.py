@@ -23,7 +23,7 @@ from kit.process import Process
 import servers
 from special import Unavailable
 
-CELL_S = 2
+CELL_S = 1
 OBJECTS_S = 4
 LIMIT_S = 180
 FIO = 'fio on this disk: psync, direct, no flush'
@@ -80,7 +80,7 @@ def peer_or_why(run):
 # ---- SeaweedFS: blobs ----
 
 def blobs(setup):
-    """The comparison with SeaweedFS on this machine is in bench.py, so these rows only add the published figures."""
+    """The comparison with SeaweedFS on this machine is in bench.py and writes.py, so these rows only add the published figures."""
     for size, c, n in ((1000000, 16, 1200), (1000000, 100, 1200), (1024, 100, 50000)):
         n = max(c, math.ceil(n * setup.scale))
         operations = [op for op in ('write', 'read') if (size, c, op) in published.BLOBS]
@@ -88,7 +88,7 @@ def blobs(setup):
             op: clients.dfs_benchmark(setup, server, op, size, n, c) for op in operations})
         for op, result in here.items():
             yield Row('SeaweedFS 0.76', f'{op} {n:,} files of {size:,} bytes, concurrency {c}', 'requests/s', result['requests_per_s'],
-                      published.BLOBS[size, c, op], None, 'see "Compared with SeaweedFS"',
+                      published.BLOBS[size, c, op], None, 'see "Writes" and "Compared with SeaweedFS"',
                       f"FAILED {result['failed']}" if result['failed'] else '')
 
 

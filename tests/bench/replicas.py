@@ -1,97 +1,23 @@
 #!/usr/bin/env python3
-"""Measures writes with two replicas against SeaweedFS, and the cost of comparing, repairing and backfilling.  It needs 4 GB of disk."""
+"""Measures the cost of comparing, repairing and backfilling.  It needs 4 GB of disk."""
 import argparse
-import contextlib
 import os
 import re
-import signal
 import statistics
 import subprocess
 import sys
 import time
-import types
 
-import clients
 import report
-from masters import ratio_row, spread
+from masters import ratio_row
 from report import Row
 from servers import ROOT, Running
 from kit.client import Client, metric
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import COOKIE, plant
-from kit.node import Master
-from kit.process import Process
-from kit.system import free_port, temp_dir, weed_binary
-from kit.wait import wait_for
 
 MB = 1 << 20
 BACKFILL_MBPS = 50
-
-
-class Pair(Running):
-    """A master and two volume servers of one program, with its defaults."""
-
-    def __init__(self, kind):
-        super().__init__(kind, None, '')
-        program = DFS if kind == 'dfs' else weed_binary()
-        self.directory = temp_dir()
-        more = ['-peers=none', '-telemetry=false'] if kind != 'dfs' else []
-        self.master = Master(program, self.directory, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
-        self.servers = [Process([program, 'volume', '-dir', temp_dir(), '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-max=30',
-                                     f'-port={free_port()}', f'-port.grpc={free_port()}', f'-master={self.master.full}'],
-                                    self.directory, name) for name in 'ab']
-        wait_for('an id', lambda: len(self.master.nodes()) == 2 and 'fid' in self.master.assign('collection=benchmark'))
-        self.write(1024, 1000)
-
-    def pids(self):
-        return [p.pid for p in (self.master, *self.servers)]
-
-    def write(self, size, n, connections=16):
-        os.sync()  # what the one before has left unflushed
-        setup = types.SimpleNamespace(dfs=DFS, data=self.directory, master=self.master.master)
-        result = clients.dfs_benchmark(setup, self, 'write', size, n, connections)
-        if result['failed']:
-            raise RuntimeError(result['error'])
-        return result
-
-    def system_calls(self, n=1000):
-        """Of both volume servers for one write.  Waiting and waking are left out: their number goes by timing."""
-        table = os.path.join(self.directory, 'calls')
-        with subprocess.Popen(['strace', '-f', '-c', '-U', 'calls,name', '-e', 'trace=!futex,epoll_wait,epoll_pwait2,poll', '-o', table,
-                               *(f'-p{p.pid}' for p in self.servers)], stderr=subprocess.PIPE) as strace:
-            for _ in self.servers:
-                strace.stderr.readline()
-            self.write(1024, n, 1)
-            strace.send_signal(signal.SIGINT)
-            strace.communicate()
-        with open(table) as f:
-            return int(re.search(r'(\d+) total', f.read())[1]) / n
-
-    def close(self):
-        for p in (*self.servers, self.master):
-            p.kill()
-
-
-def in_turns(pairs, rounds, size, n):
-    """For each pair {figure: its values}."""
-    results = {pair: [] for pair in pairs}
-    for i in range(rounds):
-        for pair in pairs[::-1] if i % 2 else pairs:
-            results[pair].append(pair.write(size, n))
-    return [{what: [r[what] for r in results[pair]] for what in ('requests_per_s', 'server_us')} for pair in pairs]
-
-
-def write_rows():
-    with contextlib.ExitStack() as stack:
-        pairs = [stack.enter_context(contextlib.closing(Pair(kind))) for kind in ('dfs', 'weed', 'weed-fsync')]
-        yield Row('system calls per 1 KB write on both volume servers, without waiting and waking', None, pairs[0].system_calls(), digits=1)
-        for name, size, n, rate, cpu in ('1 KB', 1024, 5000, 5, 0.12), ('1 MB', 10**6, 300, None, 0.2):
-            ours, *others = in_turns(pairs, 3, size, n)
-            for pair, theirs in zip(pairs[1:], others):
-                rates = ours['requests_per_s'], theirs['requests_per_s']
-                yield Row(f'{name} writes, dfs : {report.NAMES[pair.kind]}', rate if pair.kind == 'weed' else None,
-                          statistics.median(x / y for x, y in zip(*rates)), False, detail=' : '.join(spread(x, '/s', 0) for x in rates))
-            yield ratio_row(f'CPU per {name} write, dfs : SeaweedFS', cpu, ours['server_us'], others[0]['server_us'])
 
 
 def store(*options, servers=2, delay='1h'):
@@ -227,8 +153,7 @@ a.add_argument('--only', default='', help='the parts with this word in their nam
 a.add_argument('--results', default='')
 o = a.parse_args()
 DFS = os.path.join(o.build, 'dfs')
-PARTS = write_rows, hanging_peer_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
+PARTS = hanging_peer_rows, thousand_volumes_rows, missed_deletes_rows, one_needle_rows, fill_rows, rolling_rows
 rows = [row for part in PARTS if o.only in part.__name__ for row in part()]
-report.publish(o.results, 'Replication and repair', 'Writes use replication 001 and come from `dfs benchmark` with 16 connections, in three '
-               'alternating rounds. Both replicas are on one disk, and CPU time includes the master and both volume servers. A backfill is '
+report.publish(o.results, 'Replication and repair', 'Volumes use replication 001, and both replicas are on one disk. A backfill is '
                'measured three times and the other repairs once, with the volumes in the page cache.', report.table_of(rows))

@@ -165,34 +165,24 @@ def benchmark_rows(r):
     out = [
         rate_row(r, '1 KB writes, concurrency 100', 0.5, '1k100', 'write', 'dfs', 'dfs-none'),
         rate_row(r, '1 KB writes, concurrency 100', 2, '1k100', 'write', 'dfs', 'weed'),
-        rate_row(r, '1 KB writes, concurrency 16', 3, '1k16', 'write', 'dfs', 'weed'),
-        rate_row(r, '1 MB writes, concurrency 16', 1.1, '1m16', 'write', 'dfs', 'weed'),
-        rate_row(r, '1 MB writes, concurrency 16', 2, '1m16', 'write', 'dfs-none', 'weed'),
-        rate_row(r, 'reads of the 1 MB files just written', 3, '1m16', 'read', 'dfs', 'weed'),
     ]
-    for kind in ('dfs', 'dfs-none'):
-        out.append(Row(f'server CPU per 1 MB write, {NAMES[kind]} : SeaweedFS', 0.3,
-                       r.ratio(('1m16', kind, 'write', 'server_us'), ('1m16', 'weed', 'write', 'server_us')),
-                       detail=f"{us(r, '1m16', kind, 'write')} us : {us(r, '1m16', 'weed', 'write')} us"))
     out.append(Row('server CPU per cached 1 MB GET, dfs : nginx', 1.0,
                    r.ratio(('get1m16', 'dfs', 'read', 'server_us'), ('get1m16', 'nginx', 'read', 'server_us')),
                    detail=f"{us(r, 'get1m16', 'dfs', 'read')} us : {us(r, 'get1m16', 'nginx', 'read')} us"))
-    disk, ours = r.figure('fio', 'fio', 'direct_mb_s'), r.median('1m16', 'dfs', 'write', 'bytes_per_s')
-    out.append(Row('1 MB writes, dfs : direct writes by fio to a growing file, flushed once at the end', 0.8,
-                   quotient(ours and ours / 1e6, disk), at_most=False,
-                   detail=f"{(ours or 0) / 1e6:,.0f} : {disk or 0:,.0f} MB/s"))
     return out
 
 
 def cliff_rows(r, test='cliff', where=''):
     f = lambda name, kind='dfs': r.figure(test, kind, name)  # noqa: E731
     weed = '' if f('median', 'weed') is None else '; SeaweedFS {:.2f}'
-    out = [Row(f'slow disk{where}: slowest second : median', 0.9, f('slowest_to_median'), at_most=False,
-               detail=f"{f('slowest') or 0:.0f} : {f('median') or 0:.0f} objects/s" + (weed and weed.format(f('slowest_to_median', 'weed')))),
+    runs = [x for _, x in r.values(test, 'dfs', 'figures', 'slowest_to_median')]
+    out = [Row(f'slow disk{where}: slowest second : median, in the worst run', 0.9, min(runs, default=None), at_most=False,
+               detail=f"runs {', '.join(map(cell, runs))}; median {f('median') or 0:.0f} objects/s" +
+               (weed and weed.format(f('slowest_to_median', 'weed')))),
            Row(f'slow disk{where}: slowest second : best three', 0.8, f('slowest_to_best3'), at_most=False,
                detail=f"best three {f('best3') or 0:.0f}/s" + (weed and weed.format(f('slowest_to_best3', 'weed')))),
-           Row(f'slow disk{where}: seconds without a write', 0, f('seconds_at_zero'),
-               detail=f"of {f('seconds') or 0:.0f}" + (weed and f"; SeaweedFS {f('seconds_at_zero', 'weed'):.0f}"))]
+           Row(f'slow disk{where}: seconds without a write', 0, sum(x for _, x in r.values(test, 'dfs', 'figures', 'seconds_at_zero')),
+               detail=f"of {f('seconds') or 0:.0f} in each run" + (weed and f"; SeaweedFS {f('seconds_at_zero', 'weed'):.0f}"))]
     for name, target in (('p999', 3), ('max', 10)):
         q = [quotient(r.median(test, k, 'write', name), r.median(test, k, 'write', 'p50')) for k in ('dfs', 'weed')]
         out.append(Row(f'slow disk{where}: {"p99.9" if name == "p999" else "max"} : p50', target, q[0],
@@ -214,17 +204,9 @@ def other_rows(r):
                    detail=f"first start {r.figure('startup', 'dfs', 'first_rows_per_cpu_s') or 0:,.0f}; listening after "
                    f"{r.figure('startup', 'dfs', 'again_port_s') or 0:.2f} s, loaded after "
                    f"{r.figure('startup', 'dfs', 'again_s') or 0:.2f} s"))
-    out.append(Row('memory (RSS) with 1 KB files, dfs : SeaweedFS', 0.25,
-                   r.ratio(('1k16', 'dfs', 'rss_mb', None), ('1k16', 'weed', 'rss_mb', None)),
-                   detail=f"{r.median('1k16', 'dfs', 'rss_mb') or 0:.0f} : {r.median('1k16', 'weed', 'rss_mb') or 0:.0f} MiB"))
     out.append(Row('memory (RSS) with 1 MB files, concurrency 100', 256, r.median('1m100', 'dfs', 'rss_mb'), unit=' MiB'))
     out.append(Row('10,000 idle connections, bytes each', 1024, r.figure('idle', 'dfs', 'bytes_each')))
     out.append(Row('connections accepted of a burst of 8,000', 8000, r.figure('idle', 'dfs', 'burst_taken'), at_most=False))
-    for test, size, target in (('1k16', '1 KB', 1.3), ('1m16', '1 MB', 1.0)):
-        for op in ('write', 'read'):
-            out.append(Row(f'client CPU : server CPU, {size} {op}s', target,
-                           r.ratio((test, 'dfs', op, 'client_us'), (test, 'dfs', op, 'server_us')),
-                           detail=f"{r.median(test, 'dfs', op, 'client_us') or 0:.1f} us : {us(r, test, 'dfs', op)} us"))
     return out
 
 
@@ -303,9 +285,8 @@ def call_table(r):
     return out and ['| request | concurrency | server | calls per request | calls |', '| --- | --- | --- | --- | --- |'] + out
 
 
-COMPARISONS = (('write 1 KB, 16 connections', '1k16', 'write'), ('write 1 KB, 100 connections', '1k100', 'write'),
-               ('write 1 KB with known ids, 64 connections', 'post64', 'write'), ('write 1 MB, 16 connections', '1m16', 'write'),
-               ('read the 1 KB files just written', '1k16', 'read'), ('read the 1 MB files just written', '1m16', 'read'),
+COMPARISONS = (('write 1 KB, 100 connections', '1k100', 'write'), ('write 1 KB with known ids, 64 connections', 'post64', 'write'),
+               ('write 1 MB, 100 connections', '1m100', 'write'),
                ('read 1 KB from memory, 64 connections', 'get64', 'read'), ('read 1 MB from memory, 16 connections', 'get1m16', 'read'))
 
 
@@ -334,7 +315,7 @@ write to disk before it responds, except with `-durability none`. SeaweedFS does
 A round runs each test on all servers in turn, each time with an empty data directory and one replica. Figures are medians over {rounds}
 round(s), and a ratio is the median of the rounds' ratios. KB means 1,024 bytes and MB 1,000,000 bytes."""
 
-LEGEND = """`1k16`, `1k100`, `1m16` and `1m100` run `dfs benchmark` with files of 1 KB or 1 MB and 16 or 100 connections; a write includes its
+LEGEND = """`1k100` and `1m100` run `dfs benchmark` with files of 1 KB or 1 MB and 100 connections; a write includes its
 assign. `get64`, `get1m16` and `post64` run wrk against the volume server, and `assign16` and `lookup16` against the master. `cliff` is the
 slow-disk test below. nginx serves static files, and the minimal server is a bare epoll loop with a constant response. CPU times are
 microseconds per request, summed over all threads."""
@@ -357,9 +338,13 @@ def not_measured(r):
     return notes and ['Not measured:', '', *dict.fromkeys(notes), '']
 
 
+def paragraph(text):
+    return textwrap.fill(text, 132, break_on_hyphens=False)
+
+
 def publish(results, heading, method, table):
     """Prints a section, and appends it to the page `results` if one is given."""
-    text = '\n'.join(['', '## ' + heading, '', textwrap.fill(method, 132, break_on_hyphens=False), '', *table, ''])
+    text = '\n'.join(['', '## ' + heading, '', paragraph(method), '', *table, ''])
     print(text)
     if results:
         with open(results, 'a') as f:
@@ -376,7 +361,8 @@ def make(path):
     if r.head['baseline']:
         text += [f"## Compared with {r.head['baseline']}", '', *baseline_table(r), '']
     else:
-        text += ['## Compared with SeaweedFS', '', *comparison_table(r), '', '## Targets', '', *target_table(r), '']
+        text += ['## Compared with SeaweedFS', '', 'The workloads with 16 connections of `dfs benchmark` are under [Writes](#writes).', '',
+                 *comparison_table(r), '', '## Targets', '', *target_table(r), '']
     text += [*not_measured(r), '## All figures', '', LEGEND, '', *figure_table(r), '']
     if calls := call_table(r):
         text += ['## System calls', '', 'They are counted by `strace -c`, which slows the server and so makes its batches larger.', '',

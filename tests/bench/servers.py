@@ -218,13 +218,18 @@ def wait_for_port(port):
     wait_for(f'port {port}', open_now, 20)
 
 
+def key_range(setup, collection, query=''):
+    """Reserves 4,000,000 keys in one volume, and returns them as a line for post.lua."""
+    volume, rest = get_json(f'http://{setup.master}/dir/assign?collection={collection}&count=4000000{query}', 20)['fid'].split(',')
+    return f'{volume} {int(rest[:-8], 16)} {rest[-8:]}\n'
+
+
 def ranges(setup, path, wanted=7):
-    """Reserves 4,000,000 keys in each of some volumes, as post.lua wants them; how many volumes."""
+    """Writes a key range of each of some volumes to a file, and returns the number of volumes."""
     found = {}
     for _ in range(100):
-        answer = get_json(f'http://{setup.master}/dir/assign?collection=benchmark&count=4000000', 20)
-        volume, rest = answer['fid'].split(',')
-        found.setdefault(volume, f'{volume} {int(rest[:-8], 16)} {rest[-8:]}\n')
+        line = key_range(setup, 'benchmark')
+        found.setdefault(line.split()[0], line)
         if len(found) == wanted:
             break
     with open(path, 'w') as f:

@@ -8,14 +8,13 @@ import threading
 import time
 
 import clients
-import fio
 import servers
 from kit.client import get
 from kit.process import Process
 from kit.wait import wait_for
 from slowdisk import SlowDisk, Unavailable
 
-CLIFF_DIRTY_MB, CLIFF_MB_S, CLIFF_OBJECTS, CLIFF_OBJECT_BYTES = 1024, 120, 8500, 1000000
+CLIFF_DIRTY_MB, CLIFF_MB_S, CLIFF_OBJECTS, CLIFF_OBJECT_BYTES = 1024, 120, 4800, 1000000
 COLD_OBJECTS, COLD_READS_PER_S, HOT_CONNECTIONS, COLD_CONNECTIONS = 60000, 400, 16, 8
 IDLE_CONNECTIONS, BURST_CONNECTIONS = 10000, 8000
 START_UP_NEEDLES = 4000000
@@ -274,9 +273,3 @@ def map_growth(setup, _sizes, _kind):
     text = subprocess.run([os.path.join(setup.build, 'tests/bench/grow_map'), str(START_UP_NEEDLES)], capture_output=True, text=True,
                           timeout=120, check=True).stdout
     return {'figures': {'peak_bytes_per_needle': float(text)}}
-
-
-def disk_limit(setup, _sizes, _kind):
-    """What the disk takes of 1 MB writes at a depth of 16 into a growing file, by fio."""
-    bytes_per_s = fio.large_writes(setup.folder(), 3 << 30, 16, ['--direct=1', '--fallocate=none', '--end_fsync=1'])
-    return {'figures': {'direct_mb_s': bytes_per_s / 1e6}}

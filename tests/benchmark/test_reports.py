@@ -401,7 +401,7 @@ def bench_page():
     machine = dict.fromkeys(('model', 'cores', 'memory_gib', 'kernel', 'filesystem', 'nginx', 'date', 'commit'), 1)
     rates = {'dfs': (100, 900, 400), 'weed': (50, 300, 400), 'weed-fsync': (10, 90, 40)}
     records = [{'machine': machine, 'quick': True, 'rounds': 3, 'warmed': {'gib': 1}, 'baseline': None}]
-    records += [{'test': '1k16', 'kind': kind, 'round': i, 'write': {'requests_per_s': rate}}
+    records += [{'test': '1k100', 'kind': kind, 'round': i, 'write': {'requests_per_s': rate}}
                 for kind in rates for i, rate in enumerate(rates[kind])]
     with open(path('records.jsonl'), 'w') as f, open(path('page.md'), 'w') as page:
         f.writelines(json.dumps(record) + '\n' for record in records)
