@@ -1,4 +1,6 @@
 /* The controller's public queries, and the changes that the planner and operators request. */
+#include <string.h>
+
 #include "master/sets/changes.h"
 #include "master/sets/controller.h"
 #include "master/sets/member_history.h"
@@ -48,14 +50,18 @@ static int ask(struct controller *k, uint32_t volume_id, uint32_t location,
     return rc == 0 && v.changes ? changes_add(k, &s, &v) : rc;
 }
 
-/* A server can have only one replica of a volume, in whichever directory. */
+/* A server can have only one replica of a volume, in whichever directory.  If it is back without a member's directory, that member
+ * must go OUT first, or the server would receive writes for two members. */
 static bool can_take(const struct session *a, const struct set_view *s, uint32_t location)
 {
     if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)
         return false;
-    FOREACH_REPLICA (c, s)
+    FOREACH_REPLICA (c, s) {
         if (c->node == a->node && c->location != location && (c->role != ROLE_EXPECTED || !c->missing))
             return false;
+        if (c->dir_gone && c->role <= ROLE_BACKFILLING && !(s->set.flags & SET_IS_UNMANAGED) && strcmp(c->url, a->node->url) == 0)
+            return false;
+    }
     return true;
 }
 

@@ -1,7 +1,23 @@
 /* Counts the members of a replica set that a put can reach, and compares them with -minReplicas. */
 #include "volume/replica/put_rule.h"
 
+#include <string.h>
+
 #include "volume/engine/injected_bugs.h"
+
+uint32_t put_rule_duplicates(const struct set_view *set, const char *self_url)
+{
+    uint32_t duplicates = 0;
+
+    for (uint32_t i = 0; i < set->count; i++) {
+        bool seen = strcmp(set->peers[i]->at.url, self_url) == 0;
+
+        for (uint32_t k = 0; k < i && !seen; k++)
+            seen = strcmp(set->peers[i]->at.url, set->peers[k]->at.url) == 0;
+        duplicates |= (uint32_t)seen << i;
+    }
+    return duplicates;
+}
 
 enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable)
 {

@@ -12,8 +12,12 @@ enum put_decision {
     PUT_REJECT,
 };
 
+/* Returns a bit for each of set->peers that has the address of this server or of an earlier peer. That happens for a moment when a
+ * server returns with another directory. A server stores one replica of a volume, so such a peer adds no replica. */
+uint32_t put_rule_duplicates(const struct set_view *set, const char *self_url);
+
 /* `set` is the view of an in-sync member, and `wanted` the number of replicas that the volume's replication asks for.
- * `unreachable` has a bit for each of set->peers that is known to be stopped, or has just failed to respond. */
+ * `unreachable` has a bit for each of set->peers that is known to be stopped, is a duplicate, or has just failed to respond. */
 enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable);
 
 #endif

@@ -54,7 +54,7 @@ static void forget_replicas(struct replicated_write *w)
         replica_call_release(&w->replicas[i]);
     free(w->replicas);
     w->replicas = NULL;
-    w->replica_count = 0;
+    w->replica_count = w->duplicates = 0;
 }
 
 static void finish(struct replicated_write *w, int rc)
@@ -386,7 +386,7 @@ static void judge(struct replicated_write *w)
     }
     switch (all) {
     case STORED:
-        w->stored_on = w->replica_count + 1;
+        w->stored_on = w->replica_count + 1 - (uint32_t)__builtin_popcount(w->duplicates);
         finish(w, w->local_rc);
         return;
     case TOO_OLD:
@@ -558,9 +558,10 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
     uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
-    enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_wanted(w), set->stopped);
+    uint32_t duplicates = put_rule_duplicates(set, data_of(w)->node->self_url), unreachable = set->stopped | duplicates;
+    enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_wanted(w), unreachable);
     if (decision != PUT_SEND) {
-        describe_too_few(w, set->count + 1 - (uint32_t)__builtin_popcount(set->stopped));
+        describe_too_few(w, set->count + 1 - (uint32_t)__builtin_popcount(unreachable));
         await_members(w, decision);
         return;
     }
@@ -572,6 +573,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     }
     if (!new_replicas(w, count))
         return;
+    w->duplicates = duplicates;
     w->unchecked |= !set->checked;
     for (uint32_t i = 0; i < count; i++)
         add_replica(w, &set->peers[i]->at, set->peers[i]);

@@ -67,9 +67,20 @@ static void test_by_the_table(void **state)
             fail_msg("row %zu, '%s'", i, rows[i].peers);
 }
 
+static void test_a_server_counts_once(void **state)
+{
+    static const struct peer a = {.at.url = "a:1"}, b = {.at.url = "b:1"}, b_again = {.at.url = "b:1"}, c = {.at.url = "c:1"};
+    struct set_view set = {.count = 4, .peers = {&b, &c, &b_again, &a}};
+
+    (void)state;
+    assert_int_equal(put_rule_duplicates(&set, "a:1"), 0xc);
+    set.count = 2;
+    assert_int_equal(put_rule_duplicates(&set, "a:1"), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_by_the_table)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_by_the_table), cmocka_unit_test(test_a_server_counts_once)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
