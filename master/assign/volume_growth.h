@@ -36,6 +36,8 @@
 #define GROWTH_PLACEMENTS_MAX 5u
 /* A request for a specific number of volumes gets fewer only after a server has been unresponsive for this long. */
 #define GROWTH_COUNTED_MS 5000u
+/* A server that has not responded to an AllocateVolume for this long may be left out of a degraded volume. */
+#define GROWTH_ABSENT_MS 5000u
 
 struct grower {
     struct loop *loop;

@@ -29,11 +29,15 @@ struct placing {
     uint32_t unseen_max, unseen;
 };
 
-/* Whether the server is down, stopping or unresponsive.  One that is full, drained or in maintenance is not absent: the operator
- * has to make room for complete volumes. */
-static bool is_absent(const struct data_node *n)
+/* Whether the placement may be degraded, and the server is down, stopping or unresponsive.  One that is full, drained or in
+ * maintenance is not absent: the operator has to make room for complete volumes. */
+static bool is_absent(const struct placing *p, const struct data_node *n)
 {
-    return n->up ? n->avoided != NULL && !n->draining && !n->maintenance : n->away;
+    if (p->absent_max == 0)
+        return false;
+    if (!n->up)
+        return n->away;
+    return !n->draining && !n->maintenance && (n->avoided != NULL || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS);
 }
 
 static bool has_failed(const struct placing *p, const struct data_node *n)
@@ -45,7 +49,7 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
 
 static bool usable(const struct placing *p, const struct data_node *n)
 {
-    if (p->absent_max > 0 && is_absent(n))
+    if (is_absent(p, n))
         return p->absent < p->absent_max && n->keeps_sets && data_node_disks(n, p->disk_type).max_volumes > 0;
     if (p->absent_max > 0 && !n->supports_degraded_writes)
         return false;
@@ -57,7 +61,7 @@ static bool usable(const struct placing *p, const struct data_node *n)
 static bool allowed(const struct placing *p, const struct data_node *n, struct replica_placement rp)
 {
     if (p->count == 0)
-        return !n->barred && placement_filter_match(p->filter, n) && (!is_absent(n) || placement_filter_empty(p->filter));
+        return !n->barred && placement_filter_match(p->filter, n) && (!is_absent(p, n) || placement_filter_empty(p->filter));
     return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
@@ -73,7 +77,7 @@ static struct score score_of(const struct placing *p, const struct data_node *n)
 {
     uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
 
-    return (struct score){is_absent(n), placement_has_host(p->chosen, p->count, n), n->load,
+    return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n), n->load,
                           (double)(slots - free_slots + 1) / (double)slots};
 }
 
@@ -209,7 +213,7 @@ static bool choose_degraded(struct placing *p, struct replica_placement rp)
     if (p->absent_max == 0 || !choose_all(p, rp))
         return false;
     for (uint32_t i = 0; i < p->count; i++)
-        if (!is_absent(p->chosen[i]))
+        if (!is_absent(p, p->chosen[i]))
             p->chosen[present++] = p->chosen[i];
     p->count = present;
     return true;

@@ -43,7 +43,7 @@ def volumes_are_created_on_a_majority(c):
         s.wait('a second volume', has_filled_a_volume)
         c.equal('lookups name the two servers', {frozenset(s.listed(volume_of(fid))) for fid in files}, {frozenset((a, b))})
         HealthCheck(c, s).expect(AT_RISK, 'server_down few_copies degraded', 'degraded but writable', '-minReplicas majority')
-        c.ok('the metric counts them', metric(s[0].master, 'dfs_master_volumes', {'state': 'degraded'}) >= 2)
+        s.wait('the metric', lambda: (metric(s[0].master, 'dfs_master_volumes', {'state': 'degraded'}) or 0) >= 2)
         c.ok('no operator is needed', not s.replica_status()['NeedsOperator'], s.replica_status())
 
         stop(s, b)
@@ -58,6 +58,16 @@ def a_restarted_master_knows_the_absent_server_from_its_log(c):
         s[0].restart()
         c.equal('a new volume has two replicas', len(s.listed(volume_of(s.put(b'x', '002')))), 2)
         c.ok('but the cluster never had servers for four', 'fid' not in s[0].assign('replication=003'))
+
+
+def a_hanging_server_is_left_out(c):
+    with with_setting(ReplicaCluster(o.dfs, servers=3, master_options=['-pulseSeconds=60'])) as s:
+        hanging = s.volume_nodes[2]
+        hanging.freeze()
+        files = {s.put(b'x', '002'): b'x'}
+        c.ok('the volume is created without it', hanging not in s.listed(volume_of(*files)))
+        hanging.thaw()
+        s.converge().wait('the third replica', lambda: have_all(s.volume_nodes, files))
 
 
 def the_placement_is_kept(c):
@@ -112,6 +122,7 @@ def one_replica_of_two_is_enough_on_request(c):
         c.ok('the volume is completed', have_all(s.volume_nodes, files))
 
 
-run_cases(checks, [volumes_are_created_on_a_majority, a_restarted_master_knows_the_absent_server_from_its_log, the_placement_is_kept,
-                   complete_volumes_are_preferred, a_degraded_volume_is_vacuumed, one_replica_of_two_is_enough_on_request], 6)
+run_cases(checks, [volumes_are_created_on_a_majority, a_restarted_master_knows_the_absent_server_from_its_log, a_hanging_server_is_left_out,
+                   the_placement_is_kept, complete_volumes_are_preferred, a_degraded_volume_is_vacuumed,
+                   one_replica_of_two_is_enough_on_request], 7)
 checks.done()

@@ -18,13 +18,20 @@ static void the_value_needs_more_than_half_of_the_masters(void **state)
         enum min_replicas now, wanted;
         int dissenter;
     } rows[] = {
-        {"---", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},     {"---", true, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
-        {"---", false, MIN_REPLICAS_ONE, MIN_REPLICAS_ONE, -1},     {"m", false, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
-        {"-m-", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 1},      {"-m-", true, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
-        {"--a", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},      {"--A", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},
-        {"o--", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 0},       {"mmo", false, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, 2},
-        {"aaM", false, MIN_REPLICAS_MAJORITY, MIN_REPLICAS_ALL, -1}, {"oOm", false, MIN_REPLICAS_MAJORITY, MIN_REPLICAS_MAJORITY, 0},
-        {"ooaa", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 0},     {"oo-", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ONE, -1},
+        {"---", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},
+        {"---", true, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
+        {"---", false, MIN_REPLICAS_ONE, MIN_REPLICAS_ONE, -1},
+        {"m", false, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
+        {"-m-", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 1},
+        {"-m-", true, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, -1},
+        {"--a", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},
+        {"--A", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, -1},
+        {"o--", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 0},
+        {"mmo", false, MIN_REPLICAS_ALL, MIN_REPLICAS_MAJORITY, 2},
+        {"aaM", false, MIN_REPLICAS_MAJORITY, MIN_REPLICAS_ALL, -1},
+        {"oOm", false, MIN_REPLICAS_MAJORITY, MIN_REPLICAS_MAJORITY, 0},
+        {"ooaa", false, MIN_REPLICAS_ALL, MIN_REPLICAS_ALL, 0},
+        {"oo-", true, MIN_REPLICAS_ALL, MIN_REPLICAS_ONE, -1},
     };
     static const char letters[] = "-amo-AMO";
     static struct raft_view view;

@@ -186,9 +186,58 @@ static void volumes_are_created_and_repaired_as_well_as_possible(void **state)
     loop_free(loop);
 }
 
+/* Whether some exact placement has these servers, and otherwise only servers that are down.  With present 0: any `least` that are
+ * up. */
+static bool can_be_completed(const struct world *w, unsigned present, unsigned down, int least)
+{
+    for (unsigned set = 1; set < 1u << w->count; set++)
+        if ((present != 0 ? (set & ~down) == present : __builtin_popcount(set & ~down) >= least) &&
+            __builtin_popcount(set) == (int)replica_placement_copies(w->rp) && score(w, set, 0) != 0)
+            return true;
+    return false;
+}
+
+static void a_degraded_volume_can_be_completed_by_the_absent_servers(void **state)
+{
+    struct loop *loop;
+    unsigned degraded = 0;
+
+    (void)state;
+    rand_seed_for_tests(SEED);
+    assert_int_equal(loop_new("test", &loop), 0);
+    for (unsigned i = 0; i < TOPOLOGIES; i++) {
+        struct world w;
+        struct fsm fsm = {.min_replicas = i % 2 == 0 ? MIN_REPLICAS_MAJORITY : MIN_REPLICAS_ONE};
+        struct grower g = {.loop = loop, .topology = &w.topology, .fsm = &fsm};
+        struct data_node *chosen[GROWTH_REPLICAS_MAX];
+        uint32_t count = 0;
+
+        make_world(&w);
+        unsigned down = rand_below(1u << w.count);
+        uint32_t wanted = replica_placement_copies(w.rp), required = min_replicas_required(fsm.min_replicas, wanted);
+
+        for (unsigned k = 0; k < w.count; k++) {
+            w.nodes[k]->keeps_sets = w.nodes[k]->supports_degraded_writes = true;
+            if ((down >> k & 1) != 0)
+                topology_node_down(&w.topology, w.nodes[k]);
+        }
+        bool placed = volume_growth_place_degraded(&g, w.rp, DISK_TYPE_HDD, &(struct placement_filter){0}, chosen, &count);
+
+        assert_int_equal(placed, required < wanted && can_be_completed(&w, 0, down, (int)required));
+        assert_true(!placed || (count >= required && can_be_completed(&w, bits_of(chosen, count), down, 0)));
+        degraded += placed && count < wanted;
+        topology_release(&w.topology);
+    }
+    assert_true(degraded > TOPOLOGIES / 50);
+    loop_free(loop);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(volumes_are_created_and_repaired_as_well_as_possible)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(volumes_are_created_and_repaired_as_well_as_possible),
+        cmocka_unit_test(a_degraded_volume_can_be_completed_by_the_absent_servers),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
