@@ -132,9 +132,13 @@ static void print_text(const struct report *l)
     if (l->now.left_out > 0)
         printf("\n%s left out, none of them more severe.\n",
                phrase_count(l->now.left_out, "more finding is", "more findings are").text);
-    if (l->source[0] != '\0')
-        printf("\n%s\nReported by %s at %s, from information up to %s old.\n", capacity_describe(&l->now.capacity, now_s, words),
-               l->source, phrase_time(now_s).text, phrase_span(age_s + 1).text);
+    if (l->source[0] == '\0')
+        return;
+    printf("\n%s\n", capacity_describe(&l->now.capacity, now_s, words));
+    if (l->now.min_replicas[0] != '\0')
+        printf("The cluster uses -minReplicas %s.\n", l->now.min_replicas);
+    printf("Reported by %s at %s, from information up to %s old.\n", l->source, phrase_time(now_s).text,
+           phrase_span(age_s + 1).text);
 }
 
 static void print_json(const struct findings *all, bool pretty)

@@ -1,6 +1,8 @@
 /* Describes the cluster's -minReplicas in the status, the findings and the metrics. */
 #include "master/health/min_replicas_status.h"
 
+#include <stdio.h>
+
 #include "master/health/raft_findings.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
@@ -75,6 +77,8 @@ void min_replicas_check(const struct master_server *m, struct findings *out)
     const struct fsm *state = raft_cluster_fsm(m->raft);
     struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
 
+    if (state->feature_version >= FEATURE_SETS)
+        snprintf(out->min_replicas, sizeof out->min_replicas, "%s", min_replicas_name(state->min_replicas));
     if (m->leader[0] == '\0')
         return;
     check_dissent(&d, state->min_replicas, out);

@@ -72,6 +72,7 @@ struct findings {
     enum severity verdict;              /* the highest severity */
     char summary[2 * FINDING_TEXT_MAX]; /* the first line of the report */
     struct capacity capacity;
+    char min_replicas[16];              /* the cluster's -minReplicas, once it has had two volume servers; else "" */
     uint32_t of_kind[FINDING_KINDS];    /* counts no notes, but counts findings that were left out */
     uint32_t count, left_out;
     struct finding list[FINDINGS_MAX];  /* the most severe first */

@@ -55,6 +55,8 @@ void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w)
             jsonw_put_u64(w, finding_kind_name(k), all->of_kind[k]);
     jsonw_object_end(w);
     put_capacity(&all->capacity, now_s, w);
+    if (all->min_replicas[0] != '\0')
+        jsonw_put_str(w, "MinReplicas", all->min_replicas);
 }
 
 /* ---- from JSON ---- */
@@ -108,6 +110,7 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
     findings_clear(out, now_s - min_u64(now_s, number_at(document, "AgeSeconds")));
     out->sent_s = number_at(document, "SentSecond");
     take_text(document, "Summary", out->summary, sizeof out->summary);
+    take_text(document, "MinReplicas", out->min_replicas, sizeof out->min_replicas);
     for (size_t i = 0; i < json_array_size(list) && i < FINDINGS_MAX; i++)
         take_finding(json_array_get(list, i), out);
     out->left_out = (uint32_t)number_at(document, "LeftOut");

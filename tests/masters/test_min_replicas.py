@@ -8,6 +8,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric, nodes_of
 from kit.cluster import Cluster, ReplicaCluster
+from kit.system import run
 
 o = arguments(__doc__)
 checks = Checks()
@@ -45,6 +46,7 @@ def a_new_cluster_takes_a_majority_although_its_leader_dies(c):
         becomes(s, 'majority')
         c.equal('the metric', metric(s.leader().master, 'dfs_master_min_replicas', {'value': 'majority'}), 1)
         s.wait('the status', lambda: '(-minReplicas majority)' in s.command('status')[1])
+        s.wait('dfs status', lambda: 'The cluster uses -minReplicas majority.' in run([o.dfs, 'status', '-master=' + s.masters])[1])
 
 
 def the_default_waits_for_a_third_server(c):
