@@ -191,6 +191,31 @@ static void old_bytes_are_flushed_however_few(void **state)
     }
 }
 
+static void write_and_await_writeback(struct bench *b, uint64_t n)
+{
+    write_bytes(b, n);
+    EVENTUALLY(stats(b).dirty_bytes == 0);
+}
+
+static void the_device_is_flushed_after_each_half_window(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_open(&b, false, 1);
+    for (unsigned flushes = 0; flushes < 2; flushes++) {
+        write_and_await_writeback(&b, WINDOW / 2);
+        assert_int_equal(fault_count(FAULT_FDATASYNC), flushes);
+        write_and_await_writeback(&b, 100);
+        assert_int_equal(fault_count(FAULT_FDATASYNC), flushes + 1);
+    }
+    /* A sync by the writer serves the same purpose. */
+    write_and_await_writeback(&b, WINDOW / 2);
+    assert_int_equal(writeback_datasync(b.wb, &b.file, b.fd), 0);
+    write_and_await_writeback(&b, 100);
+    assert_int_equal(fault_count(FAULT_FDATASYNC), 3);
+    bench_close(&b);
+}
+
 /* In `paced` mode only an fdatasync makes bytes clean. */
 static void windows_are_closed_with_fdatasync(void **state)
 {
@@ -720,6 +745,7 @@ int main(void)
         cmocka_unit_test(dirty_bytes_are_what_is_written_and_not_flushed),
         cmocka_unit_test(whole_steps_are_started_at_once_and_waited_for_late),
         cmocka_unit_test(old_bytes_are_flushed_however_few),
+        cmocka_unit_test(the_device_is_flushed_after_each_half_window),
         cmocka_unit_test(windows_are_closed_with_fdatasync),
         cmocka_unit_test(many_files_share_one_window),
         cmocka_unit_test(gate_opens_in_order),

@@ -6,6 +6,7 @@
  *   start   a whole step (or, when old or pressed, anything) is not on its way yet: sync_file_range(WRITE), 1 to 2 MB
  *   wait    pressed, or the file's bytes are old: wait for its oldest step, at most 2 MB
  *   sync    the same in `paced` mode: fdatasync, for only that makes the bytes count as clean there
+ *           in any mode, also once half a window has been written back since the last fdatasync of any file
  * Pressed means that half of the window is dirty, or that somebody waits: at the gate, or the writer.  So the disk always has work
  * before the window is full, and a writer that is slower than the disk never meets the gate.
  *
@@ -48,6 +49,7 @@ struct writeback {
     pthread_cond_t let_go; /* a file is no longer busy */
     struct writeback_options options;
     uint64_t window, dirty;
+    uint64_t unsynced; /* bytes written back since an fdatasync last began; the device may still hold them in its cache */
 
     struct writeback_file *head, *tail;
     uint64_t activity; /* rises with each report of the writer */
@@ -411,8 +413,10 @@ static bool begin_sync(struct writeback *wb, struct writeback_file *f, struct wr
         return false;
     pthread_mutex_lock(&wb->lock);
     bool attached = f->wb == wb;
-    if (attached)
+    if (attached) {
         begin_use_locked(f, u);
+        wb->unsynced = 0;
+    }
     pthread_mutex_unlock(&wb->lock);
     return attached;
 }
@@ -515,6 +519,13 @@ static bool by_datasync(const struct writeback *wb, const struct writeback_file 
     return wb->options.datasync || f->datasync;
 }
 
+/* A device may accept writes into a large cache, and then serve nothing while the next flush empties it.  That flush always comes,
+ * from a checkpoint or the disk probe if from nothing else, so it is kept short enough for the window to absorb. */
+static bool device_flush_is_due(const struct writeback *wb)
+{
+    return wb->unsynced >= wb->window / 2;
+}
+
 static bool choose_locked(struct writeback *wb, struct task *out)
 {
     uint64_t now_ns = clock_mono_ns();
@@ -527,11 +538,12 @@ static bool choose_locked(struct writeback *wb, struct task *out)
         if (f->awaited || (!press && !old_enough(wb, f, now_ns)))
             continue;
         uint64_t to = f->written_pos;
-        if (!by_datasync(wb, f)) {
+        bool syncs = by_datasync(wb, f) || device_flush_is_due(wb);
+        if (!syncs) {
             CHECK(f->started_pos > f->waited_pos);
             to = f->started_pos - f->waited_pos > STEP_MAX ? f->waited_pos + STEP_MAX : f->started_pos;
         }
-        *out = (struct task){f, by_datasync(wb, f) ? SYNC : WAIT, f->waited_pos, to};
+        *out = (struct task){f, syncs ? SYNC : WAIT, f->waited_pos, to};
         return true;
     }
     return false;
@@ -584,6 +596,8 @@ static void flush_one_locked(struct writeback *wb, const struct task *t)
     struct writeback_use use;
     begin_use_locked(f, &use);
     f->busy = true;
+    if (t->action != START)
+        wb->unsynced = t->action == SYNC ? 0 : wb->unsynced + (t->to - t->from);
     pthread_mutex_unlock(&wb->lock);
 
     int rc = carry_out(wb, t, fd);
