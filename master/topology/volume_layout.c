@@ -276,6 +276,7 @@ struct wish {
     const struct placement_filter *filter;
     uint64_t count, more_bytes, now_ms;
     bool roomy_only;
+    bool long_turns; /* see LAYOUT_TURN_IDS */
 };
 
 /* The best volume found so far. */
@@ -332,10 +333,18 @@ static struct rank run_of(struct disk_entry *disk_entry, const struct wish *w)
     return disk_entry->held || r.class == ROOMY ? r : begin_run(disk_entry, w);
 }
 
+static bool turn_continues(const struct disk_entry *disk_entry, const struct wish *w)
+{
+    return w->long_turns && disk_entry->current != NULL && disk_entry->left % LAYOUT_TURN_IDS != 0 &&
+           w->now_ms < disk_entry->until_ms;
+}
+
 static void consider_disks(struct best *best, struct disk_index *set, const struct wish *w)
 {
     struct disk_range range = disk_index_range(set, w->filter);
 
+    if (range.count > 1 && turn_continues(disk_range_at(&range, *range.turn - 1), w))
+        --*range.turn;
     for (uint32_t i = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_best(best); i--) {
         struct disk_entry *disk_entry = disk_range_at(&range, (*range.turn)++);
 
@@ -415,6 +424,8 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
     /* More than a volume holds goes to one that is half empty at least. */
     if (w->count > 1 && (__builtin_mul_overflow(each, w->count - 1, &w->more_bytes) || w->more_bytes > half))
         w->more_bytes = half;
+    w->long_turns = w->count == 1 && each <= LAYOUT_SMALL_BYTES && replica_placement_copies(l->placement) > 1 &&
+                    l->demand.ids >= max_u64(LAYOUT_BUSY_IDS, w->now_ms - l->demand.since_ms);
     v = choose(l, w);
     if (v != NULL) {
         CHECK(v->layout == l && v->writable); /* an entry must not outlive its volumes */

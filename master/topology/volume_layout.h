@@ -19,6 +19,10 @@
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
+/* A location's turn is normally one assign.  While a replicated layout gets an assign per millisecond or more, for files up to
+ * LAYOUT_SMALL_BYTES, a turn lasts for this many ids of a run.  Their writes then share a message and a flush on every replica. */
+#define LAYOUT_TURN_IDS 16u
+#define LAYOUT_SMALL_BYTES (16u << 10)
 /* One query examines at most this many disks, and this many volumes of each; the next one continues from there.  So in a large
  * layout "none has room" means none of these, nor the newest volume. */
 #define LAYOUT_DISKS_SEEN   32u

@@ -319,6 +319,38 @@ static void one_location_is_sticky_for_a_run(void **state)
     assert_int_not_equal(pick(l, 1 + LAYOUT_RUN_MS)->id, first); /* time ends a run as well */
 }
 
+/* Returns how often the volume changes between assigns, on four servers with two replicated volumes and four others. */
+static unsigned changes_of_volume(const char *collection, const char *rp, uint64_t bytes, unsigned assigns_per_ms, unsigned pause_ms)
+{
+    static uint32_t next_id = 1;
+    struct placement_filter f = {0};
+    const struct topo_volume *last = NULL;
+    unsigned changes = 0, copies = strcmp(rp, "000") == 0 ? 1 : 2, first_gets = 0;
+    uint32_t first_id = next_id;
+
+    for (unsigned i = 0; i < 4; i++)
+        assert_int_equal(report(add_node(collection, 1 + 2 * i, "d", "r", 10), first_id + i / copies, collection, rp, 8, false), 0);
+    next_id += 4;
+    for (unsigned i = 0; i < 1000; i++) {
+        const struct topo_volume *v = volume_layout_pick(layout(collection, rp), &f, 1, bytes, 1 + i / assigns_per_ms * pause_ms);
+
+        changes += i >= LAYOUT_BUSY_IDS && v != last;
+        first_gets += v->id == first_id;
+        last = v;
+    }
+    assert_in_range(first_gets, 200 * copies, 300 * copies);
+    return changes;
+}
+
+static void small_replicated_files_at_a_high_rate_get_long_turns(void **state)
+{
+    (void)state;
+    assert_in_range(changes_of_volume("busy", "001", 1000, 10, 1), 900 / LAYOUT_TURN_IDS / 2 - 1, 900 / 8);
+    assert_in_range(changes_of_volume("slow", "001", 1000, 1, 2), 450, 900);
+    assert_in_range(changes_of_volume("large", "001", LAYOUT_SMALL_BYTES + 1, 10, 1), 450, 900);
+    assert_int_equal(changes_of_volume("single", "000", 1000, 10, 1), 900);
+}
+
 static void what_was_handed_out_counts(void **state)
 {
     struct data_node *a = add_node("h", 1, "d", "r", 10);
@@ -784,6 +816,7 @@ int main(void)
         TEST(copies_are_configured_one_after_the_other),
         TEST(reports_that_lie_are_refused), TEST(a_volume_moves_when_its_placement_changes),
         TEST(picking_runs_in_short_stretches_and_spreads), TEST(one_location_is_sticky_for_a_run),
+        TEST(small_replicated_files_at_a_high_rate_get_long_turns),
         TEST(what_was_handed_out_counts), TEST(a_filter_is_kept_to), TEST(random_topologies_are_placed_exactly),
         TEST(volumes_are_spread_evenly_one_by_one), TEST(slots_fill_evenly), TEST(a_silent_server_is_the_last_choice),
         TEST(volumes_that_fail_together_are_one_failure),
