@@ -176,7 +176,7 @@ TESTS = {
     'startup': (('dfs',), special.start_up, False, False),
     'growth': (('dfs',), special.map_growth, False, True),
     'cold': (('dfs',), special.cold_reads, False, False),
-    'cliff': (('dfs', 'weed'), special.cliff, ('dfs',), False),
+    'cliff': (('dfs', 'weed', 'fio'), special.cliff, ('dfs',), False),
     'cliff-raid10': (('dfs', 'weed'), special.cliff_raid10, False, False),
 }
 

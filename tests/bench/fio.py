@@ -1,6 +1,8 @@
 """The raw disk as a yardstick: fio on files, in the patterns of the file systems that are compared."""
+import collections
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -24,6 +26,17 @@ def large_writes(folder, total_bytes, depth, options, huge_pages=False):
     job = job_of(folder, '--rw=write', '--bs=1m', f'--size={total_bytes}', '--ioengine=libaio', f'--iodepth={depth}', *options,
                  env={'GLIBC_TUNABLES': 'glibc.malloc.hugetlb=1'} if huge_pages else None)
     return job['write']['bw_bytes']
+
+
+def flushed_writes_per_second(folder, jobs, seconds):
+    """Returns how many flushed direct writes of about 1 MB complete in each second, without the first and the last."""
+    log = os.path.join(folder, 'writes')
+    job_of(folder, '--rw=write', '--bs=1000k', '--size=400m', f'--numjobs={jobs}', '--direct=1', '--sync=dsync', f'--runtime={seconds}',
+           '--time_based', f'--write_lat_log={log}', '--log_unix_epoch=1')
+    times_ms = [int(line.split(',')[0]) for i in range(jobs) for line in pathlib.Path(f'{log}_lat.{i + 1}.log').read_text().splitlines()]
+    start_ms = min(times_ms)
+    counts = collections.Counter((ms - start_ms) // 1000 for ms in times_ms)
+    return [counts[second] for second in range(1, seconds - 1)]
 
 
 def flush_ms(folder):

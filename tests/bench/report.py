@@ -54,8 +54,8 @@ def nginx_version():
     return '?'
 
 
-NAMES = {'dfs': 'dfs', 'dfs-none': 'dfs `-durability none`', 'weed': 'SeaweedFS', 'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx',
-         'floor': 'minimal server', 'baseline': 'baseline'}
+NAMES = {'dfs': 'dfs', 'dfs-off': 'dfs `-writeCache off`', 'dfs-none': 'dfs `-durability none`', 'weed': 'SeaweedFS',
+         'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline'}
 OPERATIONS = ('write', 'read', 'assign', 'lookup')
 
 
@@ -178,6 +178,7 @@ def cliff_rows(r, test='cliff', where=''):
     runs = [x for _, x in r.values(test, 'dfs', 'figures', 'slowest_to_median')]
     out = [Row(f'slow disk{where}: slowest second : median, in the worst run', 0.9, min(runs, default=None), at_most=False,
                detail=f"runs {', '.join(map(cell, runs))}; median {f('median') or 0:.0f} objects/s" +
+               (f"; floor {f('slowest_to_median', 'fio'):.2f}: fio" if f('median', 'fio') else '') +
                (weed and weed.format(f('slowest_to_median', 'weed')))),
            Row(f'slow disk{where}: slowest second : best three', 0.8, f('slowest_to_best3'), at_most=False,
                detail=f"best three {f('best3') or 0:.0f}/s" + (weed and weed.format(f('slowest_to_best3', 'weed')))),

@@ -8,6 +8,7 @@ import threading
 import time
 
 import clients
+import fio
 import servers
 from kit.client import get
 from kit.process import Process
@@ -19,6 +20,7 @@ COLD_OBJECTS, COLD_READS_PER_S, HOT_CONNECTIONS, COLD_CONNECTIONS = 60000, 400, 
 IDLE_CONNECTIONS, BURST_CONNECTIONS = 10000, 8000
 START_UP_NEEDLES = 4000000
 CLIFF_MEMORY_MB = 3072
+CLIFF_FIO_S = 15
 
 
 class on_disk:
@@ -82,6 +84,8 @@ def steadiness(series, least_s=4):
 def cliff(setup, _sizes, kind, raid10=False, objects=CLIFF_OBJECTS):
     """Objects of 1 MB by 16 clients (`dfs benchmark` for both servers) until far more was written than pages may be dirty."""
     with on_disk(setup, dirty_mb=CLIFF_DIRTY_MB, write_mb_s=CLIFF_MB_S, raid10=raid10):
+        if kind == 'fio':
+            return {'figures': steadiness(fio.flushed_writes_per_second(setup.data, 16, CLIFF_FIO_S))}
         server = servers.start_store(setup, kind)
         with bounded_memory(server.process.p.pid, CLIFF_MEMORY_MB):
             try:

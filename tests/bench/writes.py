@@ -7,6 +7,7 @@ import contextlib
 import os
 import shutil
 import sys
+import time
 import types
 
 import bench
@@ -14,7 +15,6 @@ import clients
 import fio
 import report
 import servers
-import warm
 import write_cost
 import writes_report
 from bench import KB, MB, STORES
@@ -39,6 +39,8 @@ class Sizes:
         self.small_replicated = {kind: scaled(n) for kind, n in zip(STORES, (12000, 12000, 4000, 2000))}
         self.large, self.large_replicated, self.counted = scaled(1200), scaled(400), scaled(6000)
         self.wrk_s = max(1, round(2 * scale))
+        # A virtual machine's host takes freed pages back after 2 s.  Without a pause, a run would get cheap pages from the one before.
+        self.reclaim_s = 3 * min(1, scale)
 
 
 # ---- one replica ----
@@ -52,10 +54,21 @@ def small_files(setup, sizes, kind, phases=('write', 'read'), options=()):
         server.stop()
 
 
+def large_files_by_fio(setup, sizes, kind):
+    total = sizes.large * MB
+    if kind == 'fio-cached':
+        jobs = os.cpu_count()
+        job = fio.job_of(setup.data, '--rw=write', '--bs=1m', f'--numjobs={jobs}', f'--size={total // jobs}', '--end_fsync=1',
+                         '--group_reporting')
+        return {'figures': {'files_per_s': job['write']['bw_bytes'] / MB}}
+    rate = fio.large_writes(setup.data, total, CLIENTS, ['--direct=1', f'--fdatasync={CLIENTS}'], huge_pages=True)
+    return {'figures': {'files_per_s': rate / MB, 'flush_ms': fio.flush_ms(setup.data)}}
+
+
 def large_files(setup, sizes, kind):
-    if kind == 'fio':
-        rate = fio.large_writes(setup.data, sizes.large * MB, CLIENTS, ['--direct=1', f'--fdatasync={CLIENTS}'], huge_pages=True)
-        return {'figures': {'files_per_s': rate / MB, 'flush_ms': fio.flush_ms(setup.data)}}
+    time.sleep(sizes.reclaim_s)
+    if kind.startswith('fio'):
+        return large_files_by_fio(setup, sizes, kind)
     server = servers.start_store(setup, kind)
     try:
         write = clients.dfs_benchmark(setup, server, 'write', MB, sizes.large, CLIENTS)
@@ -70,7 +83,7 @@ def large_files(setup, sizes, kind):
 def one_replica(_setup, _stack):
     return [('1k', STORES, small_files),
             ('submit', ('dfs', 'dfs-none'), lambda s, sizes, kind: small_files(s, sizes, kind, ['write'], ['-submit'])),
-            ('1m', ('fio', *STORES), large_files)]
+            ('1m', ('fio', 'fio-cached', 'dfs-off', *STORES), large_files)]
 
 
 # ---- two replicas ----
@@ -168,8 +181,6 @@ def main():
     o = a.parse_args()
     setup, sizes = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port), Sizes(o.scale)
     setup.weed = weed_binary()
-    if o.scale >= 1:
-        warm.memory(quick=True)
     rows = [record for part in PARTS if o.only in part.__name__ for record in run_part(setup, sizes, o.rounds, part)]
     writes_report.publish(o.results, report.Records([{'rounds': o.rounds, 'scale': o.scale}, *rows]))
     sys.exit(any('error' in record for record in rows))

@@ -9,8 +9,8 @@ COLLECTIONS, FLUSH_MS = 50, 5
 
 METHOD = f"""`dfs benchmark` with {CLIENTS} connections is the client of all servers, and a write includes its assign. Figures are medians
 of {{rounds}} alternating round(s), and a ratio is the median of the rounds' ratios. Unless a row says otherwise, dfs flushes each write and
-SeaweedFS does not. fio writes 1 MiB at a time with direct I/O at a depth of {CLIENTS}, and flushes after every {CLIENTS} writes. Two replicas
-share the one disk, and their CPU time includes the master and both volume servers. A floor is the result that the row would have if
+SeaweedFS does not. fio writes 1 MiB at a time with direct I/O at a depth of {CLIENTS}, and flushes after every {CLIENTS} writes.
+Through the page cache, it writes one file per core and flushes at the end. Two replicas share the one disk, and their CPU time includes the master and both volume servers. A floor is the result that the row would have if
 dfs were as fast as the named measurement, which does only part of the work. The test of sustained writes is among the
 [targets](#targets) as "slow disk"."""
 
@@ -28,7 +28,7 @@ WORKLOADS = (('write 1 KB', '1k', 'write'), ('write 1 KB without an assign (`-su
              ('read the 1 KB files just written', '1k', 'read'), ('write 1 MB', '1m', 'write'),
              ('read the 1 MB files just written', '1m', 'read'), ('write 1 KB, two replicas', '1k-pair', 'write'),
              ('write 1 MB, two replicas', '1m-pair', 'write'))
-FIO = '1m', 'fio', 'figures', 'files_per_s'
+FIO, FIO_CACHED = (('1m', kind, 'figures', 'files_per_s') for kind in ('fio', 'fio-cached'))
 
 
 def rate_of(test, kind, op='write'):
@@ -77,21 +77,25 @@ def large_rows(r):
     def slowest(kind):
         return max(r.ratios(('1m', kind, 'write', 'max'), ('1m', kind, 'write', 'p50')), default=None)
 
-    disk = f"floor {cell(r.ratio(FIO, rate_of('1m', 'weed')))}: fio"
+    weed = rate_of('1m', 'weed')
+    disk = f"floor {cell(r.ratio(FIO_CACHED, weed))}: fio through the page cache; {cell(r.ratio(FIO, weed))} with direct I/O"
     cached = r.ratio(rate_of('1m', 'dfs-none', 'read'), rate_of('1m', 'weed', 'read'))
     from_disk = [times(100, r.median('1m', kind, 'read', 'disk_share')) for kind in ('dfs', 'dfs-none')]
     seconds = [('1m', kind, 'seconds', None) for kind in ('dfs', 'weed')]
     return [
         rate_row(r, '1 MB writes', 1.1, '1m', disk),
-        Row('1 MB writes, dfs : fio', 0.95, r.ratio(rate_of('1m', 'dfs'), FIO), False, detail=cores_used(r, '1m', 'dfs')),
-        rate_row(r, '1 MB writes', 2, '1m', f"{disk}, since `-dirtyMB` holds dfs to the disk's rate; {cores_used(r, '1m', 'dfs-none')}",
-                 'dfs-none'),
+        Row('1 MB writes, dfs : fio', 0.95, r.ratio(rate_of('1m', 'dfs'), FIO), False,
+            detail=f"floor {cell(r.ratio(FIO_CACHED, FIO))}: fio through the page cache; {cores_used(r, '1m', 'dfs')}"),
+        Row(f"1 MB writes, {NAMES['dfs-off']} : fio", 0.95, r.ratio(rate_of('1m', 'dfs-off'), FIO), False,
+            detail=f"{rate(r, '1m', 'dfs-off', 'write')}/s; {cores_used(r, '1m', 'dfs-off')}"),
+        rate_row(r, '1 MB writes', 2, '1m', f"{disk}; {cores_used(r, '1m', 'dfs-none')}", 'dfs-none'),
         Row('1 MB writes, dfs `-durability none`: slowest request : median, in the worst round', 10, slowest('dfs-none'), digits=1,
             detail=f"dfs with flushes {cell(slowest('dfs'), 1)}, SeaweedFS {cell(slowest('weed'), 1)}"),
         rate_row(r, 'reads of the 1 MB files just written', 3, '1m', f'{cell(from_disk[0], 0)} % came from the disk; floor {cell(cached)}: '
                  f'`-durability none`, with {cell(from_disk[1], 0)} % from the disk', op='read'),
         Row('time to write and then read the 1 MB files, dfs : SeaweedFS', None, r.ratio(*seconds),
-            detail=' : '.join(f'{cell(r.median(*x))} s' for x in seconds)),
+            detail=' : '.join(f'{cell(r.median(*x))} s' for x in seconds) +
+            f"; with `-writeCache off` {cell(r.median('1m', 'dfs-off', 'seconds'))} s"),
         *(cpu_row(r, '1 MB write', 0.3, '1m', kind=kind) for kind in ('dfs', 'dfs-none')),
         Row('1 MB writes with two replicas, dfs : half of fio', 0.9, times(2, quotient(r.median(*rate_of('1m-pair', 'dfs')), r.median(*FIO))),
             False, detail=cores_used(r, '1m-pair', 'dfs')),
