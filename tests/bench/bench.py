@@ -40,7 +40,7 @@ class Sizes:
         self.large = 800
         self.fill_small, self.fill_large = 10000, 200
         self.wrk_s = 2
-        self.calls_s = 1
+        self.calls_s = 2
 
     def n(self, size, kind):
         return self.small.get(kind, self.small_of_dfs) if size == KB else self.large

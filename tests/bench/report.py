@@ -322,7 +322,8 @@ slow-disk test below. nginx serves static files, and the minimal server is a bar
 microseconds per request, summed over all threads."""
 
 SLOW_DISK = """`dfs benchmark` writes 1 MB files to a disk that is throttled to 120 MB/s, with at most 1 GiB of dirty pages. Each server
-has 3 GiB for itself and its page cache. A server that does not flush starts fast and then stalls."""
+has 3 GiB for itself and its page cache. A server that does not flush starts fast and then stalls. dfs runs once in each round. The
+throttle itself is uneven, so fio's flushed direct writes to the same disk give the floor."""
 
 
 def disturbance(r):
