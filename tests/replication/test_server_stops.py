@@ -12,7 +12,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import BINARY, ask, current, json_of
+from kit.client import BINARY, ask, current, json_of, raw
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import records, volume_of
 from kit.grpc_client import VOLUME, Peer, message
@@ -219,6 +219,44 @@ def a_wiped_disk_is_not_waited_for(c, recover):
         c.equal('all have the files', [v.read(f) for f in fids for v in s.converge().full(volume_of(f))], [b'x'] * 8)
 
 
+def three_that_may_degrade(s):
+    """Returns the id of a file whose servers have all heard that a majority is enough."""
+    fid = s.put(b'x', '002')
+    s.converge().volume_nodes[2].end()
+    for server in s.volume_nodes[:2]:
+        s.wait('a degraded write', lambda server=server: server.write(fid, b'y') == 201)
+    s.start().wait('the backfill', lambda: len(s.full(volume_of(fid))) == 3)
+    s.converge()
+    return fid
+
+
+def a_wiped_server_counts_once(c):
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+        fid, counts = three_that_may_degrade(s), set()
+        primary, _, wiped = s.volume_nodes
+        generation = s.sets()[volume_of(fid)]['Generation']
+        wiped.kill()
+        wiped.wipe()
+        wiped.start()
+
+        def is_replaced():
+            counts.add(int(ask(primary.volume, '/' + fid, 'POST', b'z', BINARY)[1].get('x-dfs-replicas', 0)))
+            x = s.sets()[volume_of(fid)]
+            return x['Generation'] >= generation + 3 and len(x['Full']) == 3  # OUT, FILL and IN
+        s.wait('a replica in the new directory', is_replaced)
+        c.ok('no response counts more replicas than there are servers', max(counts) <= 3)
+
+
+def a_waiting_put_ends_with_its_client(c):
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+        fid = three_that_may_degrade(s)
+        s[0].freeze()  # so the put waits for an OUT that cannot come
+        s.volume_nodes[2].kill()
+        put = f'POST /{fid} HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\nContent-Length: 1\r\n\r\nz'.encode()
+        c.ok('it is not repeated',
+             s.wait('its end', lambda: 'the client closed' in str(raw(s.volume_nodes[0].volume, put, half_close=True))))
+
+
 def a_lease_ends_during_a_suspend(c):
     with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR) as s:
         sleeper, awake = s.volume_nodes
@@ -249,5 +287,5 @@ run_cases(checks, [
     (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
     (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
     (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),
-    a_lease_ends_during_a_suspend], 9)
+    a_wiped_server_counts_once, a_waiting_put_ends_with_its_client, a_lease_ends_during_a_suspend], 9)
 checks.done()
