@@ -916,6 +916,8 @@ static void pile_up(void)
 
 static void load(uint32_t steps)
 {
+    uint32_t enough = s.o.write_cache == WRITE_CACHE_ON ? 1 : 2;
+
     for (; steps > 0; steps--) {
         for (uint32_t n = draw(3); n > 0 && pending() < 7; n--)
             start_any();
@@ -927,7 +929,7 @@ static void load(uint32_t steps)
             end_any(HELD_FLUSH | HELD_FLUSHED, WELL);
     }
     /* Most runs end with several pieces or a buffered write under way, of which some have landed in part. */
-    for (uint32_t tries = draw(4) * 10; tries > 0 && held_disk_count(HELD_PIECE) < 2 && held_disk_count(HELD_BUFFERED) == 0; tries--) {
+    for (uint32_t tries = draw(4) * 10; tries > 0 && held_disk_count(HELD_WRITES) < enough; tries--) {
         if (pending() < 7)
             start_any();
         usleep(300);
