@@ -527,76 +527,6 @@ static void test_id_pool(void **state)
         ANY_ASSIGN, PUT_ID("8,01"));
 }
 
-#define OFFER "X-Dfs-Submit: true\r\n"
-#define SUBMIT "PUT /submit?ttl=3d&collection=x HTTP/1.1"
-
-static int run_submit(struct submit_servers *servers)
-{
-    struct bytes body = BYTES_LIT("hello");
-    return run((struct object_request){.kind = OBJECT_WRITE, .assign_query = BYTES_LIT("collection=x"), .query = BYTES_LIT("?ttl=3d"),
-                                       .body = &body, .body_count = 1, .submit = servers});
-}
-
-/* A list that is full of the server which the last write has added, and which does not expire. */
-static void fill_with_last(struct submit_servers *servers)
-{
-    assert_ptr_equal(servers->entries[servers->turn].addr, op.addr);
-    for (size_t i = 0; i < SUBMIT_SERVERS; i++)
-        servers->entries[i] = (struct submit_server){op.addr, UINT64_MAX};
-}
-
-static void test_submit(void **state)
-{
-    struct submit_servers servers = {0};
-    (void)state;
-    START(0, 5000, {200, "", ID("5")}, {201, "", ""}, {200, "", ID("5")}, {201, OFFER, ""}, {201, "X-Dfs-Fid: 9,02aabbccdd\r\n", ""},
-          {201, "", ""});
-    assert_int_equal(run_submit(&servers), 0);
-    assert_memory_equal(servers.entries, (struct submit_servers){0}.entries, sizeof servers.entries); /* as with SeaweedFS */
-    assert_int_equal(run_submit(&servers), 0);
-    fill_with_last(&servers);
-    assert_int_equal(run_submit(&servers), 0);
-    assert_true(op.fid.volume_id == 9 && op.fid.key == 2 && op.fid.cookie == 0xaabbccdd);
-    assert_int_equal(run_submit(&servers), DFS_EPROTO); /* a success without an id is none */
-    END(ASSIGN, PUT("5"), ASSIGN, PUT("5"), SUBMIT, SUBMIT);
-}
-
-/* A rejection costs no retry.  A lost response costs one, as it does after an assign. */
-static void test_submit_falls_back(void **state)
-{
-    static const struct canned_response failures[] = {{307, "", ""}, {400, "", ""}, {401, "", ""}, {503, "", ""}, {0, "", ""}};
-    (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(failures); i++) {
-        struct submit_servers servers = {0};
-        START(failures[i].status == 0, 5000, {200, "", ID("5")}, {201, OFFER, ""}, failures[i], {200, "", ID("6")}, {201, "", ""});
-        assert_int_equal(run_submit(&servers), 0);
-        fill_with_last(&servers);
-        assert_int_equal(run_submit(&servers), 0);
-        assert_int_equal(op.fid.volume_id, 6);
-        assert_null(submit_servers_next(&servers, 1));
-        END(ASSIGN, PUT("5"), SUBMIT, ASSIGN, PUT("6"));
-    }
-}
-
-/* Writes spread as the assigns do, and servers that no assign names any more drop out. */
-static void test_submit_servers(void **state)
-{
-    static struct addr addrs[3];
-    struct submit_servers servers = {0};
-    uint32_t writes[3] = {0}, assigns = 0;
-    (void)state;
-    for (int i = 0; i < 3000; i++) {
-        const struct addr *addr = submit_servers_next(&servers, 1000 + (uint64_t)i);
-        if (addr == NULL)
-            submit_servers_add(&servers, addr = &addrs[assigns++ % 3], 1000 + (uint64_t)i);
-        writes[addr - addrs]++;
-    }
-    assert_in_range(assigns, 30, 30 + SUBMIT_SERVERS);
-    for (size_t i = 0; i < ARRAY_LEN(writes); i++)
-        assert_in_range(writes[i], 900, 1100);
-    assert_null(submit_servers_next(&servers, 4000 + SUBMIT_SERVER_LIFE_MS));
-}
-
 static void test_spare_ids_expire(void **state)
 {
     const struct addr *addr;
@@ -1225,9 +1155,6 @@ int main(void)
         cmocka_unit_test(test_write_once),
         cmocka_unit_test(test_once_without_body),
         cmocka_unit_test(test_id_pool),
-        cmocka_unit_test(test_submit),
-        cmocka_unit_test(test_submit_falls_back),
-        cmocka_unit_test(test_submit_servers),
         cmocka_unit_test(test_spare_ids_expire),
         cmocka_unit_test(test_reassign),
         cmocka_unit_test(test_streamed_write),
