@@ -10,7 +10,8 @@ COLLECTIONS, FLUSH_MS = 50, 5
 METHOD = f"""`dfs benchmark` with {CLIENTS} connections is the client of all servers, and a write includes its assign. Figures are medians
 of {{rounds}} alternating round(s), and a ratio is the median of the rounds' ratios. Unless a row says otherwise, dfs flushes each write and
 SeaweedFS does not. fio writes 1 MiB at a time with direct I/O at a depth of {CLIENTS}, and flushes after every {CLIENTS} writes.
-Through the page cache, it writes one file per core and flushes at the end. Two replicas share the one disk, and their CPU time includes the master and both volume servers. A floor is the result that the row would have if
+Through the page cache, it writes one file per core and flushes at the end. Two replicas share the one disk, and their CPU time
+includes the master and both volume servers. A floor is the result that the row would have if
 dfs were as fast as the named measurement, which does only part of the work. The test of sustained writes is among the
 [targets](#targets) as "slow disk"."""
 
