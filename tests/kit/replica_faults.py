@@ -518,9 +518,11 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
         degraded = len(checker.degraded_writes(h))
         if caller.min_replicas != 'all' and nemesis.counts['lose_second_server']:
             c.ok('some writes were acknowledged with a replica offline', degraded)
+        without_id = sum(r.outcome == checker.DONE and 'without an id' in r.said for r in h.requests)
+        c.ok('some files were uploaded without an id', without_id or weed)
         c.equal('all end well', s.end(), {})
         counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
-                              '(degraded writes)': degraded,
+                              '(degraded writes)': degraded, '(uploads without an id)': without_id,
                               '(writes counted on the disks)': sum(r.ack is not None for r in h.requests), '(green statuses)': len(h.greens),
                               '(green statuses without a recent fault)': len(checker.greens_after_detection(h))}.items()))
         say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')

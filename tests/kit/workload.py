@@ -7,6 +7,7 @@ import random
 import re
 import threading
 import time
+import urllib.parse
 
 from kit import dat
 from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, GRACE_S, STALE, NO_RESPONSE, Ack, Green, History, Request
@@ -18,6 +19,7 @@ from kit.wait import PATIENCE_S
 LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
 STRETCH_MAX = 5
 ASSIGNS_MAX = 5
+REDIRECTS_MAX = 3
 NO_ID = 'unassigned'
 MARKER_BYTES = 32  # so many bytes identify a version, and flipped bits lie beyond them
 STANDSTILL_S = 0.3  # a machine that stands still so long is a fault of its own
@@ -107,6 +109,20 @@ class Caller:
         if status == 201:
             r = self.with_ack(r, data, headers, must_claim)
         return self.note_write(r._replace(version=version), headers.get('x-dfs-reason'), status == 201, listed)
+
+    def submit(self, server, replication):
+        """Uploads a file without an id.  A success is noted as an assign and a write, and a failure as a write without a fid."""
+        version, must_claim = next(self.versions), self.all_current()
+        data, target = bytes_of(NO_ID, version), f'/submit?replication={replication}'
+        for _ in range(1 + REDIRECTS_MAX):
+            r, status, headers, body = self.ask('write', None, server, 'PUT', target, data, BINARY)
+            if status != 307:
+                break
+            location = urllib.parse.urlsplit(headers['location'])
+            server, target = self.s.at(location.netloc), f'{location.path}?{location.query}'
+        if status == 201:
+            r = self.with_ack(r._replace(fid=self.note_id(r, json_of(body)['fid'], replication).fid), data, headers, must_claim)
+        return self.note_write(r._replace(version=version, said=r.said + ' (without an id)'), headers.get('x-dfs-reason'), status == 201, True)
 
     def delete(self, server, fid, listed=True):
         r, status, headers, _ = self.ask('write', fid, server, 'DELETE', '/' + fid)
@@ -254,7 +270,11 @@ class Mix:
             self.read(rng, fid)
 
     def create(self, rng):
-        if a := self.caller.assign(rng.choice(self.s.nodes), rng.choice(self.placements)):
+        """Two files in three get their id from any master, which may be a follower.  The third is uploaded without an id."""
+        if rng.random() < 1 / 3 and all(n.dfs == self.s.dfs for n in self.s.everybody()):
+            if fid := self.caller.submit(rng.choice(self.ours()), rng.choice(self.placements)).fid:
+                self.changed.append(fid)
+        elif a := self.caller.assign(rng.choice(self.s.nodes), rng.choice(self.placements)):
             fid, server = a
             self.caller.put(server, fid)
             self.changed.append(fid)
