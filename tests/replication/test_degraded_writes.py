@@ -163,6 +163,8 @@ def two_of_three_down(c):
         c.equal('two replicas take a write', put_until_acknowledged(s, last, fid, b'two'), 2)
         second.kill()
         c.ok('one replica rejects writes', rejects(s, last, fid))
+        c.equal('the second replica has missed nothing and stays in sync', set(s.sets()[dat.volume_of(fid)].get('InSync') or []),
+                {second.volume, last.volume})
         c.ok('no id is assigned', s.wait('a rejected assign', lambda: 'error' in s[0].assign('replication=002')))
         first.start()
         c.equal('writes resume when the stale replica returns', put_until_acknowledged(s, last, fid, b'new'), 2)
