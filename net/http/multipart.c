@@ -451,6 +451,11 @@ bool multipart_in_data(const struct multipart *m)
            m->pending_from == m->pending_to;
 }
 
+size_t multipart_closing_bytes(const struct multipart *m)
+{
+    return m->delim_len + strlen("--\r\n");
+}
+
 size_t multipart_plain(const struct multipart *m, struct bytes in)
 {
     const char *at;

@@ -49,6 +49,8 @@ int multipart_feed(struct multipart *m, struct bytes in, size_t *consumed);
 size_t multipart_plain(const struct multipart *m, struct bytes in);
 /* Whether it may be more than 0. */
 bool multipart_in_data(const struct multipart *m);
+/* The length of what follows the data of the last part in most forms: the closing boundary and a line end. */
+size_t multipart_closing_bytes(const struct multipart *m);
 /* The body has ended: DFS_EPROTO unless the closing boundary was seen and at least one part. */
 int multipart_end(struct multipart *m);
 /* After that: it had one part, and nothing but line ends behind it.  A body that somebody made for one file alone and that is

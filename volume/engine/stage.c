@@ -108,6 +108,7 @@ struct stage {
     int flight_rc;
     int fd; /* pool thread while busy, else loop */
 
+    uint32_t pins;
     int rc;       /* a spill failed */
     bool waiting; /* on_ready is owed */
 };
@@ -216,7 +217,7 @@ static void run_destroy(struct work *w)
 /* Once freed, and when nothing that points here is under way any more. */
 static void destroy_when_quiet(struct stage *s)
 {
-    if (s->state != STAGE_FREED || s->busy || s->admit_asked || s->chunk_asked)
+    if (s->state != STAGE_FREED || s->busy || s->pins > 0 || s->admit_asked || s->chunk_asked)
         return;
     if (s->fd == -1) {
         stage_destroy(s);
@@ -224,6 +225,17 @@ static void destroy_when_quiet(struct stage *s)
     }
     s->work = (struct work){.run = run_destroy, .privileged = s->privileged};
     work_submit(s->loc->readers, &s->work);
+}
+
+void stage_pin(struct stage *s)
+{
+    s->pins++;
+}
+
+void stage_unpin(struct stage *s)
+{
+    s->pins--;
+    destroy_when_quiet(s);
 }
 
 void stage_free(struct stage *s)
@@ -738,6 +750,32 @@ static int other_bytes(const struct stage *s)
               (unsigned long long)s->bytes, s->loc->dir);
     errno = EIO;
     return DFS_EIO;
+}
+
+bool stage_expects_file(const struct stage *s)
+{
+    return s->expect_bytes > s->memory_max;
+}
+
+uint32_t stage_resets(const struct stage *s)
+{
+    return s->era;
+}
+
+uint64_t stage_spilled_bytes(const struct stage *s)
+{
+    if (s->rc != 0)
+        return 0;
+    return s->file_bytes - (s->busy && s->flight_era == s->era ? s->flight_bytes : 0);
+}
+
+int stage_reader_next_spilled(struct stage_reader *r, void *buf, size_t n)
+{
+    if (disk_read(r->stage->fd, buf, n, r->pos, NULL) != 0)
+        return DFS_EIO;
+    r->crc = crc32c(r->crc, buf, n);
+    r->pos += n;
+    return 0;
 }
 
 int stage_reader_next(struct stage_reader *r, void *buf, size_t n)

@@ -64,6 +64,22 @@ static inline struct stage_reader stage_reader_of(const struct stage *s)
 int stage_reader_next(struct stage_reader *r, void *buf, size_t n);
 /* All of it at once: stage_bytes(). */
 int stage_read_all(const struct stage *s, void *buf);
+
+/* ---- reading a stage that is still growing ---- */
+
+/* Whether the expected length is so large that the content goes to the file. */
+bool stage_expects_file(const struct stage *s);
+/* How often stage_reset() has been called. */
+uint32_t stage_resets(const struct stage *s);
+/* The length of the part that has been written to the file so far. */
+uint64_t stage_spilled_bytes(const struct stage *s);
+/* Reads the next n bytes of that part.  The checksum is compared when stage_reader_next() reads the last byte.  DFS_EIO.  Any
+ * thread that may block, while the stage is pinned. */
+int stage_reader_next_spilled(struct stage_reader *r, void *buf, size_t n);
+/* Keeps the file open, even beyond stage_free(), until the same number of unpins. */
+void stage_pin(struct stage *s);
+void stage_unpin(struct stage *s);
+
 /* Safe at any time, also with work in flight (freed when that is done); on_ready is not called afterwards.  NULL is fine. */
 void stage_free(struct stage *s);
 

@@ -62,6 +62,7 @@ struct vs_loop {
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */
     struct rollback_queue *rollbacks;
     struct peer_watch *watch;
+    uint32_t early_sends; /* uploads that are being sent to the peers while they arrive */
     struct replica_suspects suspects;
     uint64_t peer_software[PEER_SOFTWARE_SLOTS]; /* replica_call.c: hashes of their addresses */
     bool started;

@@ -91,6 +91,9 @@ static void put_replication(const struct server_metrics *m, struct text_buffer *
         metric_put(f, LABELS("operation", operations[op], "result", "failure"), failed);
         metric_put(f, LABELS("operation", operations[op], "result", "success"), metric_value(&m->replication_ok[op]));
     }
+    f = metric_family(out, METRIC_COUNTER, "dfs_volume_early_sends_total", "Bodies sent to a peer replica while they arrived.");
+    metric_put(f, LABELS("result", "completed"), metric_value(&m->early_sends_completed));
+    metric_put(f, LABELS("result", "cancelled"), metric_value(&m->early_sends_cancelled));
     f = metric_family(out, METRIC_COUNTER, PREFIX "replication_failures_total", "Failed calls to peer replicas.");
     for (unsigned op = 0; op < 2; op++)
         for (unsigned i = 0; i < REPLICATION_FAILURES; i++)

@@ -13,6 +13,7 @@
 #include "needle/needle.h"
 #include "net/http/http_parse.h"
 
+struct early_send;
 struct stage;
 
 struct replica_body {
@@ -21,6 +22,7 @@ struct replica_body {
     struct bytes *pieces;     /* the form's head, data and tail; the data is pieces[1] to pieces[data_count] */
     uint32_t data_count;
     const struct stage *stage; /* set by the owner if the data is in a staging file; the data is then one piece without memory */
+    struct early_send *early;  /* set by the owner if peers may have received most of the data already */
     char *head, *tail, *form_headers, *bare_headers; /* built on first use */
     /* what the peer must report */
     uint64_t data_bytes;

@@ -249,32 +249,43 @@ static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *o
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
 
-static int call_now(struct replica_call *s, bool fresh)
-{
-    s->rc = 0;
-    s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
-    s->error_len = 0;
-    s->error[0] = '\0';
-    s->size = (struct number_scan){.key = "\"size\":"};
-    s->bare = s->body != NULL && known_software(s) == SOFTWARE_DFS_BARE;
+/* The texts that a request points to. */
+struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
-    char *target_end = mempcpy(target, s->target, s->target_len);
+};
+
+static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
+{
+    char *target_end = mempcpy(texts->target, s->target, s->target_len);
     if (s->peer != NULL && s->addr.name[0] != '\0')
         target_end = replica_put_recipient(target_end, s->peer->at.url);
-    struct http_call_request req = {
+    s->bare = s->body != NULL && known_software(s) == SOFTWARE_DFS_BARE;
+    *req = (struct http_call_request){
         .addr = &s->addr,
         .method = s->method,
-        .target = bytes_of(target, (size_t)(target_end - target)),
-        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, key)), /* for a delete; a body has its own */
+        .target = bytes_of(texts->target, (size_t)(target_end - texts->target)),
+        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)), /* for a delete; a body has its own */
         .deadline_ms = s->deadline_ms,
-        .fresh_connection = fresh,
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
         .arg = s,
     };
-    int rc = s->body != NULL ? replica_body_request(s->body, s->bare, &req.headers, &req.body, &req.body_count) : 0;
-    if (rc == 0)
+    return s->body != NULL ? replica_body_request(s->body, s->bare, &req->headers, &req->body, &req->body_count) : 0;
+}
+
+static int call_now(struct replica_call *s, bool fresh)
+{
+    struct request_texts texts;
+    struct http_call_request req;
+    s->rc = 0;
+    s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
+    s->error_len = 0;
+    s->error[0] = '\0';
+    s->size = (struct number_scan){.key = "\"size\":"};
+    int rc = build_request(s, &texts, &req);
+    req.fresh_connection = fresh;
+    if (rc == 0 && (s->body == NULL || !early_send_adopt(s->body->early, &req, &s->call)))
         rc = http_call_start(s->relays ? s->l->deletes : s->l->client, &req, &s->call);
     if (rc == 0 && s->peer != NULL)
         peer_watch_add(s->l->watch, &s->watched, s->peer, s->call);
@@ -306,6 +317,18 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
         s->feed.ready = on_piece;
     }
     return call_now(s, false);
+}
+
+void replica_call_start_early(struct early_send *early, struct vs_loop *l, const struct peer *peer, struct bytes target,
+                              struct replica_body *body)
+{
+    struct replica_call s = {.addr = peer->at.addr, .peer = peer, .l = l, .method = HTTP_POST, .body = body};
+    struct request_texts texts;
+    struct http_call_request req;
+    s.target_len = target.n;
+    memcpy(s.target, target.p, target.n);
+    if (build_request(&s, &texts, &req) == 0 && s.bare)
+        early_send_add(early, &req);
 }
 
 void replica_call_release(struct replica_call *s)

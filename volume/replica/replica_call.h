@@ -63,6 +63,10 @@ void replica_call_init(struct replica_call *s, struct replicated_write *owner, c
 /* The body, which is NULL for a delete, must stay valid until done(). That is called once, asynchronously. */
 int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_method method, struct bytes target,
                        struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *s));
+/* Adds to `early` the request that replica_call_start() would send for that write, if the peer is known to accept raw bytes. The
+ * target has at most REPLICA_TARGET_MAX bytes, and nothing is borrowed. */
+void replica_call_start_early(struct early_send *early, struct vs_loop *l, const struct peer *peer, struct bytes target,
+                              struct replica_body *body);
 /* After done. */
 void replica_call_release(struct replica_call *s);
 

@@ -241,7 +241,9 @@ static void on_replica(struct replica_call *s)
 static void take_stamp(struct replicated_write *w)
 {
     struct needle_undo *tried = &w->tried;
-    w->stamp_ns = w->asked.stamp_ns != 0 ? w->asked.stamp_ns : stamps_next(data_of(w)->stamps);
+    /* Only a managed set rejects a write whose early timestamp another version has overtaken meanwhile. */
+    uint64_t given_ns = w->asked.stamp_ns != 0 || w->generation == 0 ? w->asked.stamp_ns : early_send_stamp(w->early);
+    w->stamp_ns = given_ns != 0 ? given_ns : stamps_next(data_of(w)->stamps);
     if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
         memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
     tried->stamps_ns[tried->count++] = w->stamp_ns;
@@ -268,15 +270,21 @@ static int build_body(struct replicated_write *w)
     int rc = replica_body_init(&w->body, &w->meta, w->key_line, data, count, w->text_bytes,
                                w->stage != NULL ? stage_crc(w->stage) : 0);
     w->body.stage = w->stage;
+    w->body.early = w->early;
     if (data != &whole)
         free(data);
     return rc;
 }
 
+static enum durability durability_of(const struct data_path *s, const struct replica_params *asked)
+{
+    enum durability own = (enum durability)s->node->o.durability;
+    return asked->durability > own ? asked->durability : own;
+}
+
 static void round_start(struct replicated_write *w)
 {
     char target[REPLICA_TARGET_MAX];
-    enum durability own = (enum durability)data_of(w)->node->o.durability;
     int rc = build_body(w);
     if (rc != 0) {
         fail(w, rc);
@@ -284,7 +292,7 @@ static void round_start(struct replicated_write *w)
     }
     take_stamp(w);
     struct replica_params terms = {
-        .durability = w->asked.durability > own ? w->asked.durability : own,
+        .durability = durability_of(data_of(w), &w->asked),
         .stamp_ns = w->stamp_ns,
         .generation = w->generation,
         .explicit_ts = w->asked.explicit_ts,
@@ -307,6 +315,7 @@ static void round_start(struct replicated_write *w)
                                    w->is_delete ? NULL : &w->body, wait_ms, on_replica);
         w->running += t->rc == 0;
     }
+    early_send_cancel(w->early);
     if (!w->relaying)
         start_local(w, &terms);
     part_done(w);
@@ -673,4 +682,33 @@ void replicated_write_start(struct replicated_write *w)
     }
     w->msg.run = start_later;
     loop_post(w->l->loop, &w->msg);
+}
+
+/* ---- before the body is complete ---- */
+struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *fid, const struct needle *meta,
+                                          const struct replica_params *asked, struct stage *stage, uint64_t bytes)
+{
+    struct data_path *s = l->data;
+    struct set_view set;
+    struct volume_facts v;
+    sets_view(s->sets, fid->volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.count == 0 || !store_volume_facts(s->store, fid->volume_id, &v) || v.no_write != 0 ||
+        put_rule_decide(&set, v.copies, set.stopped) != PUT_SEND)
+        return NULL;
+    char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX];
+    struct replica_body body = {0};
+    if (replica_body_init(&body, meta, cluster_key_line(s->cluster_key, key), NULL, 0, 0, 0) != 0)
+        return NULL;
+    struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count, REPLICA_BYTES_PER_MS);
+    struct replica_params terms = {
+        .durability = durability_of(s, asked),
+        .stamp_ns = early_send_stamp(early),
+        .generation = set.generation,
+        .explicit_ts = asked->explicit_ts,
+    };
+    size_t n = replica_target(fid, meta, &terms, target);
+    for (uint32_t i = 0; early != NULL && i < set.count; i++)
+        replica_call_start_early(early, l, set.peers[i], bytes_of(target, n), &body);
+    replica_body_release(&body);
+    return early;
 }

@@ -20,6 +20,7 @@
 #define DFS_VOLUME_REPLICA_REPLICATE_H
 
 #include "volume/http/handlers.h"
+#include "volume/replica/early_send.h"
 #include "volume/replica/fid_turns.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_body.h"
@@ -49,6 +50,7 @@ struct replicated_write {
     bool is_delete;
     struct needle meta;
     struct stage *stage;
+    struct early_send *early;                         /* from replicated_write_early(), or NULL */
     struct replica_params asked;                      /* from the client, or from the server that forwarded the write */
     uint64_t text_bytes;                              /* the size of the data after decompression, if any */
     void (*done)(struct replicated_write *w, int rc); /* called exactly once, asynchronously */
@@ -104,6 +106,11 @@ struct replicated_write {
 
 /* done() gets DFS_ESTALE if the timestamp of a forwarded write is too old. */
 void replicated_write_start(struct replicated_write *w);
+
+/* Begins to send a client's upload to the peers while it arrives in the stage, on the assumption that it will have that metadata
+ * and length. Returns NULL unless this server is an in-sync member of a managed set that takes puts. The caller owns the result. */
+struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *fid, const struct needle *meta,
+                                          const struct replica_params *asked, struct stage *stage, uint64_t bytes);
 
 /* The rollbacks that peers have not acknowledged yet. Each loop has one queue. DFS_ENOMEM. */
 struct rollback_queue;

@@ -9,7 +9,7 @@
 static void run_read(struct work *w)
 {
     struct stage_send *s = CONTAINER_OF(w, struct stage_send, work);
-    s->rc = stage_reader_next(&s->from, s->buf, s->n);
+    s->rc = s->reads_growing ? stage_reader_next_spilled(&s->from, s->buf, s->n) : stage_reader_next(&s->from, s->buf, s->n);
 }
 
 static void done_read(struct work *w)
@@ -23,7 +23,7 @@ static void done_read(struct work *w)
 
 int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
 {
-    uint64_t left = stage_bytes(s->stage) - off;
+    uint64_t end = s->growing ? stage_spilled_bytes(s->stage) : stage_bytes(s->stage);
     if (s->busy)
         return DFS_EAGAIN;
     if (s->from.stage == NULL)
@@ -32,6 +32,8 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
         *out = bytes_of(s->buf + (off - s->off), s->n - (size_t)(off - s->off));
         return 0;
     }
+    if (off >= end)
+        return DFS_EAGAIN;
     if (s->buf == NULL)
         s->buf = malloc(STAGE_SEND_BYTES);
     if (s->buf == NULL)
@@ -41,7 +43,8 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
         s->from = stage_reader_of(s->stage);
     }
     s->off = off;
-    s->n = left < STAGE_SEND_BYTES ? (size_t)left : STAGE_SEND_BYTES;
+    s->n = (size_t)min_u64(end - off, STAGE_SEND_BYTES);
+    s->reads_growing = s->growing;
     s->busy = true;
     s->work = (struct work){.loop = s->loop, .run = run_read, .done = done_read};
     work_submit(s->pool, &s->work);

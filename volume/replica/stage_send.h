@@ -12,7 +12,8 @@
 #define STAGE_SEND_BYTES (256u * 1024u)
 
 struct stage_send {
-    const struct stage *stage; /* a finished stage, which must stay valid while `busy` */
+    const struct stage *stage; /* must stay valid while `busy` */
+    bool growing;              /* the stage is not finished yet, so only what is in its file can be sent */
     struct loop *loop;
     struct work_pool *pool;
     void (*ready)(struct stage_send *s, int rc); /* follows DFS_EAGAIN: 0 to call again, or the read error */
@@ -20,6 +21,7 @@ struct stage_send {
 
     /* private */
     struct stage_reader from;
+    bool reads_growing; /* `growing` when the read began */
     char *buf;
     uint64_t off;
     size_t n;
@@ -28,7 +30,7 @@ struct stage_send {
 };
 
 /* Returns 0 with the bytes from `off` on in *out, valid until the next call. off must continue the previous piece, or be 0.
- * DFS_EAGAIN: ready() will be called. DFS_ENOMEM. */
+ * DFS_EAGAIN: ready() will be called, unless a growing stage has no more bytes in its file yet. DFS_ENOMEM. */
 int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out);
 /* Not while busy. */
 void stage_send_release(struct stage_send *s);

@@ -37,6 +37,8 @@ struct write_op {
     bool ended;             /* before it began: the body is empty, and it waits for its set or its id */
     bool is_submit;         /* the request has no id */
     struct id_wait id_wait;
+    struct early_send *early;
+    bool early_decided;
 
     /* compressing and checking, on the work pool */
     struct work work;
@@ -55,6 +57,7 @@ struct write_everywhere {
 };
 
 static void body_complete(struct write_op *op);
+static void send_early(struct write_op *op, uint64_t taken);
 static void store_needle(struct write_op *op);
 static void store_everywhere(struct write_op *op);
 static void reply_failed(struct write_op *op, int rc);
@@ -65,6 +68,7 @@ static void on_close(struct http_req *r)
     if (op->is_submit && op->u.path.fid.volume_id != 0 && http_logged_status(r) >= 500)
         id_source_drop_volume(op->u.l->ids, op->u.path.fid.volume_id);
     stamps_let_go(vs_of(r)->stamps, &op->hold);
+    early_send_free(op->early);
     body_check_release(&op->check);
     upload_release(&op->u);
     free(op->text);
@@ -74,7 +78,10 @@ static void on_close(struct http_req *r)
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)
 {
     struct write_op *op = r->user;
-    return upload_feed(&op->u, in, taken);
+    int rc = upload_feed(&op->u, in, taken);
+    if (rc == 0)
+        send_early(op, r->body_bytes);
+    return rc;
 }
 
 static size_t room(struct http_req *r, void **p)
@@ -86,7 +93,9 @@ static size_t room(struct http_req *r, void **p)
 static size_t filled(struct http_req *r, size_t n)
 {
     struct write_op *op = r->user;
-    return upload_filled(&op->u, n);
+    size_t taken = upload_filled(&op->u, n);
+    send_early(op, r->body_bytes + taken);
+    return taken;
 }
 
 static const struct http_direct direct = {room, filled};
@@ -354,13 +363,17 @@ static bool is_compressible(struct bytes name, struct bytes mime)
     return has_suffix(bare, "xml") || has_suffix(bare, "script") || has_suffix(bare, "json");
 }
 
+static bool may_compress(const struct upload *u)
+{
+    return u->l->data->node->o.compress == VOLUME_COMPRESS_AUTO && !u->replicate && !u->gzip && !u->encoded && !u->manifest &&
+           is_compressible(u->name, u->mime);
+}
+
 static void choose_compression(struct write_op *op)
 {
     struct upload *u = &op->u;
     uint64_t n = stage_bytes(u->stage);
-    bool wanted = u->l->data->node->o.compress == VOLUME_COMPRESS_AUTO && !u->replicate && !u->gzip && !u->encoded &&
-                  !u->manifest && n > 128 && stage_in_memory(u->stage) && is_compressible(u->name, u->mime);
-    if (wanted) {
+    if (n > 128 && stage_in_memory(u->stage) && may_compress(u)) {
         op->text_cap = n * 9 / 10;
         op->text = malloc(op->text_cap + 1);
     }
@@ -577,12 +590,28 @@ static void store_everywhere(struct write_op *op)
     w->fid = op->u.path.fid;
     w->meta = op->meta;
     w->stage = stage_bytes(op->u.stage) > 0 ? op->u.stage : NULL;
+    w->early = op->early;
     w->asked = op->u.terms;
     w->text_bytes = op->original_bytes;
     w->done = on_all;
     w->request = op->u.r;
     http_req_hold(op->u.r);
     replicated_write_start(w);
+}
+
+/* The first `taken` bytes of the body have been processed.  Starts or continues to send the file to the peers. */
+static void send_early(struct write_op *op, uint64_t taken)
+{
+    struct upload *u = &op->u;
+    early_send_progress(op->early);
+    uint64_t rest = u->has_replicas && !op->early_decided ? upload_predicted_rest(u, taken) : 0;
+    if (rest < EARLY_SEND_REST_BYTES || clock_mono_ns() - u->r->start_ns < EARLY_SEND_AFTER_NS)
+        return;
+    op->early_decided = true;
+    if (!stage_expects_file(u->stage) && may_compress(u))
+        return;
+    fill_meta(op);
+    op->early = replicated_write_early(u->l, &u->path.fid, &op->meta, &u->terms, u->stage, stage_bytes(u->stage) + rest);
 }
 
 static void store_needle(struct write_op *op)

@@ -685,6 +685,14 @@ size_t upload_filled(struct upload *u, size_t n)
     return in.n;
 }
 
+uint64_t upload_predicted_rest(const struct upload *u, uint64_t taken)
+{
+    if (!u->r->head.has_length || (u->form != NULL && !multipart_in_data(u->form)))
+        return 0;
+    uint64_t left = u->r->head.content_length - taken;
+    return left - min_u64(left, u->form != NULL ? multipart_closing_bytes(u->form) : 0);
+}
+
 int upload_end(struct upload *u)
 {
     int rc = 0;

@@ -59,6 +59,9 @@ int upload_feed(struct upload *u, struct bytes in, size_t *taken);
 /* The same for bytes that are received where the stage keeps them: see struct http_direct. */
 size_t upload_room(struct upload *u, void **p);
 size_t upload_filled(struct upload *u, size_t n);
+/* Predicts how many bytes of the file follow the first `taken` bytes of the body, all of which have been fed or filled.  It assumes
+ * that a form has nothing after the file.  Returns 0 if it cannot tell at this position. */
+uint64_t upload_predicted_rest(const struct upload *u, uint64_t taken);
 /* The body is here.  0: complete.  DFS_EAGAIN: on_stage_ready will be called, then call again.  Else the request has been
  * answered. */
 int upload_end(struct upload *u);
