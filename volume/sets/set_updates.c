@@ -379,10 +379,10 @@ void set_updates_stop(struct set_updates *in)
 {
     work_pool_free(in->pool);
     in->pool = NULL;
+    loop_timer_release(&in->timer); /* its loop is freed before set_updates_release() */
 }
 
 void set_updates_release(struct set_updates *in)
 {
     free_update(in->waiting);
-    loop_timer_release(&in->timer);
 }
