@@ -48,6 +48,8 @@ CARRIERS = {
 
 # Rows that differ: a pattern of their names, what dfs returns (one text: whatever the token), and why.
 DIFFERENCES = [
+    ('volume page /submit', '401', 'an upload without an id, which SeaweedFS lacks, needs a token that is made for it'),
+    ('public page /submit', '405', 'the public port rejects an upload; SeaweedFS responds with 200 and stores nothing'),
     (r'volume (POST|PUT) .*/a.bin', ('401',) * 4 + ('201 written',), 'dfs takes a write under every path that it reads'),
     (r'key_file: volume .*type=replicate', '401', 'with a key between the servers, a token does not make a client a server'),
     (r'key_file: plain /(?!.*(Assign|LookupVolume|KeepConnected))', 'refused',
