@@ -48,21 +48,28 @@ class Nodes(Cluster):
 
     def cost(self, size=1024, n=10000, clients=16):
         """{figure: its value for one write}, and the rate as 'per_s'."""
+        for _ in range(5):  # perf gives up if a thread exits while it attaches
+            if figures := self.try_cost(size, n, clients):
+                return figures
+        raise RuntimeError('perf cannot count tracepoints')
+
+    def try_cost(self, size, n, clients):
         table = os.path.join(self.directory, 'counts')
         orders, acks = os.pipe(), os.pipe()
-        with subprocess.Popen(['perf', 'stat', '-x,', '-o', table, '-D', '-1', f'--control=fd:{orders[0]},{acks[1]}',
-                               '-e', ','.join(EVENTS.values()), '-p', ','.join(str(node.pid) for node in self.nodes)],
-                              pass_fds=(orders[0], acks[1]), stderr=subprocess.DEVNULL) as perf:
+        with contextlib.ExitStack() as stack:
+            for fd in (*orders, acks[0]):
+                stack.callback(os.close, fd)
+            perf = stack.enter_context(subprocess.Popen(
+                ['perf', 'stat', '-x,', '-o', table, '-D', '-1', f'--control=fd:{orders[0]},{acks[1]}', '-e', ','.join(EVENTS.values()),
+                 '-p', ','.join(str(node.pid) for node in self.nodes)], pass_fds=(orders[0], acks[1]), stderr=subprocess.DEVNULL))
+            stack.callback(perf.send_signal, signal.SIGINT)
             os.close(acks[1])
             os.write(orders[1], b'enable\n')
             if not os.read(acks[0], 16):
-                raise RuntimeError('perf cannot count tracepoints')
+                return None
             before = device_flushes(self.directory)
             rate = self.write(size, n, clients)
             flushes = device_flushes(self.directory) - before
-            perf.send_signal(signal.SIGINT)
-        for fd in (*orders, acks[0]):
-            os.close(fd)
         with open(table) as f:
             counts = {row[2]: float(row[0]) for row in (line.split(',') for line in f) if len(row) > 2 and row[0][0].isdigit()}
         counts['task-clock'] *= 1000
