@@ -65,12 +65,14 @@ static bool is_named(const struct set_view *s, const struct replica_view *c)
     return c->replica != NULL && topo_volume_names(s->volume, c->node);
 }
 
-/* For a replica that cannot be backfilled.  Every put, overwrite and delete that it has missed shows in one of these counts. */
+/* For a replica that cannot be backfilled.  Every put, overwrite and delete that it has missed shows in one of these counts until
+ * the next vacuum.  With -minReplicas, the members may have been overwritten and vacuumed without it. */
 static bool is_even(const struct set_view *s, const struct replica_view *c)
 {
     FOREACH_REPLICA (o, s)
         if (holds(c) && stays(s, o))
-            return o->replica->file_count == c->replica->file_count && o->replica->delete_count == c->replica->delete_count;
+            return o->replica->file_count == c->replica->file_count && o->replica->delete_count == c->replica->delete_count &&
+                   (!s->log_has_min_replicas || o->replica->compact_revision == c->replica->compact_revision);
     return false;
 }
 

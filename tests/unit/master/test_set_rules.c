@@ -24,9 +24,10 @@
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
+ *   v  it has been vacuumed
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhPn%w-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -58,6 +59,7 @@ static void add_replica(const char *word)
     c->brought = strpbrk(word, "+c");
     replicas[i] = (struct replica){.node = c->node, .delete_count = strchr(word, '#') != NULL};
     replicas[i].file_count = strchr(word, '%') != NULL;
+    replicas[i].compact_revision = strchr(word, 'v') != NULL;
     c->replica = c->missing ? NULL : &replicas[i];
     if (c->replica != NULL && (c->role == ROLE_FULL || !volume.by_set))
         listed[volume.replica_count++] = replicas[i];
@@ -237,6 +239,11 @@ static void with_min_replicas(void **state)
         {3, 2, DEGRADABLE, "F F Aw#", "FFA-"},
         {3, 2, DEGRADABLE, "F F Fw", "FFFu"},
         {2, 1, DEGRADABLE, "Fsn F!", "="},
+        /* Equal counts prove nothing if the members have been vacuumed since. */
+        {3, 2, DEGRADABLE, "F F Aw", "FFAu"},
+        {3, 2, DEGRADABLE, "Fv Fv Aw", "FFA-"},
+        {3, 2, MANAGED | SET_IS_UNMANAGED, "Fw F A", "FFFu"},
+        {3, 2, MANAGED | SET_IS_UNMANAGED, "Fwv Fv A", "="},
         /* New volumes. */
         {3, 2, 0, "O O O", "FFF+"},
         {3, 2, 0, "O O On", "FFF-"},
