@@ -8,6 +8,7 @@ import select
 import socket
 import struct
 import sys
+import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -257,6 +258,25 @@ def a_waiting_put_ends_with_its_client(c):
              s.wait('its end', lambda: 'the client closed' in str(raw(s.volume_nodes[0].volume, put, half_close=True))))
 
 
+def a_queued_put_ends_with_its_client(c):
+    """Its client may have written the file again elsewhere, while the put waited behind another write to that file."""
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+        fid, primary = three_that_may_degrade(s), s.volume_nodes[0]
+        put = f'POST /{fid} HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\nContent-Length: 9\r\n\r\n'.encode()
+        dat = pathlib.Path(primary.dats()[volume_of(fid)])
+        s[0].freeze()
+        s.volume_nodes[2].kill()
+
+        def ends_unstored(data):
+            first = threading.Thread(target=primary.write, args=(fid, b'before ' + data))
+            first.start()
+            s.wait('the first put', lambda: b'before ' + data in dat.read_bytes() or not first.is_alive())
+            said = raw(primary.volume, put + data[::-1], half_close=True)
+            first.join()
+            return 'the client closed' in str(said) and data[::-1] not in dat.read_bytes()
+        c.ok('it is never stored', s.wait('its end', lambda: ends_unstored(os.urandom(9))))
+
+
 def a_lease_ends_during_a_suspend(c):
     with ReplicaCluster(o.dfs, 1, 2, NO_REPAIR) as s:
         sleeper, awake = s.volume_nodes
@@ -287,5 +307,5 @@ run_cases(checks, [
     (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
     (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
     (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),
-    a_wiped_server_counts_once, a_waiting_put_ends_with_its_client, a_lease_ends_during_a_suspend], 9)
+    a_wiped_server_counts_once, a_waiting_put_ends_with_its_client, a_queued_put_ends_with_its_client, a_lease_ends_during_a_suspend], 9)
 checks.done()

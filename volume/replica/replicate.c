@@ -618,10 +618,12 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
     }
 }
 
-/* A client that has given up may have written the file again through another server. A new timestamp would replace that. */
+/* A client that has given up may have written the file again through another server. A new timestamp would replace that.
+ * A client may also close only its sending side and still wait, so a put that has not been held up is executed. */
 static bool is_abandoned(const struct replicated_write *w)
 {
-    return w->awaits_members && age_ms(w) > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
+    uint64_t waited_ms = w->awaits_members ? loop_now_ms(w->l->loop) - w->arrived_ms : w->begun_ms - w->arrived_ms;
+    return waited_ms > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
 }
 
 static void choose(struct replicated_write *w)
@@ -633,7 +635,7 @@ static void choose(struct replicated_write *w)
         return;
     }
     if (is_abandoned(w)) {
-        fail_because(w, "the client closed the connection while a replica was unreachable");
+        fail_because(w, "the client closed the connection while the write was waiting");
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);
@@ -665,6 +667,7 @@ static void start_later(struct loop_msg *msg)
 {
     struct replicated_write *w = CONTAINER_OF(msg, struct replicated_write, msg);
     w->turn = (struct fid_turn){.loop = w->l->loop, .volume_id = w->fid.volume_id, .key = w->fid.key, .run = on_turn};
+    w->arrived_ms = loop_now_ms(w->l->loop);
     if (fid_turn_take(data_of(w)->turns, &w->turn))
         on_turn(&w->turn);
 }

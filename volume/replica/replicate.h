@@ -66,7 +66,7 @@ struct replicated_write {
 
     /* private */
     struct fid_turn turn;
-    uint64_t begun_ms;
+    uint64_t arrived_ms, begun_ms; /* when it asked for its turn, and when it got it */
     uint32_t rounds;
     uint32_t known_generation; /* at the time when the replicas were chosen */
     uint32_t generation;       /* named in the write; 0 unless the set is managed */
