@@ -29,15 +29,24 @@ struct placing {
     uint32_t unseen_max, unseen;
 };
 
-/* Whether the placement may be degraded, and the server is down, stopping or unresponsive.  One that is full, drained or in
- * maintenance is not absent: the operator has to make room for complete volumes. */
+/* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed disk has left it without
+ * room.  One that is only full, drained or in maintenance is not absent: the operator has to make room for complete volumes. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
 {
     if (p->absent_max == 0)
         return false;
     if (!n->up)
         return n->away;
-    return !n->draining && !n->maintenance && (n->avoided != NULL || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS);
+    if (n->draining || n->maintenance)
+        return false;
+    return n->avoided != NULL || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
+           (n->has_failed_disk && data_node_free_slots_on(n, p->disk_type) == 0);
+}
+
+/* A failed disk reports only the slots that are in use, so a server whose disks were empty no longer shows their type. */
+static bool had_slots(const struct placing *p, const struct data_node *n)
+{
+    return data_node_disks(n, p->disk_type).max_volumes > 0 || (n->has_failed_disk && n->max_volumes == 0);
 }
 
 static bool has_failed(const struct placing *p, const struct data_node *n)
@@ -50,7 +59,7 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
 static bool usable(const struct placing *p, const struct data_node *n)
 {
     if (is_absent(p, n))
-        return p->absent < p->absent_max && n->keeps_sets && data_node_disks(n, p->disk_type).max_volumes > 0;
+        return p->absent < p->absent_max && n->keeps_sets && had_slots(p, n);
     if (p->absent_max > 0 && !n->supports_degraded_writes)
         return false;
     return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
@@ -78,7 +87,7 @@ static struct score score_of(const struct placing *p, const struct data_node *n)
     uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
 
     return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n), n->load,
-                          (double)(slots - free_slots + 1) / (double)slots};
+                          (double)(slots - free_slots + 1) / (double)max_u64(slots, 1)};
 }
 
 static int compare(const struct score *a, const struct score *b)

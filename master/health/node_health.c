@@ -63,6 +63,9 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
     if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
         compare_clocks(n, report, loop_wall_s(loop));
         keep(n, report, peer_list, loop_now_ms(loop));
+        n->has_failed_disk = false;
+        for (uint32_t i = 0; i < report->count; i++)
+            n->has_failed_disk |= report->list[i].kind == FINDING_DISK_FAILED;
     }
     free(report);
 }

@@ -298,14 +298,28 @@ static const char *why_no_replica(const struct step *s)
     return NULL;
 }
 
+/* The log also knows the servers that went down before this master started. */
+static bool has_offline_server(struct master_server *m)
+{
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+
+    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
+        const struct data_node *n = topology_node_at(&m->topology, bytes_str(l->server));
+
+        if (l->use == LOCATION_IN_USE && (n == NULL || !n->up))
+            return true;
+    }
+    return false;
+}
+
 /* A volume that was created degraded expects no particular replica.  While servers are down, it is not reported as blocked any
  * sooner than a volume that has a replica on one of them. */
 static bool awaits_absent_server(const struct step *s)
 {
-    const struct master_server *m = s->repair->master;
+    struct master_server *m = s->repair->master;
     const struct condition *v = s->volume;
 
-    return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && m->topology.nodes_away > 0 &&
+    return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && has_offline_server(m) &&
            waits(s, s->work_item->under_replicated_ms, m->options.repair_delay_ms);
 }
 

@@ -99,6 +99,7 @@ struct data_node {
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
     char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
+    bool has_failed_disk;          /* its last health report names a disk that has failed or is stalled */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */

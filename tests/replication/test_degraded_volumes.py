@@ -2,6 +2,7 @@
 """Growth, vacuum and the status while a volume server is down and -minReplicas lets its volumes accept writes.
 it waits"""
 import os
+import pathlib
 import random
 import sys
 
@@ -11,6 +12,7 @@ from kit.client import ask, metric, vacuum, volumes_of
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.health import AT_RISK, HealthCheck
+from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
@@ -57,6 +59,8 @@ def a_restarted_master_knows_the_absent_server_from_its_log(c):
         stop(s, s.volume_nodes[2])
         s[0].restart()
         c.equal('a new volume has two replicas', len(s.listed(volume_of(s.put(b'x', '002')))), 2)
+        s.wait('a volume that waits', lambda: s.replica_status().get('Waiting'))
+        c.ok('no operator is needed yet', not s.replica_status()['NeedsOperator'], s.replica_status())
         c.ok('but the cluster never had servers for four', 'fid' not in s[0].assign('replication=003'))
 
 
@@ -68,6 +72,22 @@ def a_hanging_server_is_left_out(c):
         c.ok('the volume is created without it', hanging not in s.listed(volume_of(*files)))
         hanging.thaw()
         s.converge().wait('the third replica', lambda: have_all(s.volume_nodes, files))
+
+
+def a_server_whose_disk_has_failed_is_left_out(c):
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        a, b, bad = s.volume_nodes
+        fault = pathlib.Path(bad.directory, 'disk-fault')
+        bad.env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(fault), 'BAD_DISK_DIR': os.path.realpath(bad.data)}
+        with_setting(s)
+        fault.write_text('EIO write')
+        s.wait('the failure', lambda: (bad.status().get('DiskStatuses') or [{}])[0].get('health') == 'failed')
+        files = {s.put(b'x', '002'): b'x'}
+        c.equal('the volume is created without it', set(s.listed(volume_of(*files))), {a, b})
+        fault.unlink()
+        bad.restart()
+        s.wait('the third replica', lambda: bad in s.full(volume_of(*files)))
+        c.ok('it has the file', have_all(s.converge().volume_nodes, files))
 
 
 def the_placement_is_kept(c):
@@ -123,6 +143,6 @@ def one_replica_of_two_is_enough_on_request(c):
 
 
 run_cases(checks, [volumes_are_created_on_a_majority, a_restarted_master_knows_the_absent_server_from_its_log, a_hanging_server_is_left_out,
-                   the_placement_is_kept, complete_volumes_are_preferred, a_degraded_volume_is_vacuumed,
-                   one_replica_of_two_is_enough_on_request], 7)
+                   a_server_whose_disk_has_failed_is_left_out, the_placement_is_kept, complete_volumes_are_preferred,
+                   a_degraded_volume_is_vacuumed, one_replica_of_two_is_enough_on_request], 7)
 checks.done()
