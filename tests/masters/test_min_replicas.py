@@ -8,7 +8,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric, nodes_of
 from kit.cluster import Cluster, ReplicaCluster
-from kit.system import run
+from kit.system import run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -67,6 +67,33 @@ def a_cluster_that_has_lost_its_log_keeps_all(c):
         c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
 
 
+def a_restored_cluster_keeps_all(c):
+    backup = temp_dir()
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        s.put(b'x', '000')
+        s.wait('a backup', lambda: run([o.dfs, 'backup', '-master=' + s[0].full, backup])[0] == 0)
+    with ReplicaCluster(o.dfs, 3, 4) as s:
+        last = s.volume_nodes[3]
+        c.equal('the restore', run([o.dfs, 'restore', backup, '-dir=' + last.data, '-mdir=' + s[2].mdir])[0], 0)
+        for n in [*s.nodes, *s.volume_nodes[:3]]:
+            n.start()
+        s.put(b'y', '002')
+        c.ok('three empty servers do not make it a new cluster', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+
+
+def a_recovered_cluster_keeps_its_value(c, servers, value):
+    with ReplicaCluster(o.dfs, 3, servers).up() as s:
+        becomes(s, value)
+        s.put(b'x')
+        for n in s.nodes[1:]:
+            n.wipe()
+        s[0].restart('-recover')
+        s.start().settled()
+        s.add_server().start()
+        all_joined(s).converge()
+        c.ok('it is not taken for a new one', s.holds(lambda: setting(s)[0] == value, 1), setting(s))
+
+
 def a_new_cluster_can_opt_out(c):
     with ReplicaCluster(o.dfs, servers=3, master_options=['-minReplicas=all']).up() as s:
         s.put(b'x', '002')
@@ -98,5 +125,7 @@ def the_value_needs_most_masters(c):
 
 
 run_cases(checks, [a_new_cluster_takes_a_majority_although_its_leader_dies, the_default_waits_for_a_third_server,
-                   a_cluster_that_has_lost_its_log_keeps_all, a_new_cluster_can_opt_out, the_value_needs_most_masters], 5)
+                   a_cluster_that_has_lost_its_log_keeps_all, a_restored_cluster_keeps_all,
+                   (a_recovered_cluster_keeps_its_value, 2, 'all'), (a_recovered_cluster_keeps_its_value, 3, 'majority'),
+                   a_new_cluster_can_opt_out, the_value_needs_most_masters], 5)
 checks.done()

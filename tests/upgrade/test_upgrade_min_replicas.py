@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""A cluster that is upgraded from 184e384 keeps -minReplicas all, and can be downgraded, until its operator opts in."""
+"""An upgraded cluster keeps -minReplicas all, and can be downgraded, until its operator opts in."""
 import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
-from kit.release import released_program
+from kit.node import Node
+from kit.release import BEFORE_SETS, COMMIT, released_program
 from kit.system import run
 
 o = arguments(__doc__)
@@ -70,13 +71,12 @@ def the_operator_opts_in(c):
         c.ok('the old master rejects the directory now', status != 0 and 'newer' in text, text)
 
 
-def an_empty_cluster_is_not_new(c):
-    with ReplicaCluster(OLD, servers=1).up(0) as s:
-        s.wait('the state', lambda: os.path.exists(os.path.join(s[0].mdir, 'raft', 'log')))
-        swap(s, o.dfs, *s.everybody())
-        for _ in range(2):
-            s.add_server().start()
-        s.put(b'x', '002')
+def an_empty_cluster_is_not_new(c, release):
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        first = Node(released_program(release), release, directory=s[0].directory, ports=s[0].ports).start()
+        s.wait('its leadership', lambda: first.get('/cluster/status').get('IsLeader'))
+        first.end()
+        s.up().put(b'x', '002')
         c.ok('it keeps all', s.converge().holds(lambda: setting(s) == ('all', 2), 1), setting(s))
 
 
@@ -87,5 +87,6 @@ def a_new_cluster_with_two_servers_can_be_downgraded(c):
         c.equal('the file is there', [v.read(fid) for v in s.volume_nodes], [b'x'] * 2)
 
 
-run_cases(checks, [the_operator_opts_in, an_empty_cluster_is_not_new, a_new_cluster_with_two_servers_can_be_downgraded], 3)
+run_cases(checks, [the_operator_opts_in, *((an_empty_cluster_is_not_new, release) for release in (COMMIT, BEFORE_SETS, '184e384')),
+                   a_new_cluster_with_two_servers_can_be_downgraded], 3)
 checks.done()
