@@ -8,7 +8,8 @@
  * A put needs a complete set, or as many in-sync members as -minReplicas asks for. Further claims: an acknowledged put survives the
  * loss of fewer disks than that, and such a loss right after a degraded put leaves an in-sync member.
  * Assumptions: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set unchanged, and
- * spares one in-sync member. Not modelled: buckets, TTL, equal timestamps, unmanaged sets, and sets that the log does not know. */
+ * spares one in-sync member. Not modelled: buckets, TTL, equal timestamps, unmanaged sets, sets that the log does not know,
+ * SET_MAY_DEGRADE (every member supports degraded writes), volumes that are created degraded, and `dfs volume accept`. */
 #include "tests/model/replicas.h"
 
 #include <sys/param.h>
