@@ -241,7 +241,10 @@ int object_list_open_plain(struct object_list *l, char error[LIST_FILE_ERROR_MAX
         return list_fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
     int rc = list_read(&l->ids, l->path, error);
     if (rc == 0 && l->ids.foreign)
-        return list_fail(error, DFS_EINVAL, "nothing says that `dfs benchmark` wrote the files of '%s': they stay", l->path);
+        return list_fail(error, DFS_EINVAL,
+                         "the files in '%s' were not deleted: the list has no matching .about file, "
+                         "so it comes from another tool or from a run with -submit",
+                         l->path);
     return rc;
 }
 

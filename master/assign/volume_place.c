@@ -385,8 +385,8 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
             t.racks.count, t.racks.count == 1 ? "" : "s", t.centers.count, t.centers.count == 1 ? "" : "s", rp_text,
             replica_placement_copies(rp), rp.same_rack + 1u, rp.other_racks, rp.other_data_centers);
     }
-    add(&out, "; add servers or disks%s%s", t.full > 0 ? ", raise -max, or free volumes" : "",
-        t.no_room > 0 ? ", or free disk space" : "");
+    add(&out, "; %sadd servers or disks%s%s", t.down > 0 ? "start the servers that are down, or " : "",
+        t.full > 0 ? ", raise -max, or free volumes" : "", t.no_room > 0 ? ", or free disk space" : "");
 }
 
 void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,

@@ -156,7 +156,8 @@ static void say_tolerance(const struct raft_view *v, const struct reporter *s)
     else if (left == 0)
         reportf(s, "If one more master fails, no file ids are assigned, but files can still be read.");
     else
-        reportf(s, "%d of %d voters are working: any %d of them may fail without stopping writes.", t.able, t.voters, left);
+        reportf(s, "%d of %d voters are working: any %d of them may fail, and file ids are still assigned.", t.able, t.voters,
+                left);
     if (is_forming(v))
         reportf(s, "Standby masters become voters when they have caught up.");
     else if (v->member_count == 4)

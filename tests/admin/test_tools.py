@@ -67,7 +67,7 @@ for name, data in TREE.items():
 listed = dfs('a tree goes up', 0, '', 'upload', master, '-dir=up/')
 fids = {x['path']: x['fid'] for line in listed.splitlines() for x in json.loads(line)}
 (work / 'list').write_text(fids['a.txt'] + '\n')
-dfs('cleanup deletes no other files', 1, 'they stay', 'benchmark', 'cleanup', '-list=list', master)
+dfs('cleanup deletes no other files', 1, 'were not deleted', 'benchmark', 'cleanup', '-list=list', master)
 dfs('a folder that cannot be made', 1, 'Not a directory', 'download', master, '-dir=list/down', fids['a.txt'])
 dfs('one that can', 0, 'a.txt', 'download', master, '-dir=new/deep/', fids['a.txt'])
 DOWNLOAD = ['download', master, '-list=list', '-dir=down']
