@@ -26,6 +26,7 @@ void submit_servers_drop(struct submit_servers *s, const struct addr *addr, int 
     for (size_t i = 0; i < SUBMIT_SERVERS; i++)
         if (s->entries[i].addr == addr)
             s->entries[i].until_ms = 0;
-    if (status == 401 || status == 501) /* the masters cause these, so every server would respond alike */
+    /* The masters cause 401 and 501, and a proxy that passes only file ids causes 403 to 405.  Every server would respond alike. */
+    if ((status >= 401 && status <= 405) || status == 501)
         s->paused_until_ms = now_ms + SUBMIT_SERVER_LIFE_MS;
 }

@@ -120,12 +120,31 @@ static void test_submit_servers(void **state)
     assert_null(submit_servers_next(&servers, 4000 + SUBMIT_SERVER_LIFE_MS));
 }
 
+/* Only a rejection that every server would repeat keeps the client from the other servers. */
+static void test_submit_pauses(void **state)
+{
+    static const struct {
+        int status;
+        bool pauses;
+    } cases[] = {{0, false}, {307, false}, {401, true}, {403, true}, {404, true}, {406, false}, {501, true}, {503, false}};
+    static struct addr rejecting, other;
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct submit_servers servers = {0};
+        for (uint32_t k = 0; k < SUBMIT_SERVERS; k++)
+            submit_servers_add(&servers, &other, 1000);
+        submit_servers_drop(&servers, &rejecting, cases[i].status, 1000);
+        assert_ptr_equal(submit_servers_next(&servers, 1001), cases[i].pauses ? NULL : &other);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_submit),
         cmocka_unit_test(test_submit_falls_back),
         cmocka_unit_test(test_submit_servers),
+        cmocka_unit_test(test_submit_pauses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
