@@ -23,6 +23,7 @@ struct bench {
     struct load *load;
     struct list_file list_out;
     struct list list;
+    struct benchmark_contents contents;
     struct benchmark_source source; /* of the phase under way */
     uint64_t transferred_bytes; /* in it, up to the last whole second */
     uint64_t acknowledged; /* writes of this run */
@@ -243,6 +244,7 @@ static int run_phase(struct bench *b, enum report_phase kind, uint64_t total)
         .delete_percent = b->o.delete_percent,
         .list_out = &b->list_out,
         .list = &b->list,
+        .contents = &b->contents,
     };
     plan.source = kind == REPORT_WRITE ? benchmark_write_source(&b->source) : benchmark_read_source(&b->source);
     report_title(stdout, kind);
@@ -354,6 +356,7 @@ static void release(struct bench *b)
         fclose(b->profile);
     list_file_close(&b->list_out);
     list_release(&b->list);
+    free(b->contents.entries);
     free(b);
 }
 

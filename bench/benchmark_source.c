@@ -5,6 +5,8 @@
 
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
+#include "needle/array.h"
+#include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -36,6 +38,32 @@ static void add_line(struct benchmark_source *s, const struct fid *fid)
         write_lines(s);
     s->lines_n += fid_format(fid, s->lines + s->lines_n);
     s->lines[s->lines_n++] = '\n';
+}
+
+/* ---- content that does not follow from the id ---- */
+
+static void add_content(struct benchmark_source *s, const struct load_op *op)
+{
+    struct benchmark_contents *c = s->contents;
+
+    if (ARRAY_RESERVE(c->entries, c->cap, c->count + 1))
+        c->entries[c->count++] = (struct benchmark_content){op->fid.key, op->content_id};
+    else if (s->list_rc == 0)
+        s->list_rc = DFS_ENOMEM;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct benchmark_content *x = a, *y = b;
+
+    return (x->key > y->key) - (x->key < y->key);
+}
+
+static const struct benchmark_content *find_content(const struct benchmark_contents *c, uint64_t key)
+{
+    struct benchmark_content wanted = {.key = key};
+
+    return c->count > 0 ? bsearch(&wanted, c->entries, c->count, sizeof wanted, compare_keys) : NULL;
 }
 
 /* ---- deletes ---- */
@@ -103,6 +131,8 @@ static void write_done(void *arg, uint32_t slot, const struct load_op *op, int r
     s->ended++;
     if (rc != 0)
         return;
+    if (op->content_id != 0)
+        add_content(s, op);
     if (s->delete_percent == 0 || rand_below(100) >= s->delete_percent || !delete_later(s, &op->fid, end_ns))
         add_line(s, &op->fid);
 }
@@ -116,8 +146,10 @@ static enum load_next next_read(void *arg, uint32_t slot, struct load_op *op)
         return LOAD_NO_MORE;
     op->kind = LOAD_READ;
     op->fid = l->fids[s->begun++ % l->count];
-    op->foreign = l->foreign;
-    op->size_bytes = payload_bytes(op->fid.key, l->size_bytes);
+    const struct benchmark_content *content = find_content(s->contents, op->fid.key);
+    op->foreign = content == NULL && l->foreign;
+    op->content_id = content != NULL ? content->content_id : 0;
+    op->size_bytes = content != NULL ? payload_bytes(op->content_id, s->size_bytes) : payload_bytes(op->fid.key, l->size_bytes);
     return LOAD_DO;
 }
 
@@ -129,6 +161,8 @@ struct load_source benchmark_write_source(struct benchmark_source *s)
 
 struct load_source benchmark_read_source(struct benchmark_source *s)
 {
+    if (s->contents->count > 0)
+        qsort(s->contents->entries, s->contents->count, sizeof *s->contents->entries, compare_keys);
     return (struct load_source){next_read, NULL, s};
 }
 

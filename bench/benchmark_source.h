@@ -17,14 +17,23 @@
 
 struct benchmark_delete;
 
+/* The content_id (load.h) of each object that was written with one.  Zeroed, it is empty.  Its owner frees `entries`. */
+struct benchmark_contents {
+    struct benchmark_content {
+        uint64_t key, content_id;
+    } *entries;
+    size_t count, cap;
+};
+
 struct benchmark_source {
     /* set by the caller */
     uint64_t total;              /* writes or reads */
     uint32_t slots;              /* that write or read; those with higher numbers are side slots (load.h), which delete */
-    uint64_t size_bytes;         /* write */
+    uint64_t size_bytes;         /* of the objects that this run writes */
     uint32_t delete_percent;
     struct list_file *list_out;
     const struct list *list;     /* read: at least one id */
+    struct benchmark_contents *contents; /* writes add to it, and reads are verified by it */
 
     /* 0 at first */
     uint64_t begun, ended;       /* writes or reads */

@@ -24,6 +24,7 @@ static void put_options(struct jsonw *w, const struct bench_run *run)
     jsonw_put_bool(w, "readSequentially", o->read_sequentially);
     jsonw_put_printf(w, "seed", "%llu", (unsigned long long)run->mode.seed);
     jsonw_put_u64(w, "assignBatch", o->assign_batch);
+    jsonw_put_bool(w, "submit", o->submit);
     jsonw_put_u64(w, "loops", run->mode.result.meta.loops);
     jsonw_object_end(w);
 }

@@ -55,6 +55,7 @@ struct load_op {
     uint64_t offset_bytes; /* LOAD_READ: first byte of the range */
     uint64_t length_bytes; /* LOAD_READ: of the range, within the object; 0 = the whole object */
     uint64_t version;      /* of the content: what is read back must name the version that was written last */
+    uint64_t content_id;   /* replaces fid.key as the source of length and content, unless 0; LOAD_WRITE: set by the engine */
     bool no_verify;        /* LOAD_READ: compare the length alone (somebody else may be overwriting) */
     bool foreign;          /* LOAD_READ of a whole object that another tool wrote: checked by the CRC-32C in its ETag, if any */
     uint64_t token;        /* the source's own */
@@ -90,8 +91,8 @@ struct load_options {
     /* LOAD_WRITE as `weed benchmark` does it: as a form of one part, 0 .. 63 bytes longer than size_bytes (payload_bytes()); the
      * histogram has the uploads that failed, too. */
     bool weed_writes;
-    /* LOAD_WRITE goes to a volume server without an id, where that is possible.  Its content then cannot depend on the id, so the
-     * object must be read as a foreign one. */
+    /* LOAD_WRITE goes to a volume server without an id, where that is possible.  Its content then cannot depend on the id, so a
+     * read must name the write's content_id, or treat the object as a foreign one. */
     bool submit;
     uint64_t object_bytes_max; /* the largest upload that a source will ask for: bounds memory */
 };

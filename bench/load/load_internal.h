@@ -34,7 +34,6 @@ struct load_slot {
     struct object_op object; /* the same, as the store is asked for it */
     bool corrupt;
     uint32_t retries;        /* of this operation */
-    struct fid content_id; /* of a write with load_options.submit */
     uint64_t content_key;
     char *body;              /* upload */
     size_t body_cap;

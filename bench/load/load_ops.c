@@ -13,10 +13,10 @@
 #include "net/sys/rand.h"
 
 /* The key of an object's content for payload_fill() and payload_matches(). */
-static uint64_t content_key(uint64_t seed, const struct fid *fid, uint64_t version)
+static uint64_t content_key(uint64_t seed, uint64_t id, uint64_t version)
 {
     /* Two ids of one seed and version never share a key. */
-    return rand_mix64(seed + (version - 1) * 0x9e3779b97f4a7c15ull) ^ fid->key;
+    return rand_mix64(seed + (version - 1) * 0x9e3779b97f4a7c15ull) ^ id;
 }
 
 /* ---- texts ---- */
@@ -39,16 +39,15 @@ void load_ops_prepare(struct load_worker *w)
 
 /* ---- content ---- */
 
-/* A write that may have no id gets its length and content from a random one. */
-static const struct fid *content_id(const struct load_slot *s)
+static uint64_t content_id(const struct load_op *op, const struct fid *fid)
 {
-    return s->object.req.submit != NULL ? &s->content_id : &s->object.fid;
+    return op->content_id != 0 ? op->content_id : fid->key;
 }
 
 static uint64_t upload_bytes(const struct load_slot *s)
 {
     bool is_longer = s->worker->o->weed_writes && s->op.kind == LOAD_WRITE;
-    return is_longer ? payload_bytes(content_id(s)->key, s->op.size_bytes) : s->op.size_bytes;
+    return is_longer ? payload_bytes(content_id(&s->op, &s->object.fid), s->op.size_bytes) : s->op.size_bytes;
 }
 
 static int fill(struct object_op *object)
@@ -63,7 +62,7 @@ static int fill(struct object_op *object)
         s->body = p;
         s->body_cap = n;
     }
-    payload_fill(content_key(s->worker->o->seed, content_id(s), s->op.version), 0, s->body, n);
+    payload_fill(content_key(s->worker->o->seed, content_id(&s->op, &object->fid), s->op.version), 0, s->body, n);
     s->parts[1] = bytes_of(s->body, n);
     return 0;
 }
@@ -162,7 +161,7 @@ static void begin_write(struct load_slot *s)
     s->object.req.ids = &s->worker->ids;
     if (s->worker->o->submit) {
         s->object.req.submit = &s->worker->servers;
-        s->content_id.key = rand_u64();
+        s->op.content_id = rand_u64() | 1; /* the content is sent before the key is known */
         s->parts[1] = (struct bytes){.n = upload_bytes(s)}; /* the client decides by the length; fill() supplies the bytes */
     }
     if (s->query_n == 0 || s->query_size_bytes != s->op.size_bytes) {
@@ -184,7 +183,7 @@ void load_slot_begin(struct load_slot *s)
         begin_write(s);
         return;
     case LOAD_READ:
-        s->content_key = content_key(s->worker->o->seed, &op->fid, op->version);
+        s->content_key = content_key(s->worker->o->seed, content_id(op, &op->fid), op->version);
         s->object.req = (struct object_request){
             .kind = OBJECT_READ,
             .fid = op->fid,

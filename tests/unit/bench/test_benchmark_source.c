@@ -173,7 +173,7 @@ static void test_reads(void **state)
 {
     struct fid fids[] = {{1, 2, 3}, {4, 5, 6}};
     struct list l = {.fids = fids, .count = 2, .size_bytes = 1000};
-    struct benchmark_source s = {.total = 5, .slots = 5, .list = &l};
+    struct benchmark_source s = {.total = 5, .slots = 5, .list = &l, .contents = &(struct benchmark_contents){0}};
     struct load_source load = benchmark_read_source(&s);
 
     (void)state;
@@ -188,6 +188,34 @@ static void test_reads(void **state)
         assert_int_equal(op.foreign, i == 4);
     }
     assert_int_equal(load.next(load.arg, 0, &(struct load_op){0}), LOAD_NO_MORE);
+}
+
+/* Objects that were written without an id are compared with what was sent, although their list is foreign. */
+static void test_content_ids(void **state)
+{
+    struct fid fids[] = {{3, 4, 9}, {3, 4, 2}, {3, 4, 5}};
+    struct list l = {.fids = fids, .count = 3, .foreign = true};
+    struct benchmark_contents contents = {0};
+    struct world w;
+    struct load_op op;
+
+    (void)state;
+    world_begin(&w, 3, 0);
+    w.s.contents = &contents;
+    for (size_t i = 0; i < 2; i++)
+        w.load.done(w.load.arg, 0, &(struct load_op){.kind = LOAD_WRITE, .fid = fids[i], .content_id = 70 + i}, 0, 0);
+    w.s.list = &l;
+    w.load = benchmark_read_source(&w.s);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(next(&w, 0, &op), LOAD_DO);
+        assert_false(op.foreign);
+        assert_int_equal(op.content_id, 70 + i);
+        assert_int_equal(op.size_bytes, payload_bytes(70 + i, 100));
+    }
+    assert_int_equal(next(&w, 0, &op), LOAD_DO);
+    assert_true(op.foreign);
+    free(contents.entries);
+    world_end(&w);
 }
 
 /* Last: it cannot be taken back. */
@@ -213,7 +241,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_listed_before_the_next), cmocka_unit_test(test_many_at_once), cmocka_unit_test(test_deletes),
         cmocka_unit_test(test_last_write),             cmocka_unit_test(test_list_cannot_be_written),
-        cmocka_unit_test(test_reads),                  cmocka_unit_test(test_interrupt),
+        cmocka_unit_test(test_reads),                  cmocka_unit_test(test_content_ids), cmocka_unit_test(test_interrupt),
     };
     if (rand_init() != 0)
         return 1;
