@@ -3,6 +3,7 @@
 scale: every
 it waits
 tier: quick"""
+import contextlib
 import json
 import os
 import pathlib
@@ -14,7 +15,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask
+from kit.client import BINARY, Client, ask, json_of, metric
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.files import directory_digest
@@ -58,6 +59,28 @@ def vacuum(s, volume_id):
     s.wait('a vacuum', lambda: s.ask_leader('/vol/vacuum?garbageThreshold=0') and all(map(bytes.__ne__, before, revisions())))
 
 
+def ids_from_blocks(s, query):
+    """Ids from a follower and from uploads without an id.  Each source is asked until it has served some from a block."""
+    fids, follower = [], s.followers()[0]
+
+    def by_follower():
+        before = metric(follower.master, 'dfs_master_block_assigns_total')
+        with contextlib.closing(Client(follower.master)) as client:
+            fids.extend(x['fid'] for _ in range(40) if 'fid' in (x := json_of(client('GET', '/dir/assign?' + query)[2])))
+        return metric(follower.master, 'dfs_master_block_assigns_total') > before
+
+    def by_volume_server():
+        before = metric(leader.master, 'dfs_master_assigns_total')
+        with contextlib.closing(Client(server.volume)) as client:
+            found = [fid for _ in range(40) if (fid := client('PUT', '/submit?' + query, b'x', BINARY)[1].get('x-dfs-fid'))]
+        fids.extend(found)
+        return metric(leader.master, 'dfs_master_assigns_total') - before < len(found)
+    s.wait('a block at a follower', by_follower)
+    leader, server = s.leader(), s.assign('000', query)[1]
+    s.wait('a block at a volume server', by_volume_server)
+    return fids
+
+
 def all_is_lost(c):
     rng, directory = random.Random(seed), temp_dir() + '/backup'
     with ReplicaCluster(o.dfs, masters=3).up() as s:
@@ -79,6 +102,7 @@ def all_is_lost(c):
         source.end()
         c.ok('so does another copy', backup(s, directory) < 15000)
         lost = [s.assign('000', f'collection=late&count={n}')[0] for n in (50_000_000, 1)]
+        lost += ids_from_blocks(s, 'collection=late&replication=000')
     with ReplicaCluster(o.dfs, masters=3) as s:
         restore = [o.dfs, 'restore', directory, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir]
         says(c, 'a part is restored', run([*restore, f'-volumes={volume_id}']), 0, '1 volume is restored')
@@ -92,6 +116,7 @@ def all_is_lost(c):
             node.start()
         new = s.put(b'new', '000')
         c.ok('no id comes twice, though an empty server is first', all(f(new) > f(x) for x in lost for f in (key_of, volume_of)), (new, lost))
+        c.ok('nor does one from a block', min(map(key_of, ids_from_blocks(s, 'replication=000'))) > max(map(key_of, lost)))
         s.volume_nodes[0].start()
         s.wait('second copies', lambda: s.ask_leader('/vol/repair') and all(len(s.full(v)) == 2 for v in set(map(volume_of, files))))
         for v in s.converge().servers():
