@@ -131,6 +131,7 @@ static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignReq
         .disk = bytes_str(req->disk_type),
         .filter = {bytes_str(req->data_center), bytes_str(req->rack), bytes_str(req->data_node)},
         .preferred_node = bytes_str(req->upload_server),
+        .needs_writable = req->upload_server[0] != '\0' && !req->upload_has_token,
         .growth_count = req->writable_volume_count < 10000 ? req->writable_volume_count : 0,
         .expected_bytes = req->expected_data_size,
         .done = on_assigned,

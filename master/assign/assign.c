@@ -33,6 +33,18 @@ static int refuse_to_serve(struct assign *a)
     return refuse(a, DFS_ESTALE, 503, "this master is no longer the leader");
 }
 
+/* A cluster that never had a volume is exempt, so that the first upload to a new cluster succeeds. */
+static bool needs_writable(const struct assign *a)
+{
+    return a->needs_writable && sequencer_max_volume_id(a->master->sequencer) != 0;
+}
+
+static int refuse_without_writable(struct assign *a)
+{
+    return refuse(a, DFS_ENOVOLUME, 406,
+                  "no writable volume matches, and an upload without an id or a token creates none: get an id from /dir/assign");
+}
+
 /* Names of new collections are plain.  One that was taken over from SeaweedFS may have any, and is written to by that. */
 static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
 {
@@ -117,6 +129,8 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
     else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
         return refuse_disk_type(a);
+    if (needs_writable(a) && volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
+        return refuse_without_writable(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
     if (rc == 0 && a->disk.n != 0)
         (*out)->type_requested = true;
@@ -285,6 +299,8 @@ static int wait_for_growth(struct assign *a)
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
     if (a->rounds > 0 && volume_growth_made(a->layout) == 0 && trouble[0] != '\0')
         return refuse(a, DFS_ENOSPC, 503, "no writable volumes: %s", trouble);
+    if (needs_writable(a) && !volume_growth_active(a->layout))
+        return refuse_without_writable(a);
     if (++a->rounds > 3)
         return refuse(
             a, DFS_ENOSPC, 503,
@@ -433,7 +449,8 @@ int assign_start(struct assign *a)
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
     a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;
-    if (rc == 0 && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
+    /* The error lists racks and servers, which only the masters' own clients may learn. */
+    if (rc == 0 && !needs_writable(a) && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
         rc = check_locations(a);
     if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
         rc = refuse(a, DFS_EBUSY, 503, "%u assigns are already waiting", m->waiting_count);

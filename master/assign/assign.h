@@ -39,6 +39,7 @@ struct assign {
     struct bytes collection, replication, ttl, disk;
     struct placement_filter filter;
     struct bytes preferred_node; /* a server's "host:port": its volumes go first if they match and have room */
+    bool needs_writable;         /* it may cause growth only beside a writable volume; see DESIGN.md, "Blocks of ids" */
     bool grows; /* for assign_layout() alone: the caller creates volumes, so existing ones do not choose the disk type */
     uint64_t preallocate_bytes;
     uint32_t growth_count; /* volumes to grow when growing is needed; 0 = the usual */

@@ -48,6 +48,10 @@ static struct assign_error judge(const struct assign *a, int rc)
         if (a->http_status == 503 || more_to_come(m))
             return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
         return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
+    case DFS_ENOVOLUME: /* see assign.needs_writable */
+        if (lookup_may_miss(m))
+            return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
+        return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
     case DFS_EBUSY:
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "busy"};
     case DFS_ENOMEM:

@@ -16,8 +16,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, Client, ask, form, json_of, metric, split_fid, volumes_of
 from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, Cluster
+from kit.grpc_client import VOLUME, Peer, message
 from kit.node import Server
 from kit.system import run, temp_dir
+from kit.tls import Site
 from kit.tokens import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, cluster_key, token, token_in, write_toml
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -35,12 +37,16 @@ def stored(address, query='', data=b'x', headers=BINARY):
     return wait_for('a definite response', lambda: (r := submit(address, query, data, headers))[0] not in (0, 503) and r)
 
 
+def create_volume(query):
+    g.wait('a volume', lambda: 'fid' in g[0].assign(query))
+
+
 def assigns():
     return metric(g[0].master, 'dfs_master_assigns_total')
 
 
 def one_request(c):
-    body, headers = form(b'hello', 'a.txt')
+    body, headers = form(b'hello', 'a.txt')  # the first upload to a new cluster needs no assign before it
     status, head, text = stored(a.volume, f'collection=one&ttl=3d&dataNode={a.volume}', body, {**headers, 'Seaweed-Color': 'red'})
     doc = json_of(text)
     fid = doc.get('fid')
@@ -52,20 +58,38 @@ def one_request(c):
     c.equal('from a volume as requested', (volume['Collection'], volume['Ttl']['Count']), ('one', 3))
     for data in (b'', os.urandom(3 << 20)):
         c.equal(f'a raw body of {len(data)} bytes', a.read(json_of(stored(a.volume, 'collection=one&ttl=3d', data)[2])['fid']), data)
+    create_volume('replication=001')
     fids = [json_of(stored(v.volume, 'replication=001', b'two')[2])['fid'] for v in (a, b)]
     c.equal('each replica takes uploads for both', {v.read(fid) for v in (a, b) for fid in fids}, {b'two'})
 
 
 def rejections(c):
-    for query, want in (('replication=x', 400), ('ttl=x', 400), ('collection=a/b', 400), ('collection=a%00', 400), ('rack=none', 400),
-                        ('disk=tape', 400), ('rack=' + 'x' * 2000, 400), ('type=replicate', 400), ('replication=200', 406)):
+    for query, want in (('replication=x', 400), ('ttl=x', 400), ('collection=a/b', 400), ('collection=a%00', 400),
+                        ('disk=tape', 400), ('rack=' + 'x' * 2000, 400), ('type=replicate', 400)):
         c.equal(query[:20], stored(a.volume, query)[0], want)
     c.equal('other methods are as for any path that is no id', [ask(a.volume, '/submit', m)[0] for m in ('GET', 'DELETE')],
             [ask(a.volume, '/other', m)[0] for m in ('GET', 'DELETE')])
 
 
+def creates_nothing(c):
+    """A firewall may keep a client from the masters, so an upload without a token must not do what only they would let it do."""
+    create_volume(f'collection=closed&dataNode={a.volume}')
+    volume_id, = (i for i, x in volumes_of(a.volume).items() if x['Collection'] == 'closed')
+    for query in ('collection=new', 'collection=closed&ttl=7d', 'collection=closed&replication=001', 'collection=closed&rack=none',
+                  'collection=closed&dataNode=none', f'collection=closed&dataNode={b.volume}'):
+        status, head, text = stored(a.volume, query)
+        c.equal(query[:36], (status, head.get('x-dfs-reason'), b'/dir/assign' in text, b.volume.encode() in text), (406, 'slots', True, False))
+    with Peer(f'{a.host}:{a.grpc}') as peer:
+        peer.begin(VOLUME + 'VolumeMarkReadonly', message({1: volume_id})).result()
+    c.ok('a read-only collection stays so', eventually(lambda: submit(a.volume, 'collection=closed')[0] == 406))
+    c.equal('no volume was created', [i for v in (a, b) for i, x in volumes_of(v.volume).items() if x['Collection'] in ('new', 'closed')],
+            [volume_id])
+    c.equal('an excessive length is rejected before the master is asked',
+            submit(a.volume, 'collection=new', b'', {**BINARY, 'Content-Length': str(1 << 50)})[0], 413)
+
+
 def no_suitable_volume(c):
-    stored(a.volume, f'collection=there&dataNode={a.volume}')
+    create_volume(f'collection=there&dataNode={a.volume}')
     status, head, _ = stored(b.volume, 'collection=there&fsync=true')
     to = urllib.parse.urlsplit(head.get('location', ''))
     c.equal('a server without one redirects', (status, to.netloc, to.path, to.query),
@@ -76,7 +100,7 @@ def no_suitable_volume(c):
 
 def blocks(c):
     query, fids = f'collection=many&dataNode={a.volume}', []
-    stored(a.volume, query)
+    create_volume(query)
     with contextlib.closing(Client(a.volume)) as client:
         def saves_calls():
             before = assigns()
@@ -87,6 +111,7 @@ def blocks(c):
     c.equal('no key comes twice', len({key for _, key, _ in fids}), len(fids))
     c.ok('each file has a cookie of its own', len({cookie for _, _, cookie in fids}) >= len(fids) - 2)
     g.wait('the deletion', lambda: ask(g[0].master, '/col/delete?collection=many')[0] in (204, 400))
+    create_volume(query)
     status, head, _ = stored(a.volume, query)
     c.ok('a dropped volume is not used', status == 201 and split_fid(head['x-dfs-fid'])[0] not in {x[0] for x in fids}, status)
 
@@ -102,7 +127,7 @@ def upload_directory(master, count, *options):
 
 def tools(c):
     for v in (a, b):
-        stored(v.volume, f'collection=tools&ttl=1d&dataNode={v.volume}')
+        create_volume(f'collection=tools&ttl=1d&dataNode={v.volume}')
     results = []
 
     def saves_assigns():
@@ -114,9 +139,11 @@ def tools(c):
     shares = collections.Counter(x['url'].split('/')[0] for x in results)
     c.ok('and uses both servers', min(shares[v.volume] for v in (a, b)) >= 10, shares)
     command = [o.dfs, 'benchmark', '-master=' + g[0].master, '-n=300', '-c=4', '-collection=tools', f'-list={temp_dir()}/list']
-    for options in (['-submit'], ['-write=false']):
-        status, text = run([*command, *options])
-        c.equal(f'dfs benchmark {options[0]}', (status, text[-1000:] if status else ''), (0, ''))
+    report = pathlib.Path(temp_dir(), 'report.json')
+    for option in ('-submit', '-write=false'):
+        status, text = run([*command, option, f'-json={report}'])
+        c.equal(f'dfs benchmark {option}', (status, text[-1000:] if status else ''), (0, ''))
+        c.equal('its report has the option', json.loads(report.read_text())['options']['submit'], option == '-submit')
 
 
 def master_is_away(c):
@@ -164,8 +191,8 @@ def tokens(c):
         status, head, _ = submit(s.volume, headers={**BINARY, **bearer(text)})
         c.equal(name, (status, head.get('x-dfs-reason')), (401, 'token'))
     signed = {**BINARY, **bearer(token(WRITE_KEY, 'submit', cm=False))}
-    fid = json_of(stored(s.volume, '', b'signed', signed)[2])['fid']
-    c.equal('a token for /submit stores a file', ask_signed(s.volume, fid)[2], b'signed')
+    fid = json_of(stored(s.volume, 'collection=new', b'signed', signed)[2])['fid']
+    c.equal('a token for /submit stores a file, even in a new collection', ask_signed(s.volume, fid)[2], b'signed')
     c.equal('but changes none', [ask(s.volume, '/' + fid, m, b'y', signed)[0] for m in ('PUT', 'DELETE')], [401, 401])
     c.equal('and with "cm":false stores no manifest', submit(s.volume, 'cm=true', b'{}', signed)[0], 401)
     before = metric(s.volume, 'dfs_volume_gate_refused_total')
@@ -181,11 +208,25 @@ def master_without_http(c):
     s.end()
 
 
+def client_certificates(c):
+    site = Site(o.dfs)
+    settings = pathlib.Path(site.path('security.toml'))
+    settings.write_text(settings.read_text().replace('[https.master]', '[https.master]\nca = "tls/ca.crt"'))
+    s = site.server(*SMALL_SERVER)
+    for shows in (None, 'tls'):
+        status, text = wait_for('a definite response', lambda shows=shows: (
+            r := site.ask(s.volume, '/submit', 'PUT', b'x', BINARY, site.context(shows)))[0] not in (0, 503) and r)
+        c.equal(f'masters that require a certificate close the route; the client has {shows}', (status, b'certificate' in text), (401, True))
+    status, text = run([o.dfs, 'upload', '-master=' + s.master, *['certs/ca.crt'] * 20], cwd=site.directory)
+    c.equal('dfs upload falls back on assigns', (status, text.count('"fid"')), (0, 20))
+    c.equal('the server ends', s.end(), 0)
+
+
 with Cluster(o.dfs, 1, options=MASTER_OPTIONS, server_options=SERVER_OPTIONS) as g:
     a, b = g.add_server(), g.add_server()
     g.up()
-    run_cases(c, [one_request, rejections, no_suitable_volume, blocks, tools, master_is_away])
+    run_cases(c, [one_request, rejections, creates_nothing, no_suitable_volume, blocks, tools, master_is_away])
     g.settled()
     c.equal('all end', g.end(), {})
-run_cases(c, [allowlists, tokens, master_without_http])
+run_cases(c, [allowlists, tokens, master_without_http, client_certificates])
 c.done()

@@ -120,6 +120,8 @@ class Caller:
                 break
             location = urllib.parse.urlsplit(headers['location'])
             server, target = self.s.at(location.netloc), f'{location.path}?{location.query}'
+        if status == 406 and b'get an id from /dir/assign' in body:  # the volumes are full, and only an assign creates others
+            r = r._replace(outcome=DECLINED)
         if status == 201:
             r = self.with_ack(r._replace(fid=self.note_id(r, json_of(body)['fid'], replication).fid), data, headers, must_claim)
         return self.note_write(r._replace(version=version, said=r.said + ' (without an id)'), headers.get('x-dfs-reason'), status == 201, True)
@@ -257,6 +259,7 @@ class Mix:
 
     def __init__(self, caller, placements):
         self.caller, self.s, self.placements, self.changed = caller, caller.s, placements, []
+        self.assigned = set()  # the placements that have had a volume, which an upload without an id requires
 
     def __call__(self, rng):
         dice = rng.random()
@@ -271,10 +274,12 @@ class Mix:
 
     def create(self, rng):
         """Two files in three get their id from any master, which may be a follower.  The third is uploaded without an id."""
-        if rng.random() < 1 / 3 and all(n.dfs == self.s.dfs for n in self.s.everybody()):
-            if fid := self.caller.submit(rng.choice(self.ours()), rng.choice(self.placements)).fid:
+        placement = rng.choice(self.placements)
+        if rng.random() < 1 / 3 and placement in self.assigned and all(n.dfs == self.s.dfs for n in self.s.everybody()):
+            if fid := self.caller.submit(rng.choice(self.ours()), placement).fid:
                 self.changed.append(fid)
-        elif a := self.caller.assign(rng.choice(self.s.nodes), rng.choice(self.placements)):
+        elif a := self.caller.assign(rng.choice(self.s.nodes), placement):
+            self.assigned.add(placement)
             fid, server = a
             self.caller.put(server, fid)
             self.changed.append(fid)

@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
 #include "net/submit.h"
 
@@ -183,6 +184,7 @@ static void ask_next_master(struct loop_msg *msg)
 
     id_terms_request(&c->terms, c->order.count, &req);
     req.upload_server = (char *)(uintptr_t)node->self_url;
+    req.upload_has_token = tokens_enforced(TOKEN_WRITE);
     /* A server that is being freed cancels its calls while it closes the channels. */
     for (struct grpc_channel *ch; !atomic_load(&node->stopping) && (ch = s->masters(s->arg, &c->tried)) != NULL;)
         if (grpc_unary(ch, SUBMIT_ASSIGN_METHOD, &req.base, &master_pb__assign_response__descriptor, CALL_DEADLINE_MS, on_response,

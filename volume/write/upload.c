@@ -608,7 +608,8 @@ int upload_parse_submit(struct upload *u, struct http_req *r)
         vs_reply_error(r, 400, "type=replicate requires a file id");
         return DFS_EINVAL;
     }
-    return rc;
+    /* The leader reserves room by the announced length, so an excessive one must not reach it. */
+    return rc != 0 ? rc : check_limits(u, is_form(&r->head, http_header_get(&r->head, "Content-Type")));
 }
 
 int upload_begin(struct upload *u)
