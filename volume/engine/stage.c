@@ -784,7 +784,7 @@ int stage_reader_next(struct stage_reader *r, void *buf, size_t n)
     int rc;
 
     CHECK(n <= s->bytes - r->pos);
-    if (!in_file(s)) {
+    if (s->file_bytes == 0) { /* not in_file(): the loop may free a pinned stage meanwhile, which changes its state */
         body_copy_out(&s->body, r->pos, buf, n);
         r->pos += n;
         return 0;

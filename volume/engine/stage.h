@@ -76,7 +76,7 @@ uint64_t stage_spilled_bytes(const struct stage *s);
 /* Reads the next n bytes of that part.  The checksum is compared when stage_reader_next() reads the last byte.  DFS_EIO.  Any
  * thread that may block, while the stage is pinned. */
 int stage_reader_next_spilled(struct stage_reader *r, void *buf, size_t n);
-/* Keeps the file open, even beyond stage_free(), until the same number of unpins. */
+/* Keeps the content of the file readable, even beyond stage_free(), until the same number of unpins. */
 void stage_pin(struct stage *s);
 void stage_unpin(struct stage *s);
 

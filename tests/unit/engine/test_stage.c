@@ -89,6 +89,7 @@ struct script {
     struct stage *stage;
     size_t at, n, step;
     bool privileged, expect, direct;
+    bool frees_first; /* the content is read after stage_free(), under a pin */
     int resets_left;
     int rc;
     int ready;
@@ -147,6 +148,20 @@ static void check_content(struct script *s)
     free(buf);
 }
 
+static void check_content_after_free(struct script *s)
+{
+    struct stage *stage = s->stage;
+    char *buf = malloc(s->n);
+
+    stage_pin(stage);
+    stage_free(stage);
+    s->stage = NULL;
+    assert_int_equal(stage_read_all(stage, buf), 0);
+    assert_memory_equal(buf, s->f->data, s->n);
+    stage_unpin(stage);
+    free(buf);
+}
+
 /* Puts the next bytes where the stage has room for them; false: it has not. */
 static bool put_direct(struct script *s, size_t n)
 {
@@ -185,7 +200,7 @@ static void go_on(void *arg)
     if (rc == DFS_EAGAIN)
         return;
     if (rc == 0)
-        check_content(s);
+        (s->frees_first ? check_content_after_free : check_content)(s);
     end(s, rc);
 }
 
@@ -226,6 +241,16 @@ static void a_reset_forgets_all(void **state)
         assert_int_equal(s.rc, 0);
         assert_int_equal(s.resets_left, 0);
     }
+}
+
+/* A read for a peer may still be queued on the work pool when its upload fails. */
+static void a_pinned_file_is_readable_after_the_free(void **state)
+{
+    struct script s = {.f = *state, .fn = begin, .n = 3000000, .step = 100000, .frees_first = true};
+
+    start(&s, 0);
+    wait_script(&s);
+    assert_int_equal(s.rc, 0);
 }
 
 /* ---- bounds ---- */
@@ -474,6 +499,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(what_goes_in_comes_out, setup, teardown),
         cmocka_unit_test_setup_teardown(a_reset_forgets_all, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_pinned_file_is_readable_after_the_free, setup, teardown),
         cmocka_unit_test_setup_teardown(a_crowd_gets_through_small_bounds, setup, teardown),
         cmocka_unit_test_setup_teardown(the_limit_is_the_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(an_unknown_volume_is_said_so, setup, teardown),
