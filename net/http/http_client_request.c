@@ -10,7 +10,7 @@
 #include "net/text/number_text.h"
 
 #define TOKEN_WAIT_S 60u /* of a call without a deadline */
-#define MUX_OFFER_LINE "Connection: " HTTP_MUX_TOKEN "\r\n"
+#define MUX_OFFER_LINE "Connection: " HTTP_MUX_OFFER "\r\n"
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",

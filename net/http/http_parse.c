@@ -279,7 +279,7 @@ static int take_header(struct http_head *h, struct framing *f, struct bytes name
         if (bytes_ieq(name, BYTES_LIT("connection"))) {
             f->close |= http_list_has(value, "close");
             f->keep_alive |= http_list_has(value, "keep-alive");
-            h->multiplex |= http_list_has(value, HTTP_MUX_TOKEN);
+            h->multiplex |= bytes_eq(value, BYTES_LIT(HTTP_MUX_OFFER));
         }
         break;
     case 14:

@@ -22,9 +22,10 @@
 #define HTTP_FORWARDED_BYTES_MAX (HTTP_HEAD_MAX - 8u * 1024u)
 #define HTTP_FORWARDED_HEADERS_MAX (HTTP_HEADERS_MAX - 16u)
 
-/* In the Connection header of a request, this offers to continue as a multiplexed connection (net/mux.h) after the response.  In
- * the response, it accepts the offer.  Proxies do not forward that header, so both ends of the connection itself agree. */
-#define HTTP_MUX_TOKEN "dfs-mux"
+/* As the Connection header of a request, this offers to continue as a multiplexed connection (net/mux.h) after the response.  In
+ * the response, it accepts the offer.  Only the exact value counts, so that an offer does not survive a proxy: most proxies drop
+ * the header, but HAProxy removes only the options that it knows, such as keep-alive. */
+#define HTTP_MUX_OFFER "keep-alive, dfs-mux"
 
 enum http_method {
     HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE, HTTP_OPTIONS, HTTP_OTHER,
@@ -56,7 +57,7 @@ struct http_head {
     bool chunked;
     bool keep_alive;      /* by version and Connection */
     bool connection_keep_alive_sent; /* a 1.0 client asked for it: the answer must echo it */
-    bool multiplex;                  /* Connection has HTTP_MUX_TOKEN */
+    bool multiplex;                  /* Connection is HTTP_MUX_OFFER */
     bool expect_continue;
     bool expect_other; /* an expectation that is not 100-continue */
     struct bytes request_id; /* X-Amz-Request-Id, when it is short and plain enough to be said again; else empty */

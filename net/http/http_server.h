@@ -164,7 +164,7 @@ void http_req_close_after(struct http_req *r);
 /* For a reply whose body is copied into the socket: it takes no more than about so many bytes ahead of what the client's window
  * lets out.  Else a client that reads slowly has the system keep megabytes for it.  Until the reply's end. */
 void http_req_bound_unsent(struct http_req *r, uint32_t bytes);
-/* Accepts the client's offer to multiplex the connection after the reply (HTTP_MUX_TOKEN), if it made one and is within its quota.
+/* Accepts the client's offer to multiplex the connection after the reply (HTTP_MUX_OFFER), if it made one and is within its quota.
  * Each channel is then served and counted as a connection of its own.  Before the reply. */
 void http_req_allow_mux(struct http_req *r);
 /* Drop the connection now without (the rest of) a reply. */

@@ -22,6 +22,7 @@ from kit.wait import PATIENCE_S, eventually
 o = arguments(__doc__)
 OLD = released_program('184e384')
 OPEN, DATA, CLOSE, RESET, DECLINE = range(1, 6)
+OFFER = b'keep-alive, dfs-mux'
 WRITERS = 12
 
 
@@ -36,14 +37,14 @@ def frame(channel, kind, payload=b''):
 class Mux:
     """A connection whose first request offers multiplexing."""
 
-    def __init__(self, address, request):
+    def __init__(self, address, request, offer=OFFER):
         host, port = address.split(':')
         self.socket = socket.create_connection((host, int(port)), PATIENCE_S)
         self.input = self.socket.makefile('rb')
-        self.socket.sendall(request.replace(b'Host: a', b'Host: a\r\nConnection: dfs-mux'))
+        self.socket.sendall(request.replace(b'Host: a', b'Host: a\r\nConnection: ' + offer))
         head = list(iter(self.input.readline, b'\r\n'))
         self.input.read(next(int(line[15:]) for line in head if line.startswith(b'Content-Length:')))
-        self.accepted = b'Connection: dfs-mux\r\n' in head
+        self.accepted = b'Connection: %s\r\n' % OFFER in head
 
     def send(self, requests):
         """Opens a channel for each of {channel: request}, in one batch."""
@@ -78,8 +79,9 @@ def each_write_of_a_batch_has_its_own_outcome(c):
     s = Server(o.dfs)
     first, good, stalled, abandoned, later = new_fids(s, 5)
     c.ok("a client's upload cannot multiplex", not Mux(s.volume, replicated_write(first, b'0').replace(b'?type=replicate', b'')).accepted)
+    c.ok('an offer as HAProxy forwards it is ignored', not Mux(s.volume, replicated_write(first, b'p'), offer=b'dfs-mux').accepted)
     mux = Mux(s.volume, replicated_write(first, b'1'))
-    c.ok('a replicated write can', mux.accepted)
+    c.ok('a replicated write can multiplex', mux.accepted)
     slow = replicated_write(stalled, b's' * 30_000)
     mux.send({1: slow[:-1], 2: replicated_write('999,01637037d6', b'x'), 3: b'nonsense\r\n\r\n', 4: replicated_write(good, b'good'),
               5: replicated_write(abandoned, b'abandoned')[:-1]})
