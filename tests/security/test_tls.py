@@ -162,6 +162,10 @@ def third_party_certificates(c):
     single = json.loads(site.ask(master, '/submit', 'POST', *form(data))[1])
     for what, fid in (('both have it', a['fid']), ('one relays what the other has', single['fid'])):
         c.ok(what, all(eventually(lambda p=p, fid=fid: site.ask(f'localhost:{p}', '/' + fid) == (200, data)) for p in (s.vport, v.port)))
+    for size in range(1000, 32_000, 5000):
+        c.ok(f'{size} bytes over the replication stream',
+             eventually(lambda size=size: site.ask(a['url'], '/' + a['fid'], 'PUT', data[:size], BYTES)[0] in (201, 204)) and
+             all(site.ask(f'localhost:{p}', '/' + a['fid']) == (200, data[:size]) for p in (s.vport, v.port)))
     ends_well(v, s)
 
 
