@@ -118,8 +118,7 @@ static int prepare_list(struct bench *b)
     if (b->o.write) {
         if (list_file_create(&b->list_out, b->run.list, b->o.size_bytes, error) != 0)
             return mode_complain("", "%s", error);
-        if (b->o.submit)
-            list_file_make_foreign(&b->list_out);
+        b->list_out.submit = b->o.submit;
         return 0;
     }
     if (list_read(&b->list, b->run.list, error) != 0)

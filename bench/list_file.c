@@ -17,6 +17,7 @@
 
 #define LINE_MAX_BYTES 4096u
 #define HEAD_LINE "# dfs benchmark: size="
+#define SUBMIT_LINE "# dfs benchmark: submit"
 #define USUAL_NAME "benchmark_list.txt"
 #define ABOUT_SUFFIX ".about"
 
@@ -46,12 +47,16 @@ static void write_about(const struct list_file *f, struct bytes lines)
 
     if (out == NULL)
         return;
-    fprintf(out, HEAD_LINE "%" PRIu64 " id=%.*s\n", f->size_bytes, (int)(end - lines.p), lines.p);
+    if (f->submit)
+        fputs(SUBMIT_LINE, out);
+    else
+        fprintf(out, HEAD_LINE "%" PRIu64, f->size_bytes);
+    fprintf(out, " id=%.*s\n", (int)(end - lines.p), lines.p);
     fclose(out);
 }
 
 /* What stands beside a list; false: nothing that can be believed. */
-static bool read_about(const char *path, uint64_t *size_bytes, struct fid *of)
+static bool read_about(const char *path, uint64_t *size_bytes, bool *submit, struct fid *of)
 {
     char line[128] = "", *id, *about = about_path(path);
     FILE *in = about != NULL ? fopen(about, "re") : NULL;
@@ -62,7 +67,9 @@ static bool read_about(const char *path, uint64_t *size_bytes, struct fid *of)
         return false;
     (void)!fgets(line, sizeof line, in);
     fclose(in);
-    if (sscanf(line, HEAD_LINE "%" SCNu64 " id=%n", size_bytes, &end) != 1 || end == 0)
+    (void)sscanf(line, SUBMIT_LINE " id=%n", &end);
+    *submit = end != 0;
+    if (!*submit && (sscanf(line, HEAD_LINE "%" SCNu64 " id=%n", size_bytes, &end) != 1 || end == 0))
         return false;
     id = line + end;
     id[strcspn(id, "\n")] = '\0';
@@ -99,12 +106,6 @@ int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes,
 close:
     list_file_close(f);
     return rc;
-}
-
-void list_file_make_foreign(struct list_file *f)
-{
-    free(f->about);
-    f->about = NULL;
 }
 
 int list_file_append(struct list_file *f, struct bytes lines)
@@ -208,15 +209,17 @@ static bool same_fid(const struct fid *a, const struct fid *b)
 /* What stands beside the list may be of one that was there before.  cut: the last line had no end, it may be the front of an id. */
 static void look_beside(struct list *l, const char *path, bool cut)
 {
-    uint64_t size_bytes;
+    uint64_t size_bytes = 0;
+    bool submit, matches = false;
     struct fid of;
 
-    if (!l->foreign || !read_about(path, &size_bytes, &of))
+    if (!l->foreign || !read_about(path, &size_bytes, &submit, &of))
         return;
-    for (size_t i = 0; i < l->count && l->foreign; i++)
-        l->foreign = !same_fid(&l->fids[i], &of);
-    if (l->foreign)
+    for (size_t i = 0; i < l->count && !matches; i++)
+        matches = same_fid(&l->fids[i], &of);
+    if (!matches)
         return;
+    l->foreign = l->submit = submit;
     l->size_bytes = size_bytes;
     l->count -= cut;
 }

@@ -6,7 +6,8 @@
  *
  * Tools take every line for an id, so nothing else is in it.  That the content can be reckoned from the keys stands in a file
  * beside it, LIST.about: "# dfs benchmark: size=1024 id=3,01637037d6", true of a list that has this id.  Older lists have that as
- * their first line, without an id.  Any other is foreign, and its objects are checked by length and ETag only. */
+ * their first line, without an id.  Any other is foreign, and its objects are checked by length and ETag only.
+ * A run with -submit writes "submit" in place of the size.  Its list is foreign to a reader, but a cleanup may delete its objects. */
 #ifndef DFS_BENCH_LIST_FILE_H
 #define DFS_BENCH_LIST_FILE_H
 
@@ -22,6 +23,7 @@
 
 struct list_file {
     int fd;
+    bool submit; /* the content of the objects does not follow from their ids; set it before the first append */
     /* private */
     char *about; /* the path of the file beside it; NULL: none */
     uint64_t size_bytes;
@@ -34,9 +36,6 @@ void list_file_path(const char *given, char *out, size_t cap);
 /* Creates or truncates.  0, or a negative code with one line in error (no folder, no permission, DFS_EBUSY: another run
  * writes it). */
 int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes, char error[LIST_FILE_ERROR_MAX]);
-
-/* Call it before the first append if the content of the objects does not follow from their ids. */
-void list_file_make_foreign(struct list_file *f);
 
 /* Whole lines.  Any thread.  0 or DFS_ENOSPC, DFS_EIO. */
 int list_file_append(struct list_file *f, struct bytes lines);
@@ -52,6 +51,7 @@ struct list {
     struct fid *fids;
     size_t count, cap;
     bool foreign;        /* nothing says that it is ours */
+    bool submit;         /* it is foreign only because a run with -submit has written it */
     uint64_t size_bytes; /* what -size was, when it is not foreign */
 };
 

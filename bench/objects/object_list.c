@@ -240,10 +240,10 @@ int object_list_open_plain(struct object_list *l, char error[LIST_FILE_ERROR_MAX
     if (is_locked(l->path))
         return list_fail(error, DFS_EBUSY, "another program is using '%s'", l->path);
     int rc = list_read(&l->ids, l->path, error);
-    if (rc == 0 && l->ids.foreign)
+    if (rc == 0 && l->ids.foreign && !l->ids.submit)
         return list_fail(error, DFS_EINVAL,
                          "the files in '%s' were not deleted: the list has no matching .about file, "
-                         "so it comes from another tool or from a run with -submit",
+                         "so it comes from another tool",
                          l->path);
     return rc;
 }

@@ -55,7 +55,7 @@ int object_list_seal(struct object_list *l);
 /* Reads the list at l->path and keeps it locked: alone for whoever wants to delete.  DFS_ENOTFOUND: there is no such run;
  * DFS_EBUSY: another program has it; DFS_EINVAL: it is no such list, or cut off. */
 int object_list_open(struct object_list *l, bool alone, char error[LIST_FILE_ERROR_MAX]);
-/* The same for the list of a plain `dfs benchmark`, which stays unlocked.  DFS_EINVAL: it is foreign. */
+/* The same for the list of a plain `dfs benchmark`, which stays unlocked.  DFS_EINVAL: it is another tool's. */
 int object_list_open_plain(struct object_list *l, char error[LIST_FILE_ERROR_MAX]);
 
 /* The file goes.  0 or DFS_EIO. */

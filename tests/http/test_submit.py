@@ -138,12 +138,16 @@ def tools(c):
     c.equal('stores every file', sum(ask(x['url'].split('/')[0], '/' + x['fid'])[2].decode() == x['fileName'] for x in results), 60)
     shares = collections.Counter(x['url'].split('/')[0] for x in results)
     c.ok('and uses both servers', min(shares[v.volume] for v in (a, b)) >= 10, shares)
-    command = [o.dfs, 'benchmark', '-master=' + g[0].master, '-n=300', '-c=4', '-collection=tools', f'-list={temp_dir()}/list']
+    lists = temp_dir()
+    command = [o.dfs, 'benchmark', '-master=' + g[0].master, '-n=300', '-c=4', '-collection=tools', f'-list={lists}/benchmark_list.txt']
     report = pathlib.Path(temp_dir(), 'report.json')
     for option in ('-submit', '-write=false'):
         status, text = run([*command, option, f'-json={report}'])
         c.equal(f'dfs benchmark {option}', (status, text[-1000:] if status else ''), (0, ''))
         c.equal('its report has the option', json.loads(report.read_text())['options']['submit'], option == '-submit')
+    status, text = run([o.dfs, 'benchmark', 'cleanup', '-all', '-master=' + g[0].master],
+                       env={'TMPDIR': lists, 'HOME': lists})
+    c.ok('a cleanup deletes its files', status == 0 and 'Removed 300 objects' in text, text)
 
 
 def master_is_away(c):
