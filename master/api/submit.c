@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/delete_batch.h"
+#include "net/http/http_retry.h"
 
 #define ANSWER_BYTES_MAX 65536u
 #define UPLOAD_TIMEOUT_MS 120000u
@@ -138,6 +139,7 @@ static void reply_stored(struct submit *s, const json_t *answer)
     const char *name = json_string_value(json_object_get(answer, "name"));
     const char *etag = json_string_value(json_object_get(answer, "eTag"));
     char fid[FID_TEXT_MAX];
+    struct bytes text;
     struct jsonw w;
 
     fid_format(&s->op.fid, fid);
@@ -150,7 +152,15 @@ static void reply_stored(struct submit *s, const json_t *answer)
     if (etag != NULL)
         jsonw_put_str(&w, "eTag", etag);
     jsonw_object_end(&w);
-    master_reply_json(s->req, 201, &w);
+    if (s->op.stored_on == 0 || jsonw_done(&w, &text) != 0) {
+        master_reply_json(s->req, 201, &w);
+        return;
+    }
+    http_reply_begin(s->req->http, 201);
+    http_reply_json_type(s->req->http);
+    http_reply_headerf(s->req->http, STORED_ON_HEADER, "%" PRIu64, s->op.stored_on);
+    http_reply_bytes(s->req->http, text);
+    jsonw_release(&w);
 }
 
 static void on_stored(struct object_op *op, int rc)

@@ -148,8 +148,11 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
     op->offers_submit = op->req.submit != NULL && http_header_get(head, SUBMIT_OFFER_HEADER).p != NULL;
     if (op->is_submit && op->is_wanted && fid_parse(http_header_get(head, SUBMIT_FID_HEADER), &op->fid) != 0)
         op->rejected_rc = DFS_EPROTO;
-    if (!object_is_read(op))
+    if (!object_is_read(op)) {
+        if (!bytes_u64(http_header_get(head, STORED_ON_HEADER), &op->stored_on))
+            op->stored_on = 0;
         return;
+    }
     op->is_stale = http_header_get(head, STALE_HEADER).p != NULL;
     if (op->is_stale && !op->takes_stale)
         op->rejected_rc = DFS_ESTALE;

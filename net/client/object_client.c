@@ -377,7 +377,7 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->replica_count = op->retries = op->resends = 0;
     op->rc = op->status = op->call_rc = op->abort_rc = 0;
     op->is_looked_up = op->is_resumable = op->is_stale = op->is_gone = op->lacks_volume = op->is_submit = false;
-    op->outage_ms = op->elsewhere_ms = op->got_bytes = 0;
+    op->outage_ms = op->elsewhere_ms = op->got_bytes = op->stored_on = 0;
     op->size_bytes = OBJECT_SIZE_UNKNOWN;
     op->etag[0] = '\0';
     op->started_ms = loop_now_ms(c->loop);

@@ -9,6 +9,8 @@
 
 /* Marks a response from a replica that may have missed writes: the file may have been overwritten or deleted since. */
 #define STALE_HEADER "X-Dfs-Stale"
+/* In the response to a write or delete on a replicated volume: the number of replicas that have the change. */
+#define STORED_ON_HEADER "X-Dfs-Replicas"
 
 /* How long a 429 or 503 asks to wait, by its Retry-After: a number of seconds or a date, a day at most.  0: it does not say. */
 uint64_t http_retry_after_ms(const struct http_head *head);

@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import Client, ask, json_of, metric, split_fid
+from kit.client import Client, ask, form, json_of, metric, split_fid
 from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, Cluster
 from kit.grpc_client import MASTER, Peer, fields_of, message
 from kit.wait import eventually
@@ -49,6 +49,9 @@ def by_http_and_grpc(c):
     found = with_blocks(follower, REPLICATED)
     c.equal('their ids can be written', {g.at(x['url']).write(x['fid'], b'x') for x in found[-5:]}, {201})
     c.equal('they name either replica', eventually(lambda: len({x['url'] for x in with_blocks(follower, REPLICATED)}) == 2), True)
+    for node in (g.leader(), follower):
+        _, head, _ = g.wait('an upload', lambda n=node: (r := ask(n.master, '/submit?' + REPLICATED, 'POST', *form(b'x')))[0] == 201 and r)
+        c.equal("a master's /submit says how many replicas have the file", head.get('x-dfs-replicas'), '2')
     g.wait('the deletion', lambda: ask(follower.master, '/col/delete?collection=two')[0] in (204, 400))  # it would prevent a drain
     for v in (a, b):
         c.equal('they obey a filter', {x['url'] for x in with_blocks(follower, 'dataNode=' + v.volume)}, {v.volume})

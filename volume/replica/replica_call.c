@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/http/http_retry.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"

@@ -38,9 +38,6 @@
 #define ROLLBACK_TRIES_MAX      12u
 #define ROLLBACK_TRIES_IN_SET   2u /* repair handles the rest */
 
-/* The response header that carries `stored_on`. */
-#define STORED_ON_HEADER "X-Dfs-Replicas"
-
 struct replica_call;
 
 struct replicated_write {

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_form.h"
+#include "net/http/http_retry.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "volume/http/manifest_load.h"

@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/gzip.h"
 #include "net/http/access_log.h"
+#include "net/http/http_retry.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
