@@ -228,6 +228,13 @@ static bool move_is_over(const struct work_item *c, const struct condition *v)
            (c->asked == c->to && (v->traits & OUT_OF_SHAPE) == 0);
 }
 
+/* Whether the set looks like that of a volume that was created on a majority of its placement.  Such a volume has never had its
+ * other replicas, so there is none to wait for. */
+static bool may_be_created_degraded(const struct set_view *s)
+{
+    return (s->set.flags & SET_MAY_DEGRADE) != 0 && s->required <= s->count && s->count < s->wanted;
+}
+
 /* Returns the volume's traits, with those that only the planner knows of. */
 static unsigned update_work_item(struct repair *r, struct work_item *c, const struct condition *v)
 {
@@ -247,7 +254,8 @@ static unsigned update_work_item(struct repair *r, struct work_item *c, const st
         c->under_replicated_ms = 0;
     else if (c->under_replicated_ms == 0)
         c->under_replicated_ms = planner_now_ms(r);
-    if (!r->counted && (c->under_replicated_ms != 0 || v->brought)) /* the leader before may have known a reason to wait */
+    /* The previous leader may have known a reason to wait. */
+    if (!r->counted && (v->brought || (c->under_replicated_ms != 0 && !may_be_created_degraded(&v->set_view))))
         c->held_ms = planner_now_ms(r);
     if ((traits & OUT_OF_SHAPE) == 0)
         c->held_ms = 0;

@@ -64,6 +64,21 @@ def a_restarted_master_knows_the_absent_server_from_its_log(c):
         c.ok('but the cluster never had servers for four', 'fid' not in s[0].assign('replication=003'))
 
 
+def a_new_leader_completes_a_volume_without_the_repair_delay(c):
+    with with_setting(ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h'])) as s:
+        a, b, absent = s.volume_nodes
+        stop(s, absent)
+        fid = s.put(b'x', '002')
+        s.wait('the replica set', lambda: set(s.full(volume_of(fid))) == {a, b})
+        b.kill()
+        s[0].restart()
+        absent.start()
+        s.wait('a second replica', lambda: absent in s.full(volume_of(fid)))
+        s.wait('an overwrite', lambda: a.write(fid, b'y') in (201, 204))
+        s.start().converge()
+        c.ok('all three servers have the overwrite', have_all(s.volume_nodes, {fid: b'y'}))
+
+
 def a_hanging_server_is_left_out(c):
     with with_setting(ReplicaCluster(o.dfs, servers=3, master_options=['-pulseSeconds=60'])) as s:
         hanging = s.volume_nodes[2]
@@ -143,6 +158,7 @@ def one_replica_of_two_is_enough_on_request(c):
 
 
 run_cases(checks, [volumes_are_created_on_a_majority, a_restarted_master_knows_the_absent_server_from_its_log, a_hanging_server_is_left_out,
-                   a_server_whose_disk_has_failed_is_left_out, the_placement_is_kept, complete_volumes_are_preferred,
-                   a_degraded_volume_is_vacuumed, one_replica_of_two_is_enough_on_request], 7)
+                   a_new_leader_completes_a_volume_without_the_repair_delay, a_server_whose_disk_has_failed_is_left_out,
+                   the_placement_is_kept, complete_volumes_are_preferred, a_degraded_volume_is_vacuumed,
+                   one_replica_of_two_is_enough_on_request], 7)
 checks.done()
