@@ -7,7 +7,7 @@
  * Tools take every line for an id, so nothing else is in it.  That the content can be reckoned from the keys stands in a file
  * beside it, LIST.about: "# dfs benchmark: size=1024 id=3,01637037d6", true of a list that has this id.  Older lists have that as
  * their first line, without an id.  Any other is foreign, and its objects are checked by length and ETag only.
- * A run with -submit writes "submit" in place of the size.  Its list is foreign to a reader, but a cleanup may delete its objects. */
+ * A run with -submit writes "submit" in place of the size.  A reader treats its list as foreign, but a cleanup accepts it. */
 #ifndef DFS_BENCH_LIST_FILE_H
 #define DFS_BENCH_LIST_FILE_H
 
