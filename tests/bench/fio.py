@@ -28,10 +28,10 @@ def large_writes(folder, total_bytes, depth, options, huge_pages=False):
     return job['write']['bw_bytes']
 
 
-def flushed_writes_per_second(folder, jobs, seconds):
+def flushed_writes_per_second(directory, jobs, seconds):
     """Returns how many flushed direct writes of about 1 MB complete in each second, without the first and the last."""
-    log = os.path.join(folder, 'writes')
-    job_of(folder, '--rw=write', '--bs=1000k', '--size=400m', f'--numjobs={jobs}', '--direct=1', '--sync=dsync', f'--runtime={seconds}',
+    log = os.path.join(directory, 'writes')
+    job_of(directory, '--rw=write', '--bs=1000k', '--size=400m', f'--numjobs={jobs}', '--direct=1', '--sync=dsync', f'--runtime={seconds}',
            '--time_based', f'--write_lat_log={log}', '--log_unix_epoch=1')
     times_ms = [int(line.split(',')[0]) for i in range(jobs) for line in pathlib.Path(f'{log}_lat.{i + 1}.log').read_text().splitlines()]
     start_ms = min(times_ms)

@@ -144,7 +144,7 @@ def count_rows(r):
         def count(name, c=c):
             return r.figure('counts', c, name)
         yield Row(f'system calls per replicated write, {c} connections', 10, count('calls'), digits=1,
-                  detail=f"floor 4: receiving and answering the assign and the upload; {cell(count('switches'), 1)} context switches")
+                  detail=f"floor 4: request and response of the assign and the upload; {cell(count('switches'), 1)} context switches")
         yield Row(f'device flushes per replicated write, {c} connections', 0.25, count('device_flushes'),
                   detail=f"{cell(count('fdatasync'))} calls of `fdatasync`, each for {cell(quotient(2, count('fdatasync')), 1)} records")
 
