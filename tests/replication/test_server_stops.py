@@ -248,6 +248,20 @@ def a_wiped_server_counts_once(c):
         c.ok('no response counts more replicas than there are servers', max(counts) <= 3)
 
 
+def a_wiped_server_does_not_forward_to_itself(c):
+    """A peer's write makes it fetch the set, in which the directory that it has lost is still a member with its address."""
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+        fid = three_that_may_degrade(s)
+        primary, _, wiped = s.volume_nodes
+        wiped.kill()
+        wiped.wipe()
+        wiped.start('-minFreeSpace=100')  # so that it gets no new replica, and with it no newer set
+        s.wait('a write without it', lambda: primary.write(fid, b'z') == 201)
+        for key in range(0x70, 0x73):  # the key chooses among the three members
+            status, _, body = ask(wiped.volume, f'/{volume_of(fid)},{key:02x}00000001', 'DELETE')
+            c.ok(f'the delete of key {key:x} is not sent to its own address', f'[{wiped.volume}]' not in body.decode(), (status, body))
+
+
 def a_waiting_put_ends_with_its_client(c):
     with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
         fid = three_that_may_degrade(s)
@@ -307,5 +321,6 @@ run_cases(checks, [
     (nodes_stop_in_turn, '002', 2), (nodes_stop_in_turn, '001', 2), (nodes_stop_in_turn, '001', 1),
     (a_wiped_server_is_not_waited_for, 2, True), (a_wiped_server_is_not_waited_for, 1, False),
     (a_wiped_disk_is_not_waited_for, True), (a_wiped_disk_is_not_waited_for, False),
-    a_wiped_server_counts_once, a_waiting_put_ends_with_its_client, a_queued_put_ends_with_its_client, a_lease_ends_during_a_suspend], 9)
+    a_wiped_server_counts_once, a_wiped_server_does_not_forward_to_itself,
+    a_waiting_put_ends_with_its_client, a_queued_put_ends_with_its_client, a_lease_ends_during_a_suspend], 9)
 checks.done()
