@@ -66,6 +66,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
+S3_BASE = {'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base'}
 DIRECTORY_MAY_INCLUDE = {
     'needle': set(),
     'conf/parsers': set(),
@@ -107,6 +108,14 @@ DIRECTORY_MAY_INCLUDE = {
     'bench/records': {'bench', 'bench/load', 'bench/objects', 'bench/report'},
     'bench/report': {'bench/load'},
     'gateway/journal': set(),
+    'gateway/map': {'gateway/journal'},
+    'gateway/map/partitions': {'gateway/journal', 'gateway/map'},
+    'gateway/s3': {*S3_BASE, 'gateway/s3/api', 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/store'},
+    'gateway/s3/api': {*S3_BASE, 'gateway/s3/auth', 'gateway/s3/data'},
+    'gateway/s3/auth': S3_BASE,
+    'gateway/s3/base': S3_BASE,
+    'gateway/s3/data': {*S3_BASE, 'gateway/s3/auth/payload.h'},
+    'gateway/s3/store': S3_BASE,
     'gateway/nbd': {'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway/journal'},
     'cli': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/undo'},

@@ -1,0 +1,121 @@
+/* An ordered map of byte strings, stored in one journal as an LSM tree.  gateway/map/DESIGN.md has the rules and formats.
+ *
+ * All access is by transactions.  A transaction is a plain function that reads, decides and writes in one step of the loop, so
+ * transactions are serializable and never conflict.  If it needs a block that is not in memory, the map discards its writes,
+ * fetches the block, and runs it again.  Everything here runs on the journal client's loop. */
+#ifndef DFS_GATEWAY_MAP_MAP_H
+#define DFS_GATEWAY_MAP_MAP_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/journal/journal.h"
+#include "needle/bytes.h"
+
+#define MAP_KEY_MAX 2048u            /* a key is not empty, and one that begins with a zero byte belongs to the map itself */
+#define MAP_VALUE_MAX (512u << 10)
+#define MAP_BATCH_MAX (1u << 20)     /* of the keys, values and stored response of one transaction */
+#define MAP_RESPONSE_MAX (16u << 20)
+#define MAP_SESSION_SLOTS 256u
+#define MAP_LABEL_MAX 256u
+
+struct map;
+struct map_txn;
+
+/* ---- inside a transaction ----
+ * A read sees all earlier transactions, and the writes of its own.  It returns DFS_EAGAIN if a block must be fetched first.  The
+ * transaction must then return DFS_EAGAIN too, but it may read other keys before that, so that their blocks are fetched together.
+ * DFS_ECORRUPT: the block is damaged on every replica.  Keys and values that a read returns are valid until run() returns. */
+
+/* DFS_ENOTFOUND. */
+int map_get(struct map_txn *t, struct bytes key, struct bytes *value);
+
+/* Visits the keys from `from` up to and excluding `to`, in the order of their bytes.  A transaction may have several cursors, and
+ * they end with it.  A cursor need not see what its transaction writes after map_scan().  The keys are copied.  DFS_ENOMEM. */
+struct map_cursor;
+int map_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_cursor **out);
+/* DFS_ENOTFOUND: there is no further key.  The time does not grow with the number of deleted keys on the way. */
+int map_next(struct map_cursor *c, struct bytes *key, struct bytes *value);
+/* Skips the keys before `key`.  Never moves back. */
+int map_seek(struct map_cursor *c, struct bytes key);
+
+/* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_ENOMEM) is remembered, and fails the transaction when run() returns. */
+void map_put(struct map_txn *t, struct bytes key, struct bytes value);
+void map_delete(struct map_txn *t, struct bytes key);
+/* The bytes that the transaction may still write. */
+uint32_t map_room(const struct map_txn *t);
+
+/* A number above 0 that is greater than any that a transaction of this map has been given and has committed. */
+uint64_t map_unique(struct map_txn *t);
+/* A row that begins to name a needle stores this number with it, for map_retire(). */
+uint64_t map_born(const struct map_txn *t);
+/* After this transaction no row names these `count` consecutive ids.  They are deleted once no pin keeps a checkpoint that does.
+ * `born` is 0 for ids that no row has ever named.  Errors as for map_put(). */
+void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born);
+
+/* Whether the store is out of space.  A transaction should then write only if that frees space. */
+bool map_is_full(const struct map_txn *t);
+/* Room for the transaction's response, at most MAP_RESPONSE_MAX bytes.  NULL: the transaction fails, as for map_put(). */
+void *map_respond(struct map_txn *t, size_t bytes);
+
+/* ---- running transactions ---- */
+
+/* Makes a transaction take effect at most once.  The counter rises with each new transaction in a slot. */
+struct map_ticket {
+    uint64_t session; /* 0: none, which suits a transaction that only reads or may be repeated */
+    uint32_t slot;
+    uint64_t counter;
+};
+
+/* The caller owns it, zeroes it, and keeps it until done(). */
+struct map_call {
+    /* 0 commits the writes and the response.  Any other code discards them, and is passed to done() unless it is DFS_EAGAIN.  It may
+     * run several times, so it has no effect outside the transaction. */
+    int (*run)(struct map_call *call, struct map_txn *t);
+    /* Called once, and never inside map_start(): when all that the transaction has read and written is durable, and the lease is
+     * valid after that.  A repeated ticket gets the first response, without run().  The response is valid during the call.
+     * DFS_ESTALE: the map has closed, and the outcome is unknown; the same ticket may be sent to the next holder.
+     * DFS_ECHANGED: the session has ended, or the slot has a higher counter.  Nothing was run now. */
+    void (*done)(struct map_call *call, int rc, struct bytes response);
+    struct map_ticket ticket;
+    /* With a ticket, instead of run(): opens a session, whose id is the response (8 bytes, big-endian). */
+    bool opens_session;
+
+    /* private */
+    struct map_txn *txn;
+};
+
+/* Starts a transaction on an open map.  It waits out outages.  DFS_ENOMEM. */
+int map_start(struct map *m, struct map_call *call);
+
+/* ---- opening and closing ---- */
+
+/* The blocks that all maps of a loop keep in memory.  DFS_ENOMEM. */
+struct map_cache;
+int map_cache_new(uint64_t bytes, struct map_cache **out);
+/* After all its maps have closed.  NULL is allowed. */
+void map_cache_free(struct map_cache *cache);
+
+struct map_events {
+    void (*opened)(void *arg);
+    /* The last callback, with the codes of journal_ops.closed(); every transaction has had its done().  The map is then freed. */
+    void (*closed)(void *arg, int rc, const char *error);
+    /* Lets the user fill in the usage and clients of the journal's report.  May be NULL. */
+    void (*report)(void *arg, struct journal_report *report);
+};
+
+/* Takes the map's journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */
+int map_open(const struct journal_client *client, const struct journal_open_options *options, struct map_cache *cache,
+             const struct map_events *events, void *arg, struct map **out);
+/* Completes the transactions that have started, and releases the journal.  Allowed in every state. */
+void map_close(struct map *m);
+/* Stops at once, as a crash would.  Allowed in every state. */
+void map_abort(struct map *m);
+
+/* The manifest of an empty map, for journal_create_start().  Every later manifest keeps `label`, so that a process can read it
+ * without holding the map.  The caller frees *out.  DFS_ENOMEM, DFS_ETOOBIG. */
+int map_first_manifest(struct bytes label, char **out, size_t *bytes);
+/* The label, as a view of the manifest.  DFS_ECORRUPT, DFS_EVERSION. */
+int map_manifest_label(struct bytes manifest, struct bytes *label);
+
+#endif

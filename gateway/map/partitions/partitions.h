@@ -1,0 +1,80 @@
+/* A set of maps, the partitions, that the gateways of one service share.  Each partition is held by one gateway, which runs its
+ * transactions; the others send their requests there.  The partitions spread evenly over the running gateways, and those of a lost
+ * gateway move to the others.  Everything here runs on the loop of the journal client. */
+#ifndef DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
+#define DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/map/map.h"
+
+#define PARTITIONS_MAX 256u
+#define PARTITION_REQUEST_MAX (8u << 20)
+
+struct partitions;
+
+/* What the holder of a partition does.  Its state is what held() returns. */
+struct partition_service {
+    /* This gateway has become the holder.  The service may start transactions of its own on `map`.  NULL: out of memory. */
+    void *(*held)(void *arg, uint32_t index, struct map *map);
+    /* Runs a request as a transaction; see map_call.run().  The request is valid during the call. */
+    int (*serve)(void *state, struct map_txn *t, struct bytes request);
+    /* See map_events.report(). */
+    void (*report)(void *state, struct journal_report *report);
+    /* The map is about to close or has closed, and the service must start no further transaction. */
+    void (*releasing)(void *state);
+    /* The map has closed, and all transactions have ended.  Frees the state. */
+    void (*released)(void *state);
+};
+
+struct partitions_options {
+    const struct journal_client *client; /* `address` is where the other gateways reach the peer port */
+    const char *name;                    /* "s3": the journals are "s3/0", "s3/1", and so on */
+    uint32_t count;                      /* used only by the first gateway that ever starts */
+    /* NULL for a tool, which holds nothing, creates nothing, and listens on no port. */
+    const struct partition_service *service;
+    void *arg;
+    const char *peer_host;
+    uint16_t peer_port;
+    uint64_t cache_bytes;
+};
+
+/* Binds the peer port.  The rest happens once the loop runs and the client is open; the masters need not be running.  The options
+ * are copied, and what they point to is borrowed.  Logs the cause of an error. */
+int partitions_new(const struct partitions_options *o, struct partitions **out);
+/* Releases the partitions of this gateway, so that others take them at once, and then calls stopped(). */
+void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg);
+/* Ends what is left as in a crash; calls get no done().  Also allowed after the loop has ended.  NULL is allowed. */
+void partitions_free(struct partitions *p);
+
+/* What is known once any call has succeeded. */
+struct partitions_view {
+    uint32_t count;    /* of partitions; 0: not known yet */
+    uint32_t gateways; /* that are running */
+    uint32_t held;     /* by this gateway */
+    const struct journal_collections *collections;
+};
+struct partitions_view partitions_view(const struct partitions *p);
+
+/* A request to a partition.  The caller owns it, zeroes it, and keeps it and the request until done() or partition_cancel(). */
+struct partition_call {
+    uint32_t index;
+    struct bytes request;
+    bool changes;        /* the request takes effect at most once, however often it is sent; false if it only reads */
+    uint32_t timeout_ms; /* for which the call waits for a holder, and is repeated */
+    /* Called once, and never inside partition_start().  The response is valid during the call.  DFS_ETIMEOUT: the outcome is
+     * unknown.  DFS_ENOTFOUND, only for a tool: the service has never run.  Otherwise the code that serve() returned. */
+    void (*done)(struct partition_call *call, int rc, struct bytes response);
+    const char *error; /* one line, during done() with an error */
+
+    /* private */
+    struct partition_exchange *exchange;
+};
+
+/* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG. */
+int partition_start(struct partitions *p, struct partition_call *call);
+/* Ends the call without done(); it may still take effect.  Does nothing if the call is not running. */
+void partition_cancel(struct partition_call *call);
+
+#endif

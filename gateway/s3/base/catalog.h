@@ -1,0 +1,20 @@
+/* Finds access keys and buckets, and caches them for a second.  What does not exist is not cached.  The gateway's loop. */
+#ifndef DFS_GATEWAY_S3_BASE_CATALOG_H
+#define DFS_GATEWAY_S3_BASE_CATALOG_H
+
+#include "gateway/s3/base/request.h"
+
+/* DFS_ENOMEM. */
+int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out);
+/* After all requests have ended.  NULL is allowed. */
+void s3_catalog_free(struct s3_catalog *c);
+
+/* Both pass NULL if there is no such thing, and may call `next` before they return.  What they pass is valid as long as the
+ * request. */
+void s3_find_key(struct s3_request *r, const char *id, void (*next)(struct s3_request *r, const S3__AccessKey *key));
+void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct s3_request *r, const S3__Bucket *bucket));
+
+/* The request has changed its bucket, or its signer's rights.  Calls `next` once no gateway uses what it had cached before. */
+void s3_catalog_changed(struct s3_request *r, s3_step *next);
+
+#endif

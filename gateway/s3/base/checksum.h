@@ -1,0 +1,37 @@
+/* The checksums of S3.  Pure; any thread. */
+#ifndef DFS_GATEWAY_S3_BASE_CHECKSUM_H
+#define DFS_GATEWAY_S3_BASE_CHECKSUM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+#include "net/pb/s3.pb-c.h"
+
+#define CHECKSUM_KINDS 11u /* with NO_CHECKSUM */
+#define CHECKSUM_BYTES_MAX 64u
+#define CHECKSUM_TEXT_MAX 96u /* base64, "-10000" and a NUL */
+
+struct checksum_type {
+    const char *name;    /* "CRC32C" */
+    const char *header;  /* "x-amz-checksum-crc32c" */
+    const char *element; /* "ChecksumCRC32C" */
+    uint32_t bytes;
+    bool is_crc;         /* checksum_combine() works */
+};
+
+/* NULL for NO_CHECKSUM and for a kind that this release does not know. */
+const struct checksum_type *checksum_type(S3__ChecksumKind kind);
+/* By its name, in any case; NO_CHECKSUM if there is no such kind. */
+S3__ChecksumKind checksum_named(struct bytes name);
+/* Decodes base64 of the kind's length.  A suffix "-N" is allowed if `parts` is not NULL, which gets N or 0.  DFS_EINVAL. */
+int checksum_parse(S3__ChecksumKind kind, struct bytes text, uint8_t out[CHECKSUM_BYTES_MAX], uint32_t *parts);
+/* Base64, followed by "-parts" if the checksum is composite and `parts` is not 0.  Returns out. */
+const char *checksum_format(const S3__Checksum *c, uint32_t parts, char out[CHECKSUM_TEXT_MAX]);
+
+/* The checksum of some bytes.  DFS_ENOMEM. */
+int checksum_of(S3__ChecksumKind kind, struct bytes in, uint8_t out[CHECKSUM_BYTES_MAX]);
+/* Turns `crc`, that of some content, into that of the content followed by `next_bytes` bytes whose CRC is `next`. */
+void checksum_combine(S3__ChecksumKind kind, uint8_t *crc, const uint8_t *next, uint64_t next_bytes);
+
+#endif

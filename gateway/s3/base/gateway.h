@@ -1,0 +1,30 @@
+/* What all requests of an S3 gateway share.  gateway/s3/s3_server.c creates it.  It belongs to the gateway's loop. */
+#ifndef DFS_GATEWAY_S3_BASE_GATEWAY_H
+#define DFS_GATEWAY_S3_BASE_GATEWAY_H
+
+#include "gateway/map/partitions/partitions.h"
+#include "gateway/s3/base/s3_options.h"
+
+#define S3_KEY_MAX 1024u
+#define S3_BUCKET_NAME_MAX 63u
+#define S3_BUCKETS_MAX 10000u
+#define S3_METADATA_MAX 2048u
+#define S3_PART_MIN (UINT64_C(5) << 20) /* of all parts but the last */
+#define S3_PART_MAX (UINT64_C(5) << 30) /* also of a single PUT */
+#define S3_PARTS_MAX 10000u
+#define S3_PAGE_MAX 1000u /* entries of a list or of a batch delete */
+#define S3_CHUNK_BYTES (4u << 20)
+#define S3_DOCUMENT_MAX (4u << 20)
+#define S3_OUTAGE_MS 30000u /* how long a request waits for a partition or a volume before it gets 503 */
+
+struct s3_gateway {
+    const struct s3_options *options;
+    struct loop *loop;
+    const struct object_client *objects;
+    struct partitions *partitions;
+    struct s3_catalog *catalog; /* gateway/s3/base/catalog.h */
+    struct s3_data *data;       /* gateway/s3/data/data.h */
+    struct s3_metrics *metrics;
+};
+
+#endif

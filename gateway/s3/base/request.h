@@ -1,0 +1,134 @@
+/* One S3 request, and what every handler needs: its arguments, calls to partitions, and the ways to respond.
+ *
+ * A handler is a chain of steps.  Each step ends the request with a response, or starts something that takes the next step as an
+ * argument.  What is started and fails responds with the error itself, and the next step is then not called.  A function that
+ * returns false has also responded.  A response may free the request at once, unless the gateway has called the running step,
+ * so code outside a step uses s3_enter().  If the client disconnects, the request is freed between two steps, and its cleanups
+ * cancel what is running.  Everything here runs on the gateway's loop. */
+#ifndef DFS_GATEWAY_S3_BASE_REQUEST_H
+#define DFS_GATEWAY_S3_BASE_REQUEST_H
+
+#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/error.h"
+#include "gateway/s3/base/gateway.h"
+#include "net/http/http_server.h"
+#include "net/http/http_util.h"
+#include "net/pb/s3.pb-c.h"
+
+struct s3_request;
+typedef void s3_step(struct s3_request *r);
+
+enum s3_target { S3_ON_SERVICE, S3_ON_BUCKET, S3_ON_OBJECT };
+
+enum s3_operation_flag {
+    S3_TAKES_DOCUMENT = 1 << 0, /* the body is received and verified before run(), into `document` */
+    S3_TAKES_CONTENT = 1 << 1,  /* run() receives the body itself */
+    S3_SELF_AUTHORIZED = 1 << 2, /* run() calls s3_authorize() itself, because that needs the object or the document */
+    S3_CREATES_BUCKET = 1 << 3, /* `bucket` is NULL if it does not exist */
+};
+
+struct s3_operation {
+    const char *name; /* "PutObject", for metrics and the access log */
+    enum http_method method;
+    enum s3_target target;
+    const char *subresource; /* the query parameter that selects it, or NULL */
+    const char *header;      /* a header that it also needs, or NULL */
+    const char *action;      /* in policies: "s3:PutObject" */
+    S3__Right right;         /* what a key needs for it */
+    unsigned flags;
+    s3_step *run;
+};
+
+/* Receives the content of a body, without any framing.  The bytes may be stored, but count only once end() is called. */
+struct s3_sink {
+    /* Returns how many bytes it has taken.  After fewer than all, nothing more arrives until s3_resume_body(). */
+    size_t (*take)(struct s3_request *r, struct bytes in);
+    /* The body is complete, its chunk signatures and its length are right, and s3_trailer() works. */
+    s3_step *end;
+};
+
+/* What must be cancelled or freed when the request ends.  Its owner embeds it.  The last one added runs first. */
+struct s3_cleanup {
+    void (*run)(struct s3_cleanup *c);
+    struct s3_cleanup *next;
+};
+
+#define S3_LENGTH_UNKNOWN UINT64_MAX
+
+struct s3_request {
+    struct s3_gateway *gateway;
+    struct http_req *http;
+    struct arena arena;
+    struct http_params params; /* of the query */
+    const struct s3_operation *operation;
+    char *bucket_name, *key;   /* decoded; "" if the request names none */
+    bool is_host_style;
+
+    const S3__AccessKey *signer; /* NULL: the request is anonymous */
+    const S3__Bucket *bucket;    /* may be a second old; the holder judges versioning, locks and quotas itself */
+    /* Headers from a link's query or a form's fields, with names in lower case.  A form's replace those of the HTTP request. */
+    struct http_header *extra_headers;
+    uint32_t extra_header_count;
+    bool is_form;
+
+    uint64_t content_length;       /* without framing, or S3_LENGTH_UNKNOWN */
+    const uint8_t *content_sha256; /* 32 bytes that the content must hash to, or NULL.  Whoever receives the content checks it */
+    struct bytes document;
+
+    void *state; /* the handler's */
+
+    /* private */
+    struct s3_cleanup *cleanups;
+    struct s3_payload *payload;
+    uint32_t depth;
+    enum s3_error error;
+};
+
+/* ---- arguments ---- */
+
+/* The first header of that name, which is in lower case, also from a link or a form; p == NULL if there is none. */
+struct bytes s3_header(const struct s3_request *r, const char *name);
+/* Visits all of them, with *at starting at 0.  NULL after the last.  A name may have any case. */
+const struct http_header *s3_next_header(const struct s3_request *r, uint32_t *at);
+/* A query parameter, or NULL. */
+const char *s3_param(const struct s3_request *r, const char *name);
+/* The name of the signer's key, or that of the bucket's owner for an anonymous request. */
+char *s3_owner(const struct s3_request *r);
+
+/* ---- lifetime ---- */
+
+/* Memory from the request's arena.  Returns NULL after it has responded with an error. */
+void *s3_alloc(struct s3_request *r, size_t bytes);
+/* Runs c->run() when the request ends, before its arena is freed. */
+void s3_add_cleanup(struct s3_request *r, struct s3_cleanup *c);
+/* Bracket code that continues a request from a callback.  The request stays valid between them, and may be freed by s3_leave(). */
+void s3_enter(struct s3_request *r);
+void s3_leave(struct s3_request *r);
+
+/* ---- calls ---- */
+
+/* The result is in the request's arena. */
+typedef void s3_result_step(struct s3_request *r, S3__Result *result);
+/* Sends a call, which is encoded at once, to the partition of `bucket`, or to the first one if that is NULL.  An error in the
+ * result is responded with, and `next` is not called. */
+void s3_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next);
+/* The same, but `next` also gets a result with an error. */
+void s3_try_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next);
+
+/* ---- responses ---- */
+
+/* Starts a response, with its CORS headers.  The handler adds headers with http_reply_header(), and ends it with http_reply_bytes(),
+ * http_reply_source() or xml_send(). */
+void s3_begin(struct s3_request *r, int status);
+/* A whole response without a body. */
+void s3_respond(struct s3_request *r, int status);
+/* Responds with an error and its usual text.  These three return false, and do nothing if the request has its response. */
+bool s3_fail(struct s3_request *r, enum s3_error error);
+bool s3_failf(struct s3_request *r, enum s3_error error, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* Ends a response that s3_begin() has started with the error's status, and that has headers of its own.  message may be NULL. */
+bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *message);
+/* For an operation that may take long and responds with XML.  If it has not ended after 10 s, the response begins with status 200
+ * and the XML declaration, and gets a space every 10 s.  xml_send() or an error then completes it, and headers are dropped. */
+void s3_keep_alive(struct s3_request *r);
+
+#endif

@@ -1,0 +1,17 @@
+/* The options of the S3 gateway.  conf/ fills them in, and docs/man/dfs-s3.8 explains them.  A text is never NULL. */
+#ifndef DFS_GATEWAY_S3_BASE_S3_OPTIONS_H
+#define DFS_GATEWAY_S3_BASE_S3_OPTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct s3_options {
+    const char *domain;   /* a request to BUCKET.domain names its bucket in the host; "" for none */
+    const char *region;
+    const char *key_file; /* for SSE-S3; "" for none */
+    uint64_t pool_bytes;  /* for the chunks of all requests together */
+    uint32_t undo_days;
+    bool acts_as_minio;   /* MinIO's variables are set */
+};
+
+#endif

@@ -1,0 +1,55 @@
+/* Moves the content of objects between clients and needles.  It cuts content into chunks, hashes and encrypts them on a pool of
+ * threads, and writes them under ids that the bucket's partition has granted.  A request that finds no memory for a chunk waits
+ * for it.  These functions follow the conventions of request.h. */
+#ifndef DFS_GATEWAY_S3_DATA_DATA_H
+#define DFS_GATEWAY_S3_DATA_DATA_H
+
+#include "gateway/s3/base/request.h"
+
+/* Reads the key file, and starts the threads.  Blocks.  Logs the cause of an error. */
+int s3_data_new(struct s3_gateway *g, struct s3_data **out);
+/* Returns the grants that no request uses, and then calls stopped(). */
+void s3_data_stop(struct s3_data *d, void (*stopped)(void *arg), void *arg);
+/* After all requests have ended, and before the partitions are freed.  NULL is allowed. */
+void s3_data_free(struct s3_data *d);
+
+/* ---- encryption ---- */
+
+/* The key of a body, in the request's arena.  Wherever one is expected, NULL means that the body is not encrypted. */
+struct s3_body_key;
+
+/* For a new object or upload: follows the request's encryption headers or the bucket's default, and sets object->cipher. */
+bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_key **key);
+/* For an object or upload that exists: checks the customer's key in the request's headers, or in its copy-source headers. */
+bool s3_open_body_key(struct s3_request *r, const S3__Object *object, bool is_copy_source, struct s3_body_key **key);
+/* Adds the encryption headers of that object to the response. */
+void s3_put_cipher_headers(struct s3_request *r, const S3__Object *object);
+
+/* ---- content ---- */
+
+/* The part has size, md5, checksum and chunks, and is in the request's arena.  Its grants stay open until the request ends. */
+typedef void s3_part_step(struct s3_request *r, S3__Part *part);
+
+/* Stores the request's content for its bucket.  Verifies content_sha256, Content-MD5 and the checksum in a header or trailer.  If
+ * `checksum` is not NO_CHECKSUM, the part gets one of that kind, and the request may not name another. */
+void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);
+/* Receives the request's body into `document`, and verifies the same.  x-amz-checksum-* is not verified for CompleteMultipartUpload,
+ * where it describes the object. */
+void s3_receive_document(struct s3_request *r, s3_step *next);
+
+/* A range of an object.  What it points to is valid as long as the request. */
+struct s3_extent {
+    const S3__Bucket *bucket;
+    const S3__Object *object;
+    const struct s3_body_key *key;
+    uint64_t offset, length;
+};
+
+/* Responds with the extent.  When its first bytes have been read and verified, begin() calls s3_begin() and adds the headers.  A
+ * later failure closes the connection. */
+void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin);
+/* Stores a copy of the extent for the request's bucket. */
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__ChecksumKind checksum, const struct s3_body_key *key,
+                     s3_part_step *next);
+
+#endif
