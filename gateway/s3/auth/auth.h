@@ -4,6 +4,11 @@
 
 #include "gateway/s3/base/request.h"
 
+/* The gateway's caches of signing keys and parsed policies.  DFS_ENOMEM. */
+int s3_auth_new(struct s3_auth **out);
+/* NULL is allowed. */
+void s3_auth_free(struct s3_auth *a);
+
 /* Verifies the signature of a header, a link or a form, and sets signer, extra_headers, content_length and content_sha256.  For a
  * form (is_form), it receives the fields before the file, checks the policy, and sets `key`. */
 void s3_authenticate(struct s3_request *r, s3_step *next);

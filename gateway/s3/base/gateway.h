@@ -23,6 +23,7 @@ struct s3_gateway {
     const struct object_client *objects;
     struct partitions *partitions;
     struct s3_catalog *catalog; /* gateway/s3/base/catalog.h */
+    struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics;
 };
