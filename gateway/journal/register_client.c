@@ -59,6 +59,8 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     }
     call->page_count = m.page_count;
     call->collections = m.collections;
+    if (call->collections.s3[0] == '\0')
+        memcpy(call->collections.s3, "s3", sizeof "s3");
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
     return m.rc;

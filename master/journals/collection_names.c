@@ -33,7 +33,7 @@ static uint64_t number_of(const char *name, const char *base)
 
 static void name_pair(uint64_t number, struct journal_collections *out)
 {
-    *out = (struct journal_collections){LOG_NAME, DATA_NAME};
+    *out = (struct journal_collections){.log = LOG_NAME, .data = DATA_NAME};
     if (number <= 1)
         return;
     snprintf(out->log, sizeof out->log, LOG_NAME "-%" PRIu64, number);

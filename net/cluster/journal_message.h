@@ -47,6 +47,7 @@ enum register_op {
 struct journal_collections {
     char log[JOURNAL_NAME_MAX];  /* roots and small records; "" before REGISTER_ENABLE */
     char data[JOURNAL_NAME_MAX]; /* blobs and large records */
+    char s3[JOURNAL_NAME_MAX];   /* the bodies of S3 objects */
 };
 
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it

@@ -15,7 +15,7 @@
 #define JOURNAL_LEASE_MIN_MS 2000u
 #define JOURNAL_LEASE_MAX_MS 300000u
 
-enum journal_kind { JOURNAL_KIND_DISK = 1 };
+enum journal_kind { JOURNAL_KIND_DISK = 1, JOURNAL_KIND_MAP = 2 };
 
 /* What a journal's holder last reported.  Sizes count one replica. */
 struct journal_usage {

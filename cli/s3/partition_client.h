@@ -1,0 +1,26 @@
+/* Blocking calls to the partitions of the S3 service, for commands.  A gateway must be running, because the holder of a partition
+ * runs every request.  A function returns 0, or a code with one line in `admin.error`.  One thread. */
+#ifndef DFS_CLI_S3_PARTITION_CLIENT_H
+#define DFS_CLI_S3_PARTITION_CLIENT_H
+
+#include "cli/nbd/journal_admin.h"
+#include "gateway/map/partitions/partitions.h"
+
+struct partition_client {
+    struct journal_admin admin;    /* also for other work on the cluster; admin.sync reads and deletes needles */
+    struct partitions *partitions; /* partitions_view() is complete after the first call that succeeds */
+
+    /* private */
+    char *response;
+};
+
+/* tool: such as "s3 key".  It and `masters` are borrowed until the close, and *c must not move.  Sends nothing yet.  After a
+ * failure there is nothing to close. */
+int partition_client_open(struct partition_client *c, const char *tool, const char *masters, uint32_t timeout_ms);
+void partition_client_close(struct partition_client *c);
+
+/* Runs a request at the holder of a partition; see struct partition_call for `changes` and the errors.  The response is valid
+ * until the next call or the close. */
+int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response);
+
+#endif
