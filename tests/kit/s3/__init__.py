@@ -1,0 +1,1 @@
+"""The S3 gateway in tests: its processes, and a client that signs requests."""
