@@ -1,0 +1,39 @@
+/* Tells when a bucket's lifecycle rules end an object, a noncurrent version, a delete marker or an upload.  As in AWS, a number of
+ * days is added to the start, and the sum is rounded up to midnight UTC.  Of several enabled rules that match, the earliest wins.
+ * Pure; any thread. */
+#ifndef DFS_GATEWAY_S3_BASE_LIFECYCLE_H
+#define DFS_GATEWAY_S3_BASE_LIFECYCLE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "net/pb/s3.pb-c.h"
+
+#define S3_DAY_S 86400u
+
+enum s3_lifecycle_kind {
+    S3_LIFECYCLE_CURRENT,
+    S3_LIFECYCLE_NONCURRENT,  /* a version or marker that has a newer one */
+    S3_LIFECYCLE_LONE_MARKER, /* a delete marker that is the only version of its key */
+    S3_LIFECYCLE_UPLOAD,
+};
+
+struct s3_lifecycle_subject {
+    enum s3_lifecycle_kind kind;
+    const char *key;
+    const S3__Object *object;
+    uint64_t noncurrent_s; /* of a noncurrent version: when its successor was written */
+    uint32_t newer;        /* of a noncurrent version: how many noncurrent versions are newer */
+};
+
+struct s3_expiry {
+    const S3__LifecycleRule *rule; /* points into the bucket; NULL: no rule ends the subject */
+    uint64_t time_s;               /* Unix time */
+};
+
+/* When the current version of `key` expires, for x-amz-expiration. */
+struct s3_expiry s3_object_expiry(const S3__Bucket *bucket, const char *key, const S3__Object *object);
+/* The same for any subject.  day_s is S3_DAY_S, except in tests. */
+struct s3_expiry s3_lifecycle_expiry(const S3__Bucket *bucket, const struct s3_lifecycle_subject *subject, uint32_t day_s);
+
+#endif
