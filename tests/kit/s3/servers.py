@@ -19,8 +19,8 @@ from kit.s3.client import ADMIN, Client, Key
 from kit.system import free_port, run, temp_dir
 
 ADMIN_ENVIRONMENT = {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret}
-SERVER_OPTIONS = ['-volume.max=100', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0', '-volume.pulseSeconds=1', '-volume.loops=1',
-                  *('-master.' + x[1:] for x in MASTER_OPTIONS)]
+SERVER_OPTIONS = ['-volume.max=100', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0', '-pulseSeconds=1', '-volume.loops=1',
+                  *('-master.' + x[1:] for x in MASTER_OPTIONS if 'pulse' not in x)]
 
 
 class S3Endpoint:
