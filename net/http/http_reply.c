@@ -116,7 +116,7 @@ static bool is_ours(struct bytes name)
 void http_reply_own_header(struct http_req *r, struct bytes name, struct bytes value)
 {
     struct http_exchange *x = exchange_of(r);
-    if (r->dead)
+    if (r->dead || r->drops_headers)
         return;
     CHECK(x->out.begun && !r->replied);
     size_t line = name.n + value.n + 4;

@@ -62,6 +62,7 @@ struct http_req {
     bool dead;           /* client is gone: finish quietly */
     bool replied;        /* http_reply_* finished (perhaps not yet sent) */
     bool cors;           /* set by the handler before it replies: pages of any origin may read the answer */
+    bool drops_headers;  /* set by the handler: headers that it adds after the reply has begun to leave are ignored */
     int status;          /* of the reply, for counters */
     uint64_t sent_bytes;
 };

@@ -80,9 +80,17 @@ struct s3_request {
     /* private */
     struct s3_cleanup *cleanups;
     struct s3_payload *payload;
-    uint32_t depth;
+    struct s3_slow_response *slow;
+    bool waits_for_response; /* it holds the HTTP request, whose body is complete */
     enum s3_error error;
 };
+
+/* For dispatch.c.  Creates the request of an HTTP request, and stores it in http->user.  NULL: out of memory. */
+struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http);
+/* Keeps the request until it has a response.  The HTTP server needs that once the body is complete. */
+void s3_request_await_response(struct s3_request *r);
+/* Runs the cleanups, and frees the arena. */
+void s3_request_release(struct s3_request *r);
 
 /* ---- arguments ---- */
 
@@ -117,6 +125,8 @@ void s3_try_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call,
 
 /* ---- responses ---- */
 
+/* Whether the response is complete, or the client has gone.  Unlike http->replied, it is false during s3_keep_alive(). */
+bool s3_has_ended(const struct s3_request *r);
 /* Starts a response, with its CORS headers.  The handler adds headers with http_reply_header(), and ends it with http_reply_bytes(),
  * http_reply_source() or xml_send(). */
 void s3_begin(struct s3_request *r, int status);
@@ -125,10 +135,14 @@ void s3_respond(struct s3_request *r, int status);
 /* Responds with an error and its usual text.  These three return false, and do nothing if the request has its response. */
 bool s3_fail(struct s3_request *r, enum s3_error error);
 bool s3_failf(struct s3_request *r, enum s3_error error, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* Responds with the error of a result. */
+bool s3_fail_with(struct s3_request *r, const S3__Result *result);
 /* Ends a response that s3_begin() has started with the error's status, and that has headers of its own.  message may be NULL. */
 bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *message);
 /* For an operation that may take long and responds with XML.  If it has not ended after 10 s, the response begins with status 200
  * and the XML declaration, and gets a space every 10 s.  xml_send() or an error then completes it, and headers are dropped. */
 void s3_keep_alive(struct s3_request *r);
+/* For http_server_options.format_error. */
+size_t s3_format_http_error(int status, struct bytes message, struct bytes request_id, char *out);
 
 #endif

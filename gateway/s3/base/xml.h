@@ -5,6 +5,7 @@
 #include "gateway/s3/base/request.h"
 #include "net/text/text_buffer.h"
 
+#define XML_DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 #define XML_DEPTH_MAX 16u
 #define XML_ELEMENTS_MAX 100000u
 

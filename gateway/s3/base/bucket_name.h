@@ -1,0 +1,12 @@
+/* Which names a bucket may have.  Pure; any thread. */
+#ifndef DFS_GATEWAY_S3_BASE_BUCKET_NAME_H
+#define DFS_GATEWAY_S3_BASE_BUCKET_NAME_H
+
+#include <stdbool.h>
+
+#define S3_BUCKET_NAME_RULE "3 to 63 lowercase letters, digits, dots and hyphens, with a letter or digit at both ends"
+
+/* S3_BUCKET_NAME_RULE holds, each part between dots is a valid part of a host name, and the name is not an IPv4 address. */
+bool s3_is_bucket_name(const char *name);
+
+#endif

@@ -1,0 +1,28 @@
+/* What senders and holders both know about the calls of net/pb/s3.proto.  Pure; any thread. */
+#ifndef DFS_GATEWAY_S3_BASE_CALL_H
+#define DFS_GATEWAY_S3_BASE_CALL_H
+
+#include <stdbool.h>
+
+#include "net/pb/s3.pb-c.h"
+
+/* The value for partition_call.changes. */
+static inline bool s3_call_changes(const S3__Call *call)
+{
+    switch (call->op_case) {
+    case S3__CALL__OP_GET_KEY:
+    case S3__CALL__OP_LIST_KEYS:
+    case S3__CALL__OP_GET_ENTRY:
+    case S3__CALL__OP_LIST_BUCKETS:
+    case S3__CALL__OP_GET_BUCKET:
+    case S3__CALL__OP_GET_OBJECT:
+    case S3__CALL__OP_LIST:
+    case S3__CALL__OP_GET_UPLOAD:
+    case S3__CALL__OP_LOCATE:
+        return false;
+    default:
+        return true;
+    }
+}
+
+#endif

@@ -1,0 +1,184 @@
+/* The arguments and the lifetime of a request, and its calls to partitions. */
+#include "gateway/s3/base/request.h"
+
+#include "gateway/s3/base/call.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/text/ascii.h"
+
+#define LOG_INTERVAL_MS 10000u
+
+/* ---- arguments ---- */
+
+const struct http_header *s3_next_header(const struct s3_request *r, uint32_t *at)
+{
+    uint32_t own = r->is_form ? 0 : r->http->head.header_count, i = *at;
+
+    if (i >= own + r->extra_header_count)
+        return NULL;
+    *at = i + 1;
+    return i < own ? &r->http->head.headers[i] : &r->extra_headers[i - own];
+}
+
+struct bytes s3_header(const struct s3_request *r, const char *name)
+{
+    const struct bytes wanted = bytes_str(name);
+    const struct http_header *h;
+
+    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;)
+        if (bytes_ieq(h->name, wanted))
+            return h->value.p != NULL ? h->value : BYTES_LIT("");
+    return BYTES_NONE;
+}
+
+const char *s3_param(const struct s3_request *r, const char *name)
+{
+    return http_params_get(&r->params, name).p;
+}
+
+char *s3_owner(const struct s3_request *r)
+{
+    return r->signer != NULL ? r->signer->name : r->bucket->entry->owner;
+}
+
+/* ---- lifetime ---- */
+
+struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http)
+{
+    struct s3_request *r = http_req_alloc(http, sizeof *r);
+
+    if (r == NULL)
+        return NULL;
+    r->gateway = g;
+    r->http = http;
+    r->bucket_name = r->key = (char *)"";
+    http_params_init(&r->params);
+    http->user = r;
+    return r;
+}
+
+void s3_request_await_response(struct s3_request *r)
+{
+    r->waits_for_response = true;
+    http_req_hold(r->http);
+}
+
+void s3_request_release(struct s3_request *r)
+{
+    while (r->cleanups != NULL) {
+        struct s3_cleanup *c = r->cleanups;
+
+        r->cleanups = c->next;
+        c->run(c);
+    }
+    http_params_release(&r->params);
+    arena_release(&r->arena);
+}
+
+void *s3_alloc(struct s3_request *r, size_t bytes)
+{
+    void *p = arena_alloc(&r->arena, bytes);
+
+    if (p == NULL)
+        s3_fail(r, S3_SLOW_DOWN);
+    return p;
+}
+
+void s3_add_cleanup(struct s3_request *r, struct s3_cleanup *c)
+{
+    c->next = r->cleanups;
+    r->cleanups = c;
+}
+
+void s3_enter(struct s3_request *r)
+{
+    http_req_hold(r->http);
+}
+
+void s3_leave(struct s3_request *r)
+{
+    struct http_req *http = r->http;
+
+    if (r->waits_for_response && (http->replied || http->dead)) {
+        r->waits_for_response = false;
+        http_req_drop(http);
+    }
+    http_req_drop(http);
+}
+
+/* ---- calls ---- */
+
+struct request_call {
+    struct partition_call call;
+    struct s3_cleanup cleanup;
+    struct s3_request *request;
+    s3_result_step *next;
+    bool wants_errors;
+};
+
+static void cancel_call(struct s3_cleanup *cleanup)
+{
+    partition_cancel(&CONTAINER_OF(cleanup, struct request_call, cleanup)->call);
+}
+
+/* The cause names servers, so it goes to the log and not to the client. */
+static void fail_call(struct request_call *c, int rc, const char *error)
+{
+    static struct log_gate gate;
+    uint64_t more;
+
+    if (log_every(&gate, LOG_INTERVAL_MS, &more))
+        log_warning("an S3 request to partition %u has failed: %s", c->call.index, error != NULL ? error : dfs_err_text(rc));
+    s3_fail(c->request, s3_error_of(rc));
+}
+
+static void on_call_done(struct partition_call *call, int rc, struct bytes response)
+{
+    struct request_call *c = CONTAINER_OF(call, struct request_call, call);
+    struct s3_request *r = c->request;
+    S3__Result *result = rc == 0 ? arena_unpack(&r->arena, &s3__result__descriptor, response) : NULL;
+
+    s3_enter(r);
+    if (rc != 0)
+        fail_call(c, rc, call->error);
+    else if (result == NULL)
+        fail_call(c, r->arena.failed ? DFS_ENOMEM : DFS_EPROTO, NULL);
+    else if (result->error != S3_OK && !c->wants_errors)
+        s3_fail_with(r, result);
+    else if (!s3_has_ended(r))
+        c->next(r, result);
+    s3_leave(r);
+}
+
+static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next, bool wants_errors)
+{
+    struct request_call *c = s3_alloc(r, sizeof *c);
+
+    if (c == NULL)
+        return;
+    call->bucket = bucket != NULL ? bucket->entry->id : 0;
+    *c = (struct request_call){.cleanup.run = cancel_call, .request = r, .next = next, .wants_errors = wants_errors};
+    c->call = (struct partition_call){
+        .index = bucket != NULL ? bucket->entry->partition : 0,
+        .request = arena_pack(&r->arena, &call->base),
+        .changes = s3_call_changes(call),
+        .timeout_ms = S3_OUTAGE_MS,
+        .done = on_call_done,
+    };
+    int rc = c->call.request.p != NULL ? partition_start(r->gateway->partitions, &c->call) : DFS_ENOMEM;
+    if (rc != 0)
+        fail_call(c, rc, NULL);
+    else
+        s3_add_cleanup(r, &c->cleanup);
+}
+
+void s3_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next)
+{
+    start_call(r, bucket, call, next, false);
+}
+
+void s3_try_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next)
+{
+    start_call(r, bucket, call, next, true);
+}
