@@ -1,0 +1,102 @@
+/* The keys of a partition's rows, and the values that are not protobuf messages.  DESIGN.md explains them.  Pure; any thread.
+ *
+ * A key is one letter followed by fields.  Numbers are big-endian and have 8 bytes, except a part's number, which has 2.  `~` inverts
+ * a number, so that the newest row comes first.  B is a bucket's id, K an access key's number, and time is Unix time in ms. */
+#ifndef DFS_GATEWAY_S3_STORE_ROWS_H
+#define DFS_GATEWAY_S3_STORE_ROWS_H
+
+#include "gateway/s3/base/gateway.h"
+
+enum row_type {
+    /* In the first partition. */
+    ROW_CATALOG = 'C',       /* (no fields)            Catalog */
+    ROW_ACCESS_KEY = 'K',    /* id                     AccessKey, without permits */
+    ROW_KEY_NAME = 'N',      /* name                   the key's id, as text */
+    ROW_KEY_NUMBER = 'L',    /* K                      the key's id, as text */
+    ROW_PERMIT = 'P',        /* K B                    the right, as a number */
+    ROW_PERMIT_INDEX = 'Q',  /* B K                    the same */
+    ROW_ENTRY = 'E',         /* name                   BucketEntry */
+    ROW_ENTRY_ID = 'I',      /* B                      the bucket's name, as text */
+    ROW_REMOVED_ENTRY = 'R', /* 0 name 0 ~time ~number RemovedEntry; the first 0 has 8 bytes, so the key has a trash row's form */
+    /* In a bucket's partition. */
+    ROW_BUCKET = 'b',         /* B                     Bucket */
+    ROW_DELETED_BUCKET = 'd', /* B                     Bucket, as it was when it was deleted */
+    ROW_USAGE = 'q',          /* B                     Usage; absent if all counters are 0 */
+    ROW_OBJECT = 'o',         /* B key                 Object: the newest version, unless that is a delete marker */
+    ROW_VERSION = 'v',        /* B key 0 ~version      Object: any other version, or a delete marker */
+    ROW_NULL_VERSION = 'n',   /* B key                 the null version's number, while that version is a ROW_VERSION */
+    ROW_UPLOAD = 'u',         /* B key 0 body          Object, whose size is that of all its parts */
+    ROW_PART = 'p',           /* B body number         Part, without chunks and born */
+    ROW_CHUNKS = 'c',         /* B body number         Part, with only chunks and born; exists with the ROW_PART */
+    ROW_PART_LIST = 'm',      /* B body                see struct part_list */
+    ROW_REFERENCES = 'r',     /* B body                the number of object, version and trash rows with this body, if above 1 */
+    ROW_TRASH = 't',          /* B key 0 ~time ~number Trash */
+    /* In any partition. */
+    ROW_GARBAGE = 'g', /* time number  Garbage; the time is 0 if nothing can be undone, so that the entry is due at once */
+    ROW_GRANT = 'i',   /* id           Grant */
+};
+
+#define ROW_HEAD_BYTES 9u /* the letter and the first number */
+#define ROW_KEY_MAX (ROW_HEAD_BYTES + S3_KEY_MAX + 32u)
+
+/* The functions that build a key return a view of it, which is valid until the key changes. */
+struct row_key {
+    size_t n;
+    char p[ROW_KEY_MAX];
+};
+
+/* When a row went to the trash.  The number is from map_unique(), so it orders rows even if a clock was set back. */
+struct trash_stamp {
+    uint64_t time_ms, number;
+};
+
+/* Begins a key with its letter.  The next three append a field.  A text has at most S3_KEY_MAX bytes. */
+struct bytes row_begin(struct row_key *k, enum row_type type);
+struct bytes row_add_number(struct row_key *k, uint64_t number);
+struct bytes row_add_text(struct row_key *k, struct bytes text);
+struct bytes row_add_byte(struct row_key *k, uint8_t byte);
+/* The lowest key above all that begin with `prefix`, which begins with a row's letter. */
+struct bytes row_after(struct row_key *k, struct bytes prefix);
+
+/* The letter and the given fields. */
+struct bytes row_of_text(struct row_key *k, enum row_type type, struct bytes text);
+struct bytes row_of_number(struct row_key *k, enum row_type type, uint64_t number);
+struct bytes row_of_pair(struct row_key *k, enum row_type type, uint64_t first, uint64_t second);
+struct bytes row_of_key(struct row_key *k, enum row_type type, uint64_t bucket, struct bytes key);
+/* B key 0: the prefix of a key's versions, uploads or trash rows. */
+struct bytes row_of_key_prefix(struct row_key *k, enum row_type type, uint64_t bucket, struct bytes key);
+struct bytes row_of_version(struct row_key *k, uint64_t bucket, struct bytes key, uint64_t version);
+struct bytes row_of_upload(struct row_key *k, uint64_t bucket, struct bytes key, uint64_t upload);
+/* For ROW_PART and ROW_CHUNKS. */
+struct bytes row_of_part(struct row_key *k, enum row_type type, uint64_t bucket, uint64_t body, uint32_t number);
+/* For ROW_TRASH, and with bucket 0 for ROW_REMOVED_ENTRY. */
+struct bytes row_of_trash(struct row_key *k, enum row_type type, uint64_t bucket, struct bytes key, struct trash_stamp stamp);
+
+/* The fields of a row that has an object's key.  Inverted numbers are inverted back. */
+struct row_fields {
+    uint64_t bucket;
+    struct bytes key;         /* a view of the row's key */
+    uint64_t number;          /* of ROW_VERSION and ROW_UPLOAD */
+    struct trash_stamp stamp; /* of ROW_TRASH and ROW_REMOVED_ENTRY */
+};
+/* For those four, ROW_OBJECT and ROW_NULL_VERSION.  DFS_ECORRUPT. */
+int row_parse(struct bytes row, struct row_fields *out);
+
+/* The parts of a complete body, in ascending order: for each, its number (2 bytes) and the offset at which it ends (8 bytes). */
+#define PART_LIST_ENTRY_BYTES 10u
+struct part_list {
+    const char *p;
+    uint32_t count;
+};
+
+/* A view of `value`.  DFS_ECORRUPT. */
+int part_list_open(struct bytes value, struct part_list *out);
+void part_list_set(char *value, uint32_t index, uint32_t number, uint64_t end);
+uint32_t part_list_number(struct part_list l, uint32_t index);
+/* `index` may be the count, which yields the body's size. */
+uint64_t part_list_offset(struct part_list l, uint32_t index);
+/* The index of the first part whose number is at least `number`, or of the part that contains `offset`; the count if there is none. */
+uint32_t part_list_find_number(struct part_list l, uint32_t number);
+uint32_t part_list_find_offset(struct part_list l, uint64_t offset);
+
+#endif

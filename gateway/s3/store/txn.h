@@ -1,0 +1,63 @@
+/* What the transactions of a partition's holder share: the holder's state, a transaction's context, and access to rows.
+ *
+ * Unless it says otherwise, a function in this directory that returns int returns 0, a negative DFS_E* code, or a positive enum
+ * s3_error.  After an error it may have written rows, so the caller must fail the transaction.  Messages that it returns are in the
+ * transaction's arena, and the caller may change them.  Everything runs on the gateway's loop. */
+#ifndef DFS_GATEWAY_S3_STORE_TXN_H
+#define DFS_GATEWAY_S3_STORE_TXN_H
+
+#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/error.h"
+#include "gateway/s3/store/rows.h"
+#include "needle/err.h"
+#include "net/pb/s3.pb-c.h"
+
+/* The state of a partition that this gateway holds. */
+struct s3_holder {
+    struct s3_gateway *gateway;
+    uint32_t index;
+    struct map *map;
+    struct sweep *sweep; /* sweep.h */
+};
+
+struct s3_txn {
+    struct s3_holder *holder;
+    struct map_txn *map;
+    struct arena arena;
+    uint64_t now_ms, now_s; /* Unix time */
+    S3__Result result;
+    bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */
+
+    /* The bucket that s3_txn_enter() has selected. */
+    uint64_t bucket_id;
+    S3__Bucket *bucket; /* NULL if it is deleted */
+    S3__Usage *usage;   /* NULL until s3_txn_load_usage() */
+};
+
+void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map);
+/* If rc is 0, writes the counters.  Then frees the arena.  Returns rc, or the error of writing the counters. */
+int s3_txn_end(struct s3_txn *t, int rc);
+
+/* Selects the bucket that the other functions work on, which may be a deleted one.  Writes the counters of the previous one. */
+int s3_txn_enter(struct s3_txn *t, uint64_t bucket);
+/* Makes `usage` available.  Changes to it are written when the transaction ends or selects another bucket. */
+int s3_txn_load_usage(struct s3_txn *t);
+/* Sets the result's message, which is a static text, and returns `error`. */
+int s3_txn_reject(struct s3_txn *t, enum s3_error error, const char *message);
+
+/* `out` is the address of a pointer to a message of that type.  DFS_ECORRUPT, DFS_ENOMEM. */
+int s3_txn_decode(struct s3_txn *t, struct bytes value, const ProtobufCMessageDescriptor *type, void *out);
+/* Reads and decodes a row.  If there is none, the pointer becomes NULL and the result is 0. */
+int s3_txn_get(struct s3_txn *t, struct bytes key, const ProtobufCMessageDescriptor *type, void *out);
+/* DFS_ENOMEM. */
+int s3_txn_put(struct s3_txn *t, struct bytes key, const ProtobufCMessage *message);
+/* The same for a value that is one number.  If there is no such row, the number is 0. */
+int s3_txn_get_number(struct s3_txn *t, struct bytes key, uint64_t *out);
+void s3_txn_put_number(struct s3_txn *t, struct bytes key, uint64_t number);
+/* A cursor over the rows whose keys begin with `prefix`. */
+int s3_txn_scan(struct s3_txn *t, struct bytes prefix, struct map_cursor **out);
+
+/* Adds an entry to the garbage queue. */
+int s3_txn_queue(struct s3_txn *t, struct trash_stamp stamp, const S3__Garbage *garbage);
+
+#endif

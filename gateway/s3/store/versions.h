@@ -1,0 +1,36 @@
+/* The versions of a key: which row holds each, and how they move between the rows of objects, versions and the trash.  These
+ * functions keep the counters exact.  They work on the bucket that s3_txn_enter() has selected, which must exist. */
+#ifndef DFS_GATEWAY_S3_STORE_VERSIONS_H
+#define DFS_GATEWAY_S3_STORE_VERSIONS_H
+
+#include "gateway/s3/store/txn.h"
+
+/* The most that version_delete(), version_restore() or upload_abort() writes.  Check map_room() before each. */
+#define VERSION_STEP_BYTES (160u << 10)
+/* Of an encoded Object. */
+#define VERSION_ROW_MAX (32u << 10)
+
+struct version {
+    S3__Object *object; /* NULL if there is no such version */
+    bool is_visible;    /* its row is ROW_OBJECT */
+};
+
+/* The version that `id` selects.  If id is NULL, it is the newest one, which may be a delete marker. */
+int version_find(struct s3_txn *t, struct bytes key, const S3__VersionId *id, struct version *out);
+/* Writes a version whose tags, ACL or lock have changed. */
+int version_rewrite(struct s3_txn *t, struct bytes key, struct version v);
+/* Whether a retention period or legal hold forbids its deletion. */
+bool version_is_locked(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance);
+
+/* Makes `object` the newest version, as the bucket's versioning demands, and sets its version number, is_null and time.  A null
+ * version that it replaces goes to the trash.  S3_ACCESS_DENIED if that one is locked. */
+int version_add(struct s3_txn *t, struct bytes key, S3__Object *object);
+/* An ordinary DELETE, with the outcome in `out`.  A positive result, such as S3_ACCESS_DENIED for a locked version, has written
+ * nothing.  `owner` is that of a new delete marker. */
+int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out);
+/* Moves a trash row back, with its version number and time, and removes its entry from the garbage queue.  If it is a null version,
+ * the key's present null version goes to the trash.  Quotas are not checked.  A positive result has written nothing:
+ * S3_NO_SUCH_VERSION if there is no such trash row; S3_ACCESS_DENIED if the version to be replaced is locked. */
+int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp);
+
+#endif
