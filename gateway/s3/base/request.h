@@ -24,7 +24,7 @@ enum s3_operation_flag {
     S3_TAKES_DOCUMENT = 1 << 0, /* the body is received and verified before run(), into `document` */
     S3_TAKES_CONTENT = 1 << 1,  /* run() receives the body itself */
     S3_SELF_AUTHORIZED = 1 << 2, /* run() calls s3_authorize() itself, because that needs the object or the document */
-    S3_CREATES_BUCKET = 1 << 3, /* `bucket` is NULL if it does not exist */
+    S3_MAY_LACK_BUCKET = 1 << 3, /* it also runs if the bucket does not exist, and `bucket` is then NULL */
 };
 
 struct s3_operation {

@@ -40,7 +40,9 @@ void xml_begin(struct xml_writer *w, const char *root);
 /* A tag alone. */
 void xml_open(struct xml_writer *w, const char *name);
 void xml_close(struct xml_writer *w, const char *name);
-/* A whole element.  Text is escaped, and bytes that are not UTF-8 become U+FFFD. */
+/* Text alone.  It is escaped, and bytes that are not UTF-8 become U+FFFD. */
+void xml_content(struct xml_writer *w, struct bytes text);
+/* A whole element. */
 void xml_text(struct xml_writer *w, const char *name, const char *text);
 void xml_bytes(struct xml_writer *w, const char *name, struct bytes text);
 void xml_number(struct xml_writer *w, const char *name, uint64_t value);

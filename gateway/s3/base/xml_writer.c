@@ -57,12 +57,11 @@ static void put_escaped(struct xml_writer *w, unsigned char c)
                                     : bytes_of(reference, sizeof reference));
 }
 
-void xml_bytes(struct xml_writer *w, const char *name, struct bytes text)
+void xml_content(struct xml_writer *w, struct bytes text)
 {
     const unsigned char *p = (const unsigned char *)text.p;
     size_t start = 0;
 
-    xml_open(w, name);
     for (size_t i = 0; i < text.n;) {
         size_t n = p[i] >= 0x80 ? utf8_length(p + i, text.n - i) : p[i] >= ' ' && p[i] != '<' && p[i] != '>' && p[i] != '&';
 
@@ -76,6 +75,12 @@ void xml_bytes(struct xml_writer *w, const char *name, struct bytes text)
     }
     if (start < text.n)
         put(w, bytes_of(p + start, text.n - start));
+}
+
+void xml_bytes(struct xml_writer *w, const char *name, struct bytes text)
+{
+    xml_open(w, name);
+    xml_content(w, text);
     xml_close(w, name);
 }
 

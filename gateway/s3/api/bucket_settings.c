@@ -1,0 +1,286 @@
+/* The settings of a bucket that have small documents: ACL, tags, versioning, object lock, policy and encryption. */
+#include "gateway/s3/api/acl.h"
+#include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/api/tags.h"
+#include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/xml.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/text/ascii.h"
+
+#define LOCK_YEARS_MAX 100u
+#define LOCK_DAYS_MAX (365u * LOCK_YEARS_MAX)
+
+static void respond_changed(struct s3_request *r)
+{
+    const struct s3_operation *op = r->operation;
+
+    s3_respond(r, op->method == HTTP_DELETE || op->run == s3_put_policy || op->run == s3_put_bucket_tagging ? 204 : 200);
+}
+
+static void on_changed(struct s3_request *r, S3__Result *result)
+{
+    (void)result;
+    s3_catalog_changed(r, respond_changed);
+}
+
+void s3_change_setting(struct s3_request *r, S3__Setting setting, S3__Bucket *values)
+{
+    S3__Bucket defaults = S3__BUCKET__INIT;
+    S3__SetBucket set = S3__SET_BUCKET__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    set.setting = setting;
+    set.values = values != NULL ? values : &defaults;
+    call.op_case = S3__CALL__OP_SET_BUCKET;
+    call.set_bucket = &set;
+    s3_call(r, r->bucket, &call, on_changed);
+}
+
+static bool is_text(const char *text, const char *wanted)
+{
+    return text != NULL && strcmp(text, wanted) == 0;
+}
+
+/* ---- ACL and tags ---- */
+
+void s3_get_bucket_acl(struct s3_request *r)
+{
+    s3_begin(r, 200);
+    s3_send_acl(r, r->bucket->entry->owner, r->bucket->acl);
+}
+
+void s3_put_bucket_acl(struct s3_request *r)
+{
+    S3__Bucket values = S3__BUCKET__INIT;
+
+    if (s3_acl_of_request(r, r->bucket->entry->owner, &values.acl))
+        s3_change_setting(r, S3__SETTING__ACL, &values);
+}
+
+void s3_get_bucket_tagging(struct s3_request *r)
+{
+    if (r->bucket->n_tags == 0) {
+        s3_fail(r, S3_NO_SUCH_TAG_SET);
+        return;
+    }
+    s3_begin(r, 200);
+    s3_send_tags(r, r->bucket->tags, r->bucket->n_tags);
+}
+
+void s3_put_bucket_tagging(struct s3_request *r)
+{
+    S3__Bucket values = S3__BUCKET__INIT;
+
+    if (s3_tags_of_document(r, r->document, S3_BUCKET_TAGS_MAX, &values.tags, &values.n_tags))
+        s3_change_setting(r, S3__SETTING__TAGS, &values);
+}
+
+void s3_delete_bucket_tagging(struct s3_request *r)
+{
+    s3_change_setting(r, S3__SETTING__TAGS, NULL);
+}
+
+/* ---- versioning ---- */
+
+void s3_get_versioning(struct s3_request *r)
+{
+    struct xml_writer w;
+
+    s3_begin(r, 200);
+    xml_begin(&w, "VersioningConfiguration");
+    if (r->bucket->versioning != S3__VERSIONING__OFF)
+        xml_text(&w, "Status", r->bucket->versioning == S3__VERSIONING__ENABLED ? "Enabled" : "Suspended");
+    xml_send(r, &w);
+}
+
+void s3_put_versioning(struct s3_request *r)
+{
+    const struct xml_node *root = xml_document(r, "VersioningConfiguration");
+    const char *status = xml_child_text(root, "Status");
+    S3__Bucket values = S3__BUCKET__INIT;
+
+    if (root == NULL)
+        return;
+    values.versioning = is_text(status, "Enabled") ? S3__VERSIONING__ENABLED : S3__VERSIONING__SUSPENDED;
+    if (is_text(xml_child_text(root, "MfaDelete"), "Enabled") || is_text(xml_child_text(root, "MFADelete"), "Enabled"))
+        s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement MFA delete.");
+    else if (status == NULL)
+        s3_fail(r, S3_ILLEGAL_VERSIONING_CONFIGURATION);
+    else if (!is_text(status, "Enabled") && !is_text(status, "Suspended"))
+        s3_fail(r, S3_MALFORMED_XML);
+    else
+        s3_change_setting(r, S3__SETTING__VERSIONING, &values);
+}
+
+/* ---- object lock ---- */
+
+void s3_get_lock(struct s3_request *r)
+{
+    const S3__Bucket *b = r->bucket;
+    struct xml_writer w;
+
+    if (!b->lock_enabled) {
+        s3_fail(r, S3_OBJECT_LOCK_CONFIGURATION_NOT_FOUND);
+        return;
+    }
+    s3_begin(r, 200);
+    xml_begin(&w, "ObjectLockConfiguration");
+    xml_text(&w, "ObjectLockEnabled", "Enabled");
+    if (b->lock_mode != S3__LOCK_MODE__UNLOCKED) {
+        xml_open(&w, "Rule");
+        xml_open(&w, "DefaultRetention");
+        xml_text(&w, "Mode", b->lock_mode == S3__LOCK_MODE__GOVERNANCE ? "GOVERNANCE" : "COMPLIANCE");
+        xml_number(&w, b->lock_years != 0 ? "Years" : "Days", b->lock_years != 0 ? b->lock_years : b->lock_days);
+        xml_close(&w, "DefaultRetention");
+        xml_close(&w, "Rule");
+    }
+    xml_send(r, &w);
+}
+
+static bool read_default_retention(struct s3_request *r, const struct xml_node *retention, S3__Bucket *values)
+{
+    const char *mode = xml_child_text(retention, "Mode");
+    const char *days = xml_child_text(retention, "Days"), *years = xml_child_text(retention, "Years");
+    uint64_t count;
+
+    if ((!is_text(mode, "GOVERNANCE") && !is_text(mode, "COMPLIANCE")) || (days == NULL) == (years == NULL))
+        return s3_fail(r, S3_MALFORMED_XML);
+    if (!bytes_u64(bytes_str(days != NULL ? days : years), &count) || count == 0 ||
+        count > (days != NULL ? LOCK_DAYS_MAX : LOCK_YEARS_MAX))
+        return s3_failf(r, S3_INVALID_RETENTION_PERIOD, "The retention must be between 1 day and %u years.", LOCK_YEARS_MAX);
+    values->lock_mode = is_text(mode, "GOVERNANCE") ? S3__LOCK_MODE__GOVERNANCE : S3__LOCK_MODE__COMPLIANCE;
+    *(days != NULL ? &values->lock_days : &values->lock_years) = (uint32_t)count;
+    return true;
+}
+
+void s3_put_lock(struct s3_request *r)
+{
+    const struct xml_node *root = xml_document(r, "ObjectLockConfiguration"), *rule = xml_child(root, "Rule");
+    S3__Bucket values = S3__BUCKET__INIT;
+
+    if (root == NULL)
+        return;
+    values.lock_enabled = true;
+    if (!is_text(xml_child_text(root, "ObjectLockEnabled"), "Enabled"))
+        s3_fail(r, S3_MALFORMED_XML);
+    else if (rule == NULL || read_default_retention(r, xml_child(rule, "DefaultRetention"), &values))
+        s3_change_setting(r, S3__SETTING__LOCK, &values);
+}
+
+/* ---- policy ---- */
+
+void s3_get_policy(struct s3_request *r)
+{
+    if (r->bucket->policy[0] == '\0') {
+        s3_fail(r, S3_NO_SUCH_BUCKET_POLICY);
+        return;
+    }
+    s3_begin(r, 200);
+    http_reply_json_type(r->http);
+    http_reply_bytes(r->http, bytes_str(r->bucket->policy));
+}
+
+void s3_put_policy(struct s3_request *r)
+{
+    S3__Bucket values = S3__BUCKET__INIT;
+    struct bytes text = bytes_skip_bom(r->document);
+    char why[POLICY_WHY_MAX];
+    int rc = policy_parse(text, r->bucket_name, NULL, why);
+
+    if (rc == DFS_EINVAL)
+        s3_failf(r, S3_MALFORMED_POLICY, "%s", why);
+    else if (rc != 0 || (values.policy = arena_text(&r->arena, text)) == NULL)
+        s3_fail(r, S3_SLOW_DOWN);
+    else
+        s3_change_setting(r, S3__SETTING__POLICY, &values);
+}
+
+void s3_delete_policy(struct s3_request *r)
+{
+    s3_change_setting(r, S3__SETTING__POLICY, NULL);
+}
+
+/* ---- default encryption ---- */
+
+void s3_get_encryption(struct s3_request *r)
+{
+    struct xml_writer w;
+
+    if (!r->bucket->encrypts) {
+        s3_fail(r, S3_ENCRYPTION_CONFIGURATION_NOT_FOUND);
+        return;
+    }
+    s3_begin(r, 200);
+    xml_begin(&w, "ServerSideEncryptionConfiguration");
+    xml_open(&w, "Rule");
+    xml_open(&w, "ApplyServerSideEncryptionByDefault");
+    xml_text(&w, "SSEAlgorithm", "AES256");
+    xml_close(&w, "ApplyServerSideEncryptionByDefault");
+    xml_bool(&w, "BucketKeyEnabled", false);
+    xml_close(&w, "Rule");
+    xml_send(r, &w);
+}
+
+void s3_put_encryption(struct s3_request *r)
+{
+    const struct xml_node *root = xml_document(r, "ServerSideEncryptionConfiguration"), *rule = xml_child(root, "Rule");
+    const struct xml_node *by_default = xml_child(rule, "ApplyServerSideEncryptionByDefault");
+    const char *algorithm = xml_child_text(by_default, "SSEAlgorithm"), *kms_key = xml_child_text(by_default, "KMSMasterKeyID");
+    S3__Bucket values = S3__BUCKET__INIT;
+
+    if (root == NULL)
+        return;
+    values.encrypts = true;
+    if (bytes_has_iprefix(bytes_str(algorithm), BYTES_LIT("aws:kms")) || (kms_key != NULL && kms_key[0] != '\0'))
+        s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement SSE-KMS. Use AES256.");
+    else if (xml_child(rule, "BlockedEncryptionTypes") != NULL)
+        s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement BlockedEncryptionTypes.");
+    else if (!is_text(algorithm, "AES256") || xml_next(rule) != NULL)
+        s3_fail(r, S3_MALFORMED_XML);
+    else if (r->gateway->options->key_file[0] == '\0')
+        s3_failf(r, S3_NOT_IMPLEMENTED, "SSE-S3 needs a gateway that was started with a key file (-s3.keyFile).");
+    else
+        s3_change_setting(r, S3__SETTING__ENCRYPTION, &values);
+}
+
+void s3_delete_encryption(struct s3_request *r)
+{
+    s3_change_setting(r, S3__SETTING__ENCRYPTION, NULL);
+}
+
+/* ---- features that this server lacks ---- */
+
+static const struct unset_feature {
+    const char *subresource;
+    enum s3_error error;
+    const char *root, *element, *value; /* of the document, if there is no error */
+} unset_features[] = {
+    {"accelerate", .root = "AccelerateConfiguration"},
+    {"logging", .root = "BucketLoggingStatus"},
+    {"notification", .root = "NotificationConfiguration"},
+    {"requestPayment", .root = "RequestPaymentConfiguration", "Payer", "BucketOwner"},
+    {"ownershipControls", .error = S3_OWNERSHIP_CONTROLS_NOT_FOUND},
+    {"publicAccessBlock", .error = S3_NO_SUCH_PUBLIC_ACCESS_BLOCK_CONFIGURATION},
+    {"replication", .error = S3_REPLICATION_CONFIGURATION_NOT_FOUND},
+    {"website", .error = S3_NO_SUCH_WEBSITE_CONFIGURATION},
+};
+
+void s3_get_unset(struct s3_request *r)
+{
+    const struct unset_feature *f = unset_features;
+    struct xml_writer w;
+
+    while (strcmp(f->subresource, r->operation->subresource) != 0)
+        CHECK(++f < unset_features + ARRAY_LEN(unset_features));
+    if (f->error != S3_OK) {
+        s3_fail(r, f->error);
+        return;
+    }
+    s3_begin(r, 200);
+    xml_begin(&w, f->root);
+    if (f->element != NULL)
+        xml_text(&w, f->element, f->value);
+    xml_send(r, &w);
+}

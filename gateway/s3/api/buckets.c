@@ -1,0 +1,320 @@
+/* Lists, creates and deletes buckets.
+ *
+ * A bucket has an entry in the first partition and its rows in another, so creating and deleting take two steps each: the entry
+ * is added first and removed last.  A request that finds an entry without a bucket takes the missing step. */
+#include "gateway/s3/api/acl.h"
+#include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/xml.h"
+#include "net/text/ascii.h"
+
+#define DEFAULT_REGION "us-east-1"
+#define LOCATION_MAX 64u
+#define CREATE_ATTEMPTS 3u
+
+static const char *region_of(const struct s3_request *r)
+{
+    const char *region = r->bucket->location[0] != '\0' ? r->bucket->location : r->gateway->options->region;
+
+    return region[0] != '\0' ? region : DEFAULT_REGION;
+}
+
+void s3_head_bucket(struct s3_request *r)
+{
+    s3_begin(r, 200);
+    http_reply_header(r->http, "x-amz-bucket-region", bytes_str(region_of(r)));
+    http_reply_bytes(r->http, BYTES_NONE);
+}
+
+void s3_get_location(struct s3_request *r)
+{
+    struct xml_writer w;
+
+    s3_begin(r, 200);
+    xml_begin(&w, "LocationConstraint");
+    if (strcmp(region_of(r), DEFAULT_REGION) != 0)
+        xml_content(&w, bytes_str(region_of(r)));
+    xml_send(r, &w);
+}
+
+/* ---- listing ---- */
+
+static void on_buckets(struct s3_request *r, S3__Result *result)
+{
+    struct xml_writer w;
+
+    s3_begin(r, 200);
+    xml_begin(&w, "ListAllMyBucketsResult");
+    xml_owner(&w, "Owner", r->signer->name);
+    xml_open(&w, "Buckets");
+    for (size_t i = 0; i < result->n_entries; i++) {
+        xml_open(&w, "Bucket");
+        xml_text(&w, "Name", result->entries[i]->name);
+        xml_time(&w, "CreationDate", result->entries[i]->created_s * 1000);
+        xml_close(&w, "Bucket");
+    }
+    xml_close(&w, "Buckets");
+    if (result->is_truncated && result->n_entries != 0)
+        xml_text(&w, "ContinuationToken", result->entries[result->n_entries - 1]->name);
+    if (s3_param(r, "prefix") != NULL)
+        xml_text(&w, "Prefix", s3_param(r, "prefix"));
+    xml_send(r, &w);
+}
+
+void s3_list_buckets(struct s3_request *r)
+{
+    S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
+    S3__Call call = S3__CALL__INIT;
+    uint64_t limit;
+
+    if (http_params_u64(&r->params, "max-buckets", S3_BUCKETS_MAX, &limit) != 0 || limit == 0 || limit > S3_BUCKETS_MAX) {
+        s3_failf(r, S3_INVALID_ARGUMENT, "max-buckets must be between 1 and %u.", S3_BUCKETS_MAX);
+        return;
+    }
+    list.key_id = r->signer->admin ? NULL : r->signer->id;
+    list.prefix = (char *)s3_param(r, "prefix");
+    list.after = (char *)s3_param(r, "continuation-token");
+    list.limit = (uint32_t)limit;
+    call.op_case = S3__CALL__OP_LIST_BUCKETS;
+    call.list_buckets = &list;
+    s3_call(r, NULL, &call, on_buckets);
+}
+
+/* ---- the steps that creating and deleting share ---- */
+
+struct bucket_change {
+    S3__Bucket wanted; /* the settings that the request asks for */
+    S3__Bucket plain;  /* the entry, with default settings */
+    uint32_t attempts;
+};
+
+static struct bucket_change *begin_change(struct s3_request *r)
+{
+    struct bucket_change *c = s3_alloc(r, sizeof *c);
+
+    if (c != NULL) {
+        s3__bucket__init(&c->wanted);
+        s3__bucket__init(&c->plain);
+    }
+    return r->state = c;
+}
+
+static bool take_entry(struct s3_request *r, const S3__Result *result)
+{
+    struct bucket_change *c = r->state;
+
+    if (result->n_entries != 1)
+        return s3_fail(r, S3_INTERNAL_ERROR);
+    c->wanted.entry = c->plain.entry = result->entries[0];
+    return true;
+}
+
+/* NoSuchBucket means that the bucket has been deleted. */
+static void create_rows(struct s3_request *r, S3__Bucket *settings, s3_result_step *next)
+{
+    S3__Call call = S3__CALL__INIT;
+
+    call.op_case = S3__CALL__OP_CREATE_BUCKET;
+    call.create_bucket = settings;
+    s3_try_call(r, settings, &call, next);
+}
+
+static void remove_entry(struct s3_request *r, s3_result_step *next)
+{
+    const struct bucket_change *c = r->state;
+    S3__Call call = S3__CALL__INIT;
+
+    call.op_case = S3__CALL__OP_REMOVE_ENTRY;
+    call.remove_entry = c->plain.entry;
+    s3_call(r, NULL, &call, next);
+}
+
+/* ---- creating ---- */
+
+static void add_entry(struct s3_request *r, S3__Result *previous);
+
+static void respond_created(struct s3_request *r)
+{
+    s3_begin(r, 200);
+    http_reply_headerf(r->http, "Location", "/%s", r->bucket_name);
+    http_reply_bytes(r->http, BYTES_NONE);
+}
+
+/* The bucket may be older than the request, and then keeps its settings.  A lock that was asked for must not be missing. */
+static bool check_lock(struct s3_request *r, const S3__Bucket *bucket)
+{
+    const struct bucket_change *c = r->state;
+
+    return !c->wanted.lock_enabled || (bucket != NULL && bucket->lock_enabled) ||
+           s3_failf(r, S3_INVALID_BUCKET_STATE, "The bucket exists, and has no object lock.");
+}
+
+static bool is_own_entry(const struct s3_request *r, const S3__BucketEntry *entry)
+{
+    return r->signer->admin || strcmp(entry->owner, r->signer->name) == 0;
+}
+
+static void on_rows_created(struct s3_request *r, S3__Result *result)
+{
+    const struct bucket_change *c = r->state;
+
+    if (result->error == S3_NO_SUCH_BUCKET)
+        remove_entry(r, add_entry);
+    else if (result->error != S3_OK)
+        s3_fail_with(r, result);
+    else if (!is_own_entry(r, c->plain.entry))
+        s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
+    else if (check_lock(r, result->bucket))
+        s3_catalog_changed(r, respond_created);
+}
+
+static void on_entry_added(struct s3_request *r, S3__Result *result)
+{
+    struct bucket_change *c = r->state;
+
+    if (take_entry(r, result))
+        create_rows(r, is_own_entry(r, c->plain.entry) ? &c->wanted : &c->plain, on_rows_created);
+}
+
+static void add_entry(struct s3_request *r, S3__Result *previous)
+{
+    struct bucket_change *c = r->state;
+    S3__AddEntry add = S3__ADD_ENTRY__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    (void)previous;
+    if (c->attempts++ == CREATE_ATTEMPTS) {
+        s3_fail(r, S3_OPERATION_ABORTED);
+        return;
+    }
+    add.name = r->bucket_name;
+    add.key_id = r->signer->id;
+    add.partitions = partitions_view(r->gateway->partitions).count;
+    call.op_case = S3__CALL__OP_ADD_ENTRY;
+    call.add_entry = &add;
+    s3_call(r, NULL, &call, on_entry_added);
+}
+
+static bool read_location(struct s3_request *r, S3__Bucket *wanted)
+{
+    if (r->document.n == 0)
+        return true;
+    const struct xml_node *root = xml_document(r, "CreateBucketConfiguration");
+    if (root == NULL)
+        return false;
+    for (const struct xml_node *node = root->child; node != NULL; node = node->next) {
+        if (strcmp(node->name, "LocationConstraint") != 0 && (node->child != NULL || node->text[0] != '\0'))
+            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement <%.100s> in CreateBucket.", node->name);
+        if (strlen(node->text) > LOCATION_MAX || !http_is_value(bytes_str(node->text)))
+            return s3_failf(r, S3_INVALID_ARGUMENT, "The LocationConstraint is invalid.");
+        if (node->text[0] != '\0')
+            wanted->location = node->text;
+    }
+    return true;
+}
+
+static bool read_creation(struct s3_request *r, S3__Bucket *wanted)
+{
+    struct bytes lock = s3_header(r, "x-amz-bucket-object-lock-enabled");
+
+    wanted->lock_enabled = bytes_ieq(lock, BYTES_LIT("true"));
+    wanted->versioning = wanted->lock_enabled ? S3__VERSIONING__ENABLED : S3__VERSIONING__OFF;
+    if (!s3_is_bucket_name(r->bucket_name))
+        return s3_failf(r, S3_INVALID_BUCKET_NAME, "A bucket's name has " S3_BUCKET_NAME_RULE ".");
+    if (lock.p != NULL && !wanted->lock_enabled && !bytes_ieq(lock, BYTES_LIT("false")))
+        return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-bucket-object-lock-enabled must be true or false.");
+    if (bytes_eq(s3_header(r, "x-amz-object-ownership"), BYTES_LIT("BucketOwnerEnforced")))
+        return s3_failf(r, S3_NOT_IMPLEMENTED, "This server cannot disable the ACLs of a bucket.");
+    return s3_acl_of_headers(r, r->signer->name, &wanted->acl) && read_location(r, wanted);
+}
+
+void s3_create_bucket(struct s3_request *r)
+{
+    const struct s3_access writing = {.action = "s3:PutObject", .right = S3__RIGHT__WRITE, .bucket = r->bucket, .key = ""};
+    struct bucket_change *c = begin_change(r);
+
+    if (c == NULL || !read_creation(r, &c->wanted))
+        return;
+    if (r->bucket == NULL)
+        add_entry(r, NULL);
+    else if (!s3_allows(r, &writing))
+        s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
+    else if (check_lock(r, r->bucket))
+        respond_created(r);
+}
+
+/* ---- deleting ---- */
+
+static void respond_deleted(struct s3_request *r)
+{
+    s3_respond(r, 204);
+}
+
+static void on_entry_removed(struct s3_request *r, S3__Result *result)
+{
+    (void)result;
+    s3_catalog_changed(r, respond_deleted);
+}
+
+static bool is_done_or_deleted(struct s3_request *r, const S3__Result *result)
+{
+    return result->error == S3_OK || result->error == S3_NO_SUCH_BUCKET || s3_fail_with(r, result);
+}
+
+static void on_rows_deleted(struct s3_request *r, S3__Result *result)
+{
+    if (is_done_or_deleted(r, result))
+        remove_entry(r, on_entry_removed);
+}
+
+static void delete_rows(struct s3_request *r)
+{
+    S3__Empty nothing = S3__EMPTY__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    call.op_case = S3__CALL__OP_DELETE_BUCKET;
+    call.delete_bucket = &nothing;
+    s3_try_call(r, r->bucket, &call, on_rows_deleted);
+}
+
+static void on_creation_completed(struct s3_request *r, S3__Result *result)
+{
+    if (is_done_or_deleted(r, result))
+        delete_rows(r);
+}
+
+/* The creation is completed before the deletion, so that a delayed one cannot leave rows without an entry. */
+static void on_lone_entry(struct s3_request *r, S3__Result *result)
+{
+    struct bucket_change *c = r->state;
+
+    if (!take_entry(r, result))
+        return;
+    r->bucket = &c->plain;
+    if (s3_authorize(r, NULL))
+        create_rows(r, &c->plain, on_creation_completed);
+}
+
+void s3_delete_bucket(struct s3_request *r)
+{
+    struct bucket_change *c = begin_change(r);
+    S3__Name name = S3__NAME__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    if (c == NULL)
+        return;
+    if (r->bucket != NULL) {
+        c->plain.entry = r->bucket->entry;
+        if (s3_authorize(r, NULL))
+            delete_rows(r);
+    } else if (s3_is_bucket_name(r->bucket_name)) {
+        name.name = r->bucket_name;
+        call.op_case = S3__CALL__OP_GET_ENTRY;
+        call.get_entry = &name;
+        s3_call(r, NULL, &call, on_lone_entry);
+    } else {
+        s3_fail(r, S3_NO_SUCH_BUCKET);
+    }
+}

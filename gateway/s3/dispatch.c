@@ -1,0 +1,178 @@
+/* The steps before a handler: decode the bucket and key, choose the operation, authenticate, find the bucket, authorize, and
+ * receive the document. */
+#include "gateway/s3/dispatch.h"
+
+#include "gateway/s3/api/operations.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/payload.h"
+#include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/data/data.h"
+#include "gateway/s3/health.h"
+#include "gateway/s3/s3_metrics.h"
+#include "needle/err.h"
+#include "needle/utf8.h"
+#include "net/text/ascii.h"
+
+/* ---- the target ---- */
+
+/* The part of the host before ".domain", or an empty text. */
+static struct bytes bucket_of_host(const struct s3_request *r)
+{
+    struct bytes domain = bytes_str(r->gateway->options->domain), rest, host;
+
+    if (domain.n == 0)
+        return BYTES_NONE;
+    rest = http_header_get(&r->http->head, "host");
+    if (!bytes_split(&rest, ':', &host) || host.n < domain.n + 2)
+        return BYTES_NONE;
+    size_t n = host.n - domain.n - 1;
+    return host.p[n] == '.' && bytes_ieq(bytes_of(host.p + n + 1, domain.n), domain) ? bytes_of(host.p, n) : BYTES_NONE;
+}
+
+static bool is_utf8(const char *text)
+{
+    for (size_t left = strlen(text), n; left != 0; text += n, left -= n)
+        if ((n = utf8_length((const unsigned char *)text, left)) == 0)
+            return false;
+    return true;
+}
+
+/* The path is decoded once and never cleaned: "a//b" and "../a" are keys like any other. */
+static bool decode_target(struct s3_request *r)
+{
+    struct bytes raw = r->http->head.raw_path, host = bucket_of_host(r);
+    char *path = s3_alloc(r, raw.n + 1 + host.n + 1);
+    size_t n;
+
+    if (path == NULL)
+        return false;
+    if (raw.p[0] != '/' || http_percent_decode(bytes_of(raw.p + 1, raw.n - 1), false, path, &n) != 0 ||
+        http_params_parse(&r->params, r->http->head.query) != 0)
+        return s3_fail(r, S3_INVALID_URI);
+    path[n] = '\0';
+    r->is_host_style = host.n != 0;
+    if (r->is_host_style) {
+        r->key = path;
+        r->bucket_name = path + raw.n + 1;
+        for (size_t i = 0; i < host.n; i++)
+            r->bucket_name[i] = ascii_lower(host.p[i]);
+        return true;
+    }
+    r->bucket_name = path;
+    r->key = strchrnul(path, '/');
+    if (*r->key != '\0')
+        *r->key++ = '\0';
+    return path[0] != '\0' || r->key[0] == '\0' || s3_fail(r, S3_INVALID_BUCKET_NAME);
+}
+
+/* ---- the steps, from the last to the first ---- */
+
+static void on_bucket(struct s3_request *r, const S3__Bucket *bucket)
+{
+    const struct s3_operation *op = r->operation;
+    struct bytes expected = s3_header(r, "x-amz-expected-bucket-owner");
+
+    r->bucket = bucket;
+    if (bucket == NULL && op->target != S3_ON_SERVICE && !(op->flags & S3_MAY_LACK_BUCKET)) {
+        s3_fail(r, S3_NO_SUCH_BUCKET);
+    } else if (bucket != NULL && expected.p != NULL && !bytes_eq(expected, bytes_str(bucket->entry->owner))) {
+        s3_failf(r, S3_ACCESS_DENIED, "The bucket does not have the expected owner.");
+    } else if ((op->flags & S3_SELF_AUTHORIZED) || s3_authorize(r, NULL)) {
+        if (op->flags & S3_TAKES_DOCUMENT)
+            s3_receive_document(r, op->run);
+        else
+            op->run(r);
+    }
+}
+
+/* A form has its key only from here on. */
+static void on_sender(struct s3_request *r)
+{
+    if (strlen(r->key) > S3_KEY_MAX)
+        s3_fail(r, S3_KEY_TOO_LONG);
+    else if (!is_utf8(r->key))
+        s3_failf(r, S3_INVALID_URI, "The key is not valid UTF-8.");
+    else if (s3_is_bucket_name(r->bucket_name))
+        s3_find_bucket(r, r->bucket_name, on_bucket);
+    else
+        on_bucket(r, NULL);
+}
+
+/* A page of another origin can read an error only with the CORS headers, so the bucket is needed before the signature. */
+static void on_cors_rules(struct s3_request *r, const S3__Bucket *bucket)
+{
+    r->bucket = bucket;
+    if (r->http->head.method == HTTP_OPTIONS)
+        r->operation->run(r);
+    else
+        s3_authenticate(r, on_sender);
+}
+
+static void begin(struct s3_request *r)
+{
+    if (!decode_target(r) || !s3_choose_operation(r))
+        return;
+    if (http_header_get(&r->http->head, "origin").n != 0 && s3_is_bucket_name(r->bucket_name))
+        s3_find_bucket(r, r->bucket_name, on_cors_rules);
+    else
+        on_cors_rules(r, NULL);
+}
+
+/* ---- the HTTP server's callbacks ---- */
+
+static void on_request(struct http_req *http)
+{
+    if (s3_serve_health(http))
+        return;
+    struct s3_request *r = s3_request_new(http->server_arg, http);
+    if (r == NULL) {
+        http_reply_error(http, 503, "out of memory");
+        return;
+    }
+    http_req_pause(http);
+    s3_enter(r);
+    begin(r);
+    s3_leave(r);
+}
+
+static int on_body(struct http_req *http, struct bytes in, size_t *taken)
+{
+    struct s3_request *r = http->user;
+
+    if (r == NULL)
+        return DFS_EINVAL;
+    s3_enter(r);
+    int rc = s3_payload_feed(r, in, taken);
+    s3_leave(r);
+    return rc;
+}
+
+static void on_end(struct http_req *http)
+{
+    struct s3_request *r = http->user;
+
+    s3_enter(r);
+    s3_request_await_response(r);
+    s3_payload_end(r);
+    s3_leave(r);
+}
+
+static void on_close(struct http_req *http)
+{
+    struct s3_request *r = http->user;
+
+    if (r == NULL)
+        return;
+    s3_metrics_record(r);
+    s3_request_release(r);
+}
+
+void s3_dispatch_configure(struct http_server_options *o)
+{
+    static const struct http_handler handler = {on_request, on_body, on_end, on_close};
+
+    o->handler = &handler;
+    o->format_error = s3_format_http_error;
+    o->error_type = "application/xml";
+}
