@@ -1,0 +1,188 @@
+/* Reduces the grants of a request to a canned ACL, and expands a canned ACL to grants. */
+#include "gateway/s3/api/acl.h"
+
+#include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/xml.h"
+#include "net/text/ascii.h"
+
+#define ALL_USERS "http://acs.amazonaws.com/groups/global/AllUsers"
+
+enum permission { READ, WRITE, READ_ACP, WRITE_ACP, FULL_CONTROL, PERMISSIONS };
+
+static const struct {
+    const char *name, *header;
+} permissions[PERMISSIONS] = {
+    [READ] = {"READ", "x-amz-grant-read"},
+    [WRITE] = {"WRITE", "x-amz-grant-write"},
+    [READ_ACP] = {"READ_ACP", "x-amz-grant-read-acp"},
+    [WRITE_ACP] = {"WRITE_ACP", "x-amz-grant-write-acp"},
+    [FULL_CONTROL] = {"FULL_CONTROL", "x-amz-grant-full-control"},
+};
+
+struct grants {
+    const char *owner;
+    unsigned everybody; /* a bit for each permission */
+    bool has_others;    /* for somebody who is neither the owner nor everybody */
+};
+
+static void add_grant(struct grants *g, enum permission permission, struct bytes id, struct bytes uri)
+{
+    if (bytes_eq(uri, BYTES_LIT(ALL_USERS)))
+        g->everybody |= 1u << permission;
+    else if (!bytes_eq(id, bytes_str(g->owner)))
+        g->has_others = true;
+}
+
+static bool fail_unsupported(struct s3_request *r)
+{
+    return s3_failf(r, S3_NOT_IMPLEMENTED, "The supported ACLs are private, public-read and public-read-write.");
+}
+
+static bool reduce_grants(struct s3_request *r, const struct grants *g, S3__Acl *acl)
+{
+    if (g->has_others)
+        return fail_unsupported(r);
+    if (g->everybody == 0)
+        *acl = S3__ACL__PRIVATE;
+    else if (g->everybody == 1u << READ)
+        *acl = S3__ACL__PUBLIC_READ;
+    else if (g->everybody == (1u << READ | 1u << WRITE))
+        *acl = S3__ACL__PUBLIC_READ_WRITE;
+    else
+        return fail_unsupported(r);
+    return true;
+}
+
+static bool is_named(struct bytes name, const char *a, const char *b, const char *c)
+{
+    return bytes_eq(name, bytes_str(a)) || bytes_eq(name, bytes_str(b)) || bytes_eq(name, bytes_str(c));
+}
+
+static bool parse_canned(struct s3_request *r, struct bytes name, S3__Acl *acl)
+{
+    /* A bucket's owner always has every right to its objects. */
+    if (is_named(name, "private", "bucket-owner-read", "bucket-owner-full-control"))
+        *acl = S3__ACL__PRIVATE;
+    else if (bytes_eq(name, BYTES_LIT("public-read")))
+        *acl = S3__ACL__PUBLIC_READ;
+    else if (bytes_eq(name, BYTES_LIT("public-read-write")))
+        *acl = S3__ACL__PUBLIC_READ_WRITE;
+    else if (is_named(name, "authenticated-read", "aws-exec-read", "log-delivery-write"))
+        return fail_unsupported(r);
+    else
+        return s3_failf(r, S3_INVALID_ARGUMENT, "The canned ACL is unknown.");
+    return true;
+}
+
+/* The value is a list such as: id="alice", uri="http://...". */
+static bool add_header_grants(struct s3_request *r, struct grants *g, enum permission permission, struct bytes value)
+{
+    struct bytes grantee, type;
+
+    while (bytes_split(&value, ',', &grantee)) {
+        if (!bytes_split(&grantee, '=', &type) || grantee.n == 0)
+            return s3_failf(r, S3_INVALID_ARGUMENT, "%s is malformed.", permissions[permission].header);
+        type = bytes_trim(type);
+        grantee = s3_etag_unquote(grantee);
+        add_grant(g, permission, bytes_ieq(type, BYTES_LIT("id")) ? grantee : BYTES_NONE,
+                  bytes_ieq(type, BYTES_LIT("uri")) ? grantee : BYTES_NONE);
+    }
+    return true;
+}
+
+static bool parse_headers(struct s3_request *r, const char *owner, S3__Acl *acl, bool *is_given)
+{
+    struct bytes canned = s3_header(r, "x-amz-acl");
+    struct grants g = {.owner = owner};
+    const struct http_header *h;
+
+    if (canned.p == NULL && r->is_form)
+        canned = s3_header(r, "acl");
+    *is_given = canned.n != 0;
+    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;) {
+        if (h->value.n == 0 || !bytes_has_iprefix(h->name, BYTES_LIT("x-amz-grant-")))
+            continue;
+        if (canned.n != 0)
+            return s3_failf(r, S3_INVALID_REQUEST, "A request may have a canned ACL or grants, but not both.");
+        enum permission p = READ;
+        while (p < PERMISSIONS && !bytes_ieq(h->name, bytes_str(permissions[p].header)))
+            p++;
+        if (p == PERMISSIONS)
+            return fail_unsupported(r);
+        if (!add_header_grants(r, &g, p, h->value))
+            return false;
+        *is_given = true;
+    }
+    return canned.n != 0 ? parse_canned(r, canned, acl) : reduce_grants(r, &g, acl);
+}
+
+bool s3_acl_of_headers(struct s3_request *r, const char *owner, S3__Acl *acl)
+{
+    bool is_given;
+    return parse_headers(r, owner, acl, &is_given);
+}
+
+static bool parse_document(struct s3_request *r, const char *owner, S3__Acl *acl)
+{
+    const struct xml_node *root = xml_document(r, "AccessControlPolicy");
+    struct grants g = {.owner = owner};
+
+    if (root == NULL)
+        return false;
+    const char *new_owner = xml_child_text(xml_child(root, "Owner"), "ID");
+    if (new_owner != NULL && strcmp(new_owner, owner) != 0)
+        return s3_failf(r, S3_ACCESS_DENIED, "An ACL cannot change the owner.");
+    for (const struct xml_node *n = xml_child(xml_child(root, "AccessControlList"), "Grant"); n != NULL; n = xml_next(n)) {
+        const struct xml_node *grantee = xml_child(n, "Grantee");
+        enum permission p = READ;
+        while (p < PERMISSIONS && !bytes_eq(bytes_str(xml_child_text(n, "Permission")), bytes_str(permissions[p].name)))
+            p++;
+        if (p == PERMISSIONS || grantee == NULL)
+            return s3_fail(r, S3_MALFORMED_XML);
+        add_grant(&g, p, bytes_str(xml_child_text(grantee, "ID")), bytes_str(xml_child_text(grantee, "URI")));
+    }
+    return reduce_grants(r, &g, acl);
+}
+
+bool s3_acl_of_request(struct s3_request *r, const char *owner, S3__Acl *acl)
+{
+    bool has_headers;
+
+    if (!parse_headers(r, owner, acl, &has_headers))
+        return false;
+    if (!has_headers)
+        return parse_document(r, owner, acl);
+    return r->document.n == 0 || s3_failf(r, S3_INVALID_REQUEST, "The ACL may be in the headers or in the body, but not in both.");
+}
+
+/* A grant to the owner, or to everybody if that is NULL. */
+static void write_grant(struct xml_writer *w, const char *owner, enum permission permission)
+{
+    text_printf(&w->text, "<Grant><Grantee xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"%s\">",
+                owner != NULL ? "CanonicalUser" : "Group");
+    if (owner != NULL) {
+        xml_text(w, "ID", owner);
+        xml_text(w, "DisplayName", owner);
+    } else {
+        xml_text(w, "URI", ALL_USERS);
+    }
+    xml_close(w, "Grantee");
+    xml_text(w, "Permission", permissions[permission].name);
+    xml_close(w, "Grant");
+}
+
+void s3_send_acl(struct s3_request *r, const char *owner, S3__Acl acl)
+{
+    struct xml_writer w;
+
+    xml_begin(&w, "AccessControlPolicy");
+    xml_owner(&w, "Owner", owner);
+    xml_open(&w, "AccessControlList");
+    write_grant(&w, owner, FULL_CONTROL);
+    if (acl != S3__ACL__PRIVATE)
+        write_grant(&w, NULL, READ);
+    if (acl == S3__ACL__PUBLIC_READ_WRITE)
+        write_grant(&w, NULL, WRITE);
+    xml_close(&w, "AccessControlList");
+    xml_send(r, &w);
+}

@@ -1,0 +1,230 @@
+/* CopyObject.  A copy inside a bucket shares the body of its source, unless it needs another checksum or another key. */
+#include "gateway/s3/api/copy.h"
+
+#include "gateway/s3/api/admission.h"
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/handlers.h"
+#include "gateway/s3/api/lookup.h"
+#include "gateway/s3/api/metadata.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/catalog.h"
+#include "net/text/ascii.h"
+
+/* ---- the source ---- */
+
+static bool may_read_source(const struct s3_request *r, const char *action, const char *version_action)
+{
+    const struct s3_copy_source *s = r->state;
+    return s3_allows(r, &(struct s3_access){.action = s->call.version != NULL ? version_action : action, .right = S3__RIGHT__READ,
+                                            .bucket = s->extent.bucket, .key = s->call.key, .object = s->result->object});
+}
+
+static void on_source_object(struct s3_request *r, S3__Result *result)
+{
+    struct s3_copy_source *s = r->state;
+    bool is_missing = result->error == S3_NO_SUCH_KEY || result->error == S3_NO_SUCH_VERSION;
+    struct s3_body_key *key;
+
+    s->result = result;
+    if (is_missing ? !s3_may_list(r, s->extent.bucket, s->call.key) : !may_read_source(r, "s3:GetObject", "s3:GetObjectVersion")) {
+        s3_fail(r, S3_ACCESS_DENIED);
+    } else if (result->error == S3_METHOD_NOT_ALLOWED) {
+        s3_failf(r, S3_INVALID_REQUEST, "The source of a copy cannot be a delete marker.");
+    } else if (result->error != S3_OK) {
+        s3_fail(r, result->error);
+    } else if (s3_read_conditions(r, result->object, true) != S3_PROCEED) {
+        s3_fail(r, S3_PRECONDITION_FAILED);
+    } else if (s3_open_body_key(r, result->object, true, &key)) {
+        s->extent.object = result->object;
+        s->extent.key = key;
+        s->extent.length = result->object->size;
+        s->next(r);
+    }
+}
+
+static void on_source_bucket(struct s3_request *r, const S3__Bucket *bucket)
+{
+    struct s3_copy_source *s = r->state;
+    struct bytes owner = s3_header(r, "x-amz-source-expected-bucket-owner");
+
+    s->extent.bucket = bucket;
+    if (bucket == NULL)
+        s3_fail(r, S3_NO_SUCH_BUCKET);
+    else if (owner.n != 0 && !bytes_eq(owner, bytes_str(bucket->entry->owner)))
+        s3_fail(r, S3_ACCESS_DENIED);
+    else
+        s3_try_call(r, bucket, S3_CALL(GET_OBJECT, get_object, &s->call), on_source_object);
+}
+
+/* The header is "[/]BUCKET/KEY[?versionId=ID]", and percent-encoded.  Returns the bucket's name, or NULL after an error response. */
+static const char *parse_source(struct s3_request *r, S3__GetObject *get)
+{
+    char *text = s3_new_text(r, s3_header(r, "x-amz-copy-source"));
+    size_t n;
+
+    if (text == NULL)
+        return NULL;
+    char *version = strstr(text, "?versionId=");
+    if (version != NULL) {
+        *version = '\0';
+        version += strlen("?versionId=");
+    }
+    char *slash = NULL;
+    if (http_percent_decode(bytes_str(text), false, text, &n) == 0) {
+        text[n] = '\0';
+        text += text[0] == '/';
+        slash = strchr(text, '/');
+    }
+    if (slash == NULL || slash == text || slash[1] == '\0') {
+        s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-copy-source must be BUCKET/KEY, encoded like the path of a URL.");
+        return NULL;
+    }
+    *slash = '\0';
+    get->key = slash + 1;
+    enum s3_error error = s3_key_error(get->key);
+    return (error == S3_OK || s3_fail(r, error)) && s3_version_argument(r, version, &get->version) ? text : NULL;
+}
+
+void s3_open_copy_source(struct s3_request *r, s3_step *next)
+{
+    struct s3_copy_source *s = r->state;
+
+    s->next = next;
+    s3__get_object__init(&s->call);
+    const char *bucket = parse_source(r, &s->call);
+    if (bucket != NULL)
+        s3_find_bucket(r, bucket, on_source_bucket);
+}
+
+void s3_put_source_version(struct s3_request *r, const struct s3_copy_source *source)
+{
+    s3_put_version(r, "x-amz-copy-source-version-id", source->extent.object, source->result->versioning);
+}
+
+/* ---- the copy ---- */
+
+struct copy {
+    struct s3_copy_source source;
+    S3__PutObject call;
+    struct s3_body_key *key;
+    S3__ChecksumKind checksum; /* that the request asks for */
+    bool replaces_headers, replaces_tags;
+};
+
+static void on_committed(struct s3_request *r, S3__Result *result)
+{
+    const struct copy *c = r->state;
+    const S3__Object *object = result->object;
+    struct xml_writer w;
+
+    s3_begin(r, 200);
+    s3_put_source_version(r, &c->source);
+    s3_put_written_headers(r, object);
+    xml_begin(&w, "CopyObjectResult");
+    xml_time(&w, "LastModified", object->time_s * 1000);
+    s3_write_etag(&w, object->md5, object->parts);
+    s3_write_checksum(&w, object->checksum, object->parts, object->checksum);
+    xml_send(r, &w);
+}
+
+static void commit_part(struct s3_request *r, S3__Part *part)
+{
+    struct copy *c = r->state;
+
+    c->call.part = part;
+    s3_take_part(c->call.object, part);
+    s3_call(r, r->bucket, S3_CALL(PUT_OBJECT, put_object, &c->call), on_committed);
+}
+
+static void commit_reference(struct s3_request *r, struct copy *c)
+{
+    S3__Object *object = c->call.object, *source = c->source.result->object;
+
+    c->call.source = source;
+    object->size = source->size;
+    object->md5 = source->md5;
+    object->parts = source->parts;
+    object->checksum = source->checksum;
+    object->cipher = source->cipher;
+    s3_call(r, r->bucket, S3_CALL(PUT_OBJECT, put_object, &c->call), on_committed);
+}
+
+static void copy_content(struct s3_request *r)
+{
+    const struct copy *c = r->state;
+    const S3__Checksum *old = c->source.extent.object->checksum;
+    bool keeps_kind = c->checksum == S3__CHECKSUM_KIND__NO_CHECKSUM && s3_has_checksum(old);
+
+    s3_keep_alive(r);
+    s3_copy_content(r, &c->source.extent, keeps_kind ? old->kind : c->checksum, c->key, commit_part);
+}
+
+static bool can_share_body(const struct s3_request *r, const struct copy *c)
+{
+    const S3__Object *source = c->source.extent.object;
+    const S3__Cipher *from = source->cipher, *to = c->call.object->cipher;
+    bool keeps_cipher = from == NULL ? to == NULL : to != NULL && !from->is_customers && !to->is_customers;
+    bool keeps_checksum = c->checksum == S3__CHECKSUM_KIND__NO_CHECKSUM ||
+                          (source->checksum != NULL && source->checksum->kind == c->checksum && !source->checksum->composite);
+
+    return c->source.extent.bucket->entry->id == r->bucket->entry->id && keeps_cipher && keeps_checksum;
+}
+
+/* Whether the request copies an object onto itself, and asks for no change. */
+static bool changes_nothing(const struct s3_request *r, const struct copy *c)
+{
+    return can_share_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && c->source.call.version == NULL &&
+           !c->replaces_headers && s3_header(r, "x-amz-storage-class").n == 0 && s3_header(r, "x-amz-server-side-encryption").n == 0;
+}
+
+static void on_source(struct s3_request *r)
+{
+    struct copy *c = r->state;
+    const S3__Object *source = c->source.extent.object;
+    S3__Object *object = c->call.object;
+
+    if (!c->replaces_headers) {
+        object->headers = source->headers;
+        object->n_headers = source->n_headers;
+    }
+    if (!c->replaces_tags) {
+        object->tags = source->tags;
+        object->n_tags = source->n_tags;
+    }
+    if (!c->replaces_tags && source->n_tags != 0 &&
+        !(may_read_source(r, "s3:GetObjectTagging", "s3:GetObjectVersionTagging") &&
+          s3_may(r, "s3:PutObjectTagging", S3__RIGHT__WRITE, r->key)))
+        s3_failf(r, S3_ACCESS_DENIED, "The signer may not copy the tags of the source.");
+    else if (changes_nothing(r, c))
+        s3_failf(r, S3_INVALID_REQUEST, "A copy of an object onto itself must replace its metadata, checksum or encryption.");
+    else if (can_share_body(r, c))
+        commit_reference(r, c);
+    else if (source->size > S3_PART_MAX)
+        s3_failf(r, S3_INVALID_REQUEST, "A source of more than 5 GiB must be copied in parts.");
+    else
+        s3_admit_object(r, source->size, c->call.conditions, copy_content);
+}
+
+static bool parse_directive(struct s3_request *r, const char *header, bool *replaces)
+{
+    struct bytes value = s3_header(r, header);
+
+    *replaces = bytes_eq(value, BYTES_LIT("REPLACE"));
+    return *replaces || value.n == 0 || bytes_eq(value, BYTES_LIT("COPY")) ||
+           s3_failf(r, S3_INVALID_ARGUMENT, "%s must be COPY or REPLACE.", header);
+}
+
+void s3_copy_object(struct s3_request *r)
+{
+    struct copy *c = s3_new_state(r, sizeof *c);
+
+    if (c == NULL || !parse_directive(r, "x-amz-metadata-directive", &c->replaces_headers) ||
+        !parse_directive(r, "x-amz-tagging-directive", &c->replaces_tags) || !s3_reject_header(r, "x-amz-copy-source-range"))
+        return;
+    s3__put_object__init(&c->call);
+    c->call.key = r->key;
+    S3__Object *object = c->call.object = s3_new_object(r);
+    if (object != NULL && (!c->replaces_headers || s3_take_headers(r, object)) && (!c->replaces_tags || s3_take_tags(r, object)) &&
+        s3_checksum_argument(r, &c->checksum) && s3_write_conditions(r, &c->call.conditions) && s3_new_body_key(r, object, &c->key))
+        s3_open_copy_source(r, on_source);
+}

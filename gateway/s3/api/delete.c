@@ -1,0 +1,201 @@
+/* DeleteObject and DeleteObjects. */
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/handlers.h"
+#include "gateway/s3/api/metadata.h"
+#include "net/text/ascii.h"
+
+/* Sets the conditions of a deletion, if it has any.  Returns an error, and does not respond. */
+static enum s3_error parse_conditions(struct arena *a, struct bytes etag, struct bytes size, struct bytes time, S3__Deletion *d)
+{
+    uint64_t time_ms;
+
+    if (etag.n == 0 && size.n == 0 && time.n == 0)
+        return S3_OK;
+    S3__Conditions *c = d->conditions = arena_message(a, &s3__conditions__descriptor);
+    if (c == NULL || (c->if_match = arena_text(a, etag)) == NULL)
+        return S3_SLOW_DOWN;
+    c->has_size = size.n != 0;
+    if (c->has_size && !bytes_u64(size, &c->size))
+        return S3_INVALID_ARGUMENT;
+    if (time.n != 0 && http_date_parse(time, &c->time_s) != 0 && iso_time_parse(time, &time_ms) == 0)
+        c->time_s = time_ms / 1000;
+    return time.n != 0 && c->time_s == 0 ? S3_INVALID_ARGUMENT : S3_OK;
+}
+
+static void call_holder(struct s3_request *r, S3__Deletion **deletions, size_t count, s3_result_step *next)
+{
+    S3__DeleteObjects call = S3__DELETE_OBJECTS__INIT;
+
+    call.deletions = deletions;
+    call.n_deletions = count;
+    call.owner = s3_owner(r);
+    s3_call(r, r->bucket, S3_CALL(DELETE_OBJECTS, delete_objects, &call), next);
+}
+
+static void on_deleted(struct s3_request *r, S3__Result *result)
+{
+    const char *version = s3_param(r, "versionId");
+
+    if (result->n_items != 1 || result->items[0]->error != S3_OK) {
+        s3_fail(r, result->n_items != 1 ? S3_INTERNAL_ERROR : result->items[0]->error);
+        return;
+    }
+    const S3__Object *object = result->items[0]->object;
+    bool is_marker = object != NULL && object->is_marker;
+    s3_begin(r, 204);
+    if (is_marker)
+        http_reply_header(r->http, "x-amz-delete-marker", BYTES_LIT("true"));
+    if (version != NULL)
+        http_reply_header(r->http, "x-amz-version-id", bytes_str(version));
+    else if (is_marker)
+        s3_put_version(r, "x-amz-version-id", object, result->versioning);
+    http_reply_bytes(r->http, BYTES_NONE);
+}
+
+void s3_delete_object(struct s3_request *r)
+{
+    S3__Deletion deletion = S3__DELETION__INIT, *deletions = &deletion;
+    enum s3_error error = parse_conditions(&r->arena, s3_header(r, "if-match"), s3_header(r, "x-amz-if-match-size"),
+                                           s3_header(r, "x-amz-if-match-last-modified-time"), &deletion);
+
+    deletion.key = r->key;
+    deletion.bypasses_governance = s3_bypasses_governance(r, r->key);
+    if (error != S3_OK)
+        s3_fail(r, error);
+    else if (s3_reject_header(r, "if-none-match") && s3_reject_header(r, "if-unmodified-since") &&
+             s3_version_argument(r, s3_param(r, "versionId"), &deletion.version))
+        call_holder(r, &deletions, 1, on_deleted);
+}
+
+/* ---- many objects ---- */
+
+struct entry {
+    S3__Deletion deletion;
+    S3__VersionId version;
+    const char *version_text; /* or NULL */
+    enum s3_error error;      /* it was rejected here, and is not sent to the holder */
+};
+
+struct batch {
+    bool is_quiet;
+    struct entry *entries;
+    size_t count;
+    S3__Deletion **accepted;
+    const S3__Item **outcomes; /* of the accepted ones */
+    size_t accepted_count, done;
+};
+
+static enum s3_error parse_entry(struct s3_request *r, const struct xml_node *node, struct entry *e)
+{
+    S3__Deletion *d = &e->deletion;
+    enum s3_error error = s3_key_error(d->key);
+
+    e->version_text = xml_child_text(node, "VersionId");
+    if (e->version_text != NULL && e->version_text[0] == '\0')
+        e->version_text = NULL;
+    if (error != S3_OK)
+        return error;
+    if (!s3_may(r, e->version_text != NULL ? "s3:DeleteObjectVersion" : "s3:DeleteObject", S3__RIGHT__WRITE, d->key))
+        return S3_ACCESS_DENIED;
+    if (e->version_text != NULL) {
+        if (!s3_version_parse(e->version_text, &e->version))
+            return S3_NO_SUCH_VERSION;
+        d->version = &e->version;
+    }
+    d->bypasses_governance = s3_bypasses_governance(r, d->key);
+    return parse_conditions(&r->arena, bytes_str(xml_child_text(node, "ETag")), bytes_str(xml_child_text(node, "Size")),
+                            bytes_str(xml_child_text(node, "LastModifiedTime")), d);
+}
+
+static bool parse_batch(struct s3_request *r, struct batch *b)
+{
+    const struct xml_node *root = xml_document(r, "Delete");
+
+    if (root == NULL)
+        return false;
+    size_t count = xml_count(root, "Object");
+    if (count == 0 || count > S3_PAGE_MAX)
+        return s3_failf(r, S3_MALFORMED_XML, "The request must name 1 to %u objects.", S3_PAGE_MAX);
+    b->is_quiet = bytes_ieq(bytes_str(xml_child_text(root, "Quiet")), BYTES_LIT("true"));
+    if ((b->entries = s3_alloc(r, count * sizeof *b->entries)) == NULL ||
+        (b->accepted = s3_alloc(r, count * sizeof(S3__Deletion *))) == NULL ||
+        (b->outcomes = s3_alloc(r, count * sizeof(S3__Item *))) == NULL)
+        return false;
+    for (const struct xml_node *node = xml_child(root, "Object"); node != NULL; node = xml_next(node)) {
+        struct entry *e = &b->entries[b->count++];
+        s3__deletion__init(&e->deletion);
+        e->deletion.key = xml_child_text(node, "Key");
+        if (e->deletion.key == NULL || e->deletion.key[0] == '\0')
+            return s3_failf(r, S3_MALFORMED_XML, "Every object needs a key.");
+        e->error = parse_entry(r, node, e);
+        if (e->error == S3_OK)
+            b->accepted[b->accepted_count++] = &e->deletion;
+    }
+    return true;
+}
+
+static void write_outcome(struct xml_writer *w, const struct entry *e, uint32_t error, const S3__Object *object)
+{
+    const char *element = error != S3_OK ? "Error" : "Deleted";
+    char text[S3_ID_TEXT_BYTES + 1];
+
+    xml_open(w, element);
+    xml_text(w, "Key", e->deletion.key);
+    if (e->version_text != NULL)
+        xml_text(w, "VersionId", e->version_text);
+    if (error != S3_OK) {
+        xml_text(w, "Code", s3_error_info(error)->code);
+        xml_text(w, "Message", s3_error_info(error)->text);
+    } else if (object != NULL && object->is_marker) {
+        xml_bool(w, "DeleteMarker", true);
+        xml_text(w, "DeleteMarkerVersionId", s3_version_format(object, text));
+    }
+    xml_close(w, element);
+}
+
+static void send_outcomes(struct s3_request *r, const struct batch *b)
+{
+    const S3__Item **outcome = b->outcomes;
+    struct xml_writer w;
+
+    s3_begin(r, 200);
+    xml_begin(&w, "DeleteResult");
+    for (const struct entry *e = b->entries; e < b->entries + b->count; e++) {
+        const S3__Item *item = e->error == S3_OK ? *outcome++ : NULL;
+        uint32_t error = item != NULL ? item->error : e->error;
+        if (error != S3_OK || !b->is_quiet)
+            write_outcome(&w, e, error, item != NULL ? item->object : NULL);
+    }
+    xml_send(r, &w);
+}
+
+static s3_result_step on_some_deleted;
+
+static void delete_rest(struct s3_request *r, const struct batch *b)
+{
+    if (b->done < b->accepted_count)
+        call_holder(r, b->accepted + b->done, b->accepted_count - b->done, on_some_deleted);
+    else
+        send_outcomes(r, b);
+}
+
+static void on_some_deleted(struct s3_request *r, S3__Result *result)
+{
+    struct batch *b = r->state;
+
+    if (result->n_items == 0 || result->n_items > b->accepted_count - b->done) {
+        s3_fail(r, S3_INTERNAL_ERROR);
+        return;
+    }
+    for (size_t i = 0; i < result->n_items; i++)
+        b->outcomes[b->done++] = result->items[i];
+    delete_rest(r, b);
+}
+
+void s3_delete_objects(struct s3_request *r)
+{
+    struct batch *b = s3_new_state(r, sizeof *b);
+
+    if (b != NULL && parse_batch(r, b))
+        delete_rest(r, b);
+}

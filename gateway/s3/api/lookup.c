@@ -1,0 +1,103 @@
+/* Looks up an object for a request, and decides what the signer may learn about it. */
+#include "gateway/s3/api/lookup.h"
+
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/metadata.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/etag.h"
+
+bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const char *key)
+{
+    struct s3_access access = {.action = "s3:ListBucket", .right = S3__RIGHT__READ, .bucket = bucket, .key = "", .prefix = key};
+    return s3_allows(r, &access);
+}
+
+/* The error says whether the request has met a delete marker. */
+static void fail_with_result(struct s3_request *r, const S3__Result *result)
+{
+    bool is_marker = result->object != NULL && result->object->is_marker;
+
+    s3_begin(r, s3_error_info(result->error)->status);
+    if (is_marker || result->error == S3_NO_SUCH_KEY)
+        http_reply_header(r->http, "x-amz-delete-marker", bytes_str(is_marker ? "true" : "false"));
+    if (is_marker)
+        s3_put_version(r, "x-amz-version-id", result->object, result->versioning);
+    if (is_marker && result->error == S3_METHOD_NOT_ALLOWED) {
+        http_reply_header(r->http, "Allow", BYTES_LIT("DELETE"));
+        s3_put_date(r, "Last-Modified", result->object->time_s);
+    }
+    s3_fail_begun(r, result->error, result->message[0] != '\0' ? result->message : NULL);
+}
+
+static void on_result(struct s3_request *r, S3__Result *result)
+{
+    s3_result_step **next = r->state;
+
+    if ((r->operation->flags & S3_SELF_AUTHORIZED) != 0 && result->error != S3_NO_SUCH_BUCKET) {
+        bool is_missing = result->error == S3_NO_SUCH_KEY || result->error == S3_NO_SUCH_VERSION;
+        if (is_missing ? !(s3_may_list(r, r->bucket, r->key) || s3_fail(r, S3_ACCESS_DENIED)) : !s3_authorize(r, result->object))
+            return;
+    }
+    if (result->error != S3_OK)
+        fail_with_result(r, result);
+    else
+        (*next)(r, result);
+}
+
+void s3_look_up_parts(struct s3_request *r, S3__GetObject *get, s3_result_step *next)
+{
+    s3_result_step **state = s3_new_state(r, sizeof *state);
+
+    if (state == NULL || !s3_version_argument(r, s3_param(r, "versionId"), &get->version))
+        return;
+    *state = next;
+    get->key = r->key;
+    s3_try_call(r, r->bucket, S3_CALL(GET_OBJECT, get_object, get), on_result);
+}
+
+void s3_look_up(struct s3_request *r, s3_result_step *next)
+{
+    S3__GetObject get = S3__GET_OBJECT__INIT;
+    s3_look_up_parts(r, &get, next);
+}
+
+static void on_attribute_set(struct s3_request *r, S3__Result *result)
+{
+    if (result->error != S3_OK) {
+        fail_with_result(r, result);
+        return;
+    }
+    s3_begin(r, r->http->head.method == HTTP_DELETE ? 204 : 200);
+    s3_put_version(r, "x-amz-version-id", result->object, result->versioning);
+    http_reply_bytes(r->http, BYTES_NONE);
+}
+
+void s3_set_attribute(struct s3_request *r, S3__Attribute attribute, S3__Object *values)
+{
+    S3__SetObject set = S3__SET_OBJECT__INIT;
+
+    set.key = r->key;
+    set.attribute = attribute;
+    set.values = values;
+    set.bypasses_governance = s3_bypasses_governance(r, r->key);
+    if (s3_version_argument(r, s3_param(r, "versionId"), &set.version))
+        s3_try_call(r, r->bucket, S3_CALL(SET_OBJECT, set_object, &set), on_attribute_set);
+}
+
+/* As in RFC 9110, an ETag takes precedence over a date, and a malformed date is no condition. */
+enum s3_verdict s3_read_conditions(const struct s3_request *r, const S3__Object *object, bool is_copy_source)
+{
+#define CONDITION(name) s3_header(r, is_copy_source ? "x-amz-copy-source-" name : (name))
+    struct bytes match = CONDITION("if-match"), unmodified = CONDITION("if-unmodified-since");
+    struct bytes none_match = CONDITION("if-none-match"), modified = CONDITION("if-modified-since");
+#undef CONDITION
+    uint64_t since_s;
+
+    if (match.n != 0 ? !s3_etag_listed(match, object)
+                     : unmodified.n != 0 && http_date_parse(unmodified, &since_s) == 0 && object->time_s > since_s)
+        return S3_CONDITION_FAILS;
+    if (none_match.n != 0 ? s3_etag_listed(none_match, object)
+                          : modified.n != 0 && http_date_parse(modified, &since_s) == 0 && object->time_s <= since_s)
+        return S3_NOT_MODIFIED;
+    return S3_PROCEED;
+}

@@ -1,0 +1,348 @@
+/* Takes the metadata of a new object from its request, and puts that of a stored object into responses. */
+#include "gateway/s3/api/metadata.h"
+
+#include "gateway/s3/api/acl.h"
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/locks.h"
+#include "gateway/s3/api/tags.h"
+#include "gateway/s3/base/checksum.h"
+#include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/data/data.h"
+#include "net/text/ascii.h"
+#include "net/text/number_text.h"
+
+#define USER_PREFIX BYTES_LIT("x-amz-meta-")
+#define STORED_HEADER_BYTES_MAX 8192u /* of all names and values */
+
+/* The headers that are stored besides user metadata. */
+static const struct content_header {
+    const char *stored, *sent, *override, *fallback;
+    bool is_for_caches;
+} content_headers[] = {
+    {"content-type", "Content-Type", "response-content-type", "binary/octet-stream", false},
+    {"content-encoding", "Content-Encoding", "response-content-encoding", NULL, false},
+    {"content-language", "Content-Language", "response-content-language", NULL, false},
+    {"content-disposition", "Content-Disposition", "response-content-disposition", NULL, false},
+    {"cache-control", "Cache-Control", "response-cache-control", NULL, true},
+    {"expires", "Expires", "response-expires", NULL, true},
+    {"x-amz-website-redirect-location", "x-amz-website-redirect-location", NULL, NULL, false},
+};
+#define CONTENT_HEADERS (sizeof content_headers / sizeof content_headers[0])
+
+/* ---- from a request ---- */
+
+S3__Object *s3_new_object(struct s3_request *r)
+{
+    struct bytes class = s3_header(r, "x-amz-storage-class");
+
+    if (class.n != 0 && !bytes_eq(class, BYTES_LIT("STANDARD"))) {
+        s3_failf(r, S3_INVALID_STORAGE_CLASS, "The only storage class is STANDARD.");
+        return NULL;
+    }
+    S3__Object *object = s3_new_message(r, &s3__object__descriptor);
+    if (object == NULL)
+        return NULL;
+    object->owner = s3_owner(r);
+    if (!s3_reject_header(r, "x-amz-write-offset-bytes") || !s3_acl_of_headers(r, object->owner, &object->acl) ||
+        (object->acl != S3__ACL__PRIVATE && !s3_require(r, "s3:PutObjectAcl", S3__RIGHT__WRITE)) || !s3_take_locks(r, object))
+        return NULL;
+    return object;
+}
+
+static bool is_stored(const struct http_header *h)
+{
+    for (size_t i = 0; i < CONTENT_HEADERS; i++)
+        if (bytes_ieq(h->name, bytes_str(content_headers[i].stored)))
+            return h->value.n != 0;
+    return bytes_has_iprefix(h->name, USER_PREFIX);
+}
+
+static S3__Pair *find_header(const S3__Object *object, struct bytes name)
+{
+    for (size_t i = 0; i < object->n_headers; i++)
+        if (bytes_ieq(name, bytes_str(object->headers[i]->name)))
+            return object->headers[i];
+    return NULL;
+}
+
+/* Removes aws-chunked from a Content-Encoding, in place: it describes the request and not the object. */
+static void remove_aws_chunked(char *value)
+{
+    struct bytes rest = bytes_str(value), coding;
+    char *w = value;
+
+    while (bytes_split(&rest, ',', &coding)) {
+        if (bytes_ieq(bytes_trim(coding), BYTES_LIT("aws-chunked")))
+            continue;
+        if (w == value)
+            coding = bytes_trim(coding);
+        else
+            *w++ = ',';
+        memmove(w, coding.p, coding.n);
+        w += coding.n;
+    }
+    *w = '\0';
+}
+
+static bool add_header(struct s3_request *r, S3__Object *object, const struct http_header *h)
+{
+    char *value = s3_new_text(r, h->value);
+
+    if (value == NULL)
+        return false;
+    if (bytes_ieq(h->name, BYTES_LIT("content-encoding"))) {
+        remove_aws_chunked(value);
+        if (value[0] == '\0')
+            return true;
+    }
+    S3__Pair *pair = find_header(object, h->name);
+    if (pair != NULL) {
+        /* A client may send as a header what its link also has in the query. */
+        if (strcmp(pair->value, value) != 0)
+            pair->value = arena_printf(&r->arena, "%s,%s", pair->value, value);
+        return pair->value != NULL || s3_fail(r, S3_SLOW_DOWN);
+    }
+    pair = s3_new_message(r, &s3__pair__descriptor);
+    if (pair == NULL || (pair->name = s3_new_text(r, h->name)) == NULL)
+        return false;
+    for (char *c = pair->name; *c != '\0'; c++)
+        *c = ascii_lower(*c);
+    pair->value = value;
+    object->headers[object->n_headers++] = pair;
+    return true;
+}
+
+bool s3_take_headers(struct s3_request *r, S3__Object *object)
+{
+    size_t count = 0, bytes = 0, user_bytes = 0;
+    const struct http_header *h;
+
+    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;) {
+        if (!is_stored(h))
+            continue;
+        if (!http_is_token(h->name) || !http_is_value(h->value)) /* the HTTP parser has not seen those of a link or a form */
+            return s3_failf(r, S3_INVALID_ARGUMENT, "The metadata has a character that is not allowed in an HTTP header.");
+        count++;
+        bytes += h->name.n + h->value.n;
+        if (bytes_has_iprefix(h->name, USER_PREFIX))
+            user_bytes += h->name.n - USER_PREFIX.n + h->value.n;
+    }
+    if (user_bytes > S3_METADATA_MAX)
+        return s3_fail(r, S3_METADATA_TOO_LARGE);
+    if (bytes > STORED_HEADER_BYTES_MAX)
+        return s3_failf(r, S3_METADATA_TOO_LARGE, "The headers to be stored are larger than 8 KB.");
+    if (count == 0)
+        return true;
+    if ((object->headers = s3_alloc(r, count * sizeof(S3__Pair *))) == NULL)
+        return false;
+    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;)
+        if (is_stored(h) && !add_header(r, object, h))
+            return false;
+    return true;
+}
+
+bool s3_take_tags(struct s3_request *r, S3__Object *object)
+{
+    struct bytes header = s3_header(r, "x-amz-tagging"), field = r->is_form ? s3_header(r, "tagging") : BYTES_NONE;
+
+    if (header.n == 0 && field.n == 0)
+        return true;
+    if (!s3_require(r, "s3:PutObjectTagging", S3__RIGHT__WRITE))
+        return false;
+    return field.n != 0 ? s3_tags_of_document(r, field, S3_OBJECT_TAGS_MAX, &object->tags, &object->n_tags)
+                        : s3_tags_of_header(r, header, &object->tags, &object->n_tags);
+}
+
+void s3_take_part(S3__Object *object, const S3__Part *part)
+{
+    object->size = part->size;
+    object->md5 = part->md5;
+    object->checksum = part->checksum;
+}
+
+bool s3_checksum_argument(struct s3_request *r, S3__ChecksumKind *kind)
+{
+    struct bytes name = s3_header(r, "x-amz-checksum-algorithm");
+
+    *kind = checksum_named(name);
+    return name.n == 0 || *kind != S3__CHECKSUM_KIND__NO_CHECKSUM ||
+           s3_failf(r, S3_INVALID_REQUEST, "The checksum algorithm is not supported.");
+}
+
+/* ---- in a response ---- */
+
+static const char *override_of(const struct s3_request *r, const struct content_header *h)
+{
+    const char *value = r->params.count != 0 && h->override != NULL ? s3_param(r, h->override) : NULL;
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+bool s3_check_overrides(struct s3_request *r)
+{
+    for (size_t i = 0; i < CONTENT_HEADERS; i++) {
+        const char *value = override_of(r, &content_headers[i]);
+        if (value != NULL && r->signer == NULL)
+            return s3_failf(r, S3_INVALID_REQUEST, "An anonymous request cannot override the headers of its response.");
+        if (value != NULL && !http_is_value(bytes_str(value)))
+            return s3_failf(r, S3_INVALID_ARGUMENT, "%s has a control character.", content_headers[i].override);
+    }
+    return true;
+}
+
+void s3_put_stored_headers(struct s3_request *r, const S3__Object *object, bool is_not_modified)
+{
+    for (const struct content_header *h = content_headers; h < content_headers + CONTENT_HEADERS; h++) {
+        const char *value = override_of(r, h);
+        if (value == NULL) {
+            const S3__Pair *pair = find_header(object, bytes_str(h->stored));
+            value = pair != NULL ? pair->value : h->fallback;
+        }
+        if (value != NULL && (h->is_for_caches || !is_not_modified))
+            http_reply_header(r->http, h->sent, bytes_str(value));
+    }
+    for (size_t i = 0; i < object->n_headers && !is_not_modified; i++)
+        if (bytes_has_iprefix(bytes_str(object->headers[i]->name), USER_PREFIX))
+            http_reply_header(r->http, object->headers[i]->name, bytes_str(object->headers[i]->value));
+}
+
+static void put_own(struct s3_request *r, const char *name, const char *value)
+{
+    http_reply_own_header(r->http, bytes_str(name), bytes_str(value));
+}
+
+void s3_put_etag(struct s3_request *r, ProtobufCBinaryData md5, uint32_t parts)
+{
+    char text[ETAG_TEXT_MAX];
+    put_own(r, "ETag", s3_etag_format(md5, parts, text).p);
+}
+
+void s3_put_date(struct s3_request *r, const char *name, uint64_t unix_s)
+{
+    char text[HTTP_DATE_BYTES + 1];
+
+    http_date_format(unix_s, text);
+    put_own(r, name, text);
+}
+
+void s3_put_number(struct s3_request *r, const char *name, uint64_t value)
+{
+    char text[NUMBER_TEXT_MAX];
+
+    number_text_u64(value, text);
+    put_own(r, name, text);
+}
+
+void s3_put_version(struct s3_request *r, const char *name, const S3__Object *object, S3__Versioning versioning)
+{
+    char text[S3_ID_TEXT_BYTES + 1];
+
+    if (versioning != S3__VERSIONING__OFF)
+        put_own(r, name, s3_version_format(object, text));
+}
+
+void s3_put_expiration(struct s3_request *r, const S3__Object *object)
+{
+    struct s3_expiry expiry = s3_object_expiry(r->bucket, r->key, object);
+    struct text_buffer value = {0};
+    char date[HTTP_DATE_BYTES + 1];
+
+    if (expiry.rule == NULL)
+        return;
+    http_date_format(expiry.time_s, date);
+    text_printf(&value, "expiry-date=\"%s\", rule-id=\"", date);
+    s3_append_encoded(&value, expiry.rule->id, "");
+    text_append(&value, BYTES_LIT("\""));
+    if (!value.failed)
+        put_own(r, "x-amz-expiration", value.data);
+    text_release(&value);
+}
+
+void s3_put_written_headers(struct s3_request *r, const S3__Object *object)
+{
+    if (!object->is_null)
+        s3_put_version(r, "x-amz-version-id", object, S3__VERSIONING__ENABLED);
+    s3_put_expiration(r, object);
+    s3_put_cipher_headers(r, object);
+}
+
+bool s3_has_checksum(const S3__Checksum *c)
+{
+    return c != NULL && checksum_type(c->kind) != NULL;
+}
+
+const char *s3_checksum_type_name(const S3__Checksum *c)
+{
+    return c != NULL && c->composite ? "COMPOSITE" : "FULL_OBJECT";
+}
+
+void s3_put_checksum(struct s3_request *r, const S3__Checksum *c, uint32_t parts, const S3__Checksum *whole)
+{
+    char text[CHECKSUM_TEXT_MAX];
+
+    if (!s3_has_checksum(c))
+        return;
+    put_own(r, checksum_type(c->kind)->header, checksum_format(c, parts, text));
+    if (whole != NULL)
+        put_own(r, "x-amz-checksum-type", s3_checksum_type_name(whole));
+}
+
+void s3_write_checksum(struct xml_writer *w, const S3__Checksum *c, uint32_t parts, const S3__Checksum *whole)
+{
+    char text[CHECKSUM_TEXT_MAX];
+
+    if (!s3_has_checksum(c))
+        return;
+    xml_text(w, checksum_type(c->kind)->element, checksum_format(c, parts, text));
+    if (whole != NULL)
+        xml_text(w, "ChecksumType", s3_checksum_type_name(whole));
+}
+
+void s3_write_checksum_kind(struct xml_writer *w, const S3__Checksum *c)
+{
+    if (!s3_has_checksum(c))
+        return;
+    xml_text(w, "ChecksumAlgorithm", checksum_type(c->kind)->name);
+    xml_text(w, "ChecksumType", s3_checksum_type_name(c));
+}
+
+void s3_write_etag(struct xml_writer *w, ProtobufCBinaryData md5, uint32_t parts)
+{
+    char text[ETAG_TEXT_MAX];
+    struct bytes etag = s3_etag_format(md5, parts, text);
+
+    text_append(&w->text, BYTES_LIT("<ETag>&quot;"));
+    text_append(&w->text, bytes_of(etag.p + 1, etag.n - 2));
+    text_append(&w->text, BYTES_LIT("&quot;</ETag>"));
+}
+
+void s3_append_encoded(struct text_buffer *t, const char *text, const char *kept)
+{
+    const char *plain = text;
+
+    for (; *text != '\0'; text++) {
+        char c = *text, escape[3];
+        if (ascii_is_alnum(c) || c == '-' || c == '.' || c == '_' || c == '~' || strchr(kept, c) != NULL)
+            continue;
+        text_append(t, bytes_of(plain, (size_t)(text - plain)));
+        ascii_put_percent(escape, c);
+        text_append(t, bytes_of(escape, sizeof escape));
+        plain = text + 1;
+    }
+    text_append(t, bytes_of(plain, (size_t)(text - plain)));
+}
+
+const char *s3_object_url(struct s3_request *r)
+{
+    struct bytes host = http_header_get(&r->http->head, "host");
+    struct text_buffer t = {0};
+
+    text_printf(&t, "%s://%.*s/%s%s", http_req_is_tls(r->http) ? "https" : "http", BYTES_SHOWN(host, 300),
+                r->is_host_style ? "" : r->bucket_name, r->is_host_style ? "" : "/");
+    s3_append_encoded(&t, r->key, "/");
+    const char *url = t.failed ? NULL : arena_text(&r->arena, bytes_of(t.data, t.len));
+    text_release(&t);
+    if (url == NULL)
+        s3_fail(r, S3_SLOW_DOWN);
+    return url;
+}

@@ -1,0 +1,120 @@
+/* Parses, validates and writes tags. */
+#include "gateway/s3/api/tags.h"
+
+#include <stdlib.h>
+
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/base/xml.h"
+#include "needle/utf8.h"
+#include "net/text/ascii.h"
+
+#define TAG_NAME_CHARACTERS_MAX 128u
+#define TAG_VALUE_CHARACTERS_MAX 256u
+
+static bool is_tag_text(const char *text, size_t characters_max)
+{
+    size_t left = strlen(text), characters = 0;
+
+    for (size_t n; left > 0; text += n, left -= n, characters++) {
+        n = utf8_length((const unsigned char *)text, left);
+        if (n == 0 || (n == 1 && !ascii_is_alnum(*text) && strchr(" +-=._:/@", *text) == NULL))
+            return false;
+    }
+    return characters <= characters_max;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp((*(S3__Pair *const *)a)->name, (*(S3__Pair *const *)b)->name);
+}
+
+static bool sort_and_validate(struct s3_request *r, S3__Pair **tags, size_t count)
+{
+    qsort(tags, count, sizeof(S3__Pair *), compare_names);
+    for (size_t i = 0; i < count; i++) {
+        const char *name = tags[i]->name;
+        if (name[0] == '\0' || !is_tag_text(name, TAG_NAME_CHARACTERS_MAX) || strncmp(name, "aws:", 4) == 0)
+            return s3_failf(r, S3_INVALID_TAG, "A tag's key must have 1 to 128 letters, digits, spaces or +-=._:/@, and no prefix aws:.");
+        if (!is_tag_text(tags[i]->value, TAG_VALUE_CHARACTERS_MAX))
+            return s3_failf(r, S3_INVALID_TAG, "A tag's value must have at most 256 letters, digits, spaces or +-=._:/@.");
+        if (i > 0 && strcmp(name, tags[i - 1]->name) == 0)
+            return s3_failf(r, S3_INVALID_TAG, "Two tags have the same key.");
+    }
+    return true;
+}
+
+/* Returns a new tag at the end of an array that has room for `limit`. */
+static S3__Pair *add_tag(struct s3_request *r, S3__Pair **tags, size_t *count, size_t limit)
+{
+    if (*count == limit) {
+        s3_failf(r, S3_INVALID_TAG, "There are more than %zu tags.", limit);
+        return NULL;
+    }
+    return tags[(*count)++] = s3_new_message(r, &s3__pair__descriptor);
+}
+
+bool s3_tags_of_document(struct s3_request *r, struct bytes document, size_t limit, S3__Pair ***tags, size_t *count)
+{
+    struct xml_node *root;
+
+    if (xml_parse(&r->arena, document, &root) != 0 || strcmp(root->name, "Tagging") != 0 || xml_count(root, "TagSet") != 1)
+        return s3_fail(r, S3_MALFORMED_XML);
+    *count = 0;
+    if ((*tags = s3_alloc(r, limit * sizeof(S3__Pair *))) == NULL)
+        return false;
+    for (const struct xml_node *node = xml_child(root, "TagSet")->child; node != NULL; node = node->next) {
+        S3__Pair *tag = add_tag(r, *tags, count, limit);
+        if (tag == NULL)
+            return false;
+        tag->name = xml_child_text(node, "Key");
+        tag->value = xml_child_text(node, "Value");
+        if (strcmp(node->name, "Tag") != 0 || tag->name == NULL || tag->value == NULL)
+            return s3_fail(r, S3_MALFORMED_XML);
+    }
+    return sort_and_validate(r, *tags, *count);
+}
+
+static bool decode(struct s3_request *r, struct bytes text, char **out)
+{
+    size_t n;
+
+    if ((*out = s3_alloc(r, text.n + 1)) == NULL)
+        return false;
+    if (http_percent_decode(text, true, *out, &n) != 0)
+        return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-tagging must be encoded like the query of a URL.");
+    (*out)[n] = '\0';
+    return true;
+}
+
+bool s3_tags_of_header(struct s3_request *r, struct bytes value, S3__Pair ***tags, size_t *count)
+{
+    struct bytes field, name;
+
+    *count = 0;
+    if ((*tags = s3_alloc(r, S3_OBJECT_TAGS_MAX * sizeof(S3__Pair *))) == NULL)
+        return false;
+    while (bytes_split(&value, '&', &field)) {
+        if (field.n == 0 || !bytes_split(&field, '=', &name))
+            continue;
+        S3__Pair *tag = add_tag(r, *tags, count, S3_OBJECT_TAGS_MAX);
+        if (tag == NULL || !decode(r, name, &tag->name) || !decode(r, field, &tag->value))
+            return false;
+    }
+    return sort_and_validate(r, *tags, *count);
+}
+
+void s3_send_tags(struct s3_request *r, S3__Pair *const *tags, size_t count)
+{
+    struct xml_writer w;
+
+    xml_begin(&w, "Tagging");
+    xml_open(&w, "TagSet");
+    for (size_t i = 0; i < count; i++) {
+        xml_open(&w, "Tag");
+        xml_text(&w, "Key", tags[i]->name);
+        xml_text(&w, "Value", tags[i]->value);
+        xml_close(&w, "Tag");
+    }
+    xml_close(&w, "TagSet");
+    xml_send(r, &w);
+}
