@@ -7,11 +7,11 @@
 #include "gateway/s3/auth/payload.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/object_key.h"
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/health.h"
 #include "gateway/s3/s3_metrics.h"
 #include "needle/err.h"
-#include "needle/utf8.h"
 #include "net/text/ascii.h"
 
 /* ---- the target ---- */
@@ -28,14 +28,6 @@ static struct bytes bucket_of_host(const struct s3_request *r)
         return BYTES_NONE;
     size_t n = host.n - domain.n - 1;
     return host.p[n] == '.' && bytes_ieq(bytes_of(host.p + n + 1, domain.n), domain) ? bytes_of(host.p, n) : BYTES_NONE;
-}
-
-static bool is_utf8(const char *text)
-{
-    for (size_t left = strlen(text), n; left != 0; text += n, left -= n)
-        if ((n = utf8_length((const unsigned char *)text, left)) == 0)
-            return false;
-    return true;
 }
 
 /* The path is decoded once and never cleaned: "a//b" and "../a" are keys like any other. */
@@ -89,10 +81,10 @@ static void on_bucket(struct s3_request *r, const S3__Bucket *bucket)
 /* A form has its key only from here on. */
 static void on_sender(struct s3_request *r)
 {
-    if (strlen(r->key) > S3_KEY_MAX)
-        s3_fail(r, S3_KEY_TOO_LONG);
-    else if (!is_utf8(r->key))
-        s3_failf(r, S3_INVALID_URI, "The key is not valid UTF-8.");
+    enum s3_error error = s3_key_error(r->key);
+
+    if (error != S3_OK)
+        s3_fail(r, error);
     else if (s3_is_bucket_name(r->bucket_name))
         s3_find_bucket(r, r->bucket_name, on_bucket);
     else

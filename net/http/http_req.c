@@ -43,6 +43,11 @@ bool http_req_is_lost(const struct http_req *r)
     return x->body.left > conn_buffered(c) + (uint64_t)unread;
 }
 
+bool http_req_is_tls(const struct http_req *r)
+{
+    return tls_is_on(r->server->opts.tls);
+}
+
 bool http_req_certified(const struct http_req *r)
 {
     return tls_is_certified(mux_carrier(&r->conn->sock));

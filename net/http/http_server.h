@@ -158,6 +158,8 @@ int http_req_fd(const struct http_req *r);
 /* Peer address as text, without port. */
 const char *http_req_peer(struct http_req *r);
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r);
+/* Its port speaks TLS. */
+bool http_req_is_tls(const struct http_req *r);
 /* Its client has shown a certificate of the authority of this port. */
 bool http_req_certified(const struct http_req *r);
 /* The body cannot be used: after the reply the connection closes. */

@@ -8,6 +8,7 @@
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/object_key.h"
 #include "net/text/ascii.h"
 
 /* ---- the source ---- */
@@ -141,6 +142,7 @@ static void commit_reference(struct s3_request *r, struct copy *c)
     S3__Object *object = c->call.object, *source = c->source.result->object;
 
     c->call.source = source;
+    c->call.source_key = c->source.call.key;
     object->size = source->size;
     object->md5 = source->md5;
     object->parts = source->parts;

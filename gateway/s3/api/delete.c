@@ -2,6 +2,7 @@
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
+#include "gateway/s3/base/object_key.h"
 #include "net/text/ascii.h"
 
 /* Sets the conditions of a deletion, if it has any.  Returns an error, and does not respond. */

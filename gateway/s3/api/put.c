@@ -61,7 +61,7 @@ static void respond_to_form(struct s3_request *r, const S3__Object *object)
         return;
     }
     struct xml_writer w = {.root = "PostResponse"}; /* AWS gives this document no namespace */
-    text_append(&w.text, BYTES_LIT("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<PostResponse>"));
+    text_append(&w.text, BYTES_LIT(XML_DECLARATION "<PostResponse>"));
     xml_text(&w, "Location", url);
     xml_text(&w, "Bucket", r->bucket_name);
     xml_text(&w, "Key", r->key);

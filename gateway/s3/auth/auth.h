@@ -19,6 +19,7 @@ struct s3_access {
     const S3__Bucket *bucket;
     const char *key;          /* "" for the bucket itself */
     const S3__Object *object; /* for its ACL; NULL if it does not exist or was not read */
+    const char *prefix;       /* s3:prefix in a policy; NULL: that of the query */
 };
 
 /* Judges by the signer's rights, the canned ACLs and the bucket's policy. */

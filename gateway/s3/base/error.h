@@ -24,7 +24,7 @@
     X(S3_BAD_REQUEST, "BadRequest", 400, "The request is malformed.") \
     X(S3_INVALID_REQUEST, "InvalidRequest", 400, "The request is invalid.") \
     X(S3_INVALID_ARGUMENT, "InvalidArgument", 400, "An argument is invalid.") \
-    X(S3_INVALID_URI, "InvalidURI", 400, "The path or query cannot be decoded.") \
+    X(S3_INVALID_URI, "InvalidURI", 400, "The path or query cannot be decoded, or the key is not UTF-8.") \
     X(S3_MALFORMED_XML, "MalformedXML", 400, "The XML is not well-formed, or does not follow the schema.") \
     X(S3_MALFORMED_POST_REQUEST, "MalformedPOSTRequest", 400, "The body is not well-formed multipart/form-data.") \
     X(S3_MALFORMED_POLICY, "MalformedPolicy", 400, "The policy is invalid.") \
