@@ -220,9 +220,9 @@ static void send_versions(struct s3_request *r, S3__Result *result)
     xml_text(&w, "VersionIdMarker", param_or_empty(r, "version-id-marker"));
     if (last != NULL)
         write_key(&w, l, "NextKeyMarker", last->key);
-    /* The null version is named by its number, which keeps its place in the list even if the client deletes that version. */
+    /* Among other versions, the null version is named by its number, which keeps its place even if the client deletes it. */
     if (last != NULL && last->object != NULL)
-        xml_text(&w, "NextVersionIdMarker", s3_id_format(last->object->version, id));
+        xml_text(&w, "NextVersionIdMarker", result->versioning == S3__VERSIONING__OFF ? "null" : s3_id_format(last->object->version, id));
     end_page(r, &w, result, write_version);
 }
 
