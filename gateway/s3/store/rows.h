@@ -34,6 +34,7 @@ enum row_type {
     /* In any partition. */
     ROW_GARBAGE = 'g', /* time number  Garbage; the time is 0 if nothing can be undone, so that the entry is due at once */
     ROW_GRANT = 'i',   /* id           Grant */
+    ROW_LIFECYCLE = 'l', /* (no fields)  LifecyclePass */
 };
 
 #define ROW_HEAD_BYTES 9u /* the letter and the first number */

@@ -1,5 +1,6 @@
 #include "gateway/s3/store/txn.h"
 
+#include "gateway/s3/store/sweep.h"
 #include "net/sys/clock.h"
 
 void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map)
@@ -137,5 +138,6 @@ int s3_txn_queue(struct s3_txn *t, struct trash_stamp stamp, const S3__Garbage *
 {
     struct row_key k;
 
+    sweep_note_garbage(t->holder, stamp.time_ms);
     return s3_txn_put(t, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number), &garbage->base);
 }

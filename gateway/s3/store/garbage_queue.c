@@ -1,0 +1,301 @@
+/* The queue is ordered by time, so a pass ends at the first entry that is not due.  An entry whose work does not fit in one step stays
+ * in the queue, and the next step repeats it on the rows that are left. */
+#include "gateway/s3/store/garbage_queue.h"
+
+#include "gateway/s3/store/uploads.h"
+#include "gateway/s3/store/versions.h"
+#include "net/sys/clock.h"
+
+#define HOURS_IN_A_DAY 24u
+#define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
+#define RETIRED_ID_BYTES 64u                 /* the most that map_retire() writes */
+#define STEP_ARENA_BYTES (ARENA_MAX / 4)
+#define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only minutes later */
+#define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as */
+
+enum outcome {
+    ENTRY_DONE,
+    ENTRY_UNFINISHED, /* the step has no room for the rest */
+    ENTRY_HELD,       /* by a reader */
+};
+
+struct entry {
+    struct trash_stamp stamp;
+    S3__Garbage *garbage;
+    enum outcome outcome;
+    uint64_t bytes; /* of the trash that it has removed */
+};
+
+static bool has_room(const struct s3_txn *t, size_t bytes)
+{
+    return map_room(t->map) >= bytes + TRASH_REMOVAL_BYTES && t->arena.total < STEP_ARENA_BYTES;
+}
+
+static void retire(struct s3_txn *t, const S3__Chunk *chunk, uint64_t born)
+{
+    map_retire(t->map, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key}, 1, born);
+}
+
+/* ---- trash ---- */
+
+int trash_decode(struct s3_txn *t, struct bytes value, S3__Trash **out)
+{
+    int rc = s3_txn_decode(t, value, &s3__trash__descriptor, out);
+
+    return rc == 0 && (*out)->object == NULL ? DFS_ECORRUPT : rc;
+}
+
+int garbage_queue_add_body(struct s3_txn *t, uint64_t body)
+{
+    struct row_key k;
+    S3__Garbage garbage = S3__GARBAGE__INIT;
+
+    garbage.kind = S3__GARBAGE__KIND__PARTS;
+    garbage.bucket = t->bucket_id;
+    garbage.body = body;
+    map_delete(t->map, row_of_pair(&k, ROW_PART_LIST, t->bucket_id, body));
+    return s3_txn_queue(t, (struct trash_stamp){0, map_unique(t->map)}, &garbage);
+}
+
+static int drop_reference(struct s3_txn *t, const S3__Object *object)
+{
+    struct row_key k;
+    struct bytes row = row_of_pair(&k, ROW_REFERENCES, t->bucket_id, object->body);
+    uint64_t references = 0;
+    int rc = s3_txn_get_number(t, row, &references);
+
+    if (rc != 0)
+        return rc;
+    if (references > 2)
+        s3_txn_put_number(t, row, references - 1);
+    else if (references != 0)
+        map_delete(t->map, row);
+    if (references > 1)
+        return 0;
+    if (object->chunk == NULL)
+        return garbage_queue_add_body(t, object->body);
+    retire(t, object->chunk, object->born);
+    return 0;
+}
+
+int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Object *object)
+{
+    struct row_key k;
+    int rc = s3_txn_load_usage(t);
+
+    if (rc != 0)
+        return rc;
+    t->usage->trash_objects -= min_u64(t->usage->trash_objects, 1);
+    t->usage->trash_bytes -= min_u64(t->usage->trash_bytes, object->size);
+    map_delete(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp));
+    map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number));
+    return object->body != 0 ? drop_reference(t, object) : 0;
+}
+
+static int sweep_trash(struct s3_txn *t, struct entry *e)
+{
+    struct row_key k;
+    struct bytes key = bytes_str(e->garbage->key), value;
+    S3__Trash *trash;
+    int rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, e->stamp), &value);
+
+    if (rc != 0 || (rc = trash_decode(t, value, &trash)) != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (trash->object->body != 0 && sweep_is_read(t->holder, trash->object->body)) {
+        uint64_t references = 0;
+
+        rc = s3_txn_get_number(t, row_of_pair(&k, ROW_REFERENCES, t->bucket_id, trash->object->body), &references);
+        e->outcome = references > 1 ? ENTRY_DONE : ENTRY_HELD;
+    }
+    if (rc != 0 || e->outcome == ENTRY_HELD)
+        return rc;
+    e->bytes = trash->object->size;
+    return trash_remove(t, key, e->stamp, trash->object);
+}
+
+/* ---- parts and uploads ---- */
+
+static int remove_part(struct s3_txn *t, struct entry *e, uint32_t number, struct bytes chunks)
+{
+    struct row_key k;
+    S3__Part *part;
+    int rc = s3_txn_decode(t, chunks, &s3__part__descriptor, &part);
+
+    if (rc != 0)
+        return rc;
+    if (part->n_chunks > MAP_BATCH_MAX / 2 / RETIRED_ID_BYTES)
+        return DFS_ECORRUPT;
+    if (!has_room(t, part->n_chunks * RETIRED_ID_BYTES)) {
+        e->outcome = ENTRY_UNFINISHED;
+        return 0;
+    }
+    for (size_t i = 0; i < part->n_chunks; i++)
+        retire(t, part->chunks[i], part->born);
+    map_delete(t->map, row_of_part(&k, ROW_PART, t->bucket_id, e->garbage->body, number));
+    map_delete(t->map, row_of_part(&k, ROW_CHUNKS, t->bucket_id, e->garbage->body, number));
+    return 0;
+}
+
+static bool is_listed(struct part_list list, uint32_t number)
+{
+    uint32_t index = part_list_find_number(list, number);
+
+    return index < list.count && part_list_number(list, index) == number;
+}
+
+/* Scans the rows of parts, which are small, and reads the chunks only of those that it removes. */
+static int sweep_parts(struct s3_txn *t, struct entry *e, uint32_t *budget)
+{
+    struct row_key k;
+    struct part_list kept = {0};
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = map_get(t->map, row_of_pair(&k, ROW_PART_LIST, t->bucket_id, e->garbage->body), &value);
+
+    if (rc == 0)
+        rc = part_list_open(value, &kept);
+    if (rc != 0 && rc != DFS_ENOTFOUND)
+        return rc;
+    struct bytes prefix = row_of_pair(&k, ROW_PART, t->bucket_id, e->garbage->body);
+    rc = s3_txn_scan(t, prefix, &cursor);
+    while (rc == 0 && e->outcome == ENTRY_DONE && (rc = map_next(cursor, &row, &value)) == 0) {
+        if (row.n != prefix.n + 2)
+            return DFS_ECORRUPT;
+        uint32_t number = be16_get(row.p + prefix.n);
+        if (is_listed(kept, number))
+            continue;
+        if (*budget == 0) {
+            e->outcome = ENTRY_UNFINISHED;
+            break;
+        }
+        --*budget;
+        rc = map_get(t->map, row_of_part(&k, ROW_CHUNKS, t->bucket_id, e->garbage->body, number), &value);
+        if (rc == 0 || rc == DFS_ENOTFOUND)
+            rc = remove_part(t, e, number, rc == 0 ? value : BYTES_NONE);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int sweep_uploads(struct s3_txn *t, struct entry *e, uint32_t *budget)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct row_fields upload;
+    struct bytes row, value;
+
+    if (t->bucket != NULL)
+        return 0;
+    int rc = s3_txn_scan(t, row_of_number(&k, ROW_UPLOAD, t->bucket_id), &cursor);
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        if (*budget == 0 || !has_room(t, VERSION_STEP_BYTES)) {
+            e->outcome = ENTRY_UNFINISHED;
+            break;
+        }
+        --*budget;
+        if ((rc = row_parse(row, &upload)) == 0)
+            rc = upload_abort(t, upload.key, upload.number);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* ---- the queue ---- */
+
+/* budget: the further rows that the step may remove for entries that have many. */
+static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, struct entry *e, uint32_t *budget)
+{
+    struct row_key k;
+    int rc = s3_txn_decode(t, value, &s3__garbage__descriptor, &e->garbage);
+
+    if (rc != 0)
+        return rc;
+    if (strlen(e->garbage->key) > S3_KEY_MAX)
+        return DFS_ECORRUPT;
+    if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY && (rc = s3_txn_enter(t, e->garbage->bucket)) != 0)
+        return rc;
+    switch (e->garbage->kind) {
+    case S3__GARBAGE__KIND__TRASH:
+        rc = sweep_trash(t, e);
+        break;
+    case S3__GARBAGE__KIND__PARTS:
+        rc = sweep_parts(t, e, budget);
+        break;
+    case S3__GARBAGE__KIND__UPLOADS:
+        rc = sweep_uploads(t, e, budget);
+        break;
+    case S3__GARBAGE__KIND__ENTRY:
+        map_delete(t->map, row_of_trash(&k, ROW_REMOVED_ENTRY, 0, bytes_str(e->garbage->key), e->stamp));
+        break;
+    default:
+        return DFS_ECORRUPT;
+    }
+    if (rc == 0 && e->outcome == ENTRY_DONE)
+        map_delete(t->map, row);
+    return rc > 0 ? DFS_ECORRUPT : rc;
+}
+
+static uint64_t hour_ms(const struct sweep_step *step)
+{
+    return (uint64_t)step->day_s * 1000 / HOURS_IN_A_DAY;
+}
+
+static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *step)
+{
+    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), hour_ms(step));
+}
+
+/* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the holder. */
+static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
+{
+    bool is_urgent = map_is_full(t->map) && step->early_bytes < EARLY_BYTES_MAX;
+    uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms), kept_ms = is_urgent ? hour_ms(step) : retention_ms(t, step);
+
+    return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms);
+}
+
+static void note_swept(const struct s3_txn *t, struct sweep_step *step, const struct entry *e)
+{
+    uint64_t due_ms = e->stamp.time_ms + retention_ms(t, step);
+
+    if (e->outcome == ENTRY_HELD)
+        step->wait_ms = clock_interval_ms(GARBAGE_QUEUE_POLL_MS);
+    else if (e->stamp.time_ms != 0 && due_ms > t->now_ms)
+        step->early_bytes += max_u64(e->bytes, EARLY_BYTES_MIN);
+    else if (e->stamp.time_ms != 0)
+        step->overdue_ms = max_u64(step->overdue_ms, t->now_ms - due_ms);
+}
+
+/* After an entry has missed a block, the step still goes through the others, so that the map fetches their blocks together. */
+int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
+{
+    struct row_key prefix;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    uint32_t budget = step->limit;
+    bool has_missed = false;
+    int rc = sweep_scan(t, row_begin(&prefix, ROW_GARBAGE), step, &cursor);
+
+    for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
+        if (row.n != ROW_HEAD_BYTES + 8) {
+            rc = sweep_fail_at(step, row, visited, DFS_ECORRUPT);
+            break;
+        }
+        struct entry e = {.stamp = {be64_get(row.p + 1), be64_get(row.p + ROW_HEAD_BYTES)}};
+        uint64_t due_in_ms = wait_ms(t, step, e.stamp.time_ms);
+        if (due_in_ms != 0) {
+            step->wait_ms = min_u64(max_u64(due_in_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(GARBAGE_QUEUE_POLL_MS));
+            break;
+        }
+        if (visited == step->limit || !has_room(t, TRASH_REMOVAL_BYTES))
+            e.outcome = ENTRY_UNFINISHED;
+        else if ((rc = sweep_entry(t, row, value, &e, &budget)) != 0 && rc != DFS_EAGAIN)
+            sweep_fail_at(step, row, visited, rc);
+        has_missed |= rc == DFS_EAGAIN;
+        rc = rc == DFS_EAGAIN ? 0 : rc;
+        note_swept(t, step, &e);
+        if (rc == 0 && e.outcome == ENTRY_UNFINISHED) {
+            rc = sweep_continue_at(step, row);
+            break;
+        }
+    }
+    return has_missed ? DFS_EAGAIN : rc == DFS_ENOTFOUND ? 0 : rc;
+}

@@ -1,0 +1,24 @@
+/* The bodies that are being read, each with the time until which the sweep must leave it alone.  It is kept in memory only, which is
+ * why a new holder waits.  One thread. */
+#ifndef DFS_GATEWAY_S3_STORE_READERS_H
+#define DFS_GATEWAY_S3_STORE_READERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define READERS_SLOTS_MAX (1u << 20)
+
+/* Zeroed, it is empty. */
+struct readers {
+    struct reader_slot *slots;
+    uint32_t size, used;
+    uint64_t all_until_ms; /* a body did not fit, so every body counts as being read */
+    uint64_t retry_ms;     /* when to look for room again */
+};
+
+/* It cannot fail: without room, it protects all bodies until that time. */
+void readers_add(struct readers *r, uint64_t body, uint64_t now_ms, uint64_t until_ms);
+bool readers_have(const struct readers *r, uint64_t body, uint64_t now_ms);
+void readers_release(struct readers *r);
+
+#endif
