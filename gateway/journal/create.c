@@ -29,12 +29,30 @@ struct journal_creator {
     int rc; /* why the creation is rolled back */
 };
 
+static void free_creator(struct journal_creator *s)
+{
+    s->create->state = NULL;
+    journal_root_release(&s->root);
+    free(s);
+}
+
+void journal_create_cancel(struct journal_create *create)
+{
+    struct journal_creator *s = create->state;
+
+    if (s == NULL)
+        return;
+    repeated_call_cancel(&s->call);
+    writer_put_cancel(&s->put);
+    delete_batch_cancel(&s->rollback);
+    free_creator(s);
+}
+
 static void end_creation(struct journal_creator *s, int rc)
 {
     struct journal_create *create = s->create;
 
-    journal_root_release(&s->root);
-    free(s);
+    free_creator(s);
     create->done(create, rc);
 }
 
@@ -167,6 +185,7 @@ int journal_create_start(const struct object_client *c, struct journal_create *c
         return fail(create->error, DFS_ENOMEM, NULL);
     while (create->id == 0)
         create->id = rand_u64();
+    create->state = s;
     s->create = create;
     s->client = c;
     s->root = (struct journal_root){

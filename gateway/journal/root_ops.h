@@ -57,9 +57,14 @@ struct journal_create {
 
     bool may_exist; /* after a failure: the masters may have created the register, so the pin in the parent must stay */
     char error[JOURNAL_ERROR_MAX];
+
+    /* private */
+    struct journal_creator *state;
 };
 
 /* Starts the creation. */
 int journal_create_start(const struct object_client *c, struct journal_create *create);
+/* Ends it without done(), as a crash would.  Does nothing if it is not running. */
+void journal_create_cancel(struct journal_create *create);
 
 #endif

@@ -1,0 +1,542 @@
+/* Runs the calls of this process: gives each change a ticket, starts a call on the local map or sends it to the holder, and repeats
+ * it until it has a result or times out.
+ *
+ * A running call is in exactly one place: in a queue, in a batch, or in the local map. */
+#include "gateway/map/partitions/state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
+#define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
+#define SILENT_MS 500u /* the register is looked up while a batch is older */
+#define EXPIRY_CHECK_MS 100u
+#define OPEN_SESSION_TIMEOUT_MS 30000u
+/* The holder ends a session after an idle hour.  One that is replaced well before that never leaves a call in doubt. */
+#define SESSION_IDLE_MS (20u * 60000u)
+#define SPARES_MAX 1024u
+
+struct partition_exchange {
+    struct partition *part;
+    struct partition_call *call; /* NULL once the call has ended while the local map still has it */
+    enum peer_entry_kind kind;
+    uint64_t deadline_ms;
+    bool has_slot;
+    bool may_have_run; /* an attempt with this ticket has ended without a result */
+    LIST_ENTRY(partition_exchange) link;
+
+    struct exchange_queue *queue;
+    TAILQ_ENTRY(partition_exchange) queue_link;
+    struct partition_exchange **in_batch;
+    bool is_in_map;
+    struct map_call local; /* its ticket is also that of a remote call */
+};
+
+/* The calls that one request to the holder carries. */
+struct batch {
+    struct peer_call peer;
+    struct partition *part;
+    uint64_t holder, sent_ms;
+    TAILQ_ENTRY(batch) link;
+    uint32_t count;
+    struct partition_exchange *exchanges[PEER_ENTRIES_MAX]; /* NULL: ended or queued again */
+};
+
+/* ---- places ---- */
+
+static void leave_place(struct partition_exchange *x)
+{
+    if (x->queue != NULL)
+        TAILQ_REMOVE(x->queue, x, queue_link);
+    if (x->in_batch != NULL)
+        *x->in_batch = NULL;
+    x->queue = NULL;
+    x->in_batch = NULL;
+}
+
+static void enqueue(struct partition_exchange *x)
+{
+    struct calls *c = &x->part->calls;
+
+    leave_place(x);
+    x->queue = !x->call->changes ? &c->reads : x->has_slot ? &c->changes : &c->unticketed;
+    TAILQ_INSERT_TAIL(x->queue, x, queue_link);
+    partition_wake(x->part, 0);
+}
+
+static void recycle(struct partition_exchange *x)
+{
+    struct partitions *p = x->part->set;
+
+    if (p->spare_count == SPARES_MAX) {
+        free(x);
+        return;
+    }
+    LIST_INSERT_HEAD(&p->spare_exchanges, x, link);
+    p->spare_count++;
+}
+
+/* ---- tickets ---- */
+
+static bool has_session(struct partition *part)
+{
+    struct calls *c = &part->calls;
+
+    if (partition_now_ms(part) >= c->session_used_ms + clock_interval_ms(SESSION_IDLE_MS))
+        c->session = 0;
+    return c->session != 0;
+}
+
+static bool take_ticket(struct partition_exchange *x)
+{
+    struct calls *c = &x->part->calls;
+
+    if (!has_session(x->part) || c->free_slot_count == 0)
+        return false;
+    x->local.ticket = (struct map_ticket){c->session, c->free_slots[--c->free_slot_count], ++c->counter};
+    x->has_slot = true;
+    return true;
+}
+
+/* The next call in the slot has a higher counter, which fences a delayed attempt of this one. */
+static void free_slot(struct partition_exchange *x)
+{
+    struct calls *c = &x->part->calls;
+
+    if (!x->has_slot)
+        return;
+    x->has_slot = false;
+    c->free_slots[c->free_slot_count++] = (uint8_t)x->local.ticket.slot;
+    if (!TAILQ_EMPTY(&c->unticketed))
+        partition_wake(x->part, 0);
+}
+
+static void on_session(struct partition_call *call, int rc, struct bytes response)
+{
+    struct partition *part = CONTAINER_OF(call, struct partition, calls.opening);
+    struct calls *c = &part->calls;
+
+    if (rc == 0 && response.n == sizeof c->session) {
+        c->session = be64_get(response.p);
+        c->session_used_ms = partition_now_ms(part);
+    } else if (rc != DFS_ETIMEOUT) {
+        partition_set_trouble(part, "cannot open a session: %s", dfs_err_text(rc != 0 ? rc : DFS_EPROTO));
+        c->resume_ms = partition_now_ms(part) + backoff_ms(UINT32_MAX);
+    }
+    partition_wake(part, 0);
+}
+
+static void issue_tickets(struct partition *part)
+{
+    struct calls *c = &part->calls;
+
+    while (!TAILQ_EMPTY(&c->unticketed) && take_ticket(TAILQ_FIRST(&c->unticketed)))
+        enqueue(TAILQ_FIRST(&c->unticketed));
+    if (TAILQ_EMPTY(&c->unticketed) || c->session != 0 || c->opening.exchange != NULL)
+        return;
+    c->opening = (struct partition_call){.index = part->index, .timeout_ms = OPEN_SESSION_TIMEOUT_MS, .done = on_session};
+    (void)calls_start(part, &c->opening, PEER_OPEN_SESSION); /* the next step tries again */
+}
+
+/* ---- ending ---- */
+
+void partition_cancel(struct partition_call *call)
+{
+    struct partition_exchange *x = call->exchange;
+
+    if (x == NULL)
+        return;
+    call->exchange = NULL;
+    x->call = NULL;
+    leave_place(x);
+    free_slot(x);
+    LIST_REMOVE(x, link);
+    if (!x->is_in_map)
+        recycle(x);
+}
+
+static void finish(struct partition_exchange *x, int rc, struct bytes response, const char *error)
+{
+    struct partition_call *call = x->call;
+
+    partition_cancel(call);
+    call->error = error;
+    call->done(call, rc, response);
+}
+
+static void fail(struct partition_exchange *x, int rc, const char *why)
+{
+    char error[TROUBLE_MAX + JOURNAL_NAME_MAX + 64];
+
+    snprintf(error, sizeof error, "the partition '%s' is unavailable: %s", x->part->name, why);
+    finish(x, rc, BYTES_NONE, x->part->set->count == 0 || rc == DFS_EUNAVAILABLE ? why : error);
+}
+
+static void repeat(struct partition_exchange *x, bool may_have_run)
+{
+    x->may_have_run |= may_have_run;
+    enqueue(x);
+}
+
+static void end_session(struct partition_exchange *x)
+{
+    struct calls *c = &x->part->calls;
+
+    if (c->session == x->local.ticket.session)
+        c->session = 0;
+    if (x->may_have_run) {
+        fail(x, DFS_ETIMEOUT, "the session has ended, so the outcome of the request is unknown");
+        return;
+    }
+    free_slot(x);
+    enqueue(x);
+}
+
+/* Handles the result of map_call.done(), here or at the holder. */
+static void take_result(struct partition_exchange *x, int rc, struct bytes response)
+{
+    if (rc == DFS_ESTALE) {
+        repeat(x, true);
+    } else if (rc == DFS_ECHANGED && x->has_slot) {
+        end_session(x);
+    } else {
+        if (rc == 0 && x->has_slot)
+            x->part->calls.session_used_ms = partition_now_ms(x->part);
+        finish(x, rc, response, rc != 0 ? dfs_err_text(rc) : NULL);
+    }
+}
+
+static const char *trouble_of(const struct partition *part)
+{
+    const struct partitions *p = part->set;
+
+    if (p->count != 0)
+        return part->trouble[0] != '\0' ? part->trouble : "the masters do not respond";
+    if (p->label_read.state != NULL && p->label_read.error[0] != '\0')
+        return p->label_read.error;
+    return p->all[0]->trouble[0] != '\0' ? p->all[0]->trouble : "the masters do not respond";
+}
+
+/* A done() may cancel or start other calls, so the calls to fail are first moved to a list of their own. */
+static void fail_calls_due(struct partition *part, uint64_t due_ms, int rc)
+{
+    struct exchange_list due = LIST_HEAD_INITIALIZER(due);
+    uint64_t suppressed;
+
+    for (struct partition_exchange *x = LIST_FIRST(&part->calls.all), *next; x != NULL; x = next) {
+        next = LIST_NEXT(x, link);
+        if (x->deadline_ms <= due_ms) {
+            LIST_REMOVE(x, link);
+            LIST_INSERT_HEAD(&due, x, link);
+        }
+    }
+    if (!LIST_EMPTY(&due) && is_gateway(part->set) && log_every(&part->trouble_gate, TROUBLE_LOG_MS, &suppressed))
+        log_warning("the partition '%s' is unavailable: %s", part->name, trouble_of(part));
+    while (!LIST_EMPTY(&due))
+        fail(LIST_FIRST(&due), rc, trouble_of(part));
+}
+
+void calls_fail(struct partition *part, int rc)
+{
+    fail_calls_due(part, UINT64_MAX, rc);
+}
+
+/* ---- the local map ---- */
+
+static int run_locally(struct map_call *local, struct map_txn *t)
+{
+    struct partition_exchange *x = CONTAINER_OF(local, struct partition_exchange, local);
+    struct partition *part = x->part;
+
+    return x->call != NULL ? part->set->options.service->serve(part->state, t, x->call->request) : DFS_ECANCELLED;
+}
+
+static void on_local_result(struct map_call *local, int rc, struct bytes response)
+{
+    struct partition_exchange *x = CONTAINER_OF(local, struct partition_exchange, local);
+
+    x->is_in_map = false;
+    if (x->call == NULL) {
+        recycle(x);
+        return;
+    }
+    if (rc == DFS_ESTALE) /* the map may report that it has closed only in a later step */
+        x->part->calls.resume_ms = partition_now_ms(x->part) + backoff_ms(0);
+    take_result(x, rc, response);
+}
+
+/* Returns false if memory is short. */
+static bool start_locally(struct partition_exchange *x)
+{
+    x->local = (struct map_call){
+        .run = run_locally, .done = on_local_result, .ticket = x->local.ticket, .opens_session = x->kind == PEER_OPEN_SESSION};
+    if (map_start(x->part->map, &x->local) != 0)
+        return false;
+    leave_place(x);
+    x->is_in_map = true;
+    return true;
+}
+
+static void start_queue_locally(struct partition *part, struct exchange_queue *queue)
+{
+    while (!TAILQ_EMPTY(queue) && part->tenure == TENURE_HELD) {
+        struct partition_exchange *x = TAILQ_FIRST(queue);
+
+        if (x->kind == PEER_HEARTBEAT) /* it was meant for a predecessor */
+            finish(x, DFS_ECANCELLED, BYTES_NONE, dfs_err_text(DFS_ECANCELLED));
+        else if (!start_locally(x))
+            return;
+    }
+}
+
+/* ---- batches ---- */
+
+static void unlink_batch(struct batch *b)
+{
+    TAILQ_REMOVE(&b->part->calls.batches, b, link);
+    b->part->calls.batch_count--;
+}
+
+/* Queues again the calls that have no result. */
+static void free_batch(struct batch *b, bool may_have_run)
+{
+    for (uint32_t i = 0; i < b->count; i++)
+        if (b->exchanges[i] != NULL)
+            repeat(b->exchanges[i], may_have_run);
+    peer_call_release(&b->peer);
+    free(b);
+}
+
+static void pause_sending(struct partition *part)
+{
+    part->calls.resume_ms = partition_now_ms(part) + backoff_ms(part->calls.failures++);
+}
+
+static void fail_batch(struct batch *b, int rc, bool may_have_run)
+{
+    const struct partition *route = holder_route(b->part);
+
+    if (route != NULL)
+        peer_call_explain(&b->peer, rc, route->address, b->part->trouble);
+    pause_sending(b->part);
+    free_batch(b, may_have_run);
+}
+
+static void take_entry(struct batch *b, const struct peer_entry *entry)
+{
+    struct partition_exchange *x = b->exchanges[entry->position];
+
+    if (x == NULL)
+        return;
+    if (entry->kind == PEER_CHALLENGE)
+        b->part->calls.challenge = entry->ticket.counter;
+    if (entry->kind == PEER_RESULT)
+        take_result(x, entry->rc, entry->payload);
+    else
+        repeat(x, entry->kind != PEER_NOT_HOLDER);
+}
+
+static void on_batch_response(struct peer_call *peer, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct batch *b = CONTAINER_OF(peer, struct batch, peer);
+    struct partition *part = b->part;
+    bool is_from_holder = true;
+
+    unlink_batch(b);
+    partition_wake(part, 0);
+    if (rc != 0) {
+        fail_batch(b, rc, rc != DFS_EUNAVAILABLE);
+        return;
+    }
+    partitions_note_company(part->set);
+    for (uint32_t i = 0; i < count; i++)
+        is_from_holder &= entries[i].kind != PEER_NOT_HOLDER && entries[i].rc != DFS_ESTALE;
+    if (is_from_holder) {
+        part->calls.failures = part->lookups = 0;
+    } else {
+        pause_sending(part);
+        if (peer->response.header.sender != b->holder && part->holder != 0)
+            peer_call_explain(peer, 0, part->address, part->trouble);
+    }
+    for (uint32_t i = 0; i < count; i++)
+        take_entry(b, &entries[i]);
+    free_batch(b, true);
+}
+
+static void add_to_batch(struct batch *b, struct partition_exchange *x)
+{
+    struct peer_entry entry = {.kind = x->kind, .position = b->count, .ticket = x->local.ticket, .payload = x->call->request};
+
+    if (x->kind == PEER_OPEN_SESSION)
+        entry.ticket.counter = b->part->calls.challenge;
+    peer_message_add(&b->peer.message, &entry);
+    leave_place(x);
+    x->in_batch = &b->exchanges[b->count++];
+    *x->in_batch = x;
+}
+
+/* Returns false if nothing was sent. */
+static bool send_batch(struct partition *part, struct exchange_queue *queue, const struct partition *route)
+{
+    struct calls *c = &part->calls;
+    struct batch *b = !TAILQ_EMPTY(queue) && c->batch_count < BATCHES_MAX ? malloc(sizeof *b) : NULL;
+
+    if (b == NULL)
+        return false;
+    *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
+    while (!TAILQ_EMPTY(queue) && b->count < PEER_ENTRIES_MAX && b->peer.message.len < BATCH_BYTES)
+        add_to_batch(b, TAILQ_FIRST(queue));
+    int rc = peer_call_start(part->set, &b->peer, route->address, part->index);
+    if (rc != 0) {
+        fail_batch(b, rc, false);
+        return false;
+    }
+    TAILQ_INSERT_TAIL(&c->batches, b, link);
+    c->batch_count++;
+    return true;
+}
+
+/* Reads have batches of their own, so that they do not wait for the flush of a change. */
+static void send_batches(struct partition *part)
+{
+    const struct partition *route = holder_route(part);
+
+    for (bool has_sent = route != NULL; has_sent;) {
+        has_sent = send_batch(part, &part->calls.changes, route);
+        has_sent |= send_batch(part, &part->calls.reads, route);
+        has_sent &= partition_now_ms(part) >= part->calls.resume_ms;
+    }
+}
+
+void calls_redirect(struct partition *part)
+{
+    struct calls *c = &part->calls;
+
+    for (struct batch *b = TAILQ_FIRST(&c->batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        unlink_batch(b);
+        free_batch(b, true);
+    }
+    c->failures = 0;
+    c->resume_ms = 0;
+}
+
+bool calls_need_lookup(struct partition *part)
+{
+    const struct calls *c = &part->calls;
+    const struct batch *oldest = TAILQ_FIRST(&c->batches);
+
+    if (LIST_EMPTY(&c->all))
+        return false;
+    return part->holder == 0 || c->failures > 0 || (oldest != NULL && partition_now_ms(part) >= oldest->sent_ms + SILENT_MS);
+}
+
+/* ---- starting ---- */
+
+void calls_step(struct partition *part)
+{
+    struct calls *c = &part->calls;
+    uint64_t now_ms = partition_now_ms(part);
+
+    if (part->set->count != 0 && part->index >= part->set->count) {
+        partition_set_trouble(part, "the service has only %u partitions", part->set->count);
+        calls_fail(part, DFS_EINVAL);
+    }
+    if (now_ms >= c->expire_ms) {
+        c->expire_ms = now_ms + EXPIRY_CHECK_MS;
+        fail_calls_due(part, now_ms, DFS_ETIMEOUT);
+    }
+    if (LIST_EMPTY(&c->all))
+        return;
+    partition_wake(part, c->expire_ms);
+    if (!partition_time_has_come(part, c->resume_ms))
+        return;
+    issue_tickets(part);
+    if (part->tenure == TENURE_HELD) {
+        start_queue_locally(part, &c->changes);
+        start_queue_locally(part, &c->reads);
+    } else {
+        send_batches(part);
+    }
+}
+
+static struct partition_exchange *allocate_exchange(struct partitions *p)
+{
+    struct partition_exchange *x = LIST_FIRST(&p->spare_exchanges);
+
+    if (x == NULL)
+        return malloc(sizeof *x);
+    LIST_REMOVE(x, link);
+    p->spare_count--;
+    return x;
+}
+
+int calls_start(struct partition *part, struct partition_call *call, enum peer_entry_kind kind)
+{
+    struct calls *c = &part->calls;
+    uint64_t now_ms = partition_now_ms(part);
+    struct partition_exchange *x = allocate_exchange(part->set);
+
+    CHECK(call->exchange == NULL);
+    if (x == NULL)
+        return DFS_ENOMEM;
+    *x = (struct partition_exchange){.part = part, .call = call, .kind = kind, .deadline_ms = now_ms + call->timeout_ms};
+    call->exchange = x;
+    LIST_INSERT_HEAD(&c->all, x, link);
+
+    bool is_ready = !call->changes || (TAILQ_EMPTY(&c->unticketed) && take_ticket(x));
+    if (is_ready && kind == PEER_CALL && part->tenure == TENURE_HELD && now_ms >= c->resume_ms && start_locally(x))
+        partition_wake(part, now_ms + EXPIRY_CHECK_MS);
+    else
+        enqueue(x);
+    return 0;
+}
+
+int partition_start(struct partitions *p, struct partition_call *call)
+{
+    if (call->index >= PARTITIONS_MAX)
+        return DFS_EINVAL;
+    if (call->request.n > PARTITION_REQUEST_MAX)
+        return DFS_ETOOBIG;
+    if (p->is_freeing)
+        return DFS_ECANCELLED;
+    if (p->count == 0)
+        label_want(p);
+    struct partition *part = partition_get(p, call->index);
+
+    return part != NULL ? calls_start(part, call, PEER_CALL) : DFS_ENOMEM;
+}
+
+void calls_init(struct partition *part)
+{
+    struct calls *c = &part->calls;
+
+    TAILQ_INIT(&c->unticketed);
+    TAILQ_INIT(&c->reads);
+    TAILQ_INIT(&c->changes);
+    TAILQ_INIT(&c->batches);
+    /* The slot that was freed last is used first, so a session stores only as many responses as it has calls at a time. */
+    for (; c->free_slot_count < MAP_SESSION_SLOTS; c->free_slot_count++)
+        c->free_slots[c->free_slot_count] = (uint8_t)(MAP_SESSION_SLOTS - 1 - c->free_slot_count);
+}
+
+void calls_release(struct partition *part)
+{
+    for (struct partition_exchange *x = LIST_FIRST(&part->calls.all), *next; x != NULL; x = next) {
+        next = LIST_NEXT(x, link);
+        partition_cancel(x->call);
+    }
+    calls_redirect(part);
+}
+
+void calls_free_spares(struct partitions *p)
+{
+    for (struct partition_exchange *x = LIST_FIRST(&p->spare_exchanges), *next; x != NULL; x = next) {
+        next = LIST_NEXT(x, link);
+        free(x);
+    }
+}

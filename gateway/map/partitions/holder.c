@@ -1,0 +1,343 @@
+/* Finds the holder of a partition in its register, and makes this gateway the holder if there is none.  Only the masters decide
+ * that a holder is gone: a gateway never takes a partition whose lease is being renewed, even if it cannot reach the holder. */
+#include "gateway/map/partitions/state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+/* After a release, the gateway to which the partition was offered has this long to take it before any other does. */
+#define HANDOVER_MS 200u
+/* A tool concludes that no gateway is running when a partition stays without a holder for this long. */
+#define TOOL_PATIENCE_MS 5000u
+#define OPEN_RETRY_FIRST_MS 100u
+#define OPEN_RETRY_MAX_MS 10000u
+
+struct creation {
+    struct journal_create create;
+    char *manifest;
+};
+
+static void pause_after_failure(struct partition *part)
+{
+    uint64_t pause_ms = min_u64((uint64_t)OPEN_RETRY_FIRST_MS << min_u64(part->open_failures++, 8), OPEN_RETRY_MAX_MS);
+
+    part->next_open_ms = part->next_lookup_ms = partition_now_ms(part) + pause_ms;
+}
+
+static void set_route(struct partition *part, uint64_t holder, const char *address)
+{
+    if (holder == part->holder && strcmp(address, part->address) == 0)
+        return;
+    part->holder = holder;
+    snprintf(part->address, sizeof part->address, "%s", address);
+    calls_redirect(part);
+}
+
+/* A tool cannot create or take a partition, so it sends its call to the holder of partition 0, which then does. */
+const struct partition *holder_route(struct partition *part)
+{
+    struct partition *first = part->set->all[0];
+
+    if (part->holder != 0)
+        return part;
+    return !is_gateway(part->set) && part->vacant_since_ms != 0 && first->holder != 0 ? first : NULL;
+}
+
+/* ---- creating ---- */
+
+static void end_creation(struct partition *part)
+{
+    free(part->creation->manifest);
+    free(part->creation);
+    part->creation = NULL;
+    part->tenure = TENURE_NONE;
+}
+
+static void on_created(struct journal_create *create, int rc)
+{
+    struct partition *part = create->arg;
+
+    if (rc == 0 || rc == DFS_EEXIST) {
+        part->open_failures = 0;
+        part->next_lookup_ms = 0;
+    } else {
+        partition_set_trouble(part, "cannot create the journal '%s': %s", part->name, create->error);
+        pause_after_failure(part);
+    }
+    end_creation(part);
+    partition_wake(part, 0);
+}
+
+void holder_create(struct partition *part)
+{
+    struct creation *c = calloc(1, sizeof *c);
+    size_t bytes;
+
+    if (c == NULL || label_first_manifest(part->set, &c->manifest, &bytes) != 0) {
+        free(c);
+        return;
+    }
+    part->creation = c;
+    part->tenure = TENURE_CREATING;
+    c->create = (struct journal_create){
+        .name = part->name, .kind = JOURNAL_KIND_MAP, .manifest = bytes_of(c->manifest, bytes), .arg = part, .done = on_created};
+    int rc = journal_create_start(part->set->objects, &c->create);
+    if (rc != 0)
+        on_created(&c->create, rc);
+}
+
+/* ---- holding ---- */
+
+static void on_opened(void *arg)
+{
+    struct partition *part = arg;
+    struct partitions *p = part->set;
+
+    if (part->tenure != TENURE_OPENING)
+        return;
+    register_call_cancel(&part->lookup);
+    set_route(part, 0, "");
+    if (part->epoch != 0) /* an earlier holder may have served other gateways a moment ago */
+        partitions_note_company(p);
+    part->tenure = TENURE_HELD;
+    part->has_had_holder = true;
+    part->challenge = rand_u64();
+    part->lookups = part->open_failures = 0;
+    part->vacant_since_ms = part->wanted_ms = part->next_lookup_ms = 0;
+    partition_set_trouble(part, "this gateway holds it, and waits for the cluster; see `dfs status`");
+    placement_opened(part);
+    part->state = p->options.service->held(p->options.arg, part->index, part->map);
+    if (part->state == NULL) {
+        pause_after_failure(part);
+        holder_give_up(part);
+        return;
+    }
+    log_info("this gateway now holds the partition '%s'", part->name);
+    partition_wake(part, 0);
+}
+
+static void on_closed(void *arg, int rc, const char *error)
+{
+    struct partition *part = arg;
+    const struct partition_service *service = part->set->options.service;
+    enum tenure before = part->tenure;
+    uint64_t suppressed;
+
+    part->tenure = TENURE_CLOSING;
+    if (before == TENURE_HELD)
+        service->releasing(part->state);
+    if (part->state != NULL) {
+        service->released(part->state);
+        if (rc == 0)
+            log_info("this gateway has released the partition '%s'", part->name);
+        else if (rc != DFS_ECANCELLED)
+            log_warning("this gateway has lost the partition '%s': %s", part->name, error);
+    } else if (before == TENURE_OPENING && rc != DFS_EBUSY && rc != DFS_ESTALE) {
+        partition_set_trouble(part, "cannot open it: %s", error);
+        if (log_every(&part->trouble_gate, TROUBLE_LOG_MS, &suppressed))
+            log_error("cannot open the partition '%s': %s", part->name, error);
+        pause_after_failure(part);
+        placement_open_failed(part);
+    }
+    part->map = NULL;
+    part->state = NULL;
+    part->tenure = TENURE_NONE;
+    partition_wake(part, 0);
+}
+
+static void on_report(void *arg, struct journal_report *report)
+{
+    struct partition *part = arg;
+    const struct partition_service *service = part->set->options.service;
+
+    if (part->state != NULL && service->report != NULL)
+        service->report(part->state, report);
+}
+
+static void take(struct partition *part, uint64_t id)
+{
+    static const struct map_events events = {.opened = on_opened, .closed = on_closed, .report = on_report};
+    struct partitions *p = part->set;
+    int rc = map_open(p->options.client, &(struct journal_open_options){.id = id, .name = part->name}, p->cache, &events, part,
+                      &part->map);
+
+    if (rc == 0) {
+        part->tenure = TENURE_OPENING;
+        partition_set_trouble(part, "this gateway is still taking it over; see `dfs status`");
+    } else {
+        partition_set_trouble(part, "cannot open it: %s", dfs_err_text(rc));
+        pause_after_failure(part);
+    }
+}
+
+static void begin_closing(struct partition *part)
+{
+    enum tenure before = part->tenure;
+
+    part->tenure = TENURE_CLOSING;
+    if (before == TENURE_HELD && part->state != NULL)
+        part->set->options.service->releasing(part->state);
+}
+
+void holder_give_up(struct partition *part)
+{
+    if (part->tenure != TENURE_OPENING && part->tenure != TENURE_HELD)
+        return;
+    begin_closing(part);
+    map_close(part->map);
+}
+
+void holder_abort(struct partition *part)
+{
+    register_call_cancel(&part->lookup);
+    if (part->creation != NULL) {
+        journal_create_cancel(&part->creation->create);
+        end_creation(part);
+    }
+    if (part->map != NULL) {
+        begin_closing(part);
+        map_abort(part->map);
+    }
+}
+
+/* ---- looking up ---- */
+
+static bool is_called(const struct partition *part)
+{
+    return !LIST_EMPTY(&part->calls.all) || partition_now_ms(part) < part->wanted_ms;
+}
+
+static bool may_open(const struct partition *part)
+{
+    const struct partitions *p = part->set;
+
+    return is_gateway(p) && !p->is_stopping && part->tenure == TENURE_NONE && partition_now_ms(part) >= part->next_open_ms;
+}
+
+static void note_vacancy(struct partition *part)
+{
+    struct partitions *p = part->set;
+    struct partition *first = p->all[0];
+    uint64_t now_ms = partition_now_ms(part);
+
+    set_route(part, 0, "");
+    if (part->vacant_since_ms == 0)
+        part->vacant_since_ms = now_ms;
+    if (is_gateway(p))
+        return;
+    partition_set_trouble(part, "no gateway is running: start `dfs %s` or `dfs server -%s`", p->name, p->name);
+    if (part != first) { /* for holder_route() */
+        first->wanted_ms = now_ms + backoff_ms(UINT32_MAX);
+        partition_wake(first, 0);
+    }
+    if (first->vacant_since_ms != 0 && now_ms >= max_u64(first->vacant_since_ms, part->vacant_since_ms) + TOOL_PATIENCE_MS)
+        calls_fail(part, DFS_EUNAVAILABLE);
+}
+
+/* An empty partition in place of a lost one would report its objects as absent. */
+static void found_nothing(struct partition *part)
+{
+    part->may_be_own = part->is_unclaimed = false;
+    note_vacancy(part);
+    if (part->exists)
+        partition_set_trouble(part, "the masters no longer know its journal; see `dfs journal rebuild`");
+    else if (is_called(part) && may_open(part))
+        holder_create(part);
+}
+
+static void found_holder(struct partition *part, const struct journal_register *reg, bool is_new_epoch)
+{
+    struct addr parsed;
+
+    part->has_had_holder = true;
+    part->may_be_own = part->is_unclaimed = false;
+    part->vacant_since_ms = 0;
+    if (part->tenure == TENURE_OPENING && is_new_epoch) /* another gateway was faster */
+        holder_give_up(part);
+    if (is_new_epoch)
+        partition_set_trouble(part, "its holder, %s, does not respond", reg->address);
+    /* The address of a command that changes pins is a sentence. */
+    if (strchr(reg->address, ' ') == NULL && addr_parse(bytes_str(reg->address), &parsed) == 0)
+        set_route(part, reg->holder, reg->address);
+    else
+        set_route(part, 0, "");
+}
+
+static void found_no_holder(struct partition *part, const struct journal_register *reg)
+{
+    uint64_t now_ms = partition_now_ms(part);
+    bool is_own = reg->holder == part->set->options.client->holder, is_offered = now_ms < part->offered_ms;
+
+    note_vacancy(part);
+    part->may_be_own = false;
+    if (!may_open(part) || !(is_own || is_offered || part->is_unclaimed || is_called(part)))
+        return;
+    if (reg->holder == 0 && part->has_had_holder && !is_offered && now_ms < part->vacant_since_ms + HANDOVER_MS) {
+        part->next_lookup_ms = min_u64(part->next_lookup_ms, part->vacant_since_ms + HANDOVER_MS);
+        return;
+    }
+    part->is_unclaimed = false;
+    take(part, reg->id);
+}
+
+static void found_register(struct partition *part, const struct register_call *lookup)
+{
+    const struct journal_register *reg = &lookup->reg;
+    bool is_new_epoch = reg->epoch != part->epoch;
+
+    part->exists = true;
+    part->set->collections = lookup->collections;
+    if (part->tenure == TENURE_OPENING && reg->holder == part->set->options.client->holder)
+        return;
+    part->epoch = reg->epoch;
+    if (is_new_epoch)
+        part->vacant_since_ms = 0;
+    if (reg->holder == 0 || reg->holder == part->set->options.client->holder || lookup->lease_left_ms == 0) {
+        found_no_holder(part, reg);
+        return;
+    }
+    part->next_lookup_ms = min_u64(part->next_lookup_ms, partition_now_ms(part) + lookup->lease_left_ms);
+    found_holder(part, reg, is_new_epoch);
+}
+
+static void on_lookup(struct register_call *lookup, int rc)
+{
+    struct partition *part = lookup->arg;
+
+    part->next_lookup_ms = partition_now_ms(part) + backoff_ms(part->lookups++);
+    if (rc == 0 || rc == DFS_ENOTFOUND) {
+        part->looked_up_ms = partition_now_ms(part);
+        placement_looked_up(part);
+    }
+    if (rc == 0)
+        found_register(part, lookup);
+    else if (rc == DFS_ENOTFOUND)
+        found_nothing(part);
+    else
+        partition_set_trouble(part, "cannot find its holder: %s", lookup->error);
+    partition_wake(part, 0);
+}
+
+static bool needs_lookup(struct partition *part)
+{
+    uint64_t now_ms = partition_now_ms(part);
+
+    return part->may_be_own || part->is_unclaimed || now_ms < part->wanted_ms || now_ms < part->offered_ms ||
+           calls_need_lookup(part);
+}
+
+void holder_step(struct partition *part)
+{
+    if (part->index >= part->set->count || (part->tenure != TENURE_NONE && part->tenure != TENURE_OPENING) ||
+        part->lookup.exchange != NULL || !needs_lookup(part) || !partition_time_has_come(part, part->next_lookup_ms))
+        return;
+    part->lookup = (struct register_call){.op = REGISTER_GET, .arg = part, .done = on_lookup};
+    memcpy(part->lookup.reg.name, part->name, sizeof part->name);
+    int rc = register_call_start(part->set->objects, &part->lookup);
+    if (rc != 0)
+        on_lookup(&part->lookup, rc);
+}

@@ -1,0 +1,134 @@
+/* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
+#include "gateway/map/partitions/state.h"
+
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define VERSION 1u
+#define LABEL_BYTES (4u + PEER_SECRET_BYTES)
+#define POLL_MS 10u
+#define RETRY_MS 100u
+#define SLOW_RETRY_MS 1000u
+#define STARTUP_MS 5000u /* a cluster that has just started rejects calls, so failures are expected for this long */
+
+int label_first_manifest(const struct partitions *p, char **out, size_t *bytes)
+{
+    uint8_t label[LABEL_BYTES];
+
+    be16_put(label, VERSION);
+    be16_put(label + 2, (uint16_t)(p->count != 0 ? p->count : p->options.count));
+    if (p->count != 0)
+        memcpy(label + 4, p->secret, PEER_SECRET_BYTES);
+    else
+        rand_bytes(label + 4, PEER_SECRET_BYTES);
+    return map_first_manifest(bytes_of(label, sizeof label), out, bytes);
+}
+
+static int adopt(struct partitions *p, const struct root_read *r)
+{
+    struct bytes label;
+    int rc = r->reg.kind == JOURNAL_KIND_MAP ? map_manifest_label(r->manifest, &label) : DFS_ECORRUPT;
+
+    if (rc != 0)
+        return rc;
+    if (label.n >= 2 && be16_get(label.p) != VERSION)
+        return DFS_EVERSION;
+    if (label.n != LABEL_BYTES || be16_get(label.p + 2) == 0 || be16_get(label.p + 2) > PARTITIONS_MAX)
+        return DFS_ECORRUPT;
+    p->count = be16_get(label.p + 2);
+    memcpy(p->secret, label.p + 4, PEER_SECRET_BYTES);
+    p->collections = r->collections;
+    return 0;
+}
+
+static void start_partitions(struct partitions *p)
+{
+    p->all[0]->exists = true;
+    p->all[0]->trouble[0] = '\0';
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        struct partition *part = i < p->count && is_gateway(p) ? partition_get(p, i) : p->all[i];
+
+        if (part != NULL) {
+            part->may_be_own = is_gateway(p);
+            partition_wake(part, 0);
+        }
+    }
+    if (is_gateway(p) && !p->is_stopping)
+        placement_start(p);
+}
+
+static void fail_tool(struct partitions *p, int rc)
+{
+    if (rc == DFS_ENOTFOUND)
+        partition_set_trouble(p->all[0], "no gateway has ever run in this cluster: start `dfs %s` or `dfs server -%s` first",
+                              p->name, p->name);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL)
+            calls_fail(p->all[i], rc);
+}
+
+static void retry(struct partitions *p)
+{
+    struct partition *first = p->all[0];
+    bool is_late = loop_now_ms(p->loop) >= p->label_wanted_ms + STARTUP_MS;
+    uint64_t suppressed;
+
+    if (is_late && first->trouble[0] != '\0' && log_every(&first->trouble_gate, TROUBLE_LOG_MS, &suppressed))
+        log_warning("the gateway cannot serve yet: %s", first->trouble);
+    loop_timer_set(&p->label_timer, first->tenure == TENURE_CREATING ? POLL_MS : is_late ? SLOW_RETRY_MS : RETRY_MS);
+}
+
+static void on_read(struct root_read *r, int rc)
+{
+    struct partitions *p = r->arg;
+    struct partition *first = p->all[0];
+
+    if (rc == 0 && (rc = adopt(p, r)) != 0)
+        partition_set_trouble(first, "cannot read the label of '%s': %s", first->name, dfs_err_text(rc));
+    else if (rc != 0 && rc != DFS_ENOTFOUND)
+        partition_set_trouble(first, "%s", r->error);
+    root_read_release(r);
+    if (rc == 0) {
+        start_partitions(p);
+    } else if (!is_gateway(p)) {
+        fail_tool(p, rc);
+    } else if (!p->is_stopping) {
+        if (rc == DFS_ENOTFOUND && partition_now_ms(first) >= first->next_open_ms)
+            holder_create(first);
+        retry(p);
+    }
+}
+
+static void read_label(void *arg)
+{
+    struct partitions *p = arg;
+
+    if (p->label_wanted_ms == 0)
+        p->label_wanted_ms = loop_now_ms(p->loop);
+    if (p->objects->masters == NULL || p->all[0]->tenure == TENURE_CREATING) {
+        loop_timer_set(&p->label_timer, POLL_MS);
+        return;
+    }
+    p->label_read = (struct root_read){.name = p->all[0]->name, .wants_manifest = true, .arg = p, .done = on_read};
+    int rc = root_read_start(p->objects, &p->label_read);
+    if (rc != 0)
+        on_read(&p->label_read, rc);
+}
+
+void label_want(struct partitions *p)
+{
+    if (p->label_read.state == NULL && !loop_timer_pending(&p->label_timer))
+        loop_timer_set(&p->label_timer, 0);
+}
+
+void label_init(struct partitions *p)
+{
+    loop_timer_init(&p->label_timer, p->loop, read_label, p);
+}
+
+void label_release(struct partitions *p)
+{
+    root_read_cancel(&p->label_read);
+    root_read_release(&p->label_read);
+    loop_timer_release(&p->label_timer);
+}

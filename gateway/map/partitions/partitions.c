@@ -1,0 +1,209 @@
+/* Creates, stops and frees a set of partitions, and runs the steps of each partition on a timer of its own. */
+#include "gateway/map/partitions/partitions.h"
+
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/map/partitions/state.h"
+#include "needle/err.h"
+
+#define STOP_POLL_MS 5u
+
+static void run_steps(void *arg)
+{
+    struct partition *part = arg;
+
+    if (part->set->is_freeing)
+        return;
+    calls_step(part);
+    holder_step(part);
+}
+
+struct partition *partition_get(struct partitions *p, uint32_t index)
+{
+    struct partition *part = p->all[index];
+
+    if (part != NULL || (part = calloc(1, sizeof *part)) == NULL)
+        return part;
+    part->set = p;
+    part->index = index;
+    snprintf(part->name, sizeof part->name, "%s/%u", p->name, index);
+    loop_timer_init(&part->timer, p->loop, run_steps, part);
+    calls_init(part);
+    p->all[index] = part;
+    return part;
+}
+
+void partition_wake(struct partition *part, uint64_t at_ms)
+{
+    if (loop_timer_pending(&part->timer) && part->due_ms <= at_ms)
+        return;
+    part->due_ms = at_ms;
+    loop_timer_set(&part->timer, at_ms - min_u64(at_ms, partition_now_ms(part)));
+}
+
+bool partition_time_has_come(struct partition *part, uint64_t at_ms)
+{
+    if (partition_now_ms(part) >= at_ms)
+        return true;
+    partition_wake(part, at_ms);
+    return false;
+}
+
+void partition_set_trouble(struct partition *part, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(part->trouble, sizeof part->trouble, fmt, ap);
+    va_end(ap);
+}
+
+void partitions_note_company(struct partitions *p)
+{
+    p->company_ms = loop_now_ms(p->loop) + COMPANY_MS;
+}
+
+struct partitions_view partitions_view(const struct partitions *p)
+{
+    bool has_company = loop_now_ms(p->loop) < p->company_ms;
+
+    return (struct partitions_view){
+        .count = p->count,
+        .gateways = 1 + (uint32_t)max_u64(p->placement.member_count, has_company),
+        .held = placement_load(p),
+        .collections = &p->collections,
+    };
+}
+
+/* ---- stopping ---- */
+
+static bool has_maps(const struct partitions *p)
+{
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL && p->all[i]->map != NULL)
+            return true;
+    return false;
+}
+
+static void on_stop_poll(void *arg)
+{
+    struct partitions *p = arg;
+
+    if (has_maps(p))
+        loop_timer_set(&p->stop_timer, STOP_POLL_MS);
+    else
+        p->stopped(p->stopped_arg);
+}
+
+void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg)
+{
+    p->is_stopping = true;
+    p->stopped = stopped;
+    p->stopped_arg = arg;
+    placement_stop(p);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL)
+            holder_give_up(p->all[i]);
+    loop_timer_set(&p->stop_timer, 0);
+}
+
+static void stop_loop(void *loop)
+{
+    loop_stop(loop);
+}
+
+/* An aborted map ends in a later step of the loop. */
+static void abort_maps(struct partitions *p)
+{
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL)
+            holder_abort(p->all[i]);
+    p->stopped = stop_loop;
+    p->stopped_arg = p->loop;
+    while (has_maps(p)) {
+        loop_timer_set(&p->stop_timer, 0);
+        loop_run(p->loop);
+    }
+}
+
+void partitions_free(struct partitions *p)
+{
+    if (p == NULL)
+        return;
+    p->is_stopping = p->is_freeing = true;
+    label_release(p);
+    placement_stop(p);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL)
+            calls_release(p->all[i]);
+    abort_maps(p);
+    http_server_free(p->server);
+    peer_client_release(p);
+    placement_release(p);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (p->all[i] != NULL)
+            loop_timer_release(&p->all[i]->timer);
+        free(p->all[i]);
+    }
+    calls_free_spares(p);
+    map_cache_free(p->cache);
+    loop_timer_release(&p->stop_timer);
+    sodium_memzero(p->secret, sizeof p->secret);
+    free(p);
+}
+
+/* ---- starting ---- */
+
+static int check_options(const struct partitions_options *o)
+{
+    const char *address = o->client->address;
+    struct addr own;
+
+    if (o->count == 0 || o->count > PARTITIONS_MAX) {
+        log_error("the number of partitions must be from 1 to %u", PARTITIONS_MAX);
+        return DFS_EINVAL;
+    }
+    if (addr_parse(bytes_str(address), &own) != 0) {
+        log_error("'%s' is not an address at which other gateways can reach this one: check -ip", address);
+        return DFS_EINVAL;
+    }
+    if (addr_text_is_any(own.host))
+        log_warning("gateways and commands on other hosts cannot reach this gateway at %s: set -ip to an address of this host, and "
+                    "use -ip.bind for the address to listen on", address);
+    return 0;
+}
+
+int partitions_new(const struct partitions_options *o, struct partitions **out)
+{
+    int rc = o->service != NULL ? check_options(o) : 0;
+
+    if (rc != 0)
+        return rc;
+    struct partitions *p = calloc(1, sizeof *p);
+
+    if (p != NULL) {
+        p->options = *o;
+        p->objects = o->client->objects;
+        p->loop = p->objects->loop;
+        snprintf(p->name, sizeof p->name, "%s", o->name);
+        loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
+        label_init(p);
+        placement_init(p);
+    }
+    if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 ||
+        (is_gateway(p) && map_cache_new(o->cache_bytes, &p->cache) != 0)) {
+        log_error("cannot set up the partitions: %s", dfs_err_text(DFS_ENOMEM));
+        rc = DFS_ENOMEM;
+    } else if (is_gateway(p)) {
+        label_want(p);
+        rc = peer_server_init(p);
+    }
+    if (rc == 0)
+        *out = p;
+    else
+        partitions_free(p);
+    return rc;
+}

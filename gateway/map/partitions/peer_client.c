@@ -1,0 +1,134 @@
+/* Sends a sealed request to the peer port of a gateway, and opens the response. */
+#include "gateway/map/partitions/state.h"
+
+#include <stdio.h>
+
+#include "needle/err.h"
+
+#define CONNECTIONS_PER_GATEWAY 1024u
+/* A holder that is gone is noticed by its register.  This timeout only replaces a connection that has silently broken. */
+#define DEADLINE_MS 10000u
+
+int peer_client_init(struct partitions *p)
+{
+    struct http_client_options o;
+
+    http_client_options_init(&o);
+    o.loop = p->loop;
+    o.max_per_address = CONNECTIONS_PER_GATEWAY;
+    int rc = http_client_new(&o, &p->http);
+
+    return rc != 0 ? rc : resolver_new(p->loop, p->http, &p->resolver);
+}
+
+void peer_client_release(struct partitions *p)
+{
+    resolver_free(p->resolver);
+    http_client_free(p->http);
+}
+
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    struct peer_call *c = arg;
+
+    (void)call;
+    c->status = head->status;
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct peer_call *c = arg;
+
+    (void)call;
+    return c->status == 200 ? peer_reader_feed(&c->response, in) : DFS_EPROTO;
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct peer_call *c = arg;
+    struct peer_entry entries[PEER_ENTRIES_MAX];
+    uint32_t count = 0;
+
+    (void)call;
+    (void)status;
+    if (c->http == NULL) /* released */
+        return;
+    c->http = NULL;
+    if (rc == 0)
+        rc = peer_reader_finish(&c->response, entries, &count);
+    c->done(c, rc, entries, count);
+}
+
+int peer_call_start(struct partitions *p, struct peer_call *c, const char *address, uint32_t index)
+{
+    static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
+    struct addr *addr;
+    int rc = resolver_get(p->resolver, bytes_str(address), ADDR_OF_GATEWAY, p->resolve_since_ms, &addr);
+
+    if (rc != 0 && rc != DFS_EAGAIN) /* the next call asks the name server again */
+        p->resolve_since_ms = loop_now_ms(p->loop) + 1;
+    if (rc != 0)
+        return rc;
+    c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
+    c->response = (struct peer_reader){.secret = p->secret, .request = &c->header};
+    rc = peer_message_seal(&c->message, p->secret, &c->header, NULL);
+    if (rc != 0)
+        return rc;
+    struct bytes body = bytes_of(c->message.data, c->message.len);
+    struct http_call_request request = {
+        .addr = addr,
+        .method = HTTP_POST,
+        .target = BYTES_LIT(PEER_ROUTE),
+        .body = &body,
+        .body_count = 1,
+        .deadline_ms = DEADLINE_MS,
+        .ops = &ops,
+        .arg = c,
+    };
+
+    return http_call_start(p->http, &request, &c->http);
+}
+
+void peer_call_release(struct peer_call *c)
+{
+    struct http_call *http = c->http;
+
+    c->http = NULL;
+    if (http != NULL)
+        http_call_cancel(http);
+    text_release(&c->message);
+    peer_reader_release(&c->response);
+}
+
+static const char *cause_of(const struct peer_call *c, int rc)
+{
+    if (c->status == 503)
+        return "it is starting or overloaded";
+    if (c->status == 403 || rc == DFS_EDENIED)
+        return "a gateway of another cluster responds there";
+    if (c->status == 426 || rc == DFS_EVERSION)
+        return "it runs a release with another peer protocol";
+    if (c->status != 0 && c->status != 200)
+        return "a server that is not a gateway responds there";
+    switch (rc) {
+    case 0:
+        return "another gateway responds there";
+    case DFS_EUNAVAILABLE:
+        return "cannot connect";
+    case DFS_ENOTFOUND:
+    case DFS_EAGAIN:
+        return "the name does not resolve";
+    default:
+        return dfs_err_text(rc);
+    }
+}
+
+void peer_call_explain(const struct peer_call *c, int rc, const char *address, char out[TROUBLE_MAX])
+{
+    struct addr a;
+    bool is_local = addr_parse(bytes_str(address), &a) == 0 && (addr_text_is_any(a.host) || addr_text_is_loopback(a.host));
+
+    snprintf(out, TROUBLE_MAX, "cannot reach the gateway at %s: %s; %s", address, cause_of(c, rc),
+             is_local ? "if it runs on another host, set its -ip to an address that this host can reach"
+                      : "if it is running, check its -ip, and that the firewall admits its peer port");
+}

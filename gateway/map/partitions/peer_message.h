@@ -1,0 +1,84 @@
+/* The messages on the peer port: a header and a list of entries, sealed with the secret of the service.  DESIGN.md has the format.
+ * Pure, except for the random nonce; any thread. */
+#ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
+#define DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
+
+#include "gateway/map/partitions/partitions.h"
+#include "net/text/text_buffer.h"
+
+#define PEER_ROUTE "/partitions"
+#define PEER_SECRET_BYTES 32u
+#define PEER_NONCE_BYTES 24u
+#define PEER_HEADER_BYTES 56u
+#define PEER_ENTRY_BYTES 24u /* without the payload */
+#define PEER_ENTRIES_MAX 64u
+#define PEER_BODY_MAX (MAP_RESPONSE_MAX + PEER_ENTRIES_MAX * PEER_ENTRY_BYTES)
+
+enum peer_entry_kind {
+    /* In a request. */
+    PEER_CALL = 1,     /* ticket, payload */
+    PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge */
+    PEER_HEARTBEAT,    /* payload: the sender, as a member.  The result lists all members */
+    PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds */
+    /* In a response. */
+    PEER_RESULT,     /* rc, payload */
+    PEER_NOT_HOLDER, /* nothing was run */
+    PEER_CHALLENGE,  /* ticket.counter: the value with which to repeat PEER_OPEN_SESSION */
+    PEER_NO_ROOM,    /* the call has run, but its result did not fit in this response */
+};
+
+struct peer_entry {
+    enum peer_entry_kind kind;
+    int rc;
+    uint32_t position; /* of the request's entry; a response lists its entries in any order */
+    struct map_ticket ticket;
+    struct bytes payload;
+};
+
+struct peer_header {
+    uint32_t partition;
+    uint64_t sender; /* its holder id; 0 for a tool */
+    uint8_t nonce[PEER_NONCE_BYTES];
+};
+
+/* Appends an entry to a message, which begins as an empty buffer.  message->failed reports failure. */
+void peer_message_add(struct text_buffer *message, const struct peer_entry *entry);
+/* Encrypts a message that has an entry, and sets header->nonce.  `request` is the header of the request to which this message
+ * responds, or NULL.  DFS_ENOMEM. */
+int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
+                      const struct peer_header *request);
+
+/* Collects a message as it arrives.  It allocates nothing before the header has proved to be authentic.  Zero it, and set the first
+ * two fields as for peer_message_seal(). */
+struct peer_reader {
+    const uint8_t *secret;
+    const struct peer_header *request;
+
+    struct peer_header header;
+    size_t body_bytes; /* with the tag; 0 until the header is known */
+
+    /* private */
+    uint8_t head[PEER_HEADER_BYTES];
+    size_t head_bytes;
+    struct text_buffer body;
+};
+
+/* DFS_EDENIED: not authentic.  DFS_EVERSION, DFS_EPROTO, DFS_ENOMEM.  After an error only the release is allowed. */
+int peer_reader_feed(struct peer_reader *r, struct bytes in);
+/* Decrypts and decodes the complete message, once.  The payloads are valid until the release.  DFS_EDENIED, DFS_EPROTO. */
+int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count);
+void peer_reader_release(struct peer_reader *r);
+
+/* A running gateway, as heartbeats describe it. */
+struct member {
+    uint64_t id;
+    uint8_t held[PARTITIONS_MAX / 8]; /* a bit for each partition */
+    char address[ADDR_TEXT_MAX];
+};
+
+/* Appends the member; out->failed reports failure. */
+void member_encode(const struct member *m, struct text_buffer *out);
+/* Decodes the member at the front of *in, and moves past it.  Returns false if there is no valid one. */
+bool member_decode(struct bytes *in, struct member *out);
+
+#endif

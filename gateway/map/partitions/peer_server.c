@@ -1,0 +1,238 @@
+/* Serves the peer port: opens a request, runs its entries, and responds when all have a result. */
+#include "gateway/map/partitions/state.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/listener.h"
+#include "net/sys/rand.h"
+#include "net/version.h"
+
+#define CONNECTIONS_MAX 4096u
+#define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
+#define WANTED_MS 300u
+
+struct served_call {
+    struct map_call call;
+    struct served_request *request;
+    uint32_t position;
+    struct bytes payload;
+};
+
+struct served_request {
+    struct partitions *partitions;
+    struct partition *part;
+    struct http_req *http;
+    struct peer_reader reader;
+    size_t charged_bytes;
+    struct served_call *calls;
+    uint32_t unfinished;
+    struct text_buffer response;
+    size_t payload_bytes; /* in the response */
+};
+
+/* ---- responding ---- */
+
+static void respond(struct served_request *q)
+{
+    struct partitions *p = q->partitions;
+    struct peer_header header = {.partition = q->part->index, .sender = p->options.client->holder};
+
+    if (q->reader.header.sender != 0)
+        partitions_note_company(p);
+    if (peer_message_seal(&q->response, p->secret, &header, &q->reader.header) == 0) {
+        http_reply_begin(q->http, 200);
+        http_reply_bytes(q->http, bytes_of(q->response.data, q->response.len));
+    } else {
+        http_reply_empty(q->http, 503);
+    }
+    http_req_drop(q->http);
+}
+
+static void add_response(struct served_request *q, struct peer_entry entry)
+{
+    if (q->payload_bytes + entry.payload.n > MAP_RESPONSE_MAX)
+        entry = (struct peer_entry){.kind = PEER_NO_ROOM, .position = entry.position};
+    q->payload_bytes += entry.payload.n;
+    peer_message_add(&q->response, &entry);
+    if (--q->unfinished == 0)
+        respond(q);
+}
+
+static void add_result(struct served_request *q, uint32_t position, int rc, struct bytes payload)
+{
+    add_response(q, (struct peer_entry){.kind = PEER_RESULT, .rc = rc, .position = position, .payload = payload});
+}
+
+/* ---- running entries ---- */
+
+/* The sender counts as company from the moment of the read, because a local change may end before the rest of this request. */
+static int run_call(struct map_call *call, struct map_txn *t)
+{
+    struct served_call *c = CONTAINER_OF(call, struct served_call, call);
+    struct served_request *q = c->request;
+
+    if (q->reader.header.sender != 0)
+        partitions_note_company(q->partitions);
+    return q->partitions->options.service->serve(q->part->state, t, c->payload);
+}
+
+static void on_call_done(struct map_call *call, int rc, struct bytes response)
+{
+    struct served_call *c = CONTAINER_OF(call, struct served_call, call);
+
+    add_result(c->request, c->position, rc, response);
+}
+
+static void start_call(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
+{
+    *c = (struct served_call){{.run = run_call, .done = on_call_done}, q, entry->position, entry->payload};
+    if (entry->kind == PEER_OPEN_SESSION)
+        c->call.opens_session = true;
+    else
+        c->call.ticket = entry->ticket;
+    if (map_start(q->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
+        add_response(q, (struct peer_entry){.kind = PEER_NO_ROOM, .position = entry->position});
+}
+
+/* Each challenge opens one session, so a replayed request opens none. */
+static void open_session(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
+{
+    struct partition *part = q->part;
+
+    if (entry->ticket.counter != part->challenge) {
+        add_response(q, (struct peer_entry){.kind = PEER_CHALLENGE, .position = entry->position, .ticket.counter = part->challenge});
+        return;
+    }
+    part->challenge = rand_u64();
+    start_call(q, c, entry);
+}
+
+static void run_entry(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
+{
+    struct partition *part = q->part;
+    struct bytes members = BYTES_NONE;
+
+    if (entry->kind == PEER_OFFER) {
+        add_result(q, entry->position, placement_serve_offer(part, entry), BYTES_NONE);
+    } else if (part->tenure != TENURE_HELD) {
+        part->wanted_ms = partition_now_ms(part) + WANTED_MS;
+        partition_wake(part, 0);
+        add_response(q, (struct peer_entry){.kind = PEER_NOT_HOLDER, .position = entry->position});
+    } else if (entry->kind == PEER_CALL) {
+        start_call(q, c, entry);
+    } else if (entry->kind == PEER_OPEN_SESSION) {
+        open_session(q, c, entry);
+    } else if (entry->kind == PEER_HEARTBEAT) {
+        int rc = placement_serve_heartbeat(q->partitions, entry->payload, &members);
+
+        add_result(q, entry->position, rc, members);
+    } else {
+        add_result(q, entry->position, DFS_EUNSUPPORTED, BYTES_NONE);
+    }
+}
+
+/* ---- HTTP ---- */
+
+static int reject(struct http_req *r, int rc)
+{
+    struct partitions *p = r->server_arg;
+    uint64_t suppressed;
+
+    if (rc == DFS_EDENIED && log_every(&p->rejection_gate, TROUBLE_LOG_MS, &suppressed))
+        log_warning("the peer port has rejected a request from %s, which does not have this cluster's secret", http_req_peer(r));
+    http_req_close_after(r);
+    http_reply_error(r, rc == DFS_EDENIED ? 403 : rc == DFS_EVERSION ? 426 : rc == DFS_EPROTO ? 400 : 503, "%s", dfs_err_text(rc));
+    return rc;
+}
+
+static void on_request(struct http_req *r)
+{
+    struct partitions *p = r->server_arg;
+
+    if (r->head.method != HTTP_POST || !bytes_eq(r->head.path, BYTES_LIT(PEER_ROUTE))) {
+        http_reply_error(r, 404, "this is the peer port of a gateway, which only other gateways and dfs commands use");
+        return;
+    }
+    struct served_request *q = p->count != 0 && !p->is_freeing ? http_req_alloc(r, sizeof *q) : NULL;
+
+    if (q == NULL) {
+        reject(r, DFS_ELOADING);
+        return;
+    }
+    *q = (struct served_request){.partitions = p, .http = r, .reader.secret = p->secret};
+    r->user = q;
+}
+
+static int on_body(struct http_req *r, struct bytes in, size_t *taken)
+{
+    struct served_request *q = r->user;
+    struct partitions *p = q->partitions;
+
+    *taken = in.n;
+    if (p->request_bytes + in.n > REQUEST_BYTES_MAX)
+        return reject(r, DFS_EBUSY);
+    p->request_bytes += in.n;
+    q->charged_bytes += in.n;
+    int rc = peer_reader_feed(&q->reader, in);
+
+    return rc != 0 ? reject(r, rc) : 0;
+}
+
+static void on_end(struct http_req *r)
+{
+    struct served_request *q = r->user;
+    struct partitions *p = q->partitions;
+    struct peer_entry entries[PEER_ENTRIES_MAX];
+    uint32_t count = 0;
+    int rc = peer_reader_finish(&q->reader, entries, &count);
+
+    if (rc == 0 && q->reader.header.partition >= p->count)
+        rc = DFS_EPROTO;
+    if (rc == 0) {
+        q->part = partition_get(p, q->reader.header.partition);
+        q->calls = http_req_alloc(r, count * sizeof *q->calls);
+    }
+    if (q->part == NULL || q->calls == NULL) {
+        reject(r, rc != 0 ? rc : DFS_ENOMEM);
+        return;
+    }
+    http_req_hold(r);
+    q->unfinished = count;
+    for (uint32_t i = 0; i < count; i++)
+        run_entry(q, &q->calls[i], &entries[i]);
+}
+
+static void on_close(struct http_req *r)
+{
+    struct served_request *q = r->user;
+
+    if (q == NULL)
+        return;
+    q->partitions->request_bytes -= q->charged_bytes;
+    peer_reader_release(&q->reader);
+    text_release(&q->response);
+}
+
+int peer_server_init(struct partitions *p)
+{
+    static const struct http_handler handler = {on_request, on_body, on_end, on_close};
+    struct http_server_options o;
+
+    http_server_options_init(&o);
+    o.accept_loop = p->loop;
+    o.loops = &p->loop;
+    o.loop_count = 1;
+    o.host = p->options.peer_host;
+    o.port = p->options.peer_port;
+    o.max_connections = CONNECTIONS_MAX;
+    o.server_header = "dfs Gateway " DFS_VERSION;
+    o.handler = &handler;
+    o.arg = p;
+    int rc = http_server_new(&o, &p->server);
+
+    if (rc != 0)
+        log_error("cannot listen at %s:%u (the gateway's peer port): %s", o.host, o.port, listener_error_text(rc));
+    return rc;
+}

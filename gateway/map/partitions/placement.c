@@ -1,0 +1,334 @@
+/* Spreads the partitions over the gateways.  Every gateway sends heartbeats to the holder of partition 0, and learns the other
+ * members from the response.  A gateway that holds at least two partitions more than another offers one to it.  Nothing here
+ * affects safety, which rests on the registers alone. */
+#include "gateway/map/partitions/state.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
+
+#define MEMBERS_MAX 1024u
+#define HEARTBEAT_MS 1000u
+#define HEARTBEAT_TIMEOUT_MS 10000u
+#define MEMBER_EXPIRY_MS 3500u
+#define ABSENT_RECHECK_MS 60000u /* a gateway may create a partition, and end before it reports that */
+#define SETTLE_MS 3000u          /* after a takeover, so that a failover ends before partitions move again */
+#define OFFER_PAUSE_MS 100u
+#define OFFER_RETRY_MS 1000u
+#define OFFER_VALID_MS 5000u
+#define DECLINE_MS 60000u /* after a partition could not be taken */
+
+static bool member_holds(const struct member *m, uint32_t index)
+{
+    return (m->held[index / 8] >> index % 8 & 1) != 0;
+}
+
+static void member_add(struct member *m, uint32_t index)
+{
+    m->held[index / 8] |= (uint8_t)(1u << index % 8);
+}
+
+static uint32_t member_load(const struct member *m)
+{
+    uint32_t load = 0;
+
+    for (size_t i = 0; i < sizeof m->held; i++)
+        load += (uint32_t)__builtin_popcount(m->held[i]);
+    return load;
+}
+
+static bool has_tenure(const struct partitions *p, uint32_t index, enum tenure tenure)
+{
+    return p->all[index] != NULL && p->all[index]->tenure == tenure;
+}
+
+uint32_t placement_load(const struct partitions *p)
+{
+    uint32_t load = 0;
+
+    for (uint32_t i = 0; i < p->count; i++)
+        load += has_tenure(p, i, TENURE_HELD);
+    return load;
+}
+
+/* ---- members ---- */
+
+static void encode_self(const struct partitions *p, struct text_buffer *out)
+{
+    struct member self = {.id = p->options.client->holder};
+
+    memcpy(self.address, p->options.client->address, sizeof self.address);
+    for (uint32_t i = 0; i < p->count; i++)
+        if (has_tenure(p, i, TENURE_HELD))
+            member_add(&self, i);
+    text_release(out);
+    member_encode(&self, out);
+}
+
+static struct known_member *find_member(const struct placement *s, uint64_t id)
+{
+    for (uint32_t i = 0; i < s->member_count; i++)
+        if (s->members[i].member.id == id)
+            return &s->members[i];
+    return NULL;
+}
+
+/* A member for which there is no room gets no offers, but works otherwise. */
+static void record_member(struct partitions *p, const struct member *m)
+{
+    struct placement *s = &p->placement;
+    struct known_member *known = find_member(s, m->id);
+
+    if (m->id == p->options.client->holder)
+        return;
+    if (known == NULL) {
+        known = s->member_count < MEMBERS_MAX ? realloc(s->members, (s->member_count + 1) * sizeof *known) : NULL;
+        if (known == NULL)
+            return;
+        s->members = known;
+        known += s->member_count++;
+    }
+    *known = (struct known_member){*m, loop_now_ms(p->loop)};
+}
+
+static void expire_members(struct partitions *p)
+{
+    struct placement *s = &p->placement;
+
+    for (uint32_t i = s->member_count; i-- > 0;)
+        if (loop_now_ms(p->loop) >= s->members[i].heard_ms + MEMBER_EXPIRY_MS)
+            s->members[i] = s->members[--s->member_count];
+}
+
+/* ---- offers ---- */
+
+static void plan_offer(struct partitions *p, uint64_t delay_ms)
+{
+    struct placement *s = &p->placement;
+
+    if (!p->is_stopping && s->offer.http == NULL && !loop_timer_pending(&s->offer_timer))
+        loop_timer_set(&s->offer_timer, delay_ms);
+}
+
+static void on_offer_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct partitions *p = CONTAINER_OF(c, struct partitions, placement.offer);
+    struct placement *s = &p->placement;
+    struct known_member *receiver = find_member(s, s->offered_to.id);
+    bool has_arrived = rc == 0 && count == 1 && c->response.header.sender == s->offered_to.id;
+    char why[TROUBLE_MAX];
+    uint64_t suppressed;
+
+    s->was_declined = !has_arrived || entries[0].kind != PEER_RESULT || entries[0].rc != 0;
+    if (!s->was_declined) {
+        holder_give_up(p->all[s->offered_index]);
+        if (receiver != NULL)
+            member_add(&receiver->member, s->offered_index);
+    } else if (!has_arrived && rc != DFS_EAGAIN && log_every(&s->offer_gate, TROUBLE_LOG_MS, &suppressed)) {
+        peer_call_explain(c, rc, s->offered_to.address, why);
+        log_warning("cannot hand over a partition: %s", why);
+    }
+    peer_call_release(c);
+    plan_offer(p, has_arrived ? OFFER_PAUSE_MS : OFFER_RETRY_MS);
+}
+
+/* The member with the fewest partitions.  After a failure it is any that has too few, so that one member cannot block the rest. */
+static const struct member *choose_receiver(const struct placement *s, uint32_t load)
+{
+    const struct member *chosen = NULL;
+    uint32_t candidates = 0;
+
+    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
+        if (member_load(&k->member) + 2 > load)
+            continue;
+        candidates++;
+        if (chosen == NULL || (s->was_declined ? rand_below(candidates) == 0 : member_load(&k->member) < member_load(chosen)))
+            chosen = &k->member;
+    }
+    return chosen;
+}
+
+static void make_offer(void *arg)
+{
+    struct partitions *p = arg;
+    struct placement *s = &p->placement;
+    uint32_t load = placement_load(p), index = p->count - 1;
+    const struct member *receiver = s->member_count > 0 ? choose_receiver(s, load) : NULL;
+
+    if (receiver == NULL || loop_now_ms(p->loop) < s->settled_ms)
+        return;
+    while (!has_tenure(p, index, TENURE_HELD)) /* the load is at least 2, so this is never partition 0 */
+        index--;
+    s->offered_to = *receiver;
+    s->offered_index = index;
+    s->offer = (struct peer_call){.done = on_offer_response};
+    peer_message_add(&s->offer.message, &(struct peer_entry){.kind = PEER_OFFER, .ticket = {receiver->id, .counter = load}});
+    int rc = peer_call_start(p, &s->offer, receiver->address, index);
+    if (rc != 0)
+        on_offer_response(&s->offer, rc, NULL, 0);
+}
+
+/* Both sides count their own partitions, so every move makes the spread more even, however old the list of members is. */
+int placement_serve_offer(struct partition *part, const struct peer_entry *offer)
+{
+    struct partitions *p = part->set;
+    uint64_t now_ms = partition_now_ms(part);
+
+    if (offer->ticket.session != p->options.client->holder || p->is_stopping || part->tenure != TENURE_NONE ||
+        now_ms < p->placement.declines_ms || placement_load(p) + 2 > offer->ticket.counter)
+        return DFS_EBUSY;
+    for (uint32_t i = 0; i < p->count; i++)
+        if (has_tenure(p, i, TENURE_OPENING))
+            return DFS_EBUSY;
+    p->placement.declines_ms = now_ms + DECLINE_MS; /* until the masters have responded to this gateway */
+    part->offered_ms = now_ms + OFFER_VALID_MS;
+    part->lookups = 0;
+    part->next_lookup_ms = 0;
+    partition_wake(part, 0);
+    return 0;
+}
+
+void placement_looked_up(struct partition *part)
+{
+    struct placement *s = &part->set->placement;
+
+    if (partition_now_ms(part) < part->offered_ms)
+        s->declines_ms = min_u64(s->declines_ms, part->offered_ms);
+}
+
+void placement_open_failed(struct partition *part)
+{
+    part->offered_ms = 0;
+    part->set->placement.declines_ms = partition_now_ms(part) + clock_interval_ms(DECLINE_MS);
+}
+
+void placement_opened(struct partition *part)
+{
+    struct partitions *p = part->set;
+
+    if (part->offered_ms != 0)
+        p->placement.declines_ms = 0;
+    else
+        p->placement.settled_ms = partition_now_ms(part) + clock_interval_ms(SETTLE_MS);
+    part->offered_ms = 0;
+    if (part->index == 0)
+        loop_timer_set(&p->placement.heartbeat_timer, 0);
+}
+
+/* ---- heartbeats ---- */
+
+int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct bytes *response)
+{
+    struct placement *s = &p->placement;
+    struct member sender;
+
+    if (!member_decode(&request, &sender))
+        return DFS_EPROTO;
+    record_member(p, &sender);
+    plan_offer(p, 0);
+    encode_self(p, &s->member_list);
+    for (uint32_t i = 0; i < s->member_count; i++)
+        member_encode(&s->members[i].member, &s->member_list);
+    if (s->member_list.failed)
+        return DFS_ENOMEM;
+    *response = bytes_of(s->member_list.data, s->member_list.len);
+    return 0;
+}
+
+static void on_heartbeat_response(struct partition_call *call, int rc, struct bytes response)
+{
+    struct partitions *p = CONTAINER_OF(call, struct partitions, placement.heartbeat);
+    struct member m;
+
+    if (rc != 0)
+        return;
+    p->placement.member_count = 0;
+    while (member_decode(&response, &m))
+        record_member(p, &m);
+    plan_offer(p, 0);
+}
+
+static void send_heartbeat(struct partitions *p)
+{
+    struct placement *s = &p->placement;
+
+    if (s->heartbeat.exchange != NULL)
+        return;
+    encode_self(p, &s->heartbeat_request);
+    s->heartbeat = (struct partition_call){
+        .request = bytes_of(s->heartbeat_request.data, s->heartbeat_request.len),
+        .timeout_ms = HEARTBEAT_TIMEOUT_MS,
+        .done = on_heartbeat_response,
+    };
+    if (!s->heartbeat_request.failed)
+        (void)calls_start(p->all[0], &s->heartbeat, PEER_HEARTBEAT);
+}
+
+/* A partition that nobody calls needs a holder too, for the service's own work. */
+static void find_unclaimed(struct partitions *p)
+{
+    const struct placement *s = &p->placement;
+
+    for (uint32_t i = 1; i < p->count; i++) {
+        struct partition *part = partition_get(p, i);
+        bool is_claimed = false;
+
+        if (part == NULL || part->tenure != TENURE_NONE)
+            continue;
+        for (uint32_t k = 0; k < s->member_count; k++)
+            is_claimed |= member_holds(&s->members[k].member, i);
+        part->exists |= is_claimed;
+        part->has_had_holder |= is_claimed;
+        if (!is_claimed && (part->exists || partition_now_ms(part) >= part->looked_up_ms + clock_interval_ms(ABSENT_RECHECK_MS))) {
+            part->is_unclaimed = true;
+            partition_wake(part, 0);
+        }
+    }
+}
+
+static void on_heartbeat_timer(void *arg)
+{
+    struct partitions *p = arg;
+
+    loop_timer_set(&p->placement.heartbeat_timer, HEARTBEAT_MS);
+    expire_members(p);
+    if (has_tenure(p, 0, TENURE_HELD))
+        find_unclaimed(p);
+    else
+        send_heartbeat(p);
+}
+
+void placement_init(struct partitions *p)
+{
+    loop_timer_init(&p->placement.heartbeat_timer, p->loop, on_heartbeat_timer, p);
+    loop_timer_init(&p->placement.offer_timer, p->loop, make_offer, p);
+}
+
+void placement_start(struct partitions *p)
+{
+    loop_timer_set(&p->placement.heartbeat_timer, 0);
+}
+
+void placement_stop(struct partitions *p)
+{
+    struct placement *s = &p->placement;
+
+    loop_timer_cancel(&s->heartbeat_timer);
+    loop_timer_cancel(&s->offer_timer);
+    partition_cancel(&s->heartbeat);
+    peer_call_release(&s->offer);
+}
+
+void placement_release(struct partitions *p)
+{
+    struct placement *s = &p->placement;
+
+    loop_timer_release(&s->heartbeat_timer);
+    loop_timer_release(&s->offer_timer);
+    text_release(&s->heartbeat_request);
+    text_release(&s->member_list);
+    free(s->members);
+}

@@ -1,0 +1,243 @@
+/* The state of a set of partitions, and the functions by which the files of this directory call each other.  Private to this
+ * directory; the loop of the journal client. */
+#ifndef DFS_GATEWAY_MAP_PARTITIONS_STATE_H
+#define DFS_GATEWAY_MAP_PARTITIONS_STATE_H
+
+#include <sys/queue.h>
+
+#include "gateway/journal/root_ops.h"
+#include "gateway/map/partitions/peer_message.h"
+#include "net/client/resolver.h"
+#include "net/http/http_server.h"
+#include "net/sys/log.h"
+
+#define TROUBLE_MAX 768u
+#define TROUBLE_LOG_MS 30000u
+/* partitions_view() reports other gateways for this long after any sign of one. */
+#define COMPANY_MS 2000u
+
+/* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
+struct peer_call {
+    struct text_buffer message;
+    /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
+    void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
+
+    struct http_call *http;
+    struct peer_header header;
+    struct peer_reader response;
+    int status;
+};
+
+TAILQ_HEAD(exchange_queue, partition_exchange);
+LIST_HEAD(exchange_list, partition_exchange);
+
+/* The calls of this process to one partition. */
+struct calls {
+    struct exchange_list all;
+    struct exchange_queue unticketed; /* changes that wait for the session or for a slot */
+    struct exchange_queue reads, changes; /* ready to be sent */
+    TAILQ_HEAD(, batch) batches;          /* sent to the holder, the oldest first */
+    uint32_t batch_count;
+    uint32_t failures; /* of batches, in a row */
+    uint64_t resume_ms, expire_ms;
+
+    uint64_t session, session_used_ms, counter, challenge;
+    struct partition_call opening;
+    uint8_t free_slots[MAP_SESSION_SLOTS];
+    uint32_t free_slot_count;
+};
+
+enum tenure { TENURE_NONE, TENURE_CREATING, TENURE_OPENING, TENURE_HELD, TENURE_CLOSING };
+
+struct partition {
+    struct partitions *set;
+    uint32_t index;
+    char name[JOURNAL_NAME_MAX];
+    struct loop_timer timer;
+    uint64_t due_ms;
+    char trouble[TROUBLE_MAX]; /* why calls wait */
+    struct log_gate trouble_gate;
+    struct calls calls;
+
+    /* What the register said. */
+    struct register_call lookup;
+    uint32_t lookups; /* since the holder last responded */
+    uint64_t next_lookup_ms, looked_up_ms;
+    bool exists, has_had_holder;
+    uint64_t epoch;
+    uint64_t holder; /* the gateway to which calls are sent; 0: there is none, or it is this one */
+    char address[ADDR_TEXT_MAX];
+    uint64_t vacant_since_ms; /* 0: it has a holder */
+
+    /* Reasons to look the register up, other than calls of this process. */
+    bool may_be_own;    /* the previous process with this holder id may have held it */
+    bool is_unclaimed;  /* no member reports that it holds it */
+    uint64_t wanted_ms; /* until then, because a call of a peer has arrived here */
+    uint64_t offered_ms; /* until then, because its holder hands it over to this gateway */
+
+    enum tenure tenure;
+    uint32_t open_failures;
+    uint64_t next_open_ms;
+    struct creation *creation;
+    struct map *map;
+    void *state; /* of the service */
+    uint64_t challenge;
+};
+
+struct known_member {
+    struct member member;
+    uint64_t heard_ms;
+};
+
+struct placement {
+    struct loop_timer heartbeat_timer, offer_timer;
+    struct partition_call heartbeat;
+    struct text_buffer heartbeat_request, member_list;
+    struct known_member *members; /* the other gateways */
+    uint32_t member_count;
+
+    struct peer_call offer;
+    struct member offered_to;
+    uint32_t offered_index;
+    bool was_declined;
+    uint64_t settled_ms;  /* this gateway offers nothing before then */
+    uint64_t declines_ms; /* and it accepts nothing before then */
+    struct log_gate offer_gate;
+};
+
+struct partitions {
+    struct partitions_options options;
+    const struct object_client *objects;
+    struct loop *loop;
+    char name[JOURNAL_NAME_MAX - 16];
+
+    /* The label of partition 0.  `count` is 0 until it has been read. */
+    uint32_t count;
+    uint8_t secret[PEER_SECRET_BYTES];
+    struct journal_collections collections;
+    struct root_read label_read;
+    struct loop_timer label_timer;
+    uint64_t label_wanted_ms;
+
+    struct partition *all[PARTITIONS_MAX]; /* allocated on first use */
+    struct exchange_list spare_exchanges;
+    uint32_t spare_count;
+    struct map_cache *cache;
+    struct placement placement;
+    uint64_t company_ms; /* until then another gateway may use a result that it has cached */
+
+    struct http_client *http;
+    struct resolver *resolver;
+    uint64_t resolve_since_ms;
+    struct http_server *server;
+    size_t request_bytes; /* of the requests that the peer port is receiving or running */
+    struct log_gate rejection_gate;
+
+    bool is_stopping, is_freeing;
+    struct loop_timer stop_timer;
+    void (*stopped)(void *arg);
+    void *stopped_arg;
+};
+
+static inline bool is_gateway(const struct partitions *p)
+{
+    return p->options.service != NULL;
+}
+
+static inline uint64_t partition_now_ms(const struct partition *part)
+{
+    return loop_now_ms(part->set->loop);
+}
+
+/* The pause after so many attempts in a row that had no success. */
+static inline uint64_t backoff_ms(uint32_t attempts)
+{
+    return min_u64(UINT64_C(5) << min_u64(attempts, 8), 200);
+}
+
+/* ---- partitions.c ---- */
+
+/* NULL: out of memory. */
+struct partition *partition_get(struct partitions *p, uint32_t index);
+/* Runs the partition's steps at that loop time, or earlier.  0: as soon as possible. */
+void partition_wake(struct partition *part, uint64_t at_ms);
+/* Wakes the partition then, unless the time has come. */
+bool partition_time_has_come(struct partition *part, uint64_t at_ms);
+void partition_set_trouble(struct partition *part, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Notes that another gateway may just have cached a result. */
+void partitions_note_company(struct partitions *p);
+
+/* ---- label.c ---- */
+
+/* Reads the label until that succeeds.  A tool gives up, and reads it again with its next call. */
+void label_want(struct partitions *p);
+/* The first manifest of a partition.  Before the label is known it gets a new one.  The caller frees *out.  DFS_ENOMEM. */
+int label_first_manifest(const struct partitions *p, char **out, size_t *bytes);
+void label_init(struct partitions *p);
+void label_release(struct partitions *p);
+
+/* ---- holder.c ---- */
+
+void holder_step(struct partition *part);
+/* Creates the journal of a partition whose tenure is TENURE_NONE. */
+void holder_create(struct partition *part);
+/* Closes the map, if this gateway holds or opens it. */
+void holder_give_up(struct partition *part);
+/* Ends the lookup and the creation, and begins to abort the map. */
+void holder_abort(struct partition *part);
+/* The gateway to which calls are sent, or NULL. */
+const struct partition *holder_route(struct partition *part);
+
+/* ---- calls.c ---- */
+
+void calls_init(struct partition *part);
+void calls_step(struct partition *part);
+/* Like partition_start(), for any kind of request. */
+int calls_start(struct partition *part, struct partition_call *call, enum peer_entry_kind kind);
+/* Whether calls wait, and their holder is unknown, has failed or is silent. */
+bool calls_need_lookup(struct partition *part);
+/* The holder has changed: what was sent to the previous one is sent again. */
+void calls_redirect(struct partition *part);
+/* Ends all calls with that code and the partition's trouble. */
+void calls_fail(struct partition *part, int rc);
+/* Ends all calls without done(). */
+void calls_release(struct partition *part);
+void calls_free_spares(struct partitions *p);
+
+/* ---- peer_client.c ---- */
+
+/* DFS_ENOMEM. */
+int peer_client_init(struct partitions *p);
+void peer_client_release(struct partitions *p);
+/* Returns 0 if done() will be called.  DFS_EAGAIN: the name is being resolved. */
+int peer_call_start(struct partitions *p, struct peer_call *c, const char *address, uint32_t index);
+/* Ends the call without done() if it is running, and frees its buffers. */
+void peer_call_release(struct peer_call *c);
+/* Writes one line about a call that has failed with rc, or that another gateway than the intended one has received (rc 0). */
+void peer_call_explain(const struct peer_call *c, int rc, const char *address, char out[TROUBLE_MAX]);
+
+/* ---- peer_server.c ---- */
+
+/* Binds the peer port, and logs the cause of an error. */
+int peer_server_init(struct partitions *p);
+
+/* ---- placement.c ---- */
+
+void placement_init(struct partitions *p);
+/* Begins the heartbeats, once the label is known. */
+void placement_start(struct partitions *p);
+/* Ends heartbeats and offers.  May be repeated. */
+void placement_stop(struct partitions *p);
+void placement_release(struct partitions *p);
+/* At the holder of partition 0: records the sender.  The response is valid until the next heartbeat.  DFS_EPROTO, DFS_ENOMEM. */
+int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct bytes *response);
+/* Returns 0 if this gateway will take the partition once it is released; otherwise DFS_EBUSY. */
+int placement_serve_offer(struct partition *part, const struct peer_entry *offer);
+/* The register of the partition was read; its map has opened; its map has failed to open. */
+void placement_looked_up(struct partition *part);
+void placement_opened(struct partition *part);
+void placement_open_failed(struct partition *part);
+/* The number of partitions that this gateway holds. */
+uint32_t placement_load(const struct partitions *p);
+
+#endif
