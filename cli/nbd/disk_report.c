@@ -121,10 +121,15 @@ static void list_as_text(const struct registers *all)
 int disk_report_list(struct journal_admin *a, bool as_json)
 {
     struct registers all;
-    int rc = journal_admin_list(a, &all.v, &all.count);
+    uint32_t listed;
+    int rc = journal_admin_list(a, &all.v, &listed);
 
     if (rc != 0)
         return rc;
+    all.count = 0;
+    for (uint32_t i = 0; i < listed; i++)
+        if (all.v[i].kind == JOURNAL_KIND_DISK)
+            all.v[all.count++] = all.v[i];
     qsort(all.v, all.count, sizeof *all.v, compare_names);
     if (as_json)
         rc = list_as_json(a, &all);

@@ -42,6 +42,7 @@ void journal_create_cancel(struct journal_create *create)
 
     if (s == NULL)
         return;
+    create->state = NULL;
     repeated_call_cancel(&s->call);
     writer_put_cancel(&s->put);
     delete_batch_cancel(&s->rollback);
@@ -70,7 +71,8 @@ static void on_rolled_back(struct delete_batch *b, int rc)
     struct journal_creator *s = CONTAINER_OF(b, struct journal_creator, rollback);
 
     (void)rc;
-    end_creation(s, s->rc);
+    if (s->create->state != NULL) /* not cancelled */
+        end_creation(s, s->rc);
 }
 
 static void roll_back(struct journal_creator *s, int rc, const char *why)

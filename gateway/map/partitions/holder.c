@@ -11,6 +11,7 @@
 
 /* After a release, the gateway to which the partition was offered has this long to take it before any other does. */
 #define HANDOVER_MS 200u
+#define HANDOVER_POLL_MS 20u
 /* A tool concludes that no gateway is running when a partition stays without a holder for this long. */
 #define TOOL_PATIENCE_MS 5000u
 #define OPEN_RETRY_FIRST_MS 100u
@@ -307,10 +308,11 @@ static void found_register(struct partition *part, const struct register_call *l
 static void on_lookup(struct register_call *lookup, int rc)
 {
     struct partition *part = lookup->arg;
+    uint64_t now_ms = partition_now_ms(part);
 
-    part->next_lookup_ms = partition_now_ms(part) + backoff_ms(part->lookups++);
+    part->next_lookup_ms = now_ms + (now_ms < part->offered_ms ? HANDOVER_POLL_MS : backoff_ms(part->lookups++));
     if (rc == 0 || rc == DFS_ENOTFOUND) {
-        part->looked_up_ms = partition_now_ms(part);
+        part->looked_up_ms = now_ms;
         placement_looked_up(part);
     }
     if (rc == 0)

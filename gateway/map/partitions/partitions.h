@@ -18,7 +18,8 @@ struct partitions;
 struct partition_service {
     /* This gateway has become the holder.  The service may start transactions of its own on `map`.  NULL: out of memory. */
     void *(*held)(void *arg, uint32_t index, struct map *map);
-    /* Runs a request as a transaction; see map_call.run().  The request is valid during the call. */
+    /* Runs a request as a transaction; see map_call.run().  The request is valid during the call.  DFS_ESTALE and
+     * DFS_ECHANGED are reserved for the map. */
     int (*serve)(void *state, struct map_txn *t, struct bytes request);
     /* See map_events.report(). */
     void (*report)(void *state, struct journal_report *report);
@@ -48,7 +49,11 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
 /* Ends what is left as in a crash; calls get no done().  Also allowed after the loop has ended.  NULL is allowed. */
 void partitions_free(struct partitions *p);
 
-/* What is known once any call has succeeded. */
+/* What is known once any call has succeeded.
+ *
+ * `gateways` lets a gateway skip the wait for the caches of others.  Suppose that every gateway uses the result of a call for at
+ * most a second, counted from its partition_start().  If `gateways` is 1 in or within a second after the done() of a change, then
+ * no other gateway uses a result from before that change.  It is at least 2 for two seconds after a takeover. */
 struct partitions_view {
     uint32_t count;    /* of partitions; 0: not known yet */
     uint32_t gateways; /* that are running */
@@ -64,7 +69,8 @@ struct partition_call {
     bool changes;        /* the request takes effect at most once, however often it is sent; false if it only reads */
     uint32_t timeout_ms; /* for which the call waits for a holder, and is repeated */
     /* Called once, and never inside partition_start().  The response is valid during the call.  DFS_ETIMEOUT: the outcome is
-     * unknown.  DFS_ENOTFOUND, only for a tool: the service has never run.  Otherwise the code that serve() returned. */
+     * unknown.  Only for a tool: DFS_ENOTFOUND if the service has never run, DFS_EUNAVAILABLE if no gateway is running (the
+     * outcome is unknown), and the errors of REGISTER_GET.  DFS_EINVAL: no such partition.  Otherwise the code of serve(). */
     void (*done)(struct partition_call *call, int rc, struct bytes response);
     const char *error; /* one line, during done() with an error */
 
@@ -72,7 +78,7 @@ struct partition_call {
     struct partition_exchange *exchange;
 };
 
-/* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG. */
+/* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */
 int partition_start(struct partitions *p, struct partition_call *call);
 /* Ends the call without done(); it may still take effect.  Does nothing if the call is not running. */
 void partition_cancel(struct partition_call *call);

@@ -32,7 +32,7 @@ static struct cipher_input cipher_input_of(const uint8_t *head, const struct pee
     struct cipher_input in = {.associated_bytes = request != NULL ? sizeof in.associated : TAG_AT};
 
     memcpy(in.nonce, head + NONCE_AT, sizeof in.nonce);
-    in.nonce[0] ^= part;
+    in.nonce[0] ^= (uint8_t)part;
     memcpy(in.associated, head, TAG_AT);
     if (request != NULL)
         memcpy(in.associated + TAG_AT, request->nonce, PEER_NONCE_BYTES);

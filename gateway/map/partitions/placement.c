@@ -185,7 +185,6 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
             return DFS_EBUSY;
     p->placement.declines_ms = now_ms + DECLINE_MS; /* until the masters have responded to this gateway */
     part->offered_ms = now_ms + OFFER_VALID_MS;
-    part->lookups = 0;
     part->next_lookup_ms = 0;
     partition_wake(part, 0);
     return 0;
