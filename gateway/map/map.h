@@ -42,6 +42,8 @@ int map_seek(struct map_cursor *c, struct bytes key);
 /* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_ENOMEM) is remembered, and fails the transaction when run() returns. */
 void map_put(struct map_txn *t, struct bytes key, struct bytes value);
 void map_delete(struct map_txn *t, struct bytes key);
+/* Forgets the writes, retired ids, response and remembered error so far.  The transaction goes on, and may still respond. */
+void map_discard(struct map_txn *t);
 /* The bytes that the transaction may still write. */
 uint32_t map_room(const struct map_txn *t);
 

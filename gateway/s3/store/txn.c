@@ -134,6 +134,27 @@ int s3_txn_scan(struct s3_txn *t, struct bytes prefix, struct map_cursor **out)
     return map_scan(t->map, prefix, row_after(&end, prefix), out);
 }
 
+int s3_txn_append(struct s3_txn *t, void *array, size_t *count, void *message)
+{
+    void **elements;
+
+    if (message == NULL)
+        return DFS_ENOMEM;
+    memcpy(&elements, array, sizeof elements);
+    if ((*count & (*count - 1)) == 0) { /* the array is full at every power of two */
+        void **larger = arena_array(&t->arena, max_u64(2 * *count, 1), sizeof *larger);
+
+        if (larger == NULL)
+            return DFS_ENOMEM;
+        if (*count != 0)
+            memcpy(larger, elements, *count * sizeof *larger);
+        elements = larger;
+        memcpy(array, &elements, sizeof elements);
+    }
+    memcpy(&elements[(*count)++], &message, sizeof message);
+    return 0;
+}
+
 int s3_txn_queue(struct s3_txn *t, struct trash_stamp stamp, const S3__Garbage *garbage)
 {
     struct row_key k;

@@ -21,12 +21,14 @@ int version_find(struct s3_txn *t, struct bytes key, const S3__VersionId *id, st
 int version_rewrite(struct s3_txn *t, struct bytes key, struct version v);
 /* Whether a retention period or legal hold forbids its deletion. */
 bool version_is_locked(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance);
+/* The same for the retention period alone. */
+bool version_is_retained(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance);
 
 /* Makes `object` the newest version, as the bucket's versioning demands, and sets its version number, is_null and time.  A null
  * version that it replaces goes to the trash.  S3_ACCESS_DENIED if that one is locked. */
 int version_add(struct s3_txn *t, struct bytes key, S3__Object *object);
-/* An ordinary DELETE, with the outcome in `out`.  A positive result, such as S3_ACCESS_DENIED for a locked version, has written
- * nothing.  `owner` is that of a new delete marker. */
+/* An ordinary DELETE, which sets out->object to the new delete marker or the removed version, if there is one.  A positive result,
+ * such as S3_ACCESS_DENIED for a locked version, has written nothing.  `owner` is that of a new delete marker. */
 int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out);
 /* Moves a trash row back, with its version number and time, and removes its entry from the garbage queue.  If it is a null version,
  * the key's present null version goes to the trash.  Quotas are not checked.  A positive result has written nothing:

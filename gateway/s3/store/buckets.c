@@ -1,0 +1,177 @@
+#include "gateway/s3/store/buckets.h"
+
+#define SETTINGS_MAX (448u << 10) /* of an encoded Bucket, which a transaction writes twice: as a row and as its response */
+#define RETENTION_YEARS_MAX 100u
+#define RETENTION_DAYS_MAX 36500u
+
+static int check_settings(struct s3_txn *t, const S3__Bucket *b)
+{
+    bool has_days = b->lock_days != 0, has_years = b->lock_years != 0;
+
+    if (b->lock_enabled && b->versioning != S3__VERSIONING__ENABLED)
+        return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "A bucket with object lock must have versioning enabled.");
+    if (b->lock_mode != S3__LOCK_MODE__UNLOCKED ? !b->lock_enabled || has_days == has_years : has_days || has_years)
+        return S3_INVALID_RETENTION_PERIOD;
+    if (b->lock_days > RETENTION_DAYS_MAX || b->lock_years > RETENTION_YEARS_MAX)
+        return S3_INVALID_RETENTION_PERIOD;
+    return s3__bucket__get_packed_size(b) <= SETTINGS_MAX ? 0 : S3_MAX_MESSAGE_LENGTH_EXCEEDED;
+}
+
+static int write_bucket(struct s3_txn *t, S3__Bucket *bucket)
+{
+    struct row_key k;
+    int rc = check_settings(t, bucket);
+
+    t->bucket = t->result.bucket = bucket;
+    return rc == 0 ? s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &bucket->base) : rc;
+}
+
+static int find_deleted(struct s3_txn *t, S3__Bucket **out)
+{
+    struct row_key k;
+
+    return s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &s3__bucket__descriptor, out);
+}
+
+int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Bucket *bucket = call->create_bucket, *deleted = NULL;
+    S3__BucketEntry *entry = bucket->entry;
+    struct row_key k;
+
+    if (entry == NULL || entry->id == 0 || entry->id != t->bucket_id || entry->partition != t->holder->index)
+        return S3_INVALID_ARGUMENT;
+    if (t->bucket != NULL) {
+        t->result.existed = true;
+        t->result.bucket = t->bucket;
+        return 0;
+    }
+    int rc = find_deleted(t, &deleted);
+    if (rc != 0)
+        return rc;
+    if (deleted != NULL) {
+        if (entry->generation <= (deleted->entry != NULL ? deleted->entry->generation : 0))
+            return S3_NO_SUCH_BUCKET;
+        map_delete(t->map, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id));
+        bucket = deleted;
+        bucket->entry = entry;
+    } else if (bucket->lock_enabled) {
+        bucket->versioning = S3__VERSIONING__ENABLED;
+    }
+    return write_bucket(t, bucket);
+}
+
+int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    int rc = s3_txn_load_usage(t);
+
+    (void)call;
+    t->result.bucket = t->bucket;
+    t->result.usage = t->usage;
+    return rc;
+}
+
+int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__Bucket *values = call->set_bucket->values;
+    S3__Bucket *b = t->bucket;
+
+    if (values == NULL)
+        return S3_INVALID_ARGUMENT;
+    switch (call->set_bucket->setting) {
+    case S3__SETTING__ACL:
+        b->acl = values->acl;
+        break;
+    case S3__SETTING__PUBLIC:
+        b->public_get = values->public_get;
+        break;
+    case S3__SETTING__QUOTA:
+        b->quota_bytes = values->quota_bytes;
+        break;
+    case S3__SETTING__TAGS:
+        b->tags = values->tags;
+        b->n_tags = values->n_tags;
+        break;
+    case S3__SETTING__CORS:
+        b->cors = values->cors;
+        b->n_cors = values->n_cors;
+        break;
+    case S3__SETTING__VERSIONING:
+        if (values->versioning == S3__VERSIONING__OFF) /* a bucket in that state has no hidden versions */
+            return S3_ILLEGAL_VERSIONING_CONFIGURATION;
+        b->versioning = values->versioning;
+        break;
+    case S3__SETTING__LIFECYCLE:
+        b->lifecycle = values->lifecycle;
+        b->n_lifecycle = values->n_lifecycle;
+        break;
+    case S3__SETTING__LOCK: /* it cannot be disabled */
+        b->lock_enabled = true;
+        b->lock_mode = values->lock_mode;
+        b->lock_days = values->lock_days;
+        b->lock_years = values->lock_years;
+        break;
+    case S3__SETTING__POLICY:
+        b->policy = values->policy;
+        break;
+    case S3__SETTING__ENCRYPTION:
+        b->encrypts = values->encrypts;
+        break;
+    default:
+        return S3_NOT_IMPLEMENTED;
+    }
+    return write_bucket(t, b);
+}
+
+static int require_no_rows(struct s3_txn *t, enum row_type type)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = s3_txn_scan(t, row_of_number(&k, type, t->bucket_id), &cursor);
+
+    if (rc == 0)
+        rc = map_next(cursor, &row, &value);
+    if (rc == DFS_ENOTFOUND)
+        return 0;
+    return rc != 0 ? rc : S3_BUCKET_NOT_EMPTY;
+}
+
+/* The caller goes on to remove the entry, so a create_bucket that is still under way must not succeed later. */
+static int delete_missing(struct s3_txn *t)
+{
+    S3__Bucket *deleted = NULL, none = S3__BUCKET__INIT;
+    S3__BucketEntry entry = S3__BUCKET_ENTRY__INIT;
+    struct row_key k;
+    int rc = find_deleted(t, &deleted);
+
+    if (rc != 0 || deleted != NULL || t->bucket_id == 0)
+        return rc != 0 ? rc : S3_NO_SUCH_BUCKET;
+    entry.id = t->bucket_id;
+    none.entry = &entry;
+    return s3_txn_put(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &none.base);
+}
+
+int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Garbage garbage = S3__GARBAGE__INIT;
+    struct row_key k;
+
+    (void)call;
+    if (t->bucket == NULL)
+        return delete_missing(t);
+    int rc = require_no_rows(t, ROW_OBJECT);
+    if (rc == 0)
+        rc = require_no_rows(t, ROW_VERSION);
+    if (rc == 0)
+        rc = s3_txn_load_usage(t);
+    if (rc == 0)
+        rc = s3_txn_put(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &t->bucket->base);
+    if (rc != 0)
+        return rc;
+    map_delete(t->map, row_of_number(&k, ROW_BUCKET, t->bucket_id));
+    t->bucket = NULL;
+    garbage.kind = S3__GARBAGE__KIND__UPLOADS;
+    garbage.bucket = t->bucket_id;
+    return t->usage->uploads != 0 ? s3_txn_queue(t, (struct trash_stamp){.number = map_unique(t->map)}, &garbage) : 0;
+}

@@ -1,0 +1,13 @@
+/* A bucket's row in its own partition.  These functions work on the id that s3_txn_enter() has selected. */
+#ifndef DFS_GATEWAY_S3_STORE_BUCKETS_H
+#define DFS_GATEWAY_S3_STORE_BUCKETS_H
+
+#include "gateway/s3/store/txn.h"
+
+/* The calls of net/pb/s3.proto. */
+int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call);
+
+#endif

@@ -1,0 +1,231 @@
+#include "gateway/s3/store/entries.h"
+
+#include <stdlib.h>
+
+#include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/store/keys.h"
+
+/* *out becomes NULL if the name has no entry. */
+static int find_entry(struct s3_txn *t, const char *name, S3__BucketEntry **out)
+{
+    struct row_key k;
+
+    *out = NULL;
+    if (strlen(name) > S3_BUCKET_NAME_MAX)
+        return 0;
+    return s3_txn_get(t, row_of_text(&k, ROW_ENTRY, bytes_str(name)), &s3__bucket_entry__descriptor, out);
+}
+
+static int respond(struct s3_txn *t, S3__BucketEntry *entry)
+{
+    return s3_txn_append(t, &t->result.entries, &t->result.n_entries, entry);
+}
+
+static int link_entry(struct s3_txn *t, S3__Catalog *catalog, const S3__BucketEntry *entry)
+{
+    struct row_key k;
+
+    if (catalog->buckets++ >= S3_BUCKETS_MAX)
+        return S3_TOO_MANY_BUCKETS;
+    map_put(t->map, row_of_number(&k, ROW_ENTRY_ID, entry->id), bytes_str(entry->name));
+    int rc = s3_txn_put(t, row_of_text(&k, ROW_ENTRY, bytes_str(entry->name)), &entry->base);
+    return rc == 0 ? catalog_save(t, catalog) : rc;
+}
+
+int s3_serve_get_entry(struct s3_txn *t, const S3__Call *call)
+{
+    S3__BucketEntry *entry;
+    int rc = find_entry(t, call->get_entry->name, &entry);
+
+    if (rc != 0)
+        return rc;
+    return entry != NULL ? respond(t, entry) : S3_NO_SUCH_BUCKET;
+}
+
+/* `creator` is NULL for a tool, which has no access key. */
+static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__AccessKey *creator)
+{
+    S3__BucketEntry *entry = arena_message(&t->arena, &s3__bucket_entry__descriptor);
+    S3__Catalog *catalog = NULL;
+
+    if (creator != NULL && !creator->admin && !creator->may_create)
+        return S3_ACCESS_DENIED;
+    if (map_is_full(t->map))
+        return S3_INSUFFICIENT_STORAGE;
+    int rc = entry != NULL ? catalog_load(t, &catalog) : DFS_ENOMEM;
+    if (rc != 0)
+        return rc;
+    entry->name = add->name;
+    entry->id = map_unique(t->map);
+    entry->partition = (uint32_t)(catalog->buckets_created++ % add->partitions);
+    entry->owner = creator != NULL ? creator->name : (char *)"admin";
+    entry->created_s = t->now_s;
+    if (creator != NULL)
+        permit_set(t, creator->number, entry->id, S3__RIGHT__OWN);
+    rc = link_entry(t, catalog, entry);
+    return rc == 0 ? respond(t, entry) : rc;
+}
+
+int s3_serve_add_entry(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__AddEntry *add = call->add_entry;
+    S3__AccessKey *creator = NULL;
+    S3__BucketEntry *entry = NULL;
+
+    if (!s3_is_bucket_name(add->name))
+        return S3_INVALID_BUCKET_NAME;
+    if (add->partitions == 0 || add->partitions > PARTITIONS_MAX)
+        return S3_INVALID_ARGUMENT;
+    int rc = add->key_id[0] != '\0' ? access_key_find(t, add->key_id, &creator) : 0;
+    if (rc == 0)
+        rc = find_entry(t, add->name, &entry);
+    if (rc != 0)
+        return rc;
+    t->result.existed = entry != NULL;
+    return entry != NULL ? respond(t, entry) : create_entry(t, add, creator);
+}
+
+/* Moves the rights to the entry's bucket into `removed`. */
+static int take_rights(struct s3_txn *t, S3__RemovedEntry *removed)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    S3__KeyRight found = S3__KEY_RIGHT__INIT;
+    int rc = s3_txn_scan(t, row_of_number(&k, ROW_PERMIT_INDEX, removed->entry->id), &cursor);
+
+    while (rc == 0 && (rc = permit_next(cursor, &found.key, &found.right)) == 0) {
+        S3__KeyRight *right = arena_alloc(&t->arena, sizeof *right);
+
+        rc = s3_txn_append(t, &removed->rights, &removed->n_rights, right);
+        if (rc == 0)
+            *right = found;
+    }
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    for (size_t i = 0; i < removed->n_rights; i++)
+        permit_set(t, removed->rights[i]->key, removed->entry->id, S3__RIGHT__NO_RIGHT);
+    return 0;
+}
+
+int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__BucketEntry *expected = call->remove_entry;
+    S3__RemovedEntry removed = S3__REMOVED_ENTRY__INIT;
+    S3__Garbage garbage = S3__GARBAGE__INIT;
+    S3__Catalog *catalog = NULL;
+    struct bytes name = bytes_str(expected->name);
+    struct row_key k;
+    int rc = find_entry(t, expected->name, &removed.entry);
+
+    if (rc != 0 || removed.entry == NULL || removed.entry->id != expected->id || removed.entry->generation != expected->generation)
+        return rc;
+    rc = catalog_load(t, &catalog);
+    if (rc == 0)
+        rc = take_rights(t, &removed);
+    if (rc != 0)
+        return rc;
+    map_delete(t->map, row_of_text(&k, ROW_ENTRY, name));
+    map_delete(t->map, row_of_number(&k, ROW_ENTRY_ID, expected->id));
+    catalog->buckets--;
+    garbage.kind = S3__GARBAGE__KIND__ENTRY;
+    garbage.key = expected->name;
+    struct trash_stamp stamp = {.time_ms = t->now_ms, .number = map_unique(t->map)};
+    rc = s3_txn_put(t, row_of_trash(&k, ROW_REMOVED_ENTRY, 0, name, stamp), &removed.base);
+    if (rc == 0)
+        rc = s3_txn_queue(t, stamp, &garbage);
+    return rc == 0 ? catalog_save(t, catalog) : rc;
+}
+
+/* Deletes the newest ROW_REMOVED_ENTRY of a name, and returns its value. */
+static int take_removed(struct s3_txn *t, const char *name, S3__RemovedEntry **out)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct row_fields fields;
+    struct bytes row, value;
+    int rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bytes_str(name)), &cursor);
+
+    if (rc == 0)
+        rc = map_next(cursor, &row, &value);
+    if (rc == 0)
+        rc = row_parse(row, &fields);
+    if (rc == 0)
+        rc = s3_txn_decode(t, value, &s3__removed_entry__descriptor, out);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
+    map_delete(t->map, row);
+    map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
+    return (*out)->entry != NULL && strcmp((*out)->entry->name, name) == 0 ? 0 : DFS_ECORRUPT;
+}
+
+int entry_restore(struct s3_txn *t, const char *name, S3__BucketEntry **out)
+{
+    S3__BucketEntry *present = NULL;
+    S3__RemovedEntry *removed = NULL;
+    S3__Catalog *catalog = NULL;
+    int rc = s3_is_bucket_name(name) ? find_entry(t, name, &present) : S3_NO_SUCH_BUCKET;
+
+    if (rc == 0)
+        rc = present == NULL ? take_removed(t, name, &removed) : S3_BUCKET_ALREADY_EXISTS;
+    if (rc == 0)
+        rc = catalog_load(t, &catalog);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < removed->n_rights; i++) {
+        struct row_key k;
+        struct bytes id;
+
+        rc = map_get(t->map, row_of_number(&k, ROW_KEY_NUMBER, removed->rights[i]->key), &id);
+        if (rc == 0)
+            permit_set(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right);
+        else if (rc != DFS_ENOTFOUND)
+            return rc;
+    }
+    removed->entry->generation++;
+    *out = removed->entry;
+    return link_entry(t, catalog, removed->entry);
+}
+
+static int compare_permit(const void *bucket, const void *element)
+{
+    uint64_t wanted = *(const uint64_t *)bucket, there = (*(S3__Permit *const *)element)->bucket;
+
+    return (wanted > there) - (wanted < there);
+}
+
+static bool may_see(const S3__AccessKey *key, uint64_t bucket)
+{
+    if (key == NULL || key->admin)
+        return true;
+    return key->n_permits != 0 && bsearch(&bucket, key->permits, key->n_permits, sizeof(S3__Permit *), compare_permit) != NULL;
+}
+
+int s3_serve_list_buckets(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__ListBuckets *list = call->list_buckets;
+    S3__AccessKey *key = NULL;
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = list->key_id[0] != '\0' ? access_key_find(t, list->key_id, &key) : 0;
+
+    if (rc == 0 && key != NULL && !key->admin)
+        rc = access_key_load_permits(t, key);
+    if (rc != 0 || strlen(list->prefix) > S3_BUCKET_NAME_MAX)
+        return rc;
+    rc = s3_txn_scan(t, row_of_text(&k, ROW_ENTRY, bytes_str(list->prefix)), &cursor);
+    row_of_text(&k, ROW_ENTRY, bytes_of(list->after, strnlen(list->after, S3_BUCKET_NAME_MAX)));
+    if (rc == 0)
+        rc = map_seek(cursor, row_add_byte(&k, 0));
+    while (rc == 0 && !t->result.is_truncated && (rc = map_next(cursor, &row, &value)) == 0) {
+        S3__BucketEntry *entry = NULL;
+
+        rc = s3_txn_decode(t, value, &s3__bucket_entry__descriptor, &entry);
+        if (rc != 0 || !may_see(key, entry->id))
+            continue;
+        t->result.is_truncated = list->limit != 0 && t->result.n_entries == list->limit;
+        if (!t->result.is_truncated)
+            rc = respond(t, entry);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}

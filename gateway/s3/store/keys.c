@@ -1,0 +1,229 @@
+#include "gateway/s3/store/keys.h"
+
+#define LISTED_PERMITS_MAX 100000u /* a list of keys omits the permits of further keys, and says that it is truncated */
+
+int catalog_load(struct s3_txn *t, S3__Catalog **out)
+{
+    struct row_key k;
+    int rc = s3_txn_get(t, row_begin(&k, ROW_CATALOG), &s3__catalog__descriptor, out);
+
+    if (rc != 0 || *out != NULL)
+        return rc;
+    *out = arena_message(&t->arena, &s3__catalog__descriptor);
+    return *out != NULL ? 0 : DFS_ENOMEM;
+}
+
+int catalog_save(struct s3_txn *t, const S3__Catalog *catalog)
+{
+    struct row_key k;
+
+    return s3_txn_put(t, row_begin(&k, ROW_CATALOG), &catalog->base);
+}
+
+/* ---- permits ---- */
+
+void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right)
+{
+    struct row_key by_key, by_bucket;
+    struct bytes rows[] = {row_of_pair(&by_key, ROW_PERMIT, key, bucket), row_of_pair(&by_bucket, ROW_PERMIT_INDEX, bucket, key)};
+
+    for (size_t i = 0; i < 2; i++) {
+        if (right != S3__RIGHT__NO_RIGHT)
+            s3_txn_put_number(t, rows[i], (uint64_t)right);
+        else
+            map_delete(t->map, rows[i]);
+    }
+}
+
+int permit_next(struct map_cursor *cursor, uint64_t *number, S3__Right *right)
+{
+    struct bytes row, value;
+    int rc = map_next(cursor, &row, &value);
+
+    if (rc != 0)
+        return rc;
+    if (row.n != ROW_HEAD_BYTES + 8 || value.n != 8 || be64_get(value.p) > S3__RIGHT__OWN)
+        return DFS_ECORRUPT;
+    *number = be64_get(row.p + ROW_HEAD_BYTES);
+    *right = (S3__Right)be64_get(value.p);
+    return 0;
+}
+
+int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    S3__Permit found = S3__PERMIT__INIT;
+    int rc = s3_txn_scan(t, row_of_number(&k, ROW_PERMIT, key->number), &cursor);
+
+    key->n_permits = 0;
+    while (rc == 0 && (rc = permit_next(cursor, &found.bucket, &found.right)) == 0) {
+        S3__Permit *permit = arena_alloc(&t->arena, sizeof *permit);
+
+        rc = s3_txn_append(t, &key->permits, &key->n_permits, permit);
+        if (rc == 0)
+            *permit = found;
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* ---- keys ---- */
+
+static bool is_text(const char *text, size_t max)
+{
+    return text[0] != '\0' && strlen(text) <= max;
+}
+
+int access_key_find(struct s3_txn *t, const char *id, S3__AccessKey **out)
+{
+    struct row_key k;
+
+    *out = NULL;
+    if (!is_text(id, S3_KEY_NAME_MAX))
+        return S3_INVALID_ACCESS_KEY_ID;
+    int rc = s3_txn_get(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(id)), &s3__access_key__descriptor, out);
+    return rc == 0 && *out == NULL ? S3_INVALID_ACCESS_KEY_ID : rc;
+}
+
+/* The key that a ROW_KEY_NAME refers to. */
+static int find_indexed(struct s3_txn *t, struct bytes id, S3__AccessKey **out)
+{
+    const char *text = arena_text(&t->arena, id);
+    int rc = text != NULL ? access_key_find(t, text, out) : DFS_ENOMEM;
+
+    return rc == S3_INVALID_ACCESS_KEY_ID ? DFS_ECORRUPT : rc;
+}
+
+static int find_named(struct s3_txn *t, const char *name, S3__AccessKey **out)
+{
+    struct row_key k;
+    struct bytes id;
+    int rc = is_text(name, S3_KEY_NAME_MAX) ? map_get(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(name)), &id) : DFS_ENOTFOUND;
+
+    if (rc == DFS_ENOTFOUND)
+        return S3_INVALID_ACCESS_KEY_ID;
+    return rc == 0 ? find_indexed(t, id, out) : rc;
+}
+
+int s3_serve_get_key(struct s3_txn *t, const S3__Call *call)
+{
+    int rc = access_key_find(t, call->get_key->id, &t->result.access_key);
+
+    return rc == 0 ? access_key_load_permits(t, t->result.access_key) : rc;
+}
+
+static int count_new_key(struct s3_txn *t, S3__AccessKey **out)
+{
+    S3__Catalog *catalog = NULL;
+    int rc = catalog_load(t, &catalog);
+
+    if (rc != 0)
+        return rc;
+    *out = arena_message(&t->arena, &s3__access_key__descriptor);
+    if (*out == NULL)
+        return DFS_ENOMEM;
+    if (catalog->keys++ >= S3_KEYS_MAX)
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "The limit of 10,000 access keys is reached.");
+    (*out)->number = map_unique(t->map);
+    (*out)->created_s = t->now_s;
+    return catalog_save(t, catalog);
+}
+
+int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__AccessKey *wanted = call->put_key->key;
+    S3__AccessKey *key = NULL, *same_id = NULL;
+    struct row_key k;
+
+    if (wanted == NULL || !is_text(wanted->id, S3_KEY_NAME_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
+        !is_text(wanted->secret, S3_SECRET_MAX) || wanted->n_permits != 0)
+        return S3_INVALID_ARGUMENT;
+    int rc = access_key_find(t, wanted->id, &same_id);
+    if (rc >= 0)
+        rc = find_named(t, wanted->name, &key);
+    if (rc < 0)
+        return rc;
+    if (key != NULL && !call->put_key->replaces)
+        return S3_ENTITY_ALREADY_EXISTS;
+    if (same_id != NULL && strcmp(same_id->name, wanted->name) != 0)
+        return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "Another access key has this id.");
+    t->result.existed = key != NULL;
+    if (key != NULL)
+        map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
+    else if ((rc = count_new_key(t, &key)) != 0)
+        return rc;
+    key->id = wanted->id;
+    key->secret = wanted->secret;
+    key->name = wanted->name;
+    key->admin = wanted->admin;
+    key->may_create = wanted->may_create;
+    t->result.access_key = key;
+    map_put(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)), bytes_str(key->id));
+    map_put(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number), bytes_str(key->id));
+    return s3_txn_put(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)), &key->base);
+}
+
+int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
+{
+    S3__AccessKey *key = NULL;
+    S3__Catalog *catalog = NULL;
+    struct row_key k;
+    int rc = find_named(t, call->remove_key->name, &key);
+
+    if (rc == 0)
+        rc = access_key_load_permits(t, key);
+    if (rc == 0)
+        rc = catalog_load(t, &catalog);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < key->n_permits; i++)
+        permit_set(t, key->number, key->permits[i]->bucket, S3__RIGHT__NO_RIGHT);
+    map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
+    map_delete(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)));
+    map_delete(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number));
+    catalog->keys--;
+    return catalog_save(t, catalog);
+}
+
+int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Result *result = &t->result;
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, id;
+    size_t permits = 0;
+    int rc = s3_txn_scan(t, row_begin(&k, ROW_KEY_NAME), &cursor);
+
+    (void)call;
+    while (rc == 0 && (rc = map_next(cursor, &row, &id)) == 0) {
+        S3__AccessKey *key = NULL;
+
+        result->is_truncated = permits >= LISTED_PERMITS_MAX;
+        rc = find_indexed(t, id, &key);
+        if (rc == 0 && !result->is_truncated)
+            rc = access_key_load_permits(t, key);
+        if (rc != 0)
+            return rc;
+        permits += key->n_permits;
+        key->secret = (char *)protobuf_c_empty_string;
+        rc = s3_txn_append(t, &result->access_keys, &result->n_access_keys, key);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__Permit *permit = call->set_permit->permit;
+    S3__AccessKey *key = NULL;
+    struct row_key k;
+    struct bytes name;
+
+    if (permit == NULL)
+        return S3_INVALID_ARGUMENT;
+    int rc = find_named(t, call->set_permit->key_name, &key);
+    if (rc == 0)
+        rc = map_get(t->map, row_of_number(&k, ROW_ENTRY_ID, permit->bucket), &name);
+    if (rc == 0)
+        permit_set(t, key->number, permit->bucket, permit->right);
+    return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
+}

@@ -1,0 +1,180 @@
+#include "gateway/s3/store/store.h"
+
+#include <stdlib.h>
+
+#include "gateway/s3/store/bodies.h"
+#include "gateway/s3/store/buckets.h"
+#include "gateway/s3/store/entries.h"
+#include "gateway/s3/store/grants.h"
+#include "gateway/s3/store/keys.h"
+#include "gateway/s3/store/lists.h"
+#include "gateway/s3/store/objects.h"
+#include "gateway/s3/store/sweep.h"
+#include "gateway/s3/store/uploads.h"
+
+enum scope {
+    ANY_PARTITION,
+    FIRST_PARTITION,
+    BUCKET_ID, /* the bucket need not exist */
+    BUCKET,
+};
+
+struct call_type {
+    int (*serve)(struct s3_txn *t, const S3__Call *call);
+    enum scope scope;
+    bool needs_space; /* a full store rejects it; the calls that an operator needs in order to free space are never rejected */
+};
+
+static const struct call_type call_types[] = {
+    [S3__CALL__OP_GET_KEY] = {s3_serve_get_key, FIRST_PARTITION, false},
+    [S3__CALL__OP_PUT_KEY] = {s3_serve_put_key, FIRST_PARTITION, false},
+    [S3__CALL__OP_REMOVE_KEY] = {s3_serve_remove_key, FIRST_PARTITION, false},
+    [S3__CALL__OP_LIST_KEYS] = {s3_serve_list_keys, FIRST_PARTITION, false},
+    [S3__CALL__OP_SET_PERMIT] = {s3_serve_set_permit, FIRST_PARTITION, false},
+    [S3__CALL__OP_GET_ENTRY] = {s3_serve_get_entry, FIRST_PARTITION, false},
+    [S3__CALL__OP_ADD_ENTRY] = {s3_serve_add_entry, FIRST_PARTITION, false},
+    [S3__CALL__OP_REMOVE_ENTRY] = {s3_serve_remove_entry, FIRST_PARTITION, false},
+    [S3__CALL__OP_LIST_BUCKETS] = {s3_serve_list_buckets, FIRST_PARTITION, false},
+    [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
+    [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
+    [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
+    [S3__CALL__OP_DELETE_BUCKET] = {s3_serve_delete_bucket, BUCKET_ID, false},
+    [S3__CALL__OP_GET_OBJECT] = {s3_serve_get_object, BUCKET, false},
+    [S3__CALL__OP_PUT_OBJECT] = {s3_serve_put_object, BUCKET, true},
+    [S3__CALL__OP_SET_OBJECT] = {s3_serve_set_object, BUCKET, false},
+    [S3__CALL__OP_DELETE_OBJECTS] = {s3_serve_delete_objects, BUCKET, false},
+    [S3__CALL__OP_LIST] = {s3_serve_list, BUCKET, false},
+    [S3__CALL__OP_CREATE_UPLOAD] = {s3_serve_create_upload, BUCKET, true},
+    [S3__CALL__OP_GET_UPLOAD] = {s3_serve_get_upload, BUCKET, false},
+    [S3__CALL__OP_PUT_PART] = {s3_serve_put_part, BUCKET, true},
+    [S3__CALL__OP_COMPLETE_UPLOAD] = {s3_serve_complete_upload, BUCKET, true},
+    [S3__CALL__OP_ABORT_UPLOAD] = {s3_serve_abort_upload, BUCKET, false},
+    [S3__CALL__OP_LOCATE] = {s3_serve_locate, BUCKET_ID, false},
+    [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
+    [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
+};
+
+/* Whether this release knows the value of every enum in a message.  No message of s3.proto contains its own type. */
+static bool has_known_enums(const ProtobufCMessage *message) /* NOLINT(misc-no-recursion) */
+{
+    const char *base = (const char *)message;
+
+    for (unsigned i = 0; message != NULL && i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *f = &message->descriptor->fields[i];
+        const void *member = base + f->offset, *quantifier = base + f->quantifier_offset;
+        bool is_repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
+
+        if (f->type != PROTOBUF_C_TYPE_ENUM && f->type != PROTOBUF_C_TYPE_MESSAGE)
+            continue;
+        if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 && *(const uint32_t *)quantifier != f->id)
+            continue;
+        const void *values = is_repeated ? *(const void *const *)member : member;
+        for (size_t j = 0; j < (is_repeated ? *(const size_t *)quantifier : 1); j++) {
+            if (f->type == PROTOBUF_C_TYPE_ENUM ? protobuf_c_enum_descriptor_get_value(f->descriptor, ((const int *)values)[j]) == NULL
+                                                : !has_known_enums(((const ProtobufCMessage *const *)values)[j]))
+                return false;
+        }
+    }
+    return true;
+}
+
+static int run_call(struct s3_txn *t, const S3__Call *call)
+{
+    size_t op = (size_t)call->op_case;
+    const struct call_type *type = op < sizeof call_types / sizeof *call_types ? &call_types[op] : NULL;
+
+    if (type == NULL || type->serve == NULL || !has_known_enums(&call->base))
+        return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not know this call. Upgrade it.");
+    if (type->scope == FIRST_PARTITION && t->holder->index != 0)
+        return S3_INVALID_REQUEST;
+    if (type->scope == BUCKET_ID || type->scope == BUCKET) {
+        int rc = s3_txn_enter(t, call->bucket);
+
+        if (rc != 0)
+            return rc;
+        if (t->bucket != NULL)
+            t->result.versioning = t->bucket->versioning;
+        else if (type->scope == BUCKET)
+            return S3_NO_SUCH_BUCKET;
+    }
+    return type->needs_space && map_is_full(t->map) ? S3_INSUFFICIENT_STORAGE : type->serve(t, call);
+}
+
+/* A rejection is a result like any other, which the session stores.  It keeps none of the call's writes. */
+static void reject(struct s3_txn *t, int error)
+{
+    S3__Result result = S3__RESULT__INIT;
+
+    map_discard(t->map);
+    result.error = (uint32_t)error;
+    result.message = t->result.message;
+    result.versioning = t->result.versioning;
+    if (t->result.object != NULL && t->result.object->is_marker)
+        result.object = t->result.object;
+    t->result = result;
+    t->has_responded = false;
+    t->usage = NULL;
+}
+
+static int respond(struct s3_txn *t)
+{
+    size_t bytes = s3__result__get_packed_size(&t->result);
+
+    if (t->has_responded || bytes == 0)
+        return 0;
+    uint8_t *p = map_respond(t->map, bytes);
+    if (p != NULL) /* otherwise the map fails the transaction, and knows why */
+        s3__result__pack(&t->result, p);
+    return 0;
+}
+
+static int serve(void *state, struct map_txn *map, struct bytes request)
+{
+    struct s3_txn t;
+
+    s3_txn_init(&t, state, map);
+    const S3__Call *call = arena_unpack(&t.arena, &s3__call__descriptor, request);
+    if (call == NULL)
+        return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
+    int rc = run_call(&t, call);
+    if (rc > 0)
+        reject(&t, rc);
+    return s3_txn_end(&t, rc >= 0 ? respond(&t) : rc);
+}
+
+static void *held(void *arg, uint32_t index, struct map *map)
+{
+    struct s3_holder *h = malloc(sizeof *h);
+
+    if (h == NULL)
+        return NULL;
+    *h = (struct s3_holder){.gateway = arg, .index = index, .map = map};
+    if (sweep_start(h) == 0)
+        return h;
+    free(h);
+    return NULL;
+}
+
+static void report(void *state, struct journal_report *out)
+{
+    sweep_report(state, out);
+}
+
+static void releasing(void *state)
+{
+    sweep_stop(state);
+}
+
+static void released(void *state)
+{
+    sweep_free(state);
+    free(state);
+}
+
+const struct partition_service s3_store_service = {
+    .held = held,
+    .serve = serve,
+    .report = report,
+    .releasing = releasing,
+    .released = released,
+};

@@ -1,0 +1,275 @@
+#include "gateway/s3/store/versions.h"
+
+#include "gateway/s3/base/etag.h"
+#include "gateway/s3/store/objects.h"
+
+static bool is_unversioned(const struct s3_txn *t)
+{
+    return t->bucket->versioning == S3__VERSIONING__OFF;
+}
+
+static int find_visible(struct s3_txn *t, struct bytes key, struct version *out)
+{
+    struct row_key k;
+
+    *out = (struct version){.is_visible = true};
+    return s3_txn_get(t, row_of_key(&k, ROW_OBJECT, t->bucket_id, key), &s3__object__descriptor, &out->object);
+}
+
+/* The same as version_find(), among the rows of ROW_VERSION. */
+static int find_hidden(struct s3_txn *t, struct bytes key, const S3__VersionId *id, struct version *out)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = 0;
+
+    *out = (struct version){0};
+    if (is_unversioned(t))
+        return 0;
+    if (id == NULL) {
+        rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_VERSION, t->bucket_id, key), &cursor);
+        if (rc == 0)
+            rc = map_next(cursor, &row, &value);
+        if (rc == 0)
+            return s3_txn_decode(t, value, &s3__object__descriptor, &out->object);
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    }
+    uint64_t number = id->number;
+    if (id->is_null)
+        rc = s3_txn_get_number(t, row_of_key(&k, ROW_NULL_VERSION, t->bucket_id, key), &number);
+    if (rc != 0 || number == 0)
+        return rc;
+    rc = s3_txn_get(t, row_of_version(&k, t->bucket_id, key, number), &s3__object__descriptor, &out->object);
+    if (rc != 0)
+        return rc;
+    if (id->is_null)
+        return out->object != NULL && out->object->is_null ? 0 : DFS_ECORRUPT;
+    if (out->object != NULL && out->object->is_null) /* its number is not a version id */
+        out->object = NULL;
+    return 0;
+}
+
+int version_find(struct s3_txn *t, struct bytes key, const S3__VersionId *id, struct version *out)
+{
+    int rc = find_visible(t, key, out);
+    const S3__Object *o = out->object;
+
+    if (rc != 0)
+        return rc;
+    if (o != NULL && (id == NULL || (id->is_null ? o->is_null : !o->is_null && o->version == id->number)))
+        return 0;
+    return find_hidden(t, key, id, out);
+}
+
+static struct bytes row_of(struct row_key *k, const struct s3_txn *t, struct bytes key, struct version v)
+{
+    return v.is_visible ? row_of_key(k, ROW_OBJECT, t->bucket_id, key) : row_of_version(k, t->bucket_id, key, v.object->version);
+}
+
+int version_rewrite(struct s3_txn *t, struct bytes key, struct version v)
+{
+    struct row_key k;
+
+    return s3_txn_put(t, row_of(&k, t, key, v), &v.object->base);
+}
+
+bool version_is_locked(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance)
+{
+    return object->legal_hold || version_is_retained(t, object, bypasses_governance);
+}
+
+bool version_is_retained(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance)
+{
+    if (object->lock_mode == S3__LOCK_MODE__UNLOCKED || object->retain_until_ms <= t->now_ms)
+        return false;
+    return object->lock_mode != S3__LOCK_MODE__GOVERNANCE || !bypasses_governance;
+}
+
+static int reject_locked(struct s3_txn *t)
+{
+    return s3_txn_reject(t, S3_ACCESS_DENIED, "The version is protected by object lock.");
+}
+
+/* ---- moving rows; the counters are loaded ---- */
+
+static int link_version(struct s3_txn *t, struct bytes key, struct version v)
+{
+    struct row_key k;
+
+    if (v.is_visible) {
+        t->usage->objects++;
+        t->usage->bytes += v.object->size;
+    } else {
+        t->usage->old_objects++;
+        t->usage->old_bytes += v.object->size;
+        if (v.object->is_null)
+            s3_txn_put_number(t, row_of_key(&k, ROW_NULL_VERSION, t->bucket_id, key), v.object->version);
+    }
+    return version_rewrite(t, key, v);
+}
+
+static void unlink_version(struct s3_txn *t, struct bytes key, struct version v)
+{
+    struct row_key k;
+
+    if (v.is_visible) {
+        t->usage->objects--;
+        t->usage->bytes -= v.object->size;
+    } else {
+        t->usage->old_objects--;
+        t->usage->old_bytes -= v.object->size;
+        if (v.object->is_null)
+            map_delete(t->map, row_of_key(&k, ROW_NULL_VERSION, t->bucket_id, key));
+    }
+    map_delete(t->map, row_of(&k, t, key, v));
+}
+
+/* Hides a visible version, or the reverse. */
+static int flip_version(struct s3_txn *t, struct bytes key, struct version v)
+{
+    unlink_version(t, key, v);
+    v.is_visible = !v.is_visible;
+    return link_version(t, key, v);
+}
+
+static int trash_version(struct s3_txn *t, struct bytes key, struct version v, bool was_replaced)
+{
+    struct trash_stamp stamp = {.time_ms = t->now_ms, .number = map_unique(t->map)};
+    S3__Trash trash = S3__TRASH__INIT;
+    S3__Garbage garbage = S3__GARBAGE__INIT;
+    struct row_key k;
+
+    unlink_version(t, key, v);
+    t->usage->trash_objects++;
+    t->usage->trash_bytes += v.object->size;
+    trash.object = v.object;
+    trash.was_replaced = was_replaced;
+    garbage.kind = S3__GARBAGE__KIND__TRASH;
+    garbage.bucket = t->bucket_id;
+    garbage.key = arena_text(&t->arena, key);
+    if (garbage.key == NULL)
+        return DFS_ENOMEM;
+    int rc = s3_txn_put(t, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp), &trash.base);
+    return rc == 0 ? s3_txn_queue(t, stamp, &garbage) : rc;
+}
+
+/* Makes the newest version visible, unless it is that already or is a delete marker.  Returns it in `newest`. */
+static int reveal_newest(struct s3_txn *t, struct bytes key, struct version *newest)
+{
+    int rc = version_find(t, key, NULL, newest);
+
+    if (rc != 0 || newest->object == NULL || newest->is_visible || newest->object->is_marker)
+        return rc;
+    rc = flip_version(t, key, *newest);
+    newest->is_visible = true;
+    return rc;
+}
+
+/* Moves the key's null version, if it has one, to the trash.  Takes the visible version, and forgets it if it is that one. */
+static int replace_null(struct s3_txn *t, struct bytes key, struct version *visible)
+{
+    S3__VersionId id = S3__VERSION_ID__INIT;
+    struct version old = *visible;
+    int rc = 0;
+
+    id.is_null = true;
+    if (old.object != NULL && old.object->is_null)
+        visible->object = NULL;
+    else
+        rc = find_hidden(t, key, &id, &old);
+    if (rc != 0 || old.object == NULL)
+        return rc;
+    return version_is_locked(t, old.object, false) ? reject_locked(t) : trash_version(t, key, old, true);
+}
+
+static int link_newest(struct s3_txn *t, struct bytes key, struct version previous, S3__Object *object)
+{
+    int rc = previous.object != NULL && previous.is_visible ? flip_version(t, key, previous) : 0;
+
+    return rc == 0 ? link_version(t, key, (struct version){.object = object, .is_visible = !object->is_marker}) : rc;
+}
+
+/* ---- operations ---- */
+
+int version_add(struct s3_txn *t, struct bytes key, S3__Object *object)
+{
+    struct version visible;
+    int rc = s3_txn_load_usage(t);
+
+    object->version = map_unique(t->map);
+    object->is_null = t->bucket->versioning != S3__VERSIONING__ENABLED;
+    object->time_s = t->now_s;
+    if (rc == 0)
+        rc = find_visible(t, key, &visible);
+    if (rc == 0 && object->is_null)
+        rc = replace_null(t, key, &visible);
+    return rc == 0 ? link_newest(t, key, visible, object) : rc;
+}
+
+static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3__Item *out)
+{
+    S3__Object *marker = arena_message(&t->arena, &s3__object__descriptor);
+
+    if (marker == NULL)
+        return DFS_ENOMEM;
+    marker->is_marker = true;
+    marker->owner = (char *)owner;
+    int rc = version_add(t, key, marker);
+    if (rc == 0)
+        out->object = marker;
+    return rc;
+}
+
+int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out)
+{
+    struct bytes key = bytes_str(deletion->key);
+    bool adds_marker = deletion->version == NULL && !is_unversioned(t), is_conditional = object_has_conditions(deletion->conditions);
+    struct version v, newest;
+
+    if (adds_marker && !is_conditional)
+        return add_marker(t, key, owner, out);
+    int rc = version_find(t, key, deletion->version, &v);
+    if (rc != 0 || v.object == NULL)
+        return rc;
+    if (s3_check_conditions(deletion->conditions, v.object) != S3_OK)
+        return S3_PRECONDITION_FAILED;
+    if (adds_marker)
+        return add_marker(t, key, owner, out);
+    if (version_is_locked(t, v.object, deletion->bypasses_governance))
+        return reject_locked(t);
+    out->object = v.object;
+    rc = s3_txn_load_usage(t);
+    if (rc == 0)
+        rc = trash_version(t, key, v, false);
+    return rc == 0 && !is_unversioned(t) ? reveal_newest(t, key, &newest) : rc;
+}
+
+int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp)
+{
+    struct row_key k, queued;
+    struct bytes row = row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp);
+    struct version visible, newest;
+    S3__Trash *trash = NULL;
+    int rc = s3_txn_get(t, row, &s3__trash__descriptor, &trash);
+
+    if (rc != 0 || trash == NULL)
+        return rc != 0 ? rc : S3_NO_SUCH_VERSION;
+    S3__Object *object = trash->object;
+    rc = object != NULL ? s3_txn_load_usage(t) : DFS_ECORRUPT;
+    if (rc == 0)
+        rc = find_visible(t, key, &visible);
+    if (rc == 0 && object->is_null)
+        rc = replace_null(t, key, &visible);
+    if (rc == 0)
+        rc = reveal_newest(t, key, &newest);
+    if (rc != 0)
+        return rc;
+    map_delete(t->map, row);
+    map_delete(t->map, row_of_pair(&queued, ROW_GARBAGE, stamp.time_ms, stamp.number));
+    t->usage->trash_objects--;
+    t->usage->trash_bytes -= object->size;
+    if (newest.object != NULL && newest.object->version > object->version)
+        return link_version(t, key, (struct version){.object = object});
+    return link_newest(t, key, newest, object);
+}
