@@ -157,7 +157,7 @@ static bool linger_read(struct http_conn *c)
         return false;
     if (n <= 0 || (size_t)n >= c->linger_left)
         conn_kill(c, false);
-    else
+    else if (c->lane->server->opts.drain_body_ms == 0)
         c->linger_left -= (uint32_t)n;
     return true;
 }

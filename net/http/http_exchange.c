@@ -85,7 +85,10 @@ void exchange_start(struct http_conn *c, struct http_exchange *x)
     c->scanned = 0;
     init_exchange(c, x);
     STAT_ADD(c->lane, requests, 1);
-    if (x->req.head.expect_other) {
+    bool is_lenient = c->lane->server->opts.lenient_expect;
+    if (is_lenient && x->req.head.expect_continue && x->body.phase == BODY_HERE)
+        send_continue(c, x);
+    if (x->req.head.expect_other && !is_lenient) {
         x->close_after = true;
         http_reply_error(&x->req, 417, "only Expect: 100-continue is supported");
         return;
@@ -155,7 +158,7 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
         if (x->req.replied)
             return STEP_WAIT;
         STAT_ADD(c->lane, bad_requests, 1);
-        conn_refuse(c, 400, "request body was truncated");
+        conn_refuse(c, 400, HTTP_BODY_TRUNCATED);
         return STEP_AGAIN;
     }
     return c->more ? step_receive(c, x) : STEP_WAIT;

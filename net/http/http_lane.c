@@ -265,7 +265,7 @@ void lane_init(struct http_lane *lane, struct http_server *s, struct loop *loop)
     lane->waiting[WAIT_HEAD].timeout_ms = o->head_timeout_ms;
     lane->waiting[WAIT_BODY].timeout_ms = o->body_timeout_ms;
     lane->waiting[WAIT_WRITE].timeout_ms = o->body_timeout_ms;
-    lane->waiting[WAIT_CLOSE].timeout_ms = LINGER_MS;
+    lane->waiting[WAIT_CLOSE].timeout_ms = o->drain_body_ms != 0 ? o->drain_body_ms : LINGER_MS;
     choose_sweep(lane);
     lane->ready_msg.run = run_ready;
     lane->drain_msg.run = run_drain;

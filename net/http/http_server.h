@@ -77,6 +77,8 @@ struct http_handler {
 };
 
 #define HTTP_ERROR_BODY_MAX 1280u
+/* The message of the 400 for a client that ends its connection before its body. */
+#define HTTP_BODY_TRUNCATED "request body was truncated"
 
 struct http_server_options {
     struct loop *accept_loop;
@@ -96,6 +98,8 @@ struct http_server_options {
     uint32_t body_timeout_ms;   /* without a byte of progress, reading or writing */
     uint32_t gather_local;      /* listener.h */
     uint64_t skip_body_max;     /* an unwanted rest of a body up to this is read and dropped */
+    uint32_t drain_body_ms;     /* a longer rest is dropped for this long before the connection closes; 0: for 3 s or 32 MiB */
+    bool lenient_expect;        /* "100 Continue" is sent for an empty body too, and other expectations are ignored */
     bool cors;                  /* pages of any origin may read every answer, also when it comes from a cache that got it for
                                    somebody else: so it always says so */
     /* The format of error bodies, both of the server's own and of http_reply_error().  NULL: JSON.  Otherwise it writes at most

@@ -28,7 +28,7 @@ struct multipart_part {
 
 struct multipart_ops {
     /* A part begins that is the best candidate so far: whatever was collected before is to be dropped.  Non-zero aborts and
-     * is returned from multipart_feed(). */
+     * is returned from multipart_feed(), except that DFS_EAGAIN only pauses before the part's data. */
     int (*part)(void *arg, const struct multipart_part *part);
     /* Data of it.  Consumes all or returns an error.  DFS_EAGAIN with *taken set pauses: feed returns DFS_EAGAIN and how much
      * of its input was used. */

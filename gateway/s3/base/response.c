@@ -219,9 +219,11 @@ static const char *code_of_status(int status)
 
 size_t s3_format_http_error(int status, struct bytes message, struct bytes request_id, char *out)
 {
+    bool is_truncated = bytes_eq(message, BYTES_LIT(HTTP_BODY_TRUNCATED));
+    const char *code = is_truncated ? s3_error_info(S3_INCOMPLETE_BODY)->code : code_of_status(status);
     struct xml_writer w;
 
-    begin_error(&w, code_of_status(status), bytes_of(message.p, min_u64(message.n, HTTP_MESSAGE_MAX)), request_id);
+    begin_error(&w, code, bytes_of(message.p, min_u64(message.n, HTTP_MESSAGE_MAX)), request_id);
     xml_close(&w, w.root);
     size_t n = w.text.failed || w.text.len > HTTP_ERROR_BODY_MAX ? 0 : w.text.len;
     if (n != 0)
