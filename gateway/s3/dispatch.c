@@ -167,4 +167,5 @@ void s3_dispatch_configure(struct http_server_options *o)
     o->handler = &handler;
     o->format_error = s3_format_http_error;
     o->error_type = "application/xml";
+    s3_payload_configure(o);
 }

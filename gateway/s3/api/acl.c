@@ -96,8 +96,6 @@ static bool parse_headers(struct s3_request *r, const char *owner, S3__Acl *acl,
     struct grants g = {.owner = owner};
     const struct http_header *h;
 
-    if (canned.p == NULL && r->is_form)
-        canned = s3_header(r, "acl");
     *is_given = canned.n != 0;
     for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;) {
         if (h->value.n == 0 || !bytes_has_iprefix(h->name, BYTES_LIT("x-amz-grant-")))

@@ -5,7 +5,11 @@
 
 #include "gateway/s3/base/request.h"
 
-/* Starts to read the body, and sends "100 Continue" if the client waits for it.  The sink is static. */
+/* Sets the options of the HTTP server that S3's clients need for their bodies. */
+void s3_payload_configure(struct http_server_options *o);
+
+/* Starts to read the body, and sends "100 Continue" if the client waits for it.  The sink is static.  This function and the next
+ * may call it before they return. */
 void s3_receive_body(struct s3_request *r, const struct s3_sink *sink);
 /* Continues after the sink has taken less than it was given. */
 void s3_resume_body(struct s3_request *r);

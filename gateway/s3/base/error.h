@@ -77,7 +77,9 @@
     X(S3_INVALID_PART_ORDER, "InvalidPartOrder", 400, "The parts are not in ascending order.") \
     X(S3_QUOTA_EXCEEDED, "QuotaExceeded", 403, "The bucket's quota would be exceeded.") \
     X(S3_INSUFFICIENT_STORAGE, "InsufficientStorage", 507, "The cluster is out of space.") \
-    X(S3_ENTITY_ALREADY_EXISTS, "EntityAlreadyExists", 409, "The name is taken.")
+    X(S3_ENTITY_ALREADY_EXISTS, "EntityAlreadyExists", 409, "The name is taken.") \
+    X(S3_MAX_POST_PRE_DATA_LENGTH_EXCEEDED, "MaxPostPreDataLengthExceededError", 400, \
+      "The form has more than 128 fields or 64 KiB before its file.")
 
 enum s3_error {
     S3_OK,

@@ -79,6 +79,7 @@ struct s3_request {
 
     /* private */
     struct s3_cleanup *cleanups;
+    struct s3_authentication *authentication;
     struct s3_payload *payload;
     struct s3_slow_response *slow;
     bool waits_for_response; /* it holds the HTTP request, whose body is complete */

@@ -1,0 +1,223 @@
+/* Finds out who has sent a request.  Its signature is read first, then its key is looked up, and then the two are compared. */
+#include "gateway/s3/auth/auth.h"
+
+#include <sodium.h>
+
+#include "gateway/s3/auth/cache.h"
+#include "gateway/s3/auth/form_policy.h"
+#include "gateway/s3/auth/framing.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/checksum.h"
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/text/ascii.h"
+
+#define CHECKSUM_PREFIX BYTES_LIT("x-amz-checksum-")
+#define TEXT_SHOWN_MAX 7000u
+
+struct s3_authentication {
+    struct signed_request request;
+    struct signature signature;
+    struct sigv4_signer signer;
+    struct form *form;
+    uint8_t content_sha256[SHA256_DIGEST_LENGTH];
+    s3_step *next;
+};
+
+/* ---- the key ---- */
+
+static void find_signer(struct s3_request *r, void (*next)(struct s3_request *r, const S3__AccessKey *key))
+{
+    const struct signature *s = &r->authentication->signature;
+    if (s->kind == SIGNATURE_NONE) {
+        next(r, NULL);
+        return;
+    }
+    const char *id = arena_text(&r->arena, s->key_id);
+    if (id == NULL)
+        s3_accept(r, OUT_OF_MEMORY);
+    else
+        s3_find_key(r, id, next);
+}
+
+/* Checks that the key of a signed request exists, and prepares the signer for it. */
+static bool use_key(struct s3_request *r, const S3__AccessKey *key, struct bytes session_token)
+{
+    struct s3_authentication *a = r->authentication;
+    if (key == NULL)
+        return s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
+    if (session_token.n > 0)
+        return s3_fail(r, S3_INVALID_TOKEN);
+    if (a->signature.kind != SIGNATURE_V4)
+        return true;
+    a->signer.scope = a->signature.scope;
+    memcpy(a->signer.time, a->signature.time, sizeof a->signer.time);
+    return s3_auth_signing_key(r->gateway->auth, key, a->signer.scope, &a->signer.key) == 0 ||
+           s3_failf(r, S3_SIGNATURE_DOES_NOT_MATCH, "The secret key is longer than 1,024 bytes.");
+}
+
+/* ---- forms ---- */
+
+static bool verify_form(struct s3_request *r, const S3__AccessKey *key)
+{
+    struct s3_authentication *a = r->authentication;
+    struct bytes policy = form_field(a->form, BYTES_LIT("policy"));
+    if (!use_key(r, key, form_field(a->form, BYTES_LIT("x-amz-security-token"))))
+        return false;
+    if (a->signature.kind == SIGNATURE_V4)
+        sigv4_sign_policy(&a->signer, policy);
+    if (a->signature.kind == SIGNATURE_V4 ? !sigv4_matches(&a->signer, a->signature.value)
+                                          : !signature_v2_matches(bytes_str(key->secret), policy, a->signature.value))
+        return s3_fail(r, S3_SIGNATURE_DOES_NOT_MATCH);
+    r->signer = key;
+    return s3_accept(r, form_check_policy(a->form, r->bucket_name, clock_wall_s()));
+}
+
+static void on_form_key(struct s3_request *r, const S3__AccessKey *key)
+{
+    struct s3_authentication *a = r->authentication;
+    if ((a->signature.kind != SIGNATURE_NONE && !verify_form(r, key)) || !s3_accept(r, form_to_headers(a->form)))
+        return;
+    r->extra_headers = a->form->fields;
+    r->extra_header_count = a->form->field_count;
+    a->next(r);
+}
+
+static void on_form_fields(struct s3_request *r, struct form *form)
+{
+    struct s3_authentication *a = r->authentication;
+    struct bytes key = form_field(form, BYTES_LIT("key"));
+    a->form = form;
+    if (key.n == 0) {
+        s3_failf(r, S3_INVALID_ARGUMENT, "The form needs a field named \"key\" before its file.");
+    } else if (s3_accept(r, form_signature(form, &a->signature))) {
+        r->key = (char *)key.p; /* it is in the request's arena */
+        find_signer(r, on_form_key);
+    }
+}
+
+/* ---- headers and links ---- */
+
+static bool signs(struct s3_authentication *a, const S3__AccessKey *key, struct bytes text)
+{
+    if (a->signature.kind == SIGNATURE_V2)
+        return signature_v2_matches(bytes_str(key->secret), text, a->signature.value);
+    sigv4_sign_request(&a->signer, text);
+    return sigv4_matches(&a->signer, a->signature.value);
+}
+
+static struct bytes signed_text(struct s3_request *r, enum signed_path path)
+{
+    struct s3_authentication *a = r->authentication;
+    struct text_buffer *text = s3_auth_scratch(r->gateway->auth);
+    return s3_accept(r, signature_text(&a->request, &a->signature, path, text)) ? bytes_of(text->data, text->len) : BYTES_NONE;
+}
+
+static bool verify_request(struct s3_request *r, const S3__AccessKey *key)
+{
+    static const enum signed_path paths[] = {SIGNED_PATH_USUAL, SIGNED_PATH_OTHER};
+    struct s3_authentication *a = r->authentication;
+    struct bytes text;
+    if (!use_key(r, key, s3_header(r, "x-amz-security-token")))
+        return false;
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+        if ((text = signed_text(r, paths[i])).p == NULL)
+            return false;
+        if (signs(a, key, text)) {
+            r->signer = key;
+            return true;
+        }
+    }
+    text = signed_text(r, SIGNED_PATH_USUAL);
+    return s3_failf(r, S3_SIGNATURE_DOES_NOT_MATCH,
+                    "%s Check the secret key, and that no proxy changes the Host header or the path. The server's %s is:\n%.*s",
+                    s3_error_info(S3_SIGNATURE_DOES_NOT_MATCH)->text,
+                    a->signature.kind == SIGNATURE_V4 ? "canonical request" : "string to sign", BYTES_SHOWN(text, TEXT_SHOWN_MAX));
+}
+
+static bool is_checksum_of_nothing(const struct http_header *h)
+{
+    uint8_t given[CHECKSUM_BYTES_MAX], empty[CHECKSUM_BYTES_MAX];
+    if (!bytes_has_iprefix(h->name, CHECKSUM_PREFIX))
+        return false;
+    S3__ChecksumKind kind = checksum_named(bytes_of(h->name.p + CHECKSUM_PREFIX.n, h->name.n - CHECKSUM_PREFIX.n));
+    return checksum_type(kind) != NULL && checksum_parse(kind, h->value, given, NULL) == 0 &&
+           checksum_of(kind, BYTES_LIT(""), empty) == 0 && memcmp(given, empty, checksum_type(kind)->bytes) == 0;
+}
+
+/* Some SDKs add a checksum to every upload, even to a link, for which they have no body yet. */
+static void drop_default_checksum(struct s3_request *r)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < r->extra_header_count; i++) {
+        const struct http_header *h = &r->extra_headers[i];
+        if (!is_checksum_of_nothing(h) && !bytes_eq(h->name, BYTES_LIT("x-amz-sdk-checksum-algorithm")))
+            r->extra_headers[kept++] = *h;
+    }
+    r->extra_header_count = kept;
+}
+
+/* x-amz-content-sha256 says how the body is framed and protected.  Content-Encoding has no part in that. */
+static bool describe_body(struct s3_request *r)
+{
+    struct s3_authentication *a = r->authentication;
+    const struct http_head *head = &r->http->head;
+    struct bytes hash = a->signature.payload_hash;
+    bool signs_trailers = bytes_eq(hash, BYTES_LIT("STREAMING-" SIGV4_ALGORITHM "-PAYLOAD-TRAILER"));
+
+    r->content_length = head->chunked ? S3_LENGTH_UNKNOWN : head->content_length;
+    if (bytes_eq(hash, BYTES_LIT(SIGV4_UNSIGNED_PAYLOAD)))
+        return true;
+    if (bytes_eq(hash, BYTES_LIT("STREAMING-UNSIGNED-PAYLOAD-TRAILER")))
+        return s3_expect_chunks(r, NULL, true);
+    if (signs_trailers || bytes_eq(hash, BYTES_LIT("STREAMING-" SIGV4_ALGORITHM "-PAYLOAD"))) {
+        if (a->signature.kind != SIGNATURE_V4)
+            return s3_failf(r, S3_INVALID_REQUEST, "Signed chunks need a request that is signed with " SIGV4_ALGORITHM ".");
+        return s3_expect_chunks(r, &a->signer, signs_trailers);
+    }
+    if (hash.n != SIGV4_HEX_BYTES ||
+        sodium_hex2bin(a->content_sha256, sizeof a->content_sha256, hash.p, hash.n, NULL, NULL, NULL) != 0)
+        return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-content-sha256 must be a SHA-256 in hex, " SIGV4_UNSIGNED_PAYLOAD
+                                                ", or a STREAMING value that is unsigned or uses " SIGV4_ALGORITHM ".");
+    r->content_sha256 = a->content_sha256;
+    return true;
+}
+
+static void on_key(struct s3_request *r, const S3__AccessKey *key)
+{
+    struct s3_authentication *a = r->authentication;
+    if (a->signature.kind != SIGNATURE_NONE && !verify_request(r, key))
+        return;
+    drop_default_checksum(r);
+    if (describe_body(r))
+        a->next(r);
+}
+
+static bool read_signature(struct s3_request *r)
+{
+    struct s3_authentication *a = r->authentication;
+    struct http_head *head = &r->http->head;
+    if (!s3_accept(r, signature_join_headers(&r->arena, head)) ||
+        !s3_accept(r, signature_query_headers(&r->arena, head, &r->params, &r->extra_headers, &r->extra_header_count)))
+        return false;
+    a->request = (struct signed_request){
+        .head = head,
+        .params = &r->params,
+        .query_headers = r->extra_headers,
+        .query_header_count = r->extra_header_count,
+        .host_bucket = r->is_host_style ? r->bucket_name : NULL,
+        .subresource = r->operation->subresource,
+    };
+    return s3_accept(r, signature_parse(&a->request, clock_wall_s(), &a->signature));
+}
+
+void s3_authenticate(struct s3_request *r, s3_step *next)
+{
+    if ((r->authentication = s3_alloc(r, sizeof *r->authentication)) == NULL)
+        return;
+    r->authentication->next = next;
+    if (r->is_form)
+        s3_receive_form(r, on_form_fields);
+    else if (read_signature(r))
+        find_signer(r, on_key);
+}

@@ -1,0 +1,97 @@
+/* Both tables are direct-mapped: a new entry replaces the one in its slot. */
+#include "gateway/s3/auth/cache.h"
+
+#include <stdlib.h>
+#include <xxhash.h>
+
+#include "gateway/s3/auth/auth.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define KEY_SLOTS 256u
+#define POLICY_SLOTS 1024u
+#define CACHED_SECRET_MAX 128u
+#define LOG_INTERVAL_MS 60000u
+
+struct cached_key {
+    struct hmac_key key;
+    size_t secret_bytes, scope_bytes;
+    char secret[CACHED_SECRET_MAX], scope[SIGV4_SCOPE_MAX];
+};
+
+struct cached_policy {
+    uint64_t bucket;
+    char *text; /* NULL: the slot is empty */
+    struct policy *policy;
+};
+
+struct s3_auth {
+    struct cached_key keys[KEY_SLOTS];
+    struct cached_policy policies[POLICY_SLOTS];
+    struct text_buffer scratch;
+};
+
+int s3_auth_new(struct s3_auth **out)
+{
+    *out = calloc(1, sizeof **out);
+    return *out != NULL ? 0 : DFS_ENOMEM;
+}
+
+static void clear_policy(struct cached_policy *c)
+{
+    free(c->text);
+    policy_free(c->policy);
+    *c = (struct cached_policy){0};
+}
+
+void s3_auth_free(struct s3_auth *a)
+{
+    if (a == NULL)
+        return;
+    for (size_t i = 0; i < POLICY_SLOTS; i++)
+        clear_policy(&a->policies[i]);
+    text_release(&a->scratch);
+    explicit_bzero(a->keys, sizeof a->keys);
+    free(a);
+}
+
+int s3_auth_signing_key(struct s3_auth *a, const S3__AccessKey *key, struct bytes scope, struct hmac_key *out)
+{
+    struct bytes secret = bytes_str(key->secret);
+    struct cached_key *c = &a->keys[XXH3_64bits_withSeed(key->id, strlen(key->id), XXH3_64bits(scope.p, scope.n)) % KEY_SLOTS];
+    if (bytes_eq(bytes_of(c->scope, c->scope_bytes), scope) && bytes_eq(bytes_of(c->secret, c->secret_bytes), secret)) {
+        *out = c->key;
+        return 0;
+    }
+    int rc = sigv4_derive_key(out, secret, scope);
+    if (rc == 0 && secret.n <= sizeof c->secret) {
+        *c = (struct cached_key){.key = *out, .secret_bytes = secret.n, .scope_bytes = scope.n};
+        memcpy(c->secret, key->secret, secret.n);
+        memcpy(c->scope, scope.p, scope.n);
+    }
+    return rc;
+}
+
+const struct policy *s3_auth_policy(struct s3_auth *a, const S3__Bucket *bucket)
+{
+    static struct log_gate gate;
+    struct cached_policy *c = &a->policies[bucket->entry->id % POLICY_SLOTS];
+    char why[POLICY_WHY_MAX];
+    uint64_t more;
+    if (c->text != NULL && c->bucket == bucket->entry->id && strcmp(c->text, bucket->policy) == 0)
+        return c->policy;
+    clear_policy(c);
+    int rc = policy_parse(bytes_str(bucket->policy), bucket->entry->name, &c->policy, why);
+    if (rc == DFS_EINVAL && log_every(&gate, LOG_INTERVAL_MS, &more))
+        log_warning("all requests to the bucket '%s' are denied until an admin replaces its policy: %s", bucket->entry->name, why);
+    c->bucket = bucket->entry->id;
+    c->text = rc != DFS_ENOMEM ? strdup(bucket->policy) : NULL;
+    return c->policy;
+}
+
+struct text_buffer *s3_auth_scratch(struct s3_auth *a)
+{
+    a->scratch.len = 0;
+    a->scratch.failed = 0;
+    return &a->scratch;
+}

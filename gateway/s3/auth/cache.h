@@ -1,0 +1,19 @@
+/* What authentication keeps between requests: signing keys and parsed policies.  An entry is used only if it was made from the very
+ * secret or text that the request has, so nothing is ever invalidated.  The gateway's loop. */
+#ifndef DFS_GATEWAY_S3_AUTH_CACHE_H
+#define DFS_GATEWAY_S3_AUTH_CACHE_H
+
+#include "gateway/s3/auth/policy.h"
+#include "net/auth/sigv4.h"
+#include "net/pb/s3.pb-c.h"
+
+struct s3_auth;
+
+/* Like sigv4_derive_key(). */
+int s3_auth_signing_key(struct s3_auth *a, const S3__AccessKey *key, struct bytes scope, struct hmac_key *out);
+/* The policy of a bucket that has one, valid until the next call.  NULL: this release cannot parse it, or memory has run out. */
+const struct policy *s3_auth_policy(struct s3_auth *a, const S3__Bucket *bucket);
+/* An empty buffer, valid until the next call.  Reusing it saves an allocation for each request. */
+struct text_buffer *s3_auth_scratch(struct s3_auth *a);
+
+#endif
