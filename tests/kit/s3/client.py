@@ -9,6 +9,7 @@
 
 No request is repeated, and an error is a response like any other.  For bad input, change what prepare() returns before send(), or
 write its head() to the socket of connect()."""
+import base64
 import collections
 import contextlib
 import functools
@@ -19,6 +20,7 @@ import select
 import socket
 import time
 import urllib.parse
+import zlib
 from xml.etree import ElementTree
 
 from kit.client import NoResponse
@@ -48,6 +50,12 @@ def etag_of(data):
 
 def multipart_etag_of(parts):
     return f'"{hashlib.md5(b"".join(hashlib.md5(x).digest() for x in parts)).hexdigest()}-{len(parts)}"'
+
+
+def checksum_of(algorithm, data):
+    """The text of a CRC32, or of a checksum that hashlib has."""
+    digest = zlib.crc32(data).to_bytes(4, 'big') if algorithm.lower() == 'crc32' else hashlib.new(algorithm.lower(), data).digest()
+    return base64.b64encode(digest).decode()
 
 
 def document(name, content):
@@ -319,3 +327,14 @@ class Client:
             keys += map(urllib.parse.unquote, page.texts('Contents/Key'))
             if not (token := page.text('NextContinuationToken')):
                 return keys
+
+    # ---- uploads that wait for "100 Continue" ----
+
+    def announce(self, bucket, key, size, headers=None, **query):
+        """Sends only the headers of a PUT that waits for "100 Continue".  Returns (100, None), or the outcome of a final response."""
+        own = {'content-length': size, 'expect': '100-continue', 'x-amz-content-sha256': UNSIGNED}
+        with self.connect() as connection:
+            connection.sendall(self.prepare('PUT', bucket, key, b'', {**own, **(headers or {})}, query).head())
+            if connection.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b'HTTP/1.1 100':
+                return 100, None
+            return read_response(connection).outcome
