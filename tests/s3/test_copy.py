@@ -2,7 +2,6 @@
 scale: asan
 timers: 10"""
 import gzip
-import http.client
 import os
 import pathlib
 import random
@@ -11,7 +10,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
-from kit.s3.client import MIB, PART_MIN, Response, checksum_of, etag_of, multipart_etag_of
+from kit.s3.client import MIB, PART_MIN, checksum_of, etag_of, multipart_etag_of
 from kit.s3.servers import S3Server
 
 o = arguments(__doc__)

@@ -12,7 +12,8 @@ from kit.s3.servers import S3Server
 
 o = arguments(__doc__)
 rng = random.Random(seed_of('lists'))
-KEYS = ['a', 'a+', 'a/', 'a//', 'a//b', 'a/b', 'a/b/c', 'a/bb', 'a/c/d', 'a0', 'a1', 'ab/c', 'abab', 'b/', 'c/d/e', 'c/f', 'z', 'é/1', 'é/2', '\U0010ffff/a']
+KEYS = ['a', 'a+', 'a/', 'a//', 'a//b', 'a/b', 'a/b/c', 'a/bb', 'a/c/d', 'a0', 'a1', 'ab/c', 'abab', 'b/', 'c/d/e', 'c/f', 'z', 'é/1',
+        'é/2', '\U0010ffff/a']
 QUERIES = list(itertools.product(['', 'a', 'a/', 'a/b', 'é', 'none'], ['', '/', 'b', 'ab', '//']))
 
 

@@ -34,7 +34,8 @@ def parts_in_any_order_make_one_object(c):
     c.equal('the old object is still visible', s3.get(B, 'order').body, b'old')
     etags = {1: etag_of(PARTS[0]), 7: etag_of(PARTS[1])[1:-1], 10000: etag_of(PARTS[2])}
     first = s3.complete(B, 'order', upload, etags).must()
-    c.equal('the ETag and the location', (first.text('ETag'), first.text('Location')), (multipart_etag_of(PARTS), f'http://{server.s3}/{B}/order'))
+    c.equal('the ETag and the location', (first.text('ETag'), first.text('Location')),
+            (multipart_etag_of(PARTS), f'http://{server.s3}/{B}/order'))
     c.equal('a repeated completion', s3.complete(B, 'order', upload, etags).body, first.body)
     c.equal('a part, an abort and a list afterwards', [s3.put_part(B, 'order', upload, 1, b'late').outcome,
             s3.delete(B, 'order', uploadId=upload).outcome, s3.get(B, 'order', uploadId=upload).outcome], [NO_UPLOAD] * 3)
@@ -93,7 +94,8 @@ def checksums_are_combined(c):
         upload = s3.create_upload(B, 'sum', {'x-amz-checksum-algorithm': algorithm, 'x-amz-checksum-type': kind})
         sums = [checksum_of(algorithm, data) for data in PARTS]
         check.equal('a part gets its checksum, whether or not it brings one',
-                    [s3.put_part(B, 'sum', upload, n + 1, PARTS[n], {header: sums[n] if n else None}).headers.get(header) for n in range(3)], sums)
+                    [s3.put_part(B, 'sum', upload, n + 1, PARTS[n], {header: sums[n] if n else None}).headers.get(header)
+                     for n in range(3)], sums)
         check.equal('a part with another algorithm',
                     s3.put_part(B, 'sum', upload, 4, b'', {'x-amz-checksum-sha1': checksum_of('sha1', b'')}).outcome, (400, 'InvalidRequest'))
         whole = checksum_of(algorithm, WHOLE)
@@ -108,7 +110,8 @@ def checksums_are_combined(c):
             r = complete('sum', upload, parts, {header: whole, 'x-amz-checksum-type': kind})
             check.equal(what, (r.text(element), r.text('ChecksumType')), (whole, kind))
         check.equal('HEAD of the object and of a part',
-                    [s3.head(B, 'sum', {'x-amz-checksum-mode': 'ENABLED'}, partNumber=n).headers.get(header) for n in (None, 2)], [whole, sums[1]])
+                    [s3.head(B, 'sum', {'x-amz-checksum-mode': 'ENABLED'}, partNumber=n).headers.get(header) for n in (None, 2)],
+                    [whole, sums[1]])
         r = s3.get(B, 'sum', {'x-amz-object-attributes': 'ObjectParts', 'x-amz-max-parts': 1, 'x-amz-part-number-marker': 1}, attributes='')
         check.equal('the attributes', (r.text('ObjectParts/PartsCount'), r.text('ObjectParts/IsTruncated'), r.rows('ObjectParts/Part')),
                     ('3', 'true', [{'PartNumber': '2', 'Size': str(PART_MIN + 1), element: sums[1]}]))

@@ -28,12 +28,14 @@ def an_acl_opens_one_object(c):
     s3.copy(b, 'copy', b, 'open').must()
     c.equal('anybody reads it, but not its copy', (anybody.get(b, 'open').body, anybody.get(b, 'copy').outcome), (b'x', DENIED))
     c.equal('anybody cannot write it', [anybody.put(b, 'open').outcome, anybody.delete(b, 'open').outcome], [DENIED] * 2)
-    c.equal('nor override its type', anybody.request('GET', b, 'open', query={'response-content-type': 'text/html'}).outcome, (400, 'InvalidRequest'))
+    c.equal('nor override its type', anybody.request('GET', b, 'open', query={'response-content-type': 'text/html'}).outcome,
+            (400, 'InvalidRequest'))
     probes = [anybody.get(b, 'none'), anybody.get(b, 'copy', partNumber=2), anybody.get(b, 'copy', {'if-none-match': etag_of(b'x')}),
               anybody.get(b, 'copy', {'range': 'bytes=5-'}), anybody.get(b, 'copy', {'x-amz-object-attributes': 'ETag'}, attributes='')]
     c.equal('no response tells about a private or missing object', [r.outcome for r in probes], [DENIED] * len(probes))
     r = s3.get(b, 'open', acl='')
-    c.equal('the ACL as grants', (r.texts('.//Permission'), r.texts('.//Grantee/ID'), r.texts('.//URI')), (['FULL_CONTROL', 'READ'], ['admin'], [ALL_USERS]))
+    c.equal('the ACL as grants', (r.texts('.//Permission'), r.texts('.//Grantee/ID'), r.texts('.//URI')),
+            (['FULL_CONTROL', 'READ'], ['admin'], [ALL_USERS]))
     s3.put(b, 'copy', r.body, acl='').must()
     s3.put(b, 'open', b'', {'x-amz-acl': 'private'}, acl='').must()
     c.equal('a document and a header set an ACL', [anybody.head(b, key).status for key in ('copy', 'open')], [200, 403])
@@ -55,7 +57,8 @@ def a_copy_needs_the_right_to_its_source(c):
     for query in ({}, {'uploadId': upload, 'partNumber': 1}):
         c.equal(f'a private, a missing and a public source {query}', [user.copy(own, 'k', secret, key, **query).outcome
                 for key in ('private', 'none', 'public')], [DENIED, DENIED, (200, None)])
-    c.equal('a source bucket of another owner', s3.copy(own, 'k', secret, 'public', {'x-amz-source-expected-bucket-owner': 'x'}).outcome, DENIED)
+    c.equal('a source bucket of another owner', s3.copy(own, 'k', secret, 'public', {'x-amz-source-expected-bucket-owner': 'x'}).outcome,
+            DENIED)
     c.equal('whoever may list learns that a key is missing', user.get(own, 'none').outcome, (404, 'NoSuchKey'))
 
 
@@ -80,7 +83,8 @@ def headers_need_their_own_rights(c):
     c.equal('a plain PUT is allowed', anybody.put(b, 'k').status, 200)
     for headers in ({'x-amz-acl': 'public-read'}, {'x-amz-tagging': 'a=b'}, retention, {'x-amz-object-lock-legal-hold': 'ON'}):
         c.equal(f'a PUT, a copy and an upload with {list(headers)[0]}',
-                [anybody.put(b, 'k', b'', headers).outcome, anybody.copy(b, 'copy', b, 'k', {'x-amz-tagging-directive': 'REPLACE', **headers}).outcome,
+                [anybody.put(b, 'k', b'', headers).outcome,
+                 anybody.copy(b, 'copy', b, 'k', {'x-amz-tagging-directive': 'REPLACE', **headers}).outcome,
                  anybody.post(b, 'k', b'', headers, uploads='').outcome], [DENIED] * 3)
     version = writer.put(b, 'locked', b'x', retention).must().version
     writer.put(b, 'locked', tagging({'a': 'b'}), tagging='').must()

@@ -43,7 +43,8 @@ def versions_and_markers_form_a_stack(c):
         r = s3.get(b, 'd/k', versionId=version)
         c.equal(f'a GET of the marker as {version}', (r.outcome, r.headers['x-amz-delete-marker'], r.version), (outcome, 'true', marker))
     c.equal('a prefix with only a marker is not listed', s3.get(b, delimiter='/').texts('CommonPrefixes/Prefix'), [])
-    c.equal('a marker cannot be copied', s3.put(b, 'x', b'', {'x-amz-copy-source': f'{b}/d/k?versionId={marker}'}).outcome, (400, 'InvalidRequest'))
+    c.equal('a marker cannot be copied', s3.put(b, 'x', b'', {'x-amz-copy-source': f'{b}/d/k?versionId={marker}'}).outcome,
+            (400, 'InvalidRequest'))
     c.equal('the bucket is not empty', s3.delete(b).outcome, (409, 'BucketNotEmpty'))
     c.equal('a batch removes the marker', s3.delete_many(b, [{'Key': 'd/k', 'VersionId': marker}]).rows('Deleted'),
             [{'Key': 'd/k', 'VersionId': marker, 'DeleteMarker': 'true', 'DeleteMarkerVersionId': marker}])
@@ -95,7 +96,8 @@ def a_retention_protects_its_version(c):
     version = s3.put_multipart(b, 'parts', [b'x'], retention('COMPLIANCE', LATE)).version
     c.equal('an upload keeps the retention of its creation', s3.delete(b, 'parts', versionId=version).outcome, DENIED)
     c.equal('compliance cannot become governance', change('parts', 'GOVERNANCE', LATE, BYPASS), DENIED)
-    for mode, until in (('GOVERNANCE', None), (None, LATE), ('governance', LATE), ('COMPLIANCE', 'soon'), ('COMPLIANCE', '2001-01-01T00:00:00Z')):
+    for mode, until in (('GOVERNANCE', None), (None, LATE), ('governance', LATE), ('COMPLIANCE', 'soon'),
+                        ('COMPLIANCE', '2001-01-01T00:00:00Z')):
         c.equal(f'{mode} until {until}', s3.put(b, 'bad', b'x', retention(mode, until)).outcome, (400, 'InvalidArgument'))
     c.equal('nothing was stored without its lock', s3.head(b, 'bad').status, 404)
     end = int(time.time()) + 2
@@ -111,10 +113,12 @@ def a_legal_hold_protects_its_version(c):
     s3 = server.client()
     b = s3.create_bucket('hold', LOCKED)
     version = s3.put(b, 'k', b'x', {'x-amz-object-lock-legal-hold': 'ON'}).must().version
-    c.equal('HEAD and GET show it', (s3.head(b, 'k').headers['x-amz-object-lock-legal-hold'], s3.get(b, 'k', **{'legal-hold': ''}).text('Status')),
+    c.equal('HEAD and GET show it',
+            (s3.head(b, 'k').headers['x-amz-object-lock-legal-hold'], s3.get(b, 'k', **{'legal-hold': ''}).text('Status')),
             ('ON', 'ON'))
     c.equal('a bypass does not remove the version', s3.delete(b, 'k', BYPASS, versionId=version).outcome, DENIED)
-    c.equal('a wrong status, and OFF', [s3.put(b, 'k', document('LegalHold', {'Status': x}), **{'legal-hold': ''}).outcome for x in ('off', 'OFF')],
+    c.equal('a wrong status, and OFF',
+            [s3.put(b, 'k', document('LegalHold', {'Status': x}), **{'legal-hold': ''}).outcome for x in ('off', 'OFF')],
             [(400, 'MalformedXML'), (200, None)])
     c.equal('the version can then be deleted', s3.delete(b, 'k', versionId=version).status, 204)
 
@@ -125,7 +129,8 @@ def responses_tell_when_an_object_expires(c):
     rule = {'ID': 'a "b"\n', 'Status': 'Enabled', 'Filter': {'Tag': {'Key': 'a', 'Value': 'b'}}, 'Expiration': {'Days': 2}}
     s3.put(b, '', document('LifecycleConfiguration', {'Rule': rule}), lifecycle='').must()
     tags = {'x-amz-tagging': 'a=b'}
-    for key, r in (('put', s3.put(b, 'put', b'x', tags)), ('copy', s3.copy(b, 'copy', b, 'put')), ('parts', s3.put_multipart(b, 'parts', [b'x'], tags))):
+    for key, r in (('put', s3.put(b, 'put', b'x', tags)), ('copy', s3.copy(b, 'copy', b, 'put')),
+                   ('parts', s3.put_multipart(b, 'parts', [b'x'], tags))):
         headers = s3.head(b, key).headers
         midnight = -(-email.utils.parsedate_to_datetime(headers['last-modified']).timestamp() // 86400) * 86400
         want = f'expiry-date="{email.utils.formatdate(midnight + 2 * 86400, usegmt=True)}", rule-id="a%20%22b%22%0A"'

@@ -135,5 +135,5 @@ bool s3_write_conditions(struct s3_request *r, S3__Conditions **conditions)
 
 bool s3_reject_header(struct s3_request *r, const char *name)
 {
-    return s3_header(r, name).p == NULL || s3_failf(r, S3_NOT_IMPLEMENTED, "The header %s is not supported for this request.", name);
+    return s3_header(r, name).p == NULL || s3_failf(r, S3_NOT_IMPLEMENTED, "The header %s is not supported here.", name);
 }

@@ -1,5 +1,5 @@
-/* The arguments that several operations on objects take.  These functions follow the conventions of request.h, and allocate from the
- * request's arena. */
+/* The arguments that several operations on objects take.  These functions follow the conventions of request.h, and allocate from
+ * the request's arena. */
 #ifndef DFS_GATEWAY_S3_API_ARGUMENTS_H
 #define DFS_GATEWAY_S3_API_ARGUMENTS_H
 

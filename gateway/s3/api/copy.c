@@ -3,6 +3,7 @@
 
 #include "gateway/s3/api/admission.h"
 #include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/lookup.h"
 #include "gateway/s3/api/metadata.h"
@@ -57,7 +58,7 @@ static void on_source_bucket(struct s3_request *r, const S3__Bucket *bucket)
         s3_try_call(r, bucket, S3_CALL(GET_OBJECT, get_object, &s->call), on_source_object);
 }
 
-/* The header is "[/]BUCKET/KEY[?versionId=ID]", and percent-encoded.  Returns the bucket's name, or NULL after an error response. */
+/* The header is "[/]BUCKET/KEY[?versionId=ID]", percent-encoded.  Returns the bucket's name, or NULL after an error response. */
 static const char *parse_source(struct s3_request *r, S3__GetObject *get)
 {
     char *text = s3_new_text(r, s3_header(r, "x-amz-copy-source"));
@@ -176,7 +177,8 @@ static bool can_share_body(const struct s3_request *r, const struct copy *c)
 static bool changes_nothing(const struct s3_request *r, const struct copy *c)
 {
     return can_share_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && c->source.call.version == NULL &&
-           !c->replaces_headers && s3_header(r, "x-amz-storage-class").n == 0 && s3_header(r, "x-amz-server-side-encryption").n == 0;
+           !c->replaces_headers && s3_header(r, "x-amz-storage-class").n == 0 &&
+           s3_header(r, "x-amz-server-side-encryption").n == 0;
 }
 
 static void on_source(struct s3_request *r)

@@ -1,7 +1,7 @@
 /* DeleteObject and DeleteObjects. */
 #include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
-#include "gateway/s3/api/metadata.h"
 #include "gateway/s3/base/object_key.h"
 #include "net/text/ascii.h"
 

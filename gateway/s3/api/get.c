@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/locks.h"
 #include "gateway/s3/api/lookup.h"

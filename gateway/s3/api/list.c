@@ -1,7 +1,7 @@
 /* ListObjects in both versions, ListObjectVersions and ListMultipartUploads. */
 #include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
-#include "gateway/s3/api/metadata.h"
 #include "net/text/ascii.h"
 
 struct list {
@@ -222,7 +222,8 @@ static void send_versions(struct s3_request *r, S3__Result *result)
         write_key(&w, l, "NextKeyMarker", last->key);
     /* Among other versions, the null version is named by its number, which keeps its place even if the client deletes it. */
     if (last != NULL && last->object != NULL)
-        xml_text(&w, "NextVersionIdMarker", result->versioning == S3__VERSIONING__OFF ? "null" : s3_id_format(last->object->version, id));
+        xml_text(&w, "NextVersionIdMarker",
+                 result->versioning == S3__VERSIONING__OFF ? "null" : s3_id_format(last->object->version, id));
     end_page(r, &w, result, write_version);
 }
 

@@ -37,7 +37,8 @@ static bool parse_retention(struct s3_request *r, struct bytes mode, struct byte
         return s3_failf(r, malformed, "A retention needs the mode GOVERNANCE or COMPLIANCE.");
     if (iso_time_parse(date, &object->retain_until_ms) != 0)
         return s3_failf(r, malformed, "A retention needs a date in the format of ISO 8601.");
-    return object->retain_until_ms > clock_wall_s() * 1000 || s3_failf(r, S3_INVALID_ARGUMENT, "The retention must end in the future.");
+    return object->retain_until_ms > clock_wall_s() * 1000 ||
+           s3_failf(r, S3_INVALID_ARGUMENT, "The retention must end in the future.");
 }
 
 static bool parse_hold(struct s3_request *r, struct bytes status, enum s3_error malformed, S3__Object *object)

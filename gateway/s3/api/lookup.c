@@ -2,7 +2,7 @@
 #include "gateway/s3/api/lookup.h"
 
 #include "gateway/s3/api/arguments.h"
-#include "gateway/s3/api/metadata.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/etag.h"
 

@@ -2,6 +2,7 @@
 #include "gateway/s3/api/admission.h"
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/copy.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/base/checksum.h"
@@ -41,7 +42,8 @@ static bool take_checksum_kind(struct s3_request *r, S3__Object *object)
     if (c == NULL)
         return false;
     c->kind = kind;
-    c->composite = kind != S3__CHECKSUM_KIND__CRC64NVME && !(checksum_type(kind)->is_crc && bytes_ieq(type, BYTES_LIT("FULL_OBJECT")));
+    bool is_full = checksum_type(kind)->is_crc && bytes_ieq(type, BYTES_LIT("FULL_OBJECT"));
+    c->composite = !is_full && kind != S3__CHECKSUM_KIND__CRC64NVME;
     return type.n == 0 || bytes_ieq(type, bytes_str(s3_checksum_type_name(c))) ||
            s3_failf(r, S3_INVALID_REQUEST, "This checksum type cannot be used with %s.", checksum_type(kind)->name);
 }
@@ -93,6 +95,7 @@ static void on_part_committed(struct s3_request *r, S3__Result *result)
     const S3__Part *part = u->call.part;
     struct xml_writer w;
 
+    (void)result;
     s3_begin(r, 200);
     s3_put_cipher_headers(r, u->upload);
     if (!u->is_copy) {
@@ -103,7 +106,7 @@ static void on_part_committed(struct s3_request *r, S3__Result *result)
     }
     s3_put_source_version(r, &u->source);
     xml_begin(&w, "CopyPartResult");
-    xml_time(&w, "LastModified", (result->n_parts != 0 ? result->parts[0]->time_s : clock_wall_s()) * 1000);
+    xml_time(&w, "LastModified", clock_wall_s() * 1000);
     s3_write_etag(&w, part->md5, 0);
     s3_write_checksum(&w, part->checksum, 0, NULL);
     xml_send(r, &w);
@@ -308,7 +311,8 @@ static void check_checksum_type(struct s3_request *r, S3__Result *result)
 {
     if (result->error != S3_OK && result->error != S3_NO_SUCH_UPLOAD)
         s3_fail(r, result->error);
-    else if (result->error == S3_OK && !bytes_ieq(s3_header(r, TYPE_HEADER), bytes_str(s3_checksum_type_name(result->object->checksum))))
+    else if (result->error == S3_OK &&
+             !bytes_ieq(s3_header(r, TYPE_HEADER), bytes_str(s3_checksum_type_name(result->object->checksum))))
         s3_failf(r, S3_INVALID_REQUEST, "The upload was created with another checksum type.");
     else
         complete(r);

@@ -1,8 +1,8 @@
 /* The operations on the tags and the ACL of an object. */
 #include "gateway/s3/api/acl.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/lookup.h"
-#include "gateway/s3/api/metadata.h"
 #include "gateway/s3/api/tags.h"
 
 static void send_tags(struct s3_request *r, S3__Result *result)

@@ -1,6 +1,7 @@
 /* PutObject, and the upload of a form. */
 #include "gateway/s3/api/admission.h"
 #include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/base/etag.h"

@@ -34,7 +34,8 @@ static bool sort_and_validate(struct s3_request *r, S3__Pair **tags, size_t coun
     for (size_t i = 0; i < count; i++) {
         const char *name = tags[i]->name;
         if (name[0] == '\0' || !is_tag_text(name, TAG_NAME_CHARACTERS_MAX) || strncmp(name, "aws:", 4) == 0)
-            return s3_failf(r, S3_INVALID_TAG, "A tag's key must have 1 to 128 letters, digits, spaces or +-=._:/@, and no prefix aws:.");
+            return s3_failf(r, S3_INVALID_TAG,
+                            "A tag's key must have 1 to 128 letters, digits, spaces or +-=._:/@, and no prefix aws:.");
         if (!is_tag_text(tags[i]->value, TAG_VALUE_CHARACTERS_MAX))
             return s3_failf(r, S3_INVALID_TAG, "A tag's value must have at most 256 letters, digits, spaces or +-=._:/@.");
         if (i > 0 && strcmp(name, tags[i - 1]->name) == 0)

@@ -17,8 +17,8 @@ struct bytes s3_etag_unquote(struct bytes text);
 /* Whether the value of If-Match or If-None-Match is "*" or lists the object's ETag, with or without quotes. */
 bool s3_etag_listed(struct bytes list, const S3__Object *object);
 
-/* Judges the conditions of a write: S3_OK, PreconditionFailed, or NoSuchKey if they need an object and there is none.  Both arguments
- * may be NULL, and a delete marker counts as no object. */
+/* Judges the conditions of a write: S3_OK, PreconditionFailed, or NoSuchKey if they need an object and there is none.  Both
+ * arguments may be NULL, and a delete marker counts as no object. */
 enum s3_error s3_check_conditions(const S3__Conditions *c, const S3__Object *object);
 
 #endif
