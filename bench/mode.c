@@ -34,6 +34,12 @@ void mode_options_init(struct mode_options *o)
         .read_percent = 50,
         .processes = "",
         .clients = "",
+        .s3_endpoint = "http://127.0.0.1:8333",
+        .s3_region = "us-east-1",
+        .s3_bucket = "benchmark",
+        .s3_prefix = "dfs-benchmark-",
+        .s3_object_bytes = 4096,
+        .s3_runtime_ms = 10000,
         .listen = "127.0.0.1:9340",
     };
 }

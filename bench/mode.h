@@ -1,4 +1,4 @@
-/* The benchmark's modes beside weed's report: `dfs benchmark objects`, `cleanup`, `mix`, `records`, `agent`.
+/* The benchmark's modes beside weed's report: `dfs benchmark objects`, `cleanup`, `mix`, `records`, `s3`, `agent`.
  *
  * Each is a command of its own with the options below, prints its report on standard output, and leaves it as JSON, CSV and SVG
  * where it is told to.  They put their load on a store with bench/load/load.h.  Used by cli only. */
@@ -58,6 +58,11 @@ struct mode_options {
     const char *processes;   /* "1,4,16,64": a grid; "" = none */
     const char *clients;     /* agents, comma list host:port; "" = this process */
 
+    /* s3; max_objects, no_cleanup, shares, zipf and rate as above */
+    const char *s3_endpoint, *s3_region, *s3_bucket, *s3_prefix;
+    uint64_t s3_object_bytes;
+    uint32_t s3_runtime_ms;  /* of each phase */
+
     /* agent */
     const char *listen;      /* host:port */
     bool listen_to_all;      /* listen may be an address of every network */
@@ -72,6 +77,9 @@ int mode_objects(const struct mode_options *o, int argc, char **argv);
 int mode_cleanup(const struct mode_options *o, int argc, char **argv);
 int mode_mix(const struct mode_options *o, int argc, char **argv);
 int mode_records(const struct mode_options *o, int argc, char **argv);
+int mode_s3(const struct mode_options *o, int argc, char **argv);
+/* Whether mode_s3() needs a TLS client. */
+bool mode_s3_uses_https(const struct mode_options *o);
 /* Serves until SIGINT or SIGTERM: 0. */
 int mode_agent(const struct mode_options *o, int argc, char **argv);
 

@@ -58,6 +58,8 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return mode_mix(&c->mode, argc, argv);
     case CMD_RECORDS:
         return mode_records(&c->mode, argc, argv);
+    case CMD_BENCHMARK_S3:
+        return mode_s3(&c->mode, argc, argv);
     case CMD_AGENT:
         return mode_agent(&c->mode, argc, argv);
     case CMD_PLOT:

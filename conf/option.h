@@ -44,6 +44,7 @@ enum command_id {
     CMD_CLEANUP,
     CMD_MIX,
     CMD_RECORDS,
+    CMD_BENCHMARK_S3,
     CMD_AGENT,
     CMD_PLOT,
     CMD_UPLOAD,

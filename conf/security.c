@@ -164,6 +164,8 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     /* No other tool uses gRPC, and its user may have no access to these files. */
     if ((command_scope(started.cmd) & (IN(CLUSTER) | IN(BACKUP) | IN(UNDO) | IN(PURGE) | IN_JOURNALS)) == 0)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
+    if (started.cmd == CMD_BENCHMARK_S3)
+        s->options.https_client_enabled.number = mode_s3_uses_https(&c->mode);
     const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
     return why == NULL ? 0 : security_settings_fail(s, "%s", why);
 }

@@ -18,8 +18,9 @@
 /* gRPC listens on the HTTP port plus this when nothing else is said. */
 #define ADDR_GRPC_PORT_STEP 10000
 
-/* Who serves HTTP at an address.  Each role has TLS or not (net/tls/tls.h); agents and the peer ports of gateways never do. */
-enum addr_role { ADDR_OF_VOLUME_SERVER, ADDR_OF_MASTER, ADDR_OF_AGENT, ADDR_OF_GATEWAY, ADDR_ROLES };
+/* Who serves HTTP at an address.  Each role has TLS or not (net/tls/tls.h); agents and the peer ports of gateways never do.  An S3
+ * service may share its address with others, so requests to it have its name as their Host. */
+enum addr_role { ADDR_OF_VOLUME_SERVER, ADDR_OF_MASTER, ADDR_OF_AGENT, ADDR_OF_GATEWAY, ADDR_OF_S3, ADDR_ROLES };
 
 struct addr {
     /* A name, or an address in numbers, without brackets; of a name that was looked up all of them, with commas between. */

@@ -25,6 +25,7 @@
 #include <stdint.h>
 
 #include "bench/load/latency.h"
+#include "bench/load/load_s3.h"
 #include "needle/fid.h"
 #include "net/addr.h"
 
@@ -58,6 +59,7 @@ struct load_op {
     uint64_t content_id;   /* replaces fid.key as the source of length and content, unless 0; LOAD_WRITE: set by the engine */
     bool no_verify;        /* LOAD_READ: compare the length alone (somebody else may be overwriting) */
     bool foreign;          /* LOAD_READ of a whole object that another tool wrote: checked by the CRC-32C in its ETag, if any */
+    enum load_s3_target target; /* with an S3 endpoint */
     uint64_t token;        /* the source's own */
 };
 
@@ -78,6 +80,7 @@ struct load_source {
 
 struct load_options {
     const char *masters;     /* comma list of host:port; all texts are borrowed until load_free() */
+    struct load_s3 *s3;      /* instead of masters, or NULL */
     const char *collection, *replication, *ttl, *disk; /* "" or NULL = none, the master's default */
     bool fsync;
     bool use_public_url;

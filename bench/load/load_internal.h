@@ -11,7 +11,9 @@
 
 #include "bench/load/arrivals.h"
 #include "bench/load/load.h"
+#include "net/auth/sigv4.h"
 #include "net/client/object_form.h"
+#include "net/text/text_buffer.h"
 #include "net/wheel.h"
 
 #define LOAD_PAUSE_MS 20u /* after a failure, so that a dead server is not asked a million times a second */
@@ -41,6 +43,11 @@ struct load_slot {
     char query[LOAD_QUERY_MAX]; /* of the last assign; most sizes are like the one before */
     size_t query_n;
     uint64_t query_size_bytes;
+
+    /* of an S3 request */
+    bool is_content;             /* the response is the object */
+    uint64_t got_bytes;
+    struct text_buffer response; /* any other response */
 };
 
 struct load_count {
@@ -96,6 +103,9 @@ struct load_worker {
     char assign_query[LOAD_QUERY_MAX - 64];
     char upload_query[64];     /* with its question mark, or empty */
     struct object_form form;   /* around the content, when it is sent as a form */
+    struct sigv4_signer signer; /* for the second signer_s */
+    uint64_t signer_s;
+    char scope[SIGV4_SCOPE_MAX];
 
     uint64_t begin_cpu_ns, cpu_ns; /* CPU of this thread in the phase */
     uint64_t verified_pieces, verified_bytes, timed_bytes, timed_ns; /* compared, and the CPU for some of it */
@@ -132,5 +142,14 @@ void load_phase_error(struct load_phase *p, enum load_kind kind, const char *fmt
 void load_ops_prepare(struct load_worker *w);
 /* Begins s->op; ends in load_slot_ended(), perhaps before it returns. */
 void load_slot_begin(struct load_slot *s);
+/* Generates the content of an upload, and makes it s->parts[1].  DFS_ENOMEM. */
+int load_slot_fill(struct load_slot *s, uint64_t key, size_t bytes);
+/* Sets s->corrupt if the bytes are not those of s->content_key, `at` bytes after the first one that was requested. */
+void load_slot_compare(struct load_slot *s, uint64_t at, struct bytes in);
+
+/* ---- load_s3.c ---- */
+
+/* load_slot_begin() for an S3 endpoint. */
+void load_s3_begin(struct load_slot *s);
 
 #endif

@@ -50,21 +50,25 @@ static uint64_t upload_bytes(const struct load_slot *s)
     return is_longer ? payload_bytes(content_id(&s->op, &s->object.fid), s->op.size_bytes) : s->op.size_bytes;
 }
 
-static int fill(struct object_op *object)
+int load_slot_fill(struct load_slot *s, uint64_t key, size_t bytes)
 {
-    struct load_slot *s = CONTAINER_OF(object, struct load_slot, object);
-    size_t n = upload_bytes(s);
-
-    if (n > s->body_cap) {
-        char *p = realloc(s->body, n);
+    if (bytes > s->body_cap) {
+        char *p = realloc(s->body, bytes);
         if (p == NULL)
             return DFS_ENOMEM;
         s->body = p;
-        s->body_cap = n;
+        s->body_cap = bytes;
     }
-    payload_fill(content_key(s->worker->o->seed, content_id(&s->op, &object->fid), s->op.version), 0, s->body, n);
-    s->parts[1] = bytes_of(s->body, n);
+    payload_fill(key, 0, s->body, bytes);
+    s->parts[1] = bytes_of(s->body, bytes);
     return 0;
+}
+
+static int fill(struct object_op *object)
+{
+    struct load_slot *s = CONTAINER_OF(object, struct load_slot, object);
+
+    return load_slot_fill(s, content_key(s->worker->o->seed, content_id(&s->op, &object->fid), s->op.version), upload_bytes(s));
 }
 
 static uint64_t expected_bytes(const struct load_op *op)
@@ -72,9 +76,8 @@ static uint64_t expected_bytes(const struct load_op *op)
     return op->length_bytes != 0 ? op->length_bytes : op->size_bytes;
 }
 
-static int compare(struct object_op *object, uint64_t at, struct bytes in)
+void load_slot_compare(struct load_slot *s, uint64_t at, struct bytes in)
 {
-    struct load_slot *s = CONTAINER_OF(object, struct load_slot, object);
     struct load_worker *w = s->worker;
 
     if (!s->op.foreign && at + in.n <= expected_bytes(&s->op) && !s->corrupt && !s->op.no_verify && !w->o->no_verify) {
@@ -88,6 +91,11 @@ static int compare(struct object_op *object, uint64_t at, struct bytes in)
             w->timed_bytes += in.n;
         }
     }
+}
+
+static int compare(struct object_op *object, uint64_t at, struct bytes in)
+{
+    load_slot_compare(CONTAINER_OF(object, struct load_slot, object), at, in);
     return 0;
 }
 
@@ -178,6 +186,10 @@ void load_slot_begin(struct load_slot *s)
     const struct load_op *op = &s->op;
 
     s->corrupt = false;
+    if (s->worker->o->s3 != NULL) {
+        load_s3_begin(s);
+        return;
+    }
     switch (op->kind) {
     case LOAD_WRITE:
         begin_write(s);

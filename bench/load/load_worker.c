@@ -412,8 +412,10 @@ void load_worker_free(struct load_worker *w)
         wheel_release(&w->pauses);
         loop_free(w->loop);
     }
-    for (uint32_t i = 0; w->slots != NULL && i < w->slot_count; i++)
+    for (uint32_t i = 0; w->slots != NULL && i < w->slot_count; i++) {
         free(w->slots[i].body);
+        text_release(&w->slots[i].response);
+    }
     free(w->slots);
     id_pool_release(&w->ids);
     for (int k = 0; k < LOAD_KINDS; k++)

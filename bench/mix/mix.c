@@ -148,7 +148,7 @@ static bool report(struct mix *m)
         printf("ended early: %s\n", run_ended_early(r->gave_up, r->stopped));
     printf("Total time run:         %.6g\n", r->seconds);
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
-        mix_kind_print(stdout, r, kinds[i]);
+        mix_kind_print(stdout, r, kinds[i], load_kind_name(kinds[i]));
         if (r->kinds[kinds[i]].started == 0)
             continue;
         good = mode_run_add(&m->run, r, kinds[i], load_kind_name(kinds[i]), 0, &p) == 0 && good;

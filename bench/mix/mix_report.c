@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind)
+void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind, const char *name)
 {
     const struct load_kind_result *k = &r->kinds[kind];
     struct latency_summary l = latency_fine_summary(&k->latency);
@@ -11,7 +11,7 @@ void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind)
 
     if (k->started == 0)
         return;
-    fprintf(out, "%ss: %" PRIu64 " right, %" PRIu64 " failed (%" PRIu64 " corrupt), %.6g/s, %.6g MiB/s\n", load_kind_name(kind),
+    fprintf(out, "%ss: %" PRIu64 " right, %" PRIu64 " failed (%" PRIu64 " corrupt), %.6g/s, %.6g MiB/s\n", name,
             k->finished, k->failed, k->corrupt, (double)k->finished / seconds, (double)k->bytes / MIB / seconds);
     fprintf(out, "  latency(s): min %.6g avg %.6g 50%% %.6g 90%% %.6g 99%% %.6g 99.9%% %.6g max %.6g\n", l.min_ms / 1e3,
             l.avg_ms / 1e3, latency_fine_percentile_ms(&k->latency, 50) / 1e3, latency_fine_percentile_ms(&k->latency, 90) / 1e3,

@@ -8,7 +8,7 @@
 #include "bench/load/load.h"
 
 /* Requests, rates and times of a kind, as long as any was begun. */
-void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind);
+void mix_kind_print(FILE *out, const struct load_result *r, enum load_kind kind, const char *name);
 /* Whether requests began at a given rate (then also how many were due and never begun), or each after the answer to the last. */
 void mix_arrivals_print(FILE *out, const struct load_result *r, double rate);
 

@@ -333,7 +333,8 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
             peer->client = c;
             TAILQ_INIT(&peer->line);
             peer->addr = *addr;
-            peer->host_n = addr_format(addr, peer->host_text);
+            peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
+                                                    : addr_format(addr, peer->host_text);
             if (addr_sockets(addr, false, &peer->to) != 0)
                 peer->to.count = 0;
             peer->next = *bucket;

@@ -409,6 +409,7 @@ static void settle(const struct security_options *o, bool is_master, const struc
     if (on[TLS_HTTP_CLIENT]) {
         serves_https[ADDR_OF_MASTER] = has_https(&o->https_master) || (!is_master && !is_set(&o->https_volume.cert));
         serves_https[ADDR_OF_VOLUME_SERVER] = o->https_client_enabled.number != 0 || has_https(&o->https_volume);
+        serves_https[ADDR_OF_S3] = o->https_client_enabled.number != 0;
     }
     if (serves_https[ADDR_OF_VOLUME_SERVER])
         addr_use_https();

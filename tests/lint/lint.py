@@ -106,6 +106,7 @@ DIRECTORY_MAY_INCLUDE = {
     'bench/mix': {'bench', 'bench/load', 'bench/objects', 'bench/report'},
     'bench/objects': {'bench', 'bench/load', 'bench/report'},
     'bench/records': {'bench', 'bench/load', 'bench/objects', 'bench/report'},
+    'bench/s3': {'bench', 'bench/load', 'bench/mix', 'bench/report'},
     'bench/report': {'bench/load'},
     'gateway/journal': set(),
     'gateway/map': {'gateway/journal'},

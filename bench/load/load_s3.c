@@ -1,0 +1,190 @@
+/* Turns each operation of the benchmark into a signed S3 request, and verifies the response. */
+#include "bench/load/load_s3.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "bench/load/load_internal.h"
+#include "bench/load/payload.h"
+#include "needle/err.h"
+
+#define SIGNED_HEADERS "host;x-amz-content-sha256;x-amz-date"
+#define KEY_MAX (LOAD_S3_TEXT_MAX + 17u)
+#define TEXT_MAX 2048u
+#define PAGE_BYTES_MAX (4u << 20)
+#define ERROR_BYTES_MAX 4096u
+
+static void format_key(const struct load_slot *s, char key[KEY_MAX])
+{
+    snprintf(key, KEY_MAX, "%s%016" PRIx64, s->worker->o->s3->prefix, load_s3_hash(s->op.fid.key));
+}
+
+/* The content does not depend on the seed, so that a later run can verify it. */
+static uint64_t content_key(const struct load_slot *s)
+{
+    return load_s3_hash(s->op.fid.key);
+}
+
+/* ---- the response ---- */
+
+/* The text of the next element with that opening tag, or p == NULL. */
+static struct bytes next_element(struct bytes *rest, struct bytes tag)
+{
+    const char *end = rest->p + rest->n, *at = rest->n != 0 ? memmem(rest->p, rest->n, tag.p, tag.n) : NULL;
+    const char *close = at != NULL ? memchr(at + tag.n, '<', (size_t)(end - at) - tag.n) : NULL;
+
+    if (close == NULL)
+        return BYTES_NONE;
+    *rest = bytes_of(close, (size_t)(end - close));
+    return bytes_of(at + tag.n, (size_t)(close - at) - tag.n);
+}
+
+static struct bytes find_element(const struct load_slot *s, struct bytes tag)
+{
+    struct bytes document = bytes_of(s->response.data, s->response.len);
+
+    return next_element(&document, tag);
+}
+
+/* The page begins with the object, ascends, and is full unless it is the last. */
+static bool is_right_page(const struct load_slot *s)
+{
+    struct bytes rest = bytes_of(s->response.data, s->response.len), previous = BYTES_NONE, key;
+    char first[KEY_MAX];
+    uint32_t count = 0;
+
+    format_key(s, first);
+    for (; (key = next_element(&rest, BYTES_LIT("<Key>"))).p != NULL; previous = key, count++)
+        if (count == 0 ? !bytes_eq(key, bytes_str(first)) : key.n != previous.n || memcmp(previous.p, key.p, key.n) >= 0)
+            return false;
+    return count == LOAD_S3_PAGE || (count != 0 && bytes_eq(find_element(s, BYTES_LIT("<IsTruncated>")), BYTES_LIT("false")));
+}
+
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    (void)call;
+    ((struct load_slot *)arg)->is_content &= head->status == 200;
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct load_slot *s = arg;
+
+    (void)call;
+    if (s->is_content)
+        load_slot_compare(s, s->got_bytes, in);
+    else if (s->response.len < (s->op.target == LOAD_S3_LIST ? PAGE_BYTES_MAX : ERROR_BYTES_MAX))
+        text_append(&s->response, in);
+    s->got_bytes += in.n;
+    return 0;
+}
+
+static int judge(struct load_slot *s, int status)
+{
+    bool is_denied = status == 403 && bytes_eq(find_element(s, BYTES_LIT("<Code>")), BYTES_LIT("AccessDenied"));
+
+    if (s->op.target == LOAD_S3_BUCKET && (status == 409 || is_denied))
+        return 0;
+    if (status / 100 != 2)
+        return DFS_EPROTO;
+    if (s->op.target == LOAD_S3_LIST) {
+        s->op.size_bytes = s->got_bytes;
+        return s->worker->o->no_verify || is_right_page(s) ? 0 : DFS_ECORRUPT;
+    }
+    return s->op.kind == LOAD_READ && (s->corrupt || s->got_bytes != s->op.size_bytes) ? DFS_ECORRUPT : 0;
+}
+
+static void report_failure(const struct load_slot *s, int rc, int status)
+{
+    const char *bucket = s->worker->o->s3->bucket;
+    const char *verb = s->op.target == LOAD_S3_LIST ? "list from" : s->op.target == LOAD_S3_BUCKET ? "create"
+                                                                                                   : load_kind_name(s->op.kind);
+    struct bytes code = find_element(s, BYTES_LIT("<Code>"));
+    char key[KEY_MAX] = "", why[KEY_MAX];
+
+    if (s->op.target != LOAD_S3_BUCKET)
+        format_key(s, key);
+    if (status / 100 > 2)
+        snprintf(why, sizeof why, "HTTP %d %.*s", status, BYTES_SHOWN(http_is_token(code) ? code : BYTES_NONE, 48));
+    else
+        snprintf(why, sizeof why, "%s", rc == DFS_ECORRUPT ? "the response is not what was written" : dfs_err_text(rc));
+    load_phase_error(s->worker->phase, s->op.kind, "cannot %s s3://%s/%s: %s", verb, bucket, key, why);
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct load_slot *s = arg;
+
+    (void)call;
+    rc = rc != 0 ? rc : judge(s, status);
+    if (rc != 0)
+        report_failure(s, rc, status);
+    load_slot_ended(s, rc);
+}
+
+/* ---- the request ---- */
+
+/* Writes the headers of the signature.  Path and query are in their canonical forms. */
+static struct bytes sign(struct load_worker *w, const char *method, const char *path, const char *query, char out[TEXT_MAX])
+{
+    const struct load_s3 *s3 = w->o->s3;
+    struct sigv4_signer *signer = &w->signer;
+    uint64_t now_s = loop_wall_s(w->loop);
+    char host[ADDR_TEXT_MAX];
+
+    if (now_s != w->signer_s) {
+        sigv4_time_format(now_s, signer->time);
+        snprintf(w->scope, sizeof w->scope, "%.8s/%s/s3/aws4_request", signer->time, s3->region);
+        signer->scope = bytes_str(w->scope);
+        sigv4_derive_key(&signer->key, bytes_str(s3->secret), signer->scope);
+        w->signer_s = now_s;
+    }
+    addr_join(bytes_str(addr_name(&s3->addr)), s3->addr.port, host);
+    int n = snprintf(out, TEXT_MAX, "%s\n%s\n%s\nhost:%s\nx-amz-content-sha256:" SIGV4_UNSIGNED_PAYLOAD "\nx-amz-date:%s\n\n"
+                     SIGNED_HEADERS "\n" SIGV4_UNSIGNED_PAYLOAD, method, path, query, host, signer->time);
+    sigv4_sign_request(signer, bytes_of(out, (size_t)n));
+    n = snprintf(out, TEXT_MAX, "x-amz-content-sha256: " SIGV4_UNSIGNED_PAYLOAD "\r\nx-amz-date: %s\r\nAuthorization: "
+                 SIGV4_ALGORITHM " Credential=%s/%s, SignedHeaders=" SIGNED_HEADERS ", Signature=%s\r\n",
+                 signer->time, s3->key_id, w->scope, signer->signature);
+    return bytes_of(out, (size_t)n);
+}
+
+void load_s3_begin(struct load_slot *s)
+{
+    static const struct http_call_ops ops = {on_head, on_body, on_done};
+    struct load_worker *w = s->worker;
+    struct load_s3 *s3 = w->o->s3;
+    struct load_op *op = &s->op;
+    bool reads = op->kind == LOAD_READ, deletes = op->kind == LOAD_DELETE;
+    char key[KEY_MAX], path[2 * KEY_MAX + 2], query[TEXT_MAX / 2] = "", target[TEXT_MAX], headers[TEXT_MAX];
+    struct http_call *call;
+
+    if (op->kind == LOAD_WRITE)
+        op->fid.key = atomic_fetch_add(&s3->last_number, 1) + 1;
+    s->content_key = content_key(s);
+    s->is_content = reads && op->target == LOAD_S3_OBJECT;
+    s->got_bytes = s->response.len = 0;
+    format_key(s, key);
+    if (op->target == LOAD_S3_LIST) /* the key without its last digit sorts just before it */
+        snprintf(query, sizeof query, "list-type=2&max-keys=%u&prefix=%s&start-after=%.*s", LOAD_S3_PAGE, s3->prefix,
+                 (int)strlen(key) - 1, key);
+    snprintf(path, sizeof path, op->target == LOAD_S3_OBJECT ? "/%s/%s" : "/%s", s3->bucket, key);
+    snprintf(target, sizeof target, "%s%s%s", path, query[0] != '\0' ? "?" : "", query);
+
+    const struct http_call_request request = {
+        .addr = &s3->addr,
+        .method = reads ? HTTP_GET : deletes ? HTTP_DELETE : HTTP_PUT,
+        .target = bytes_str(target),
+        .headers = sign(w, reads ? "GET" : deletes ? "DELETE" : "PUT", path, query, headers),
+        .body = &s->parts[1],
+        .body_count = op->kind == LOAD_WRITE,
+        .deadline_ms = w->o->timeout_ms,
+        .ops = &ops,
+        .arg = s,
+    };
+    int rc = op->kind == LOAD_WRITE ? load_slot_fill(s, s->content_key, op->size_bytes) : 0;
+    if (rc == 0)
+        rc = http_call_start(w->client.http, &request, &call);
+    if (rc != 0)
+        on_done(s, NULL, rc, 0);
+}
