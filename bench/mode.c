@@ -39,6 +39,7 @@ void mode_options_init(struct mode_options *o)
         .s3_bucket = "benchmark",
         .s3_prefix = "dfs-benchmark-",
         .s3_object_bytes = 4096,
+        .s3_first = 1,
         .s3_runtime_ms = 10000,
         .listen = "127.0.0.1:9340",
     };

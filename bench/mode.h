@@ -61,6 +61,7 @@ struct mode_options {
     /* s3; max_objects, no_cleanup, shares, zipf and rate as above */
     const char *s3_endpoint, *s3_region, *s3_bucket, *s3_prefix;
     uint64_t s3_object_bytes;
+    uint64_t s3_first;       /* the number of the first object */
     uint32_t s3_runtime_ms;  /* of each phase */
 
     /* agent */

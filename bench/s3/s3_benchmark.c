@@ -103,6 +103,7 @@ static int read_settings(struct s3_benchmark *b)
     e->region = b->o->s3_region;
     e->bucket = b->o->s3_bucket;
     e->prefix = b->o->s3_prefix;
+    e->last_number = b->o->s3_first - 1;
     e->key_id = getenv("AWS_ACCESS_KEY_ID");
     e->secret = getenv("AWS_SECRET_ACCESS_KEY");
     if (e->key_id == NULL || e->secret == NULL || !http_is_token(bytes_str(e->key_id)) || strlen(e->key_id) >= LOAD_S3_TEXT_MAX ||
@@ -143,9 +144,10 @@ static void adopt_objects(struct s3_benchmark *b)
 {
     struct load_op op = {.kind = LOAD_WRITE, .size_bytes = b->o->s3_object_bytes};
 
-    for (op.fid.key = 1; op.fid.key <= b->o->max_objects && b->objects.rc == 0; op.fid.key++)
+    while (b->objects.live_count < b->o->max_objects && b->objects.rc == 0) {
+        op.fid.key = ++b->endpoint.last_number;
         b->inner.done(b->inner.arg, 0, &op, 0, 0);
-    b->endpoint.last_number = b->o->max_objects;
+    }
 }
 
 static int prepare(struct s3_benchmark *b)

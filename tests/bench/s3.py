@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Measures the S3 gateway against SeaweedFS, MinIO and Garage, in alternating rounds.  It needs 20 GB of disk.
+
+The exit status says only whether everything could be measured."""
+import argparse
+import concurrent.futures
+import contextlib
+import json
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import threading
+import time
+
+import block_devices
+import report
+import s3_report
+import s3_servers
+import servers
+from block_devices import GIB, MIB
+from kit.client import NoResponse
+from kit.s3.client import ADMIN, UNSIGNED, Client, read_response
+from kit.s3.servers import S3Cluster, S3Gateway
+from kit.system import temp_dir
+from s3_servers import KEY
+from slowdisk import Unavailable
+
+PHASE_S = 3
+LARGE_OBJECTS = 192
+LISTED_OBJECTS = 5000
+LIST_SAMPLES = 40
+OUTAGE_S = 14
+OUTAGE_BUCKETS = 16
+
+
+def record(test, kind, number, figures):
+    print(f"{time.strftime('%H:%M:%S')} {test} {kind} {number}: {figures}", file=sys.stderr, flush=True)
+    return {'test': test, 'kind': kind, 'round': number, 'figures': figures}
+
+
+def benchmark(o, server, phase, bucket, *options):
+    """Runs one phase of `dfs benchmark s3`.  The server's CPU time includes what it does until the machine is quiet again."""
+    path = os.path.join(temp_dir('dfs-bench-'), 'report.json')
+    block_devices.wait_until_quiet()
+    before_s = server.cpu_s()
+    subprocess.run([o.dfs, 'benchmark', 's3', phase, f'-endpoint=http://{server.url}', f'-bucket={bucket}', '-no-cleanup', f'-json={path}',
+                    f'-runtime={max(200, round(1000 * PHASE_S * o.scale))}ms', *options],
+                   env={**os.environ, **s3_servers.ENVIRONMENT}, stdout=subprocess.DEVNULL, check=True)
+    block_devices.wait_until_quiet()
+    with open(path) as f:
+        result = json.load(f)
+    done = result['phases'][0]
+    return {'rate': done['requests_per_s'], 'requests': done['completed'], 'cpu_ms': 1000 * (server.cpu_s() - before_s) / done['completed'],
+            'client_ms': 1000 * (result['resources']['cpu_user_s'] + result['resources']['cpu_system_s']) / done['completed']}
+
+
+def flushed_rate(o):
+    """Writes of 4 MiB a second that the disk takes when each is flushed."""
+    path, block = os.path.join(temp_dir('dfs-bench-'), 'file'), os.urandom(4 * MIB)
+    count, started = max(8, round(LARGE_OBJECTS * o.scale)), time.monotonic()
+    with open(path, 'wb', buffering=0) as f:
+        for _ in range(count):
+            f.write(block)
+            os.fdatasync(f.fileno())
+    rate = count / (time.monotonic() - started)
+    os.unlink(path)
+    return {'rate': rate}
+
+
+def loads(o, server):
+    written = benchmark(o, server, 'put', 'small', '-t=64')
+    yield 'put-4k', written
+    yield 'get-4k', benchmark(o, server, 'get', 'small', '-t=64', f"-n={written['requests']}")
+    listed = f'-n={max(100, round(LISTED_OBJECTS * o.scale))}'
+    benchmark(o, server, 'put', 'listed', '-t=64', '-size=1', listed)
+    yield 'list', benchmark(o, server, 'list', 'listed', '-t=4', listed)
+    yield 'memory', {'mib': server.rss_mb()}
+    large = '-t=8', '-size=4m', f'-n={max(8, round(LARGE_OBJECTS * o.scale))}'
+    yield 'put-4m', benchmark(o, server, 'put', 'large', *large)
+    yield 'get-4m', benchmark(o, server, 'get', 'large', *large)
+
+
+def comparison(o):
+    kinds = list(s3_servers.STARTS)
+    for number in range(o.rounds):
+        for kind in kinds[::-1 if number % 2 else 1]:
+            try:
+                with s3_servers.running(kind, o.dfs) as server:
+                    yield from (record(test, kind, number, figures) for test, figures in loads(o, server))
+            except Unavailable as e:
+                kinds.remove(kind)
+                yield {'test': 'comparison', 'kind': kind, 'skipped': str(e)}
+        yield record('put-4m', 'disk', number, flushed_rate(o))
+
+
+def upload(o):
+    """One PUT of 5 GiB."""
+    block, count = os.urandom(MIB), max(16, round(5 * GIB // MIB * o.scale))
+    with s3_servers.running('dfs', o.dfs) as server, Client(server.url, KEY) as s3:
+        request = s3.prepare('PUT', 'ready', 'large', headers={'content-length': count * MIB, 'x-amz-content-sha256': UNSIGNED})
+        before_mib, started = server.rss_mb('VmRSS'), time.monotonic()
+        with socket.create_connection(server.url.split(':')) as connection:
+            connection.sendall(request.head())
+            for _ in range(count):
+                connection.sendall(block)
+            read_response(connection).must()
+        yield record('upload', 'dfs', 0, {'mib': server.rss_mb() - before_mib, 'mib_per_s': count / (time.monotonic() - started)})
+
+
+def first_pages(s3):
+    """The median time of a list of the first 1,000 keys, in the large bucket and in a small one."""
+    samples = {'many': [], 'few': []}
+    for _ in range(LIST_SAMPLES):
+        for bucket, seconds in samples.items():
+            started = time.monotonic()
+            s3.get(bucket).must()
+            seconds.append(time.monotonic() - started)
+    return {'ratio': statistics.median(samples['many']) / statistics.median(samples['few']), 'first_ms': 1000 * samples['many'][0]}
+
+
+def cold_start(o, server, keys):
+    """Stops the server's own gateway, and times another from its start to its first list and GET.  That one is then killed."""
+    master, master_grpc = (next(x.split('=')[1] for x in server.process.argv if x.startswith(f'-master.{name}=')) for name in ('port', 'port.grpc'))
+    server.process.end()
+    server.process.spawn([x for x in server.process.argv if not x.startswith('-s3')])
+    with S3Gateway(o.dfs, f'{servers.IP}:{master}.{master_grpc}', env=s3_servers.ENVIRONMENT) as gateway:
+        for number, key in enumerate([keys[0], *keys]):  # the first start also waits for the volume server
+            started = time.monotonic()
+            gateway.start().wait('the S3 port', lambda: gateway.listens(gateway.s3_port))
+            with gateway.client(KEY) as s3:
+                s3.get('many', key).must()
+                s3.get('many').must()
+                if number > 0:
+                    yield record('cold', 'dfs', number, {'seconds': time.monotonic() - started})
+            benchmark(o, servers.Running('dfs', gateway, gateway.s3), 'put', 'many', '-t=64', f'-prefix=cold{number}-', '-runtime=1s')
+            gateway.kill()
+
+
+def many_objects(o):
+    """Fills a bucket with ten million objects, and then deletes the million whose keys come first."""
+    count = max(20000, round(o.objects * o.scale))
+    with s3_servers.running('dfs', o.dfs) as server, Client(server.url, KEY) as s3:
+        benchmark(o, server, 'put', 'few', '-t=64', '-size=1', '-prefix=k-', f'-n={LISTED_OBJECTS}')
+        benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=a-', f'-n={count // 10}')
+        filled = benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=k-', f'-n={count - count // 10}')
+        yield record('fill', 'dfs', 0, {**filled, 'objects': count, 'mib': server.rss_mb()})
+        for number in range(o.rounds):  # each new key falls between old ones
+            for bucket in (f'empty{number}', 'many')[::-1 if number % 2 else 1]:
+                figures = benchmark(o, server, 'put', bucket, '-t=64', '-prefix=k-', f'-first={(number + 1) * 10 ** 9}')
+                yield record('put-into', bucket.rstrip('0123456789'), number, figures)
+            for bucket, listed in (('few', LISTED_OBJECTS), ('many', count - count // 10)):
+                yield record('list-in', bucket, number, benchmark(o, server, 'list', bucket, '-t=1', '-prefix=k-', f'-n={listed}'))
+        while keys := s3.get('many', prefix='a-').must().texts('Contents/Key'):
+            s3.delete_many('many', keys, quiet=True).must()
+        yield record('list-after-deletes', 'dfs', 0, first_pages(s3))
+        yield from cold_start(o, server, s3.get('many').texts('Contents/Key')[:o.rounds])
+
+
+def probe(endpoint, bucket, stop):
+    """Writes and reads until `stop` is set.  Returns the longest time without a success, and the number of failures."""
+    last, longest_s, failures = time.monotonic(), 0, 0
+    with endpoint.client(ADMIN) as s3:
+        while not stop.wait(0.05) or time.monotonic() - last > 1:
+            with contextlib.suppress(NoResponse):
+                if s3.put(bucket, 'probe', b'probe').status == 200 and s3.get(bucket, 'probe').status == 200:
+                    longest_s, last = max(longest_s, time.monotonic() - last), time.monotonic()
+                    continue
+            failures += 1
+            if time.monotonic() - last > 10 * OUTAGE_S:
+                raise RuntimeError(f'{endpoint} has not recovered')
+    return longest_s, failures
+
+
+def outages(o):
+    """Kills each of three nodes in turn, so that one of them is the masters' leader."""
+    buckets = [f'bucket{i}' for i in range(OUTAGE_BUCKETS)]
+    with S3Cluster(o.dfs).up() as cluster, concurrent.futures.ThreadPoolExecutor(len(buckets)) as pool:
+        list(pool.map(lambda bucket: cluster[0].client().create_bucket(bucket), buckets))
+        for number in range(3):
+            stop = threading.Event()
+            probes = [pool.submit(probe, cluster[(number + 1 + i % 2) % 3], bucket, stop) for i, bucket in enumerate(buckets)]
+            time.sleep(OUTAGE_S / 2 * o.scale)
+            victim = cluster[number].kill()
+            time.sleep(OUTAGE_S * o.scale)
+            stop.set()
+            results = [x.result() for x in probes]
+            yield record('outage', 'dfs', number, {'seconds': max(x for x, _ in results), 'failures': sum(x for _, x in results)})
+            victim.up()
+
+
+PARTS = comparison, upload, many_objects, outages
+
+
+def main():
+    a = argparse.ArgumentParser(description=__doc__)
+    a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
+    a.add_argument('--only', default='', help='the parts with one of these words in their names: ' + ','.join(p.__name__ for p in PARTS))
+    a.add_argument('--rounds', type=int, default=3)
+    a.add_argument('--objects', type=int, default=10 ** 7, help='in the large bucket')
+    a.add_argument('--scale', type=float, default=1, help='shorten the runs by this factor, to check that they work')
+    a.add_argument('--results', default='')
+    o = a.parse_args()
+    o.dfs = os.path.join(o.build, 'dfs')
+    block_devices.shorten_waits(o.scale)
+    rows = [row for part in PARTS if any(word in part.__name__ for word in o.only.split(',')) for row in part(o)]
+    s3_report.publish(o.results, report.Records([{'rounds': o.rounds, 'scale': o.scale, 'machine': report.machine(temp_dir())}, *rows]))
+
+
+if __name__ == '__main__':
+    main()

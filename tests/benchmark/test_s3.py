@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+"""`dfs benchmark s3` against a real gateway: its counts match the bucket, and wrong content, a missing object and a wrong key fail it."""
+import json
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments
+from kit.s3.servers import ADMIN_ENVIRONMENT, S3Server
+from kit.system import free_port, run
+
+o = arguments(__doc__)
+c = Checks()
+
+
+def benchmark(server, *words, endpoint=None, **environment):
+    """Returns the exit status, the output, and the phases of the report by name."""
+    path = os.path.join(server.directory, 'report.json')
+    status, output = run([o.dfs, 'benchmark', 's3', f'-endpoint={endpoint or "http://" + server.s3}', '-runtime=300ms', '-size=100', f'-json={path}',
+                          *words], env={**os.environ, **ADMIN_ENVIRONMENT, **environment})
+    if not os.path.exists(path) or not os.path.getsize(path):
+        return status, output, {}
+    with open(path) as f:
+        phases = {phase['name']: phase for phase in json.load(f)['phases']}
+    os.unlink(path)
+    return status, output, phases
+
+
+def all_phases(server, s3):
+    chart = os.path.join(server.directory, 'chart.svg')
+    status, output, phases = benchmark(server, '-n=1100', '-mix=1:1:1', f'-svg={chart}')
+    c.ok('a whole run succeeds', status == 0, output)
+    c.equal('its phases', [name.split()[0] for name in phases if name not in ('mix read', 'mix delete')], ['put', 'get', 'list', 'mix', 'delete'])
+    c.equal('it writes -n objects', phases['put']['completed'], 1100)
+    c.ok('every phase completes requests', all(p['completed'] and not p['failed'] for p in phases.values()), phases)
+    c.ok('it prints percentiles, and draws a chart', '99.9%' in output and os.path.getsize(chart) > 1000, output)
+    c.equal('it leaves the bucket empty', s3.keys('benchmark'), [])
+
+
+def verification(server, s3):
+    c.equal('a run keeps its objects', benchmark(server, 'put', '-n=2', '-no-cleanup')[0], 0)
+    keys = s3.keys('benchmark')
+    c.equal('a later run reads and lists them', benchmark(server, 'get', 'list', '-n=2')[0], 0)
+    c.equal('and leaves them', (len(keys), s3.keys('benchmark')), (2, keys))
+    c.equal('-first adds others', (benchmark(server, 'put', '-n=2', '-first=3', '-no-cleanup')[0], len(s3.keys('benchmark'))), (0, 4))
+    for key in keys:
+        s3.put('benchmark', key, bytes(100)).must()
+    status, output, phases = benchmark(server, 'get', '-n=2')
+    c.ok('other bytes of the same length are corrupt', status == 1 and phases['get']['corrupt'] > 0 and not phases['get']['completed'], output)
+    s3.delete_many('benchmark', keys).must()
+    status, output, _ = benchmark(server, 'get', '-n=2')
+    c.ok('a missing object fails the run', status == 1 and 'HTTP 404 NoSuchKey' in output, output)
+    status, output, phases = benchmark(server, 'list', '-n=2')
+    c.ok('and so does a list that lacks it', status == 1 and phases['list']['corrupt'] > 0, output)
+
+
+def bad_input(server):
+    status, output, _ = benchmark(server, AWS_SECRET_ACCESS_KEY='wrong')
+    c.ok('a wrong secret is named', status == 1 and 'SignatureDoesNotMatch' in output, output)
+    status, output, _ = benchmark(server, endpoint=f'http://127.0.0.1:{free_port()}')
+    c.ok('an endpoint where nothing listens is named', status == 1 and 'http://127.0.0.1' in output, output)
+    for words in (['post'], ['get'], ['-prefix=a&b'], ['-endpoint=127.0.0.1:1'], ['-endpoint=http://127.0.0.1:1/path'], ['-mix=1']):
+        c.equal(f'{words[0]} is a usage error', benchmark(server, *words)[0], 2)
+
+
+with S3Server(o.dfs).up() as gateway, gateway.client() as client:
+    all_phases(gateway, client)
+    verification(gateway, client)
+    bad_input(gateway)
+c.done()
