@@ -13,6 +13,7 @@
 #include "bench/report/live.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_parse.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
