@@ -2,10 +2,12 @@
 #ifndef DFS_GATEWAY_S3_BASE_CHECKSUM_H
 #define DFS_GATEWAY_S3_BASE_CHECKSUM_H
 
+#include <openssl/sha.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "net/md5.h"
 #include "net/pb/s3.pb-c.h"
 
 #define CHECKSUM_KINDS 11u /* with NO_CHECKSUM */
@@ -28,6 +30,28 @@ S3__ChecksumKind checksum_named(struct bytes name);
 int checksum_parse(S3__ChecksumKind kind, struct bytes text, uint8_t out[CHECKSUM_BYTES_MAX], uint32_t *parts);
 /* Base64, followed by "-parts" if the checksum is composite and `parts` is not 0.  Returns out. */
 const char *checksum_format(const S3__Checksum *c, uint32_t parts, char out[CHECKSUM_TEXT_MAX]);
+
+/* A checksum of content that arrives in pieces.  One of NO_CHECKSUM, such as a zeroed one, ignores its input. */
+struct checksum_state {
+    S3__ChecksumKind kind;
+    union {
+        uint64_t crc;
+        struct md5 md5;
+        SHA_CTX sha1;
+        SHA256_CTX sha256;
+        SHA512_CTX sha512;
+        struct XXH64_state_s *xxh64;
+        struct XXH3_state_s *xxh3;
+    };
+};
+
+/* DFS_EINVAL for an unknown kind, DFS_ENOMEM.  After an error there is nothing to release. */
+int checksum_init(struct checksum_state *s, S3__ChecksumKind kind);
+void checksum_update(struct checksum_state *s, struct bytes in);
+/* Writes the value, in big endian, and releases the state. */
+void checksum_final(struct checksum_state *s, uint8_t out[CHECKSUM_BYTES_MAX]);
+/* Leaves a state of NO_CHECKSUM. */
+void checksum_release(struct checksum_state *s);
 
 /* The checksum of some bytes.  DFS_ENOMEM. */
 int checksum_of(S3__ChecksumKind kind, struct bytes in, uint8_t out[CHECKSUM_BYTES_MAX]);

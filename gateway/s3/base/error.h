@@ -79,7 +79,8 @@
     X(S3_INSUFFICIENT_STORAGE, "InsufficientStorage", 507, "The cluster is out of space.") \
     X(S3_ENTITY_ALREADY_EXISTS, "EntityAlreadyExists", 409, "The name is taken.") \
     X(S3_MAX_POST_PRE_DATA_LENGTH_EXCEEDED, "MaxPostPreDataLengthExceededError", 400, \
-      "The form has more than 128 fields or 64 KiB before its file.")
+      "The form has more than 128 fields or 64 KiB before its file.") \
+    X(S3_REQUEST_TIMEOUT, "RequestTimeout", 400, "The body has arrived too slowly.")
 
 enum s3_error {
     S3_OK,

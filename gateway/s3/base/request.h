@@ -75,7 +75,8 @@ struct s3_request {
     const uint8_t *content_sha256; /* 32 bytes that the content must hash to, or NULL.  Whoever receives the content checks it */
     struct bytes document;
 
-    void *state; /* the handler's */
+    void *state;    /* the handler's */
+    void *receiver; /* the sink's */
 
     /* private */
     struct s3_cleanup *cleanups;
