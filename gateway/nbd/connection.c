@@ -141,7 +141,7 @@ static struct request *request_new(struct connection *c, uint32_t capacity)
     if (r == NULL)
         return NULL;
     *r = (struct request){.connection = c, .capacity = capacity, .start_ns = clock_mono_ns()};
-    if (capacity != 0 && (r->data = payload_get(&c->set->pool, capacity)) == NULL) {
+    if (capacity != 0 && (r->data = buffer_pool_get(&c->set->pool, capacity)) == NULL) {
         free(r);
         return NULL;
     }
@@ -161,7 +161,7 @@ static void request_free(struct request *r)
     c->set->buffer_bytes -= r->capacity;
     c->set->metrics->buffer_bytes = c->set->buffer_bytes;
     if (r->data != NULL) {
-        payload_put(&c->set->pool, r->data, r->capacity);
+        buffer_pool_put(&c->set->pool, r->data, r->capacity);
         wake_next_waiter(c->set);
     }
     free(r);
@@ -405,7 +405,7 @@ static void execute(struct request *r)
 static uint32_t capacity_for(const struct nbd_request *wire)
 {
     if (wire->command == NBD_CMD_READ || wire->command == NBD_CMD_WRITE)
-        return payload_capacity(wire->length);
+        return buffer_capacity(wire->length);
     return wire->command == NBD_CMD_BLOCK_STATUS ? EXTENTS_MAX * NBD_EXTENT_BYTES : 0;
 }
 
@@ -615,13 +615,13 @@ void connections_init(struct connections *set, struct loop *loop, struct nbd_met
     CHECK(buffer_limit_bytes >= NBD_PAYLOAD_MAX);
     *set = (struct connections){.loop = loop, .metrics = metrics, .buffer_limit_bytes = buffer_limit_bytes};
     TAILQ_INIT(&set->waiting);
-    payload_pool_init(&set->pool, loop);
+    buffer_pool_init(&set->pool, loop, 0);
 }
 
 void connections_release(struct connections *set)
 {
     CHECK(LIST_EMPTY(&set->all));
-    payload_pool_release(&set->pool);
+    buffer_pool_release(&set->pool);
 }
 
 void connections_stop(struct connections *set)

@@ -8,9 +8,9 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "gateway/buffer_pool.h"
 #include "gateway/nbd/exports.h"
 #include "gateway/nbd/nbd_metrics.h"
-#include "gateway/nbd/payload_pool.h"
 #include "gateway/nbd/protocol.h"
 #include "net/sys/sock.h"
 
@@ -19,7 +19,7 @@ struct connections {
     struct loop *loop;
     struct nbd_metrics *metrics;
     uint64_t buffer_bytes, buffer_limit_bytes;
-    struct payload_pool pool;
+    struct buffer_pool pool;
     LIST_HEAD(, connection) all;
     TAILQ_HEAD(, connection) waiting; /* for the gateway's memory, in the order of their turns */
 };

@@ -51,7 +51,7 @@ static void on_read(struct journal_read *read, int rc)
 
 static void release_read(struct segment_cleaner *cl, struct cleaner_read *r)
 {
-    buffer_pool_put(&cl->context->pool, r->read.buffer);
+    buffer_pool_put(&cl->context->pool, r->read.buffer, POOL_BUFFER_BYTES);
     *r = (struct cleaner_read){0};
 }
 
@@ -64,7 +64,7 @@ static int read_emptiest(struct segment_cleaner *cl, struct cleaner_read *r)
 
     CHECK(slot != 0);
     r->read = (struct journal_read){.fid = s->needle.stored.fid, .length = s->needle.stored.bytes, .verify = true,
-                                    .buffer = buffer_pool_get(&c->pool), .arg = c, .done = on_read};
+                                    .buffer = buffer_pool_get(&c->pool, POOL_BUFFER_BYTES), .arg = c, .done = on_read};
     rc = r->read.buffer != NULL ? journal_read_start(c->client, c->journal, &r->read) : DFS_ENOMEM;
     if (rc != 0) {
         release_read(cl, r);

@@ -25,7 +25,7 @@ static void overlay_clear(struct overlay *o, struct buffer_pool *pool)
 {
     CHECK(o->map.bytes == 0);
     for (uint32_t i = 0; i < o->buffer_count; i++)
-        buffer_pool_put(pool, o->buffers[i]);
+        buffer_pool_put(pool, o->buffers[i], POOL_BUFFER_BYTES);
     free(o->buffers);
     free(o->segments);
     overlay_init(o);
@@ -54,7 +54,7 @@ int overlay_add_stored(struct overlay *o, struct buffer_pool *pool, uint64_t blo
 
         if (position == 0) {
             if (!ARRAY_RESERVE(o->buffers, o->buffer_cap, o->buffer_count + 1) ||
-                (o->buffers[o->buffer_count] = buffer_pool_get(pool)) == NULL)
+                (o->buffers[o->buffer_count] = buffer_pool_get(pool, POOL_BUFFER_BYTES)) == NULL)
                 return DFS_ENOMEM;
             o->buffer_count++;
         }

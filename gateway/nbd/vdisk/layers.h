@@ -9,8 +9,9 @@
 #ifndef DFS_GATEWAY_NBD_VDISK_LAYERS_H
 #define DFS_GATEWAY_NBD_VDISK_LAYERS_H
 
+#include "gateway/buffer_pool.h"
+#include "gateway/journal/journal.h"
 #include "gateway/nbd/vdisk/block_map.h"
-#include "gateway/nbd/vdisk/buffer_pool.h"
 #include "gateway/nbd/vdisk/segment.h"
 #include "gateway/nbd/vdisk/segment_table.h"
 
@@ -44,6 +45,8 @@ struct overlay {
     uint64_t freed_blocks; /* those that it unmaps */
     bool is_miscounted;   /* a trim covered too many runs to count them in one step */
 };
+
+#define POOL_BUFFER_BYTES JOURNAL_PAYLOAD_MAX /* of every buffer that a disk takes from its pool */
 
 struct layers {
     struct overlay active, frozen;

@@ -67,7 +67,7 @@ static void release_read(struct map_loader *ld, struct blob_read *r)
 {
     if (r->read.buffer != NULL && !r->has_ended)
         journal_read_cancel(&r->read);
-    buffer_pool_put(&ld->context->pool, r->read.buffer);
+    buffer_pool_put(&ld->context->pool, r->read.buffer, POOL_BUFFER_BYTES);
     *r = (struct blob_read){0};
 }
 
@@ -102,7 +102,7 @@ static int read_ahead(struct map_loader *ld)
         int rc;
 
         *read = (struct journal_read){.fid = needle->fid, .length = needle->bytes, .verify = true,
-                                      .buffer = buffer_pool_get(&c->pool), .arg = c, .done = on_read};
+                                      .buffer = buffer_pool_get(&c->pool, POOL_BUFFER_BYTES), .arg = c, .done = on_read};
         if ((rc = read->buffer != NULL ? journal_read_start(c->client, c->journal, read) : DFS_ENOMEM) != 0)
             return rc;
     }

@@ -8,7 +8,7 @@ _Static_assert(MAP_BLOB_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a map bl
 
 void map_writer_release(struct map_writer *w)
 {
-    buffer_pool_put(&w->context->pool, w->blob.buffer);
+    buffer_pool_put(&w->context->pool, w->blob.buffer, POOL_BUFFER_BYTES);
     w->blob.buffer = NULL;
     w->is_writing = false;
 }
@@ -48,7 +48,7 @@ int map_writer_reserve(struct map_writer *w, uint32_t extents)
 
     if (w->blob.buffer != NULL)
         return !w->is_writing && map_blob_room(&w->blob) >= extents ? 0 : map_writer_flush(w);
-    if ((buffer = buffer_pool_get(&w->context->pool)) == NULL)
+    if ((buffer = buffer_pool_get(&w->context->pool, POOL_BUFFER_BYTES)) == NULL)
         return DFS_ENOMEM;
     map_blob_begin(&w->blob, buffer);
     w->serial++;

@@ -17,7 +17,7 @@ static struct pack *find_pack(struct layer_merge *m, unsigned state)
 
 static void release_pack(struct layer_merge *m, struct pack *p)
 {
-    buffer_pool_put(&m->context->pool, p->segment.buffer);
+    buffer_pool_put(&m->context->pool, p->segment.buffer, POOL_BUFFER_BYTES);
     *p = (struct pack){.state = PACK_UNUSED};
 }
 
@@ -88,7 +88,7 @@ static int pack_blocks(struct layer_merge *m, struct found_run found, int32_t *b
 
         if ((p = find_pack(m, PACK_UNUSED)) == NULL)
             return DFS_EAGAIN;
-        if ((buffer = buffer_pool_get(&m->context->pool)) == NULL)
+        if ((buffer = buffer_pool_get(&m->context->pool, POOL_BUFFER_BYTES)) == NULL)
             return DFS_ENOMEM;
         segment_begin(&p->segment, buffer);
         p->state = PACK_FILLING;

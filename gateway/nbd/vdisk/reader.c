@@ -96,7 +96,8 @@ static struct fetch *fetch_new(struct vdisk_reader *rd, uint32_t blocks)
 
     if (f == NULL)
         return NULL;
-    *f = (struct fetch){.reader = rd, .buffer = is_small ? f->small_buffer : buffer_pool_get(&rd->context->pool)};
+    *f = (struct fetch){.reader = rd};
+    f->buffer = is_small ? f->small_buffer : buffer_pool_get(&rd->context->pool, POOL_BUFFER_BYTES);
     if (f->buffer == NULL) {
         free(f);
         return NULL;
@@ -115,7 +116,7 @@ static void release_buffer(struct fetch *f)
     if (f->buffer == NULL)
         return;
     if (f->buffer != f->small_buffer) {
-        buffer_pool_put(&rd->context->pool, f->buffer);
+        buffer_pool_put(&rd->context->pool, f->buffer, POOL_BUFFER_BYTES);
         rd->large_fetch_count--;
     }
     rd->fetch_count--;

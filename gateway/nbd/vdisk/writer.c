@@ -258,7 +258,7 @@ static void end_record(struct record *record, int rc)
     while ((r = vdisk_queue_first(&record->requests)) != NULL)
         vdisk_finish(w->context, r, rc);
     TAILQ_REMOVE(&w->records, record, link);
-    buffer_pool_put(&w->context->pool, record->segment.buffer);
+    buffer_pool_put(&w->context->pool, record->segment.buffer, POOL_BUFFER_BYTES);
     free(record);
 }
 
@@ -284,7 +284,7 @@ static void on_acknowledged(struct journal_write *write)
 static void build_record(struct vdisk_writer *w, bool only_trims)
 {
     struct record *record = calloc(1, sizeof *record);
-    char *buffer = record != NULL ? buffer_pool_get(&w->context->pool) : NULL;
+    char *buffer = record != NULL ? buffer_pool_get(&w->context->pool, POOL_BUFFER_BYTES) : NULL;
 
     if (buffer == NULL) {
         free(record);
