@@ -1,6 +1,7 @@
 /* Assigns, writes under a given id, and puts, which combine the two. */
 #include "gateway/journal/writer.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -48,7 +49,10 @@ static int send_assign(struct writer_assign *a)
 {
     const struct writer *w = a->writer;
 
-    snprintf(a->query, sizeof a->query, "count=%u", a->count);
+    if (a->data_bytes != 0)
+        snprintf(a->query, sizeof a->query, "count=%u&dataSize=%" PRIu64, a->count, a->data_bytes);
+    else
+        snprintf(a->query, sizeof a->query, "count=%u", a->count);
     object_query_add(a->query, sizeof a->query, "collection", a->is_data ? w->collections.data : w->collections.log);
     object_query_add(a->query, sizeof a->query, "replication", w->replication);
     object_query_add(a->query, sizeof a->query, "reserve", a->uses_reserve ? "true" : NULL);
@@ -154,6 +158,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
         .query = journal_bug != JOURNAL_BUG_NO_FSYNC ? query : BYTES_NONE,
         .body = s->body,
         .body_count = s->body_count,
+        .crc = s->crc,
         .done = on_sent,
     };
     int rc = object_start(w->client, &s->op);

@@ -1,5 +1,5 @@
-/* Gets ids and writes needles for one journal.  An id is written at most once: after a failure the caller takes another.  The
- * writer learns from the outcomes which volume to avoid, how long a write may take, and whether the store is full.
+/* Gets ids and writes needles, for one journal or for the bodies of S3 objects.  An id is written at most once: after a failure the
+ * caller takes another.  The writer learns which volume to avoid, how long a write may take, and whether the store is full.
  * The client's loop.  Every operation is zeroed before its first use, and a cancel ends it without done(). */
 #ifndef DFS_GATEWAY_JOURNAL_WRITER_H
 #define DFS_GATEWAY_JOURNAL_WRITER_H
@@ -25,6 +25,7 @@ struct writer {
 struct writer_assign {
     bool is_data; /* for the data collection, not the log */
     uint32_t count;
+    uint64_t data_bytes; /* what all ids together are expected to store; 0: unknown */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_ENOSPC: no volume is writable or can be created.  DFS_EINVAL, DFS_EDENIED, or an
      * outage. */
@@ -37,7 +38,7 @@ struct writer_assign {
     struct writer *writer;
     uint32_t skipped;
     bool was_rejected; /* without the reserve */
-    char query[2 * JOURNAL_NAME_MAX];
+    char query[JOURNAL_NAME_MAX + 96];
 };
 
 /* Starts or cancels the assign.  The start returns 0 if done() will be called. */
@@ -48,6 +49,7 @@ void writer_assign_cancel(struct writer_assign *a);
 struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;
+    const uint32_t *crc; /* see struct object_request */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_EUNAVAILABLE: nothing was sent.  After any other error the needle may be stored, or may be
      * stored later. */

@@ -150,6 +150,10 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
     if (op->is_submit && op->is_wanted && fid_parse(http_header_get(head, SUBMIT_FID_HEADER), &op->fid) != 0)
         op->rejected_rc = DFS_EPROTO;
     if (!object_is_read(op)) {
+        uint32_t crc;
+
+        if (op->is_wanted && op->req.crc != NULL && !(http_etag_crc(http_header_get(head, "ETag"), &crc) && crc == *op->req.crc))
+            op->rejected_rc = DFS_ECORRUPT;
         if (!bytes_u64(http_header_get(head, STORED_ON_HEADER), &op->stored_on))
             op->stored_on = 0;
         return;
@@ -296,6 +300,13 @@ static int on_more(void *arg, struct http_call *call, uint64_t at, struct bytes 
     return rc;
 }
 
+static size_t offer_room(void *arg, void **p)
+{
+    struct object_op *op = arg;
+
+    return op->req.room(op, p);
+}
+
 /* With If-Range a server sends the whole new version of an object that has changed, which saves a request. */
 static struct bytes range_lines(const struct object_op *op, char out[RANGE_LINES_MAX])
 {
@@ -357,6 +368,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .body = r->body,
         .body_count = r->body_count,
         .more = r->produce != NULL ? on_more : NULL,
+        .room = r->room != NULL ? offer_room : NULL,
         .deadline_ms = op->client->timeout_ms,
         /* The HTTP client repeats a request without a body if a kept connection closes. */
         .fresh_connection = r->once && !has_body(r),

@@ -125,6 +125,7 @@ struct object_request {
     const struct bytes *body; /* pieces; at most one may be streamed, which has p == NULL and its length in n */
     uint32_t body_count;
     bool form;                /* the body is multipart/form-data: see object_form.h */
+    const uint32_t *crc;      /* the CRC-32C of the content, or NULL.  DFS_ECORRUPT if the server has stored anything else */
     struct bytes *response;   /* receives the body of the last response: p is a buffer of response_cap bytes, the rest is dropped */
     size_t response_cap;
     /* For content that depends on the id: sets op->req.body for op->fid before each attempt.  A negative code is final. */
@@ -147,6 +148,8 @@ struct object_request {
      * restarted and the earlier bytes are void.  No byte is verified before done().  DFS_EAGAIN: all of `in` was taken, and the
      * read pauses until object_resume().  Any other negative code is final. */
     int (*take)(struct object_op *op, uint64_t at, struct bytes in);
+    /* Offers memory to receive into, which saves take() a copy: see room() of struct http_call_request. */
+    size_t (*room)(struct object_op *op, void **p);
 
     /* For a client without masters.  Each hook returns its result, or DFS_EAGAIN and passes the result to object_continue() later.
      * locate() runs before each attempt and sets op->addr, and for a write op->fid; a negative result is final.  The client does

@@ -390,6 +390,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->status = 0;
     call->sent_bytes = 0;
     call->more = req->more;
+    call->room = req->room;
     if ((rc = client_request_build(call, req)) != 0)
         goto fail;
     /* Those in line come first: a call that is started while one ends must not overtake them. */

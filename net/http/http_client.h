@@ -65,6 +65,9 @@ struct http_call_request {
      * valid until the next call.  DFS_EAGAIN: nothing yet; http_call_send_on() follows.  NULL when there is no such piece.  Calls
      * nothing here but http_call_set_deadline(). */
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
+    /* May be NULL.  Offers memory at *p for the next bytes of the response, headers included, and returns its size, or 0 for none.
+     * What on_body gets then lies in that memory, unless an incomplete head or a pause has delayed it. */
+    size_t (*room)(void *arg, void **p);
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */

@@ -1,7 +1,7 @@
 /* What arrives on a connection: heads, bodies, ends.
  *
- * Bytes are used where sock_recv() put them, in the client's one read buffer.  Only an incomplete head and what follows a pause are
- * copied, into the connection's stash. */
+ * Bytes are used where sock_recv() put them, in the client's one read buffer or in the caller's memory.  Only an incomplete head
+ * and what follows a pause are copied, into the connection's stash. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -240,6 +240,13 @@ static bool conn_read(struct client_conn *conn)
         }
         at = conn->stash + conn->stash_n;
         cap = conn->stash_cap - conn->stash_n;
+    } else if (conn->call->room != NULL) {
+        void *offered = NULL;
+        size_t room = conn->call->room(conn->call->arg, &offered);
+        if (room > 0) {
+            at = offered;
+            cap = room;
+        }
     }
     ssize_t n = sock_recv(&conn->sock, at, cap);
     if (n == -1 && errno == EAGAIN)

@@ -63,6 +63,7 @@ struct http_call {
     struct bytes inline_pieces[CLIENT_INLINE_PIECES];
     uint32_t piece_count;
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
+    size_t (*room)(void *arg, void **p);
     uint64_t send_bytes; /* head and body */
     uint64_t sent_bytes;
 };
