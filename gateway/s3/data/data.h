@@ -33,8 +33,8 @@ typedef void s3_part_step(struct s3_request *r, S3__Part *part);
 /* Stores the request's content for its bucket.  Verifies content_sha256, Content-MD5 and the checksum in a header or trailer.  If
  * `checksum` is not NO_CHECKSUM, the part gets one of that kind, and the request may not name another. */
 void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);
-/* Receives the request's body into `document`, and verifies the same.  x-amz-checksum-* is not verified for CompleteMultipartUpload,
- * where it describes the object. */
+/* Receives the request's body into `document`, and verifies the same.  x-amz-checksum-* is not verified for
+ * CompleteMultipartUpload, where it describes the object. */
 void s3_receive_document(struct s3_request *r, s3_step *next);
 
 /* A range of an object.  What it points to is valid as long as the request. */

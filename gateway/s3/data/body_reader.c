@@ -1,0 +1,217 @@
+/* A body of one chunk has it in its object.  The chunks of any other come from Locate, a page at a time. */
+#include "gateway/s3/data/body_reader.h"
+
+#include "gateway/s3/data/chunk_get.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define READS_MAX 2u
+#define RELOCATE_MS 240000u
+
+struct body_reader {
+    struct s3_cleanup cleanup;
+    struct s3_request *request;
+    struct s3_extent extent;
+    void (*ready)(void *arg);
+    void *arg;
+    enum s3_error error;
+    bool is_awaited;
+
+    struct chunk_get *reads[READS_MAX]; /* the first is the current one */
+    uint32_t read_count;
+    uint64_t offset, end; /* the part of the extent for which no read has been started */
+
+    S3__Chunk *const *chunks; /* that are known and have not been read; the first begins at chunk_offset */
+    size_t chunk_count;
+    uint64_t chunk_offset;
+    struct arena page;
+
+    struct partition_call call;
+    uint8_t packed_call[64];
+    bool wants_page; /* the call is running, and not only to keep the sweep away */
+    struct loop_timer timer;
+};
+
+static void on_located(struct partition_call *call, int rc, struct bytes response);
+
+static int locate(struct body_reader *b, uint64_t offset, uint64_t length)
+{
+    S3__Locate args = S3__LOCATE__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    args.body = b->extent.object->body;
+    args.offset = offset;
+    args.length = length;
+    call.bucket = b->extent.bucket->entry->id;
+    call.op_case = S3__CALL__OP_LOCATE;
+    call.locate = &args;
+    CHECK(s3__call__get_packed_size(&call) <= sizeof b->packed_call);
+    partition_cancel(&b->call);
+    b->call = (struct partition_call){
+        .index = b->extent.bucket->entry->partition,
+        .request = bytes_of(b->packed_call, s3__call__pack(&call, b->packed_call)),
+        .timeout_ms = S3_OUTAGE_MS,
+        .done = on_located,
+    };
+    return partition_start(b->request->gateway->partitions, &b->call);
+}
+
+static void on_relocate_timer(void *arg)
+{
+    struct body_reader *b = arg;
+
+    if (!b->wants_page)
+        (void)locate(b, b->end - 1, 1);
+    loop_timer_set(&b->timer, clock_interval_ms(RELOCATE_MS));
+}
+
+static void fail_on_row(struct body_reader *b)
+{
+    log_error("the chunks of body %llu in S3 bucket '%s' do not cover its size", (unsigned long long)b->extent.object->body,
+              b->extent.bucket->entry->name);
+    b->error = S3_INTERNAL_ERROR;
+}
+
+static void on_chunk_ready(void *arg)
+{
+    struct body_reader *b = arg;
+
+    if (!b->is_awaited)
+        return;
+    b->is_awaited = false;
+    b->ready(b->arg);
+}
+
+static void start_read(struct body_reader *b)
+{
+    const S3__Chunk *chunk = b->chunks[0];
+    struct chunk_get **g = &b->reads[b->read_count];
+
+    if (chunk->size > S3_CHUNK_BYTES || b->offset < b->chunk_offset || b->offset - b->chunk_offset >= chunk->size) {
+        fail_on_row(b);
+        return;
+    }
+    if (*g == NULL && (*g = arena_alloc(&b->request->arena, sizeof **g)) == NULL) {
+        b->error = S3_SLOW_DOWN;
+        return;
+    }
+    uint32_t skipped = (uint32_t)(b->offset - b->chunk_offset);
+    uint32_t length = (uint32_t)min_u64(chunk->size - skipped, b->end - b->offset);
+
+    (*g)->key = b->extent.key;
+    (*g)->ready = on_chunk_ready;
+    (*g)->arg = b;
+    chunk_get_start(b->request->gateway->data, *g, chunk, skipped, length);
+    b->read_count++;
+    b->offset += length;
+    b->chunk_offset += chunk->size;
+    b->chunks++;
+    b->chunk_count--;
+}
+
+static void start_reads(struct body_reader *b)
+{
+    while (b->error == S3_OK && b->offset < b->end && b->chunk_count > 0 &&
+           (b->read_count == 0 || (b->read_count < READS_MAX && chunk_get_may_prefetch(b->request->gateway->data))))
+        start_read(b);
+    if (b->error == S3_OK && b->offset < b->end && b->chunk_count == 0 && !b->wants_page) {
+        int rc = locate(b, b->offset, b->end - b->offset);
+
+        b->wants_page = rc == 0;
+        b->error = rc == 0 ? S3_OK : s3_error_of(rc);
+    }
+}
+
+static void on_located(struct partition_call *call, int rc, struct bytes response)
+{
+    struct body_reader *b = CONTAINER_OF(call, struct body_reader, call);
+
+    if (!b->wants_page)
+        return;
+    b->wants_page = false;
+    arena_release(&b->page);
+
+    const S3__Result *result = rc == 0 ? arena_unpack(&b->page, &s3__result__descriptor, response) : NULL;
+    if (result == NULL) {
+        b->error = s3_error_of(rc != 0 ? rc : b->page.failed ? DFS_ENOMEM : DFS_EPROTO);
+    } else if (result->error != S3_OK) {
+        b->error = result->error;
+    } else if (result->n_chunks == 0) {
+        fail_on_row(b);
+    } else {
+        b->chunks = result->chunks;
+        b->chunk_count = result->n_chunks;
+        b->chunk_offset = result->chunk_offset;
+        start_reads(b);
+    }
+    on_chunk_ready(b);
+}
+
+int body_reader_next(struct body_reader *b, struct bytes *out)
+{
+    int rc = 1;
+
+    while (b->error == S3_OK && b->read_count > 0 && (rc = chunk_get_next(b->reads[0], out)) == 1) {
+        struct chunk_get *ended = b->reads[0];
+
+        chunk_get_end(ended);
+        b->reads[0] = b->reads[1];
+        b->reads[1] = ended;
+        b->read_count--;
+        start_reads(b);
+    }
+    if (rc < 0 && rc != DFS_EAGAIN)
+        b->error = rc == DFS_EUNAVAILABLE ? S3_SERVICE_UNAVAILABLE : rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_INTERNAL_ERROR;
+    if (b->error != S3_OK)
+        return DFS_EIO;
+    if (rc == 1 && b->offset < b->end)
+        rc = DFS_EAGAIN;
+    b->is_awaited = rc == DFS_EAGAIN;
+    return rc;
+}
+
+enum s3_error body_reader_error(const struct body_reader *b)
+{
+    return b->error;
+}
+
+void body_reader_end(struct body_reader *b)
+{
+    for (uint32_t i = 0; i < b->read_count; i++)
+        chunk_get_end(b->reads[i]);
+    b->read_count = 0;
+    partition_cancel(&b->call);
+    loop_timer_release(&b->timer);
+    arena_release(&b->page);
+}
+
+static void release_reader(struct s3_cleanup *cleanup)
+{
+    body_reader_end(CONTAINER_OF(cleanup, struct body_reader, cleanup));
+}
+
+struct body_reader *body_reader_start(struct s3_request *r, const struct s3_extent *from, void (*ready)(void *arg), void *arg)
+{
+    struct body_reader *b = s3_alloc(r, sizeof *b);
+
+    if (b == NULL)
+        return NULL;
+    CHECK((from->key != NULL) == (from->object->cipher != NULL));
+    b->cleanup.run = release_reader;
+    b->request = r;
+    b->extent = *from;
+    b->ready = ready;
+    b->arg = arg;
+    b->offset = from->offset;
+    b->end = from->offset + from->length;
+    b->chunks = &from->object->chunk;
+    b->chunk_count = from->object->chunk != NULL;
+    s3_add_cleanup(r, &b->cleanup);
+    loop_timer_init(&b->timer, r->gateway->loop, on_relocate_timer, b);
+    if (from->length != 0)
+        loop_timer_set(&b->timer, clock_interval_ms(RELOCATE_MS));
+    start_reads(b);
+    return b;
+}

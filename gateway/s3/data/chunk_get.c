@@ -1,0 +1,300 @@
+/* An attempt is one operation of the cluster client, for the bytes that are still missing.  The CRC of the needle is computed here,
+ * so that it covers all attempts. */
+#include "gateway/s3/data/chunk_get.h"
+
+#include "gateway/journal/timing.h"
+#include "needle/check.h"
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define WINDOW_BYTES (256u << 10)
+#define WINDOW_BYTES_MIN (80u << 10) /* a frame and ROOM_BYTES_MIN */
+#define ROOM_BYTES_MIN 8192u         /* with less room in the window, the read pauses */
+#define COPIED_BYTES_MAX (64u << 10) /* copying so much costs less than receiving it apart from the headers */
+#define PAUSE_MAX_MS 10000u          /* then the connection is closed, so that a stalled client holds nothing at a volume server */
+#define MISMATCHES_MAX 2u
+
+static void attempt(struct chunk_get *g);
+
+static uint64_t now_ms(const struct chunk_get *g)
+{
+    return loop_now_ms(g->client.loop);
+}
+
+static uint32_t room(const struct chunk_get *g)
+{
+    return g->window.bytes - g->filled;
+}
+
+static bool is_full(const struct chunk_get *g)
+{
+    return room(g) < ROOM_BYTES_MIN && room(g) < g->to - g->at;
+}
+
+/* The owner may end the read in here. */
+static void notify(struct chunk_get *g)
+{
+    if (!g->is_awaited)
+        return;
+    g->is_awaited = false;
+    g->ready(g->arg);
+}
+
+static void cancel_attempt(struct chunk_get *g)
+{
+    g->is_cancelling = true;
+    object_cancel(&g->op);
+    g->is_cancelling = false;
+}
+
+static void record_failure(struct chunk_get *g, int rc, const char *why)
+{
+    static struct log_gate gate;
+    char fid[FID_TEXT_MAX];
+    uint64_t more;
+
+    fid_format(&g->fid, fid);
+    if (log_every(&gate, TROUBLE_LOG_MS, &more))
+        log_at(rc == DFS_ECORRUPT ? LOG_ERROR : LOG_WARNING, "cannot read the S3 chunk %s: %s", fid, why);
+    g->rc = rc;
+    cancel_attempt(g);
+    loop_timer_cancel(&g->timer);
+}
+
+static void fail(struct chunk_get *g, int rc, const char *why)
+{
+    record_failure(g, rc, why);
+    notify(g);
+}
+
+/* ---- attempts ---- */
+
+static int on_head(struct object_op *op, const struct http_head *head)
+{
+    struct chunk_get *g = op->req.arg;
+
+    (void)head;
+    if (op->size_bytes != g->needle_bytes)
+        return DFS_ECORRUPT;
+    if (g->at == 0 && g->to == g->needle_bytes)
+        g->has_promise = http_etag_crc(bytes_str(op->etag), &g->promised_crc);
+    return 0;
+}
+
+static size_t offer_room(struct object_op *op, void **p)
+{
+    struct chunk_get *g = op->req.arg;
+
+    *p = g->window.buffer + g->filled;
+    return g->to - g->at <= min_u64(room(g), COPIED_BYTES_MAX) ? 0 : room(g);
+}
+
+static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
+{
+    struct chunk_get *g = op->req.arg;
+    char *place = g->window.buffer + g->filled;
+
+    (void)at;
+    if (in.n > room(g))
+        return DFS_ETOOBIG; /* they were received elsewhere, behind very long headers; the next attempt asks for them again */
+    if (in.p != place)
+        memmove(place, in.p, in.n);
+    if (g->has_promise)
+        g->crc = crc32c(g->crc, place, in.n);
+    g->filled += (uint32_t)in.n;
+    g->at += (uint32_t)in.n;
+    g->failures = 0;
+    g->progress_ms = now_ms(g);
+
+    /* The first bytes are kept back until the window is full, so a small chunk is verified before any of it is used. */
+    bool pauses = g->is_paused = is_full(g);
+    if (pauses)
+        loop_timer_set(&g->timer, PAUSE_MAX_MS);
+    if (g->at < g->to && (pauses || g->has_handed)) {
+        g->released = g->filled;
+        notify(g);
+    }
+    return pauses ? DFS_EAGAIN : 0;
+}
+
+/* The cluster client would wait out an outage with the same short timeout for each request. */
+static bool stop_waiting(struct object_op *op, bool for_outage)
+{
+    (void)op;
+    return for_outage;
+}
+
+static void retry_later(struct chunk_get *g)
+{
+    loop_timer_set(&g->timer, retry_pause_ms(++g->failures));
+}
+
+static void on_all_received(struct chunk_get *g)
+{
+    if (!g->has_promise || g->crc == g->promised_crc) {
+        loop_timer_cancel(&g->timer);
+        g->released = g->filled;
+        notify(g);
+    } else if (!g->has_handed && ++g->mismatches <= MISMATCHES_MAX) {
+        g->at = g->from;
+        g->crc = g->released = g->filled = 0;
+        retry_later(g);
+    } else {
+        fail(g, DFS_ECORRUPT, "the received bytes do not match the checksum that the volume server has stored");
+    }
+}
+
+static void on_attempt_done(struct object_op *op, int rc)
+{
+    struct chunk_get *g = op->req.arg;
+
+    (void)rc;
+    if (g->is_cancelling)
+        return;
+    if (g->at == g->to)
+        on_all_received(g);
+    else if (op->is_lost || op->call_rc == DFS_ECORRUPT)
+        fail(g, DFS_ECORRUPT, op->error);
+    else if (op->status == 401)
+        fail(g, DFS_EDENIED, op->error);
+    else
+        retry_later(g);
+}
+
+static void attempt(struct chunk_get *g)
+{
+    bool is_whole = g->at == 0 && g->to == g->needle_bytes;
+
+    g->client.timeout_ms = attempt_timeout_ms(g->needle_bytes, g->failures);
+    g->op.req = (struct object_request){
+        .kind = OBJECT_READ,
+        .fid = g->fid,
+        .offset = g->at,
+        .length = is_whole ? 0 : g->to - g->at,
+        .resume = OBJECT_RESUME_ONLY,
+        .unchecked = true,
+        .head = on_head,
+        .room = offer_room,
+        .take = on_bytes,
+        .stop_waiting = stop_waiting,
+        .done = on_attempt_done,
+        .arg = g,
+    };
+    if (object_start(&g->client, &g->op) != 0)
+        retry_later(g);
+    else
+        loop_timer_set(&g->timer, S3_OUTAGE_MS - min_u64(now_ms(g) - g->progress_ms, S3_OUTAGE_MS));
+}
+
+static void on_timer(void *arg)
+{
+    struct chunk_get *g = arg;
+    uint64_t waited_ms = now_ms(g) - g->progress_ms;
+
+    if (g->is_paused)
+        cancel_attempt(g);
+    else if (waited_ms >= S3_OUTAGE_MS)
+        fail(g, DFS_EUNAVAILABLE, g->op.error[0] != '\0' && g->op.rc != DFS_ECANCELLED ? g->op.error : "its volume is offline");
+    else if (g->op.state == OBJECT_IDLE)
+        attempt(g);
+    else
+        loop_timer_set(&g->timer, S3_OUTAGE_MS - waited_ms);
+}
+
+/* ---- the owner's side ---- */
+
+bool chunk_get_may_prefetch(const struct s3_data *d)
+{
+    return chunk_memory_is_ample(&d->memory, SHARE_READ);
+}
+
+void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length)
+{
+    CHECK(length > 0 && chunk->size <= S3_CHUNK_BYTES && offset + length <= chunk->size);
+    g->data = d;
+    g->fid = (struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
+    g->nonce = chunk->nonce;
+    g->size = g->needle_bytes = chunk->size;
+    g->offset = g->from = offset;
+    g->left = length;
+    g->to = offset + length;
+    if (g->key != NULL) {
+        g->needle_bytes = cipher_stored_bytes(g->size);
+        g->from = offset / FRAME_BYTES * FRAME_STORED_BYTES;
+        g->to = (uint32_t)min_u64((uint64_t)((offset + length - 1) / FRAME_BYTES + 1) * FRAME_STORED_BYTES, g->needle_bytes);
+    }
+    g->at = g->from;
+    g->handed = g->released = g->filled = g->crc = g->failures = g->mismatches = 0;
+    g->has_promise = g->has_handed = g->is_paused = g->is_awaited = false;
+    g->op.error[0] = '\0';
+    g->client = *d->gateway->objects;
+    g->client.retries = 1; /* with 0, only one replica would be asked */
+    g->progress_ms = now_ms(g);
+    loop_timer_init(&g->timer, g->client.loop, on_timer, g);
+
+    bool is_tight = !chunk_memory_has_room(&d->memory, SHARE_READ, WINDOW_BYTES);
+    g->window.share = is_tight ? SHARE_NONE : SHARE_READ;
+    g->window.bytes = (uint32_t)min_u64(g->to - g->from, is_tight ? WINDOW_BYTES_MIN : WINDOW_BYTES);
+    g->rc = memory_lease_start(&d->memory, &g->window);
+    if (g->rc == 0)
+        attempt(g);
+}
+
+/* The owner has used all that it has had, so what is left in the window moves to its front. */
+static void make_room(struct chunk_get *g)
+{
+    memmove(g->window.buffer, g->window.buffer + g->handed, g->filled - g->handed);
+    g->released -= g->handed;
+    g->filled -= g->handed;
+    g->handed = 0;
+    if (!g->is_paused)
+        return;
+    g->is_paused = false;
+    g->progress_ms = now_ms(g);
+    if (g->op.state == OBJECT_IDLE)
+        attempt(g);
+    else
+        object_resume(&g->op);
+}
+
+int chunk_get_next(struct chunk_get *g, struct bytes *out)
+{
+    if (g->rc != 0 || g->left == 0)
+        return g->rc != 0 ? g->rc : 1;
+
+    uint32_t available = g->released - g->handed, frame = g->offset / FRAME_BYTES;
+    uint32_t n = g->key != NULL ? cipher_frame_bytes(g->size, frame) : available;
+    if (available == 0 || available < n) {
+        make_room(g);
+        g->is_awaited = true;
+        return DFS_EAGAIN;
+    }
+    char *piece = g->window.buffer + g->handed;
+    *out = bytes_of(piece, n);
+    if (g->key != NULL) {
+        int rc = cipher_decrypt_frame(g->key, g->nonce, g->size, frame, piece);
+        uint32_t skipped = g->offset % FRAME_BYTES;
+
+        if (rc != 0) {
+            record_failure(g, rc, rc == DFS_ECORRUPT ? "an encrypted frame is not authentic" : dfs_err_text(rc));
+            return rc;
+        }
+        *out = bytes_of(piece + skipped, min_u64(n - CIPHER_TAG_BYTES - skipped, g->left));
+    }
+    g->has_handed = true;
+    g->handed += n;
+    g->offset += (uint32_t)out->n;
+    g->left -= (uint32_t)out->n;
+    return 0;
+}
+
+void chunk_get_end(struct chunk_get *g)
+{
+    if (g->data == NULL)
+        return;
+    cancel_attempt(g);
+    loop_timer_release(&g->timer);
+    memory_lease_end(&g->data->memory, &g->window);
+    g->data = NULL;
+}

@@ -1,0 +1,45 @@
+/* Streams a range of one chunk through a small buffer, decrypts it, and waits out outages.  If a replica fails, the read continues
+ * at another where it has stopped.  Private to this directory; the gateway's loop. */
+#ifndef DFS_GATEWAY_S3_DATA_CHUNK_GET_H
+#define DFS_GATEWAY_S3_DATA_CHUNK_GET_H
+
+#include "gateway/s3/data/context.h"
+
+/* Its owner zeroes it once. */
+struct chunk_get {
+    const struct s3_body_key *key; /* borrowed */
+    /* After DFS_EAGAIN, chunk_get_next() may now return something else.  The owner may end the read in here. */
+    void (*ready)(void *arg);
+    void *arg;
+
+    /* private */
+    struct s3_data *data;
+    struct fid fid;
+    uint64_t nonce;
+    uint32_t size, needle_bytes;
+    uint32_t offset, left; /* the content that the owner has yet to get */
+    uint32_t from, at, to; /* in the needle: the range to read, and the next byte to arrive */
+    struct memory_lease window;
+    uint32_t handed, released, filled; /* in the window: the owner has had, may have, and will later have the bytes before these */
+    uint32_t crc, promised_crc;
+    uint32_t failures, mismatches;
+    uint64_t progress_ms;
+    int rc;
+    bool has_promise, has_handed, is_paused, is_awaited, is_cancelling;
+    struct object_client client;
+    struct object_op op;
+    struct loop_timer timer;
+};
+
+/* Whether memory allows a read that is not needed yet. */
+bool chunk_get_may_prefetch(const struct s3_data *d);
+/* Starts to read `length` > 0 bytes of content from `offset` on, which lie inside the chunk.  It never waits for memory. */
+void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length);
+/* 0: *out is the next piece, which is valid until the next call.  The last piece comes only after the checksum has been verified.
+ * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ECORRUPT: the chunk is lost or corrupt.  DFS_EUNAVAILABLE:
+ * there was no progress for S3_OUTAGE_MS.  DFS_EDENIED, DFS_ENOMEM. */
+int chunk_get_next(struct chunk_get *g, struct bytes *out);
+/* Ends the read in any state.  It may then be started again. */
+void chunk_get_end(struct chunk_get *g);
+
+#endif

@@ -1,0 +1,54 @@
+/* Creates and frees what the transfers of a gateway share. */
+#include "gateway/s3/data/data.h"
+
+#include <stdlib.h>
+
+#include "gateway/s3/data/context.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/tls/openssl.h"
+
+int s3_data_new(struct s3_gateway *g, struct s3_data **out)
+{
+    const char *why = openssl_init();
+
+    if (why != NULL) {
+        log_error("cannot start the S3 gateway: %s", why);
+        return DFS_EUNAVAILABLE;
+    }
+    struct s3_data *d = calloc(1, sizeof *d);
+    if (d == NULL) {
+        log_error("cannot start the S3 gateway: out of memory");
+        return DFS_ENOMEM;
+    }
+    d->gateway = g;
+    d->writer.client = g->objects;
+    grant_pool_init(&d->grants, g, &d->writer);
+    chunk_memory_init(&d->memory, g->loop, g->options->pool_bytes);
+
+    int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
+    if (rc == 0 && (rc = hash_pool_init(&d->hashes, g->loop)) != 0)
+        log_error("cannot start the S3 gateway: %s", dfs_err_text(rc));
+    if (rc != 0) {
+        s3_data_free(d);
+        return rc;
+    }
+    *out = d;
+    return 0;
+}
+
+void s3_data_stop(struct s3_data *d, void (*stopped)(void *arg), void *arg)
+{
+    grant_pool_stop(&d->grants, stopped, arg);
+}
+
+void s3_data_free(struct s3_data *d)
+{
+    if (d == NULL)
+        return;
+    hash_pool_release(&d->hashes); /* first: an upload keeps its buffers until its last job has returned */
+    chunk_memory_release(&d->memory);
+    grant_pool_release(&d->grants);
+    master_keys_release(&d->keys);
+    free(d);
+}

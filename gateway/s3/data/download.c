@@ -1,0 +1,77 @@
+/* Sends an extent as the body of a response.  The status is sent only when the first piece has been read. */
+#include "gateway/s3/data/body_reader.h"
+#include "gateway/s3/data/data.h"
+#include "needle/check.h"
+#include "needle/err.h"
+
+struct download {
+    struct http_source source;
+    struct s3_request *request;
+    struct body_reader *reader;
+    uint64_t length;
+    s3_step *begin;
+    struct bytes first; /* until the HTTP server has taken it */
+    bool has_begun;
+};
+
+/* After an error, the HTTP server closes the connection before the announced length is reached. */
+static int next_piece(struct http_source *source, struct http_piece *out)
+{
+    struct download *d = CONTAINER_OF(source, struct download, source);
+
+    *out = (struct http_piece){.mem = d->first};
+    d->first = BYTES_NONE;
+    return out->mem.n != 0 ? 0 : body_reader_next(d->reader, &out->mem);
+}
+
+static void end_source(struct http_source *source)
+{
+    body_reader_end(CONTAINER_OF(source, struct download, source)->reader);
+}
+
+static void begin_response(struct download *d)
+{
+    struct s3_request *r = d->request;
+    int rc = body_reader_next(d->reader, &d->first);
+
+    if (rc == DFS_EAGAIN)
+        return;
+    if (rc < 0)
+        s3_fail(r, body_reader_error(d->reader));
+    else if (!s3_has_ended(r))
+        d->begin(r);
+    if (!s3_has_ended(r) && d->first.n != d->length) {
+        d->has_begun = true;
+        http_reply_source(r->http, &d->source, d->length);
+        return;
+    }
+    if (!s3_has_ended(r))
+        http_reply_bytes(r->http, d->first);
+    body_reader_end(d->reader);
+}
+
+static void on_ready(void *arg)
+{
+    struct download *d = arg;
+    struct s3_request *r = d->request;
+
+    s3_enter(r);
+    if (d->has_begun)
+        http_source_ready(r->http);
+    else
+        begin_response(d);
+    s3_leave(r);
+}
+
+void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin)
+{
+    struct download *d = s3_alloc(r, sizeof *d);
+
+    if (d == NULL)
+        return;
+    *d = (struct download){.request = r, .length = from->length, .begin = begin};
+    d->source = (struct http_source){.next = next_piece, .free = end_source};
+    d->reader = body_reader_start(r, from, on_ready, d);
+    if (d->reader != NULL)
+        begin_response(d);
+}

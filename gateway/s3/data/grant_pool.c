@@ -1,0 +1,514 @@
+/* Each partition has a supply of grants.  A grant is usable until it has lent all its ids or GRANT_BYTES, has failed, or has been
+ * replaced because of its age.  It is then retired, and is returned when the last of its ids is released. */
+#include "gateway/s3/data/grant_pool.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/journal/timing.h"
+#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/error.h"
+#include "gateway/s3/data/context.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/pb/s3.pb-c.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define GRANT_IDS 256u
+#define GRANT_BYTES (64u << 20)
+#define FRESH_GRANTS 2u         /* that a supply keeps ahead of use */
+#define SPREAD_BYTES (1u << 20) /* needles from this size on take turns among the grants; smaller ones share flushes */
+#define FIRST_MEAN_BYTES (64u << 10)
+#define USABLE_MS ID_POOL_LIFE_MS /* the masters cannot recall ids when their volume fills up or is drained */
+#define IDLE_MS 300000u
+#define RENEW_MS 60000u
+#define TICK_MS 1000u
+#define UPDATE_MAX 256u /* grants that one call renews, and that it returns */
+#define STOP_MS 2000u
+#define STOP_POLL_MS 10u
+
+struct open_grant {
+    struct grant_supply *supply;
+    uint64_t id;
+    struct fid first;
+    const struct addr *server;
+    uint32_t lent_ids, holds;
+    uint64_t lent_bytes;
+    uint64_t opened_ms, renewed_ms;
+    enum { UPDATE_NONE, UPDATE_RENEWS, UPDATE_RETURNS } update; /* what the running UpdateGrants does with it */
+    bool is_usable, has_failed;
+    bool is_closed; /* by the holder */
+    TAILQ_ENTRY(open_grant) link, usable_link;
+};
+
+struct grant_supply {
+    struct grant_pool *pool;
+    uint32_t partition;
+    TAILQ_HEAD(, open_grant) grants, usable;
+    TAILQ_HEAD(, id_claim) claims;
+    uint64_t needed_until_ms;
+    uint32_t mean_bytes; /* of the recent needles */
+
+    struct open_grant *opening; /* from the assign until the holder has responded */
+    struct writer_assign assign;
+    struct supply_call {
+        struct partition_call call;
+        struct arena arena;
+        bool is_running;
+    } open, update;
+    uint32_t open_failures;
+    struct loop_timer retry, tick;
+};
+
+static void replenish(struct grant_supply *s);
+
+static uint64_t now_ms(const struct grant_supply *s)
+{
+    return loop_now_ms(s->pool->gateway->loop);
+}
+
+static bool is_stopping(const struct grant_supply *s)
+{
+    return s->pool->stop_by_ms != 0;
+}
+
+static bool is_needed(const struct grant_supply *s)
+{
+    return !TAILQ_EMPTY(&s->claims) || (!is_stopping(s) && now_ms(s) < s->needed_until_ms);
+}
+
+static bool is_old(const struct open_grant *g)
+{
+    return now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
+}
+
+static void retire(struct open_grant *g)
+{
+    if (g->is_usable)
+        TAILQ_REMOVE(&g->supply->usable, g, usable_link);
+    g->is_usable = false;
+}
+
+/* ---- calls to the holder ---- */
+
+static int start_call(struct grant_supply *s, struct supply_call *c, const S3__Call *call,
+                      void (*done)(struct partition_call *call, int rc, struct bytes response))
+{
+    c->call = (struct partition_call){
+        .index = s->partition, .request = arena_pack(&c->arena, &call->base), .changes = true, .timeout_ms = S3_OUTAGE_MS,
+        .done = done};
+
+    int rc = c->call.request.p != NULL ? partition_start(s->pool->gateway->partitions, &c->call) : DFS_ENOMEM;
+    c->is_running = rc == 0;
+    if (rc != 0)
+        arena_release(&c->arena);
+    return rc;
+}
+
+/* Returns the result, which is in the call's arena, or NULL with the cause in *why. */
+static const S3__Result *end_call(struct supply_call *c, int rc, struct bytes response, const char **why)
+{
+    const S3__Result *result = rc == 0 ? arena_unpack(&c->arena, &s3__result__descriptor, response) : NULL;
+
+    c->is_running = false;
+    if (result != NULL && result->error == S3_OK)
+        return result;
+    *why = result != NULL ? s3_error_info(result->error)->text : rc != 0 ? c->call.error : "the response cannot be decoded";
+    return NULL;
+}
+
+static void cancel_call(struct supply_call *c)
+{
+    partition_cancel(&c->call);
+    arena_release(&c->arena);
+}
+
+/* ---- lending ids ---- */
+
+static void lend(struct grant_supply *s, struct id_claim *c)
+{
+    struct open_grant *g = TAILQ_FIRST(&s->usable);
+
+    c->id = (struct granted_id){.grant = g, .grant_id = g->id, .fid = g->first, .server = g->server};
+    c->id.fid.key += g->lent_ids++;
+    g->lent_bytes += c->bytes;
+    g->holds++;
+    if (g->lent_ids == GRANT_IDS || g->lent_bytes >= GRANT_BYTES) {
+        retire(g);
+    } else if (c->bytes >= SPREAD_BYTES) {
+        TAILQ_REMOVE(&s->usable, g, usable_link);
+        TAILQ_INSERT_TAIL(&s->usable, g, usable_link);
+    }
+}
+
+static void end_claims(struct grant_supply *s, int rc)
+{
+    struct id_claim *c;
+
+    while ((c = TAILQ_FIRST(&s->claims)) != NULL && (rc != 0 || !TAILQ_EMPTY(&s->usable))) {
+        id_claim_cancel(c);
+        if (rc == 0)
+            lend(s, c);
+        c->done(c, rc);
+    }
+}
+
+/* ---- opening ---- */
+
+static void open_failed(struct grant_supply *s, int rc, const char *why)
+{
+    static struct log_gate gate;
+    uint64_t more;
+
+    if (log_every(&gate, TROUBLE_LOG_MS, &more))
+        log_warning("cannot get file ids for S3 partition %u: %s", s->partition, why != NULL ? why : dfs_err_text(rc));
+    free(s->opening);
+    s->opening = NULL;
+    s->needed_until_ms = 0; /* only claims keep the attempts going */
+    loop_timer_set(&s->retry, retry_pause_ms(++s->open_failures));
+    if (rc == DFS_ENOSPC || rc == DFS_EDENIED || rc == DFS_EINVAL)
+        end_claims(s, rc);
+}
+
+static void add_grant(struct grant_supply *s, uint64_t id)
+{
+    struct open_grant *g = s->opening;
+
+    for (struct open_grant *other = TAILQ_FIRST(&s->usable), *next; other != NULL; other = next) {
+        next = TAILQ_NEXT(other, usable_link);
+        if (is_old(other))
+            retire(other);
+    }
+    s->opening = NULL;
+    s->open_failures = 0;
+    g->id = id;
+    g->opened_ms = g->renewed_ms = now_ms(s);
+    g->is_usable = true;
+    TAILQ_INSERT_TAIL(&s->grants, g, link);
+    TAILQ_INSERT_TAIL(&s->usable, g, usable_link);
+    if (!loop_timer_pending(&s->tick))
+        loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
+}
+
+/* If the outcome is unknown, the holder may have a grant that nobody renews, and closes it in time. */
+static void on_opened(struct partition_call *call, int rc, struct bytes response)
+{
+    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, open.call);
+    const char *why = NULL;
+    const S3__Result *result = end_call(&s->open, rc, response, &why);
+    uint64_t id = result != NULL ? result->id : 0;
+
+    arena_release(&s->open.arena);
+    if (result == NULL) {
+        open_failed(s, rc == DFS_ENOSPC ? rc : DFS_EUNAVAILABLE, why);
+        return;
+    }
+    add_grant(s, id);
+    end_claims(s, 0);
+    replenish(s);
+}
+
+static void on_assigned(struct writer_assign *a, int rc)
+{
+    struct grant_supply *s = CONTAINER_OF(a, struct grant_supply, assign);
+    const struct fid *first = &a->result.reply.fid;
+    S3__Grant grant = S3__GRANT__INIT;
+    S3__OpenGrant open = S3__OPEN_GRANT__INIT;
+    S3__Call call = S3__CALL__INIT;
+
+    if (rc != 0) {
+        open_failed(s, rc, s->pool->writer->trouble);
+        return;
+    }
+    *s->opening = (struct open_grant){.supply = s, .first = *first, .server = a->result.addr};
+    grant.volume = first->volume_id;
+    grant.first_key = first->key;
+    grant.cookie = first->cookie;
+    grant.count = GRANT_IDS;
+    open.grant = &grant;
+    call.op_case = S3__CALL__OP_OPEN_GRANT;
+    call.open_grant = &open;
+    rc = start_call(s, &s->open, &call, on_opened);
+    if (rc != 0)
+        open_failed(s, DFS_EUNAVAILABLE, dfs_err_text(rc));
+}
+
+static bool has_enough(const struct grant_supply *s)
+{
+    const struct open_grant *g;
+    uint32_t fresh = 0;
+
+    TAILQ_FOREACH(g, &s->usable, usable_link)
+        fresh += g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < GRANT_BYTES / 2 && !is_old(g);
+    return fresh >= FRESH_GRANTS;
+}
+
+/* Calls no claim's done(). */
+static void replenish(struct grant_supply *s)
+{
+    if (s->opening != NULL || loop_timer_pending(&s->retry) || !is_needed(s) || has_enough(s))
+        return;
+    const struct journal_collections *collections = partitions_view(s->pool->gateway->partitions).collections;
+    struct writer *w = s->pool->writer;
+
+    if (collections == NULL || collections->s3[0] == '\0') {
+        open_failed(s, DFS_EUNAVAILABLE, "the masters have not named the collection for S3");
+        return;
+    }
+    snprintf(w->collections.data, sizeof w->collections.data, "%s", collections->s3);
+    s->assign = (struct writer_assign){
+        .is_data = true,
+        .count = GRANT_IDS,
+        .data_bytes = min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES),
+        .avoids_reserve = true,
+        .done = on_assigned,
+    };
+    s->opening = malloc(sizeof *s->opening);
+    if (s->opening == NULL)
+        open_failed(s, DFS_ENOMEM, NULL);
+    else if (writer_assign_start(w, &s->assign) != 0)
+        open_failed(s, DFS_EUNAVAILABLE, w->trouble);
+}
+
+static void on_retry(void *arg)
+{
+    replenish(arg);
+}
+
+/* ---- renewing and returning ---- */
+
+static bool is_unused(const struct open_grant *g)
+{
+    return !g->is_usable && g->holds == 0;
+}
+
+static bool is_listed(const uint64_t *ids, size_t count, uint64_t id)
+{
+    for (size_t i = 0; i < count; i++)
+        if (ids[i] == id)
+            return true;
+    return false;
+}
+
+/* After a failure, the next tick repeats the update. */
+static void on_updated(struct partition_call *call, int rc, struct bytes response)
+{
+    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, update.call);
+    const char *why = NULL;
+    const S3__Result *result = end_call(&s->update, rc, response, &why);
+    struct open_grant *g;
+    uint32_t updated = 0;
+
+    if (result == NULL)
+        log_debug("cannot renew or return grants of S3 partition %u: %s", s->partition, why != NULL ? why : dfs_err_text(rc));
+    TAILQ_FOREACH(g, &s->grants, link) {
+        if (result != NULL && g->update != UPDATE_NONE) {
+            updated++;
+            g->renewed_ms = now_ms(s);
+            g->is_closed = g->update == UPDATE_RETURNS || is_listed(result->closed_grants, result->n_closed_grants, g->id);
+        }
+        if (g->is_closed)
+            retire(g);
+        g->update = UPDATE_NONE;
+    }
+    arena_release(&s->update.arena);
+    if (updated >= UPDATE_MAX)
+        loop_timer_set(&s->tick, 0); /* more may be due than one call could take */
+}
+
+/* Returns are collected for a tick, so that a busy gateway sends them in few calls. */
+static void update_grants(struct grant_supply *s)
+{
+    uint64_t renewed[UPDATE_MAX];
+    S3__ReturnedGrant returned[UPDATE_MAX], *returned_list[UPDATE_MAX];
+    S3__UpdateGrants update = S3__UPDATE_GRANTS__INIT;
+    S3__Call call = S3__CALL__INIT;
+    struct open_grant *g;
+
+    TAILQ_FOREACH(g, &s->grants, link) {
+        g->update = UPDATE_NONE;
+        if (g->is_closed)
+            continue;
+        if (is_unused(g) && update.n_returned < UPDATE_MAX) {
+            S3__ReturnedGrant *entry = returned_list[update.n_returned] = &returned[update.n_returned];
+
+            s3__returned_grant__init(entry);
+            entry->id = g->id;
+            entry->tried = g->lent_ids;
+            update.n_returned++;
+            g->update = UPDATE_RETURNS;
+        } else if (now_ms(s) - g->renewed_ms >= clock_interval_ms(RENEW_MS) && update.n_renewed < UPDATE_MAX) {
+            renewed[update.n_renewed++] = g->id;
+            g->update = UPDATE_RENEWS;
+        }
+    }
+    update.renewed = renewed;
+    update.returned = returned_list;
+    call.op_case = S3__CALL__OP_UPDATE_GRANTS;
+    call.update_grants = &update;
+    if (update.n_renewed + update.n_returned != 0)
+        (void)start_call(s, &s->update, &call, on_updated);
+}
+
+static void on_tick(void *arg)
+{
+    struct grant_supply *s = arg;
+
+    for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
+        next = TAILQ_NEXT(g, link);
+        if (!is_needed(s) && (is_stopping(s) || is_old(g)))
+            retire(g);
+        if (g->is_closed && g->holds == 0) {
+            TAILQ_REMOVE(&s->grants, g, link);
+            free(g);
+        }
+    }
+    if (!s->update.is_running)
+        update_grants(s);
+    if (!TAILQ_EMPTY(&s->grants))
+        loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
+    replenish(s);
+}
+
+/* ---- the pool ---- */
+
+static struct grant_supply *supply_in_need(struct grant_pool *p, uint32_t partition)
+{
+    struct grant_supply *s = p->supplies[partition];
+
+    if (s == NULL) {
+        if ((s = calloc(1, sizeof *s)) == NULL)
+            return NULL;
+        s->pool = p;
+        s->partition = partition;
+        s->mean_bytes = FIRST_MEAN_BYTES;
+        TAILQ_INIT(&s->grants);
+        TAILQ_INIT(&s->usable);
+        TAILQ_INIT(&s->claims);
+        loop_timer_init(&s->retry, p->gateway->loop, on_retry, s);
+        loop_timer_init(&s->tick, p->gateway->loop, on_tick, s);
+        p->supplies[partition] = s;
+    }
+    s->needed_until_ms = now_ms(s) + clock_interval_ms(IDLE_MS);
+    return s;
+}
+
+void grant_pool_prepare(struct grant_pool *p, uint32_t partition)
+{
+    struct grant_supply *s = partition < PARTITIONS_MAX ? supply_in_need(p, partition) : NULL;
+
+    if (s != NULL && TAILQ_EMPTY(&s->usable))
+        replenish(s);
+}
+
+int id_claim_start(struct grant_pool *p, struct id_claim *c)
+{
+    if (c->partition >= PARTITIONS_MAX)
+        return DFS_EINVAL;
+    struct grant_supply *s = supply_in_need(p, c->partition);
+    if (s == NULL)
+        return DFS_ENOMEM;
+
+    bool waits = TAILQ_EMPTY(&s->usable);
+    s->mean_bytes = (15 * s->mean_bytes + c->bytes + 15) / 16;
+    if (waits) {
+        c->waits_at = s;
+        TAILQ_INSERT_TAIL(&s->claims, c, link);
+    } else {
+        lend(s, c);
+    }
+    replenish(s);
+    return waits ? DFS_EAGAIN : 0;
+}
+
+void id_claim_cancel(struct id_claim *c)
+{
+    if (c->waits_at != NULL)
+        TAILQ_REMOVE(&c->waits_at->claims, c, link);
+    c->waits_at = NULL;
+}
+
+void granted_id_failed(const struct granted_id *id, bool is_server_lost)
+{
+    struct grant_pool *p = id->grant->supply->pool;
+
+    if (id->grant->has_failed) /* the grants that were opened since then may well work */
+        return;
+    id->grant->has_failed = true;
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (p->supplies[i] == NULL)
+            continue;
+        for (struct open_grant *g = TAILQ_FIRST(&p->supplies[i]->usable), *next; g != NULL; g = next) {
+            next = TAILQ_NEXT(g, usable_link);
+            if (g->first.volume_id == id->fid.volume_id || (is_server_lost && g->server == id->server)) {
+                g->has_failed = true;
+                retire(g);
+            }
+        }
+    }
+}
+
+void granted_id_release(struct granted_id *id)
+{
+    if (id->grant != NULL)
+        id->grant->holds--;
+    id->grant = NULL;
+}
+
+static void on_stop_timer(void *arg)
+{
+    struct grant_pool *p = arg;
+    bool is_busy = false;
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        struct grant_supply *s = p->supplies[i];
+
+        if (s != NULL) {
+            on_tick(s);
+            is_busy |= s->opening != NULL || s->update.is_running;
+        }
+    }
+    if (is_busy && loop_now_ms(p->gateway->loop) < p->stop_by_ms)
+        loop_timer_set(&p->stop_timer, STOP_POLL_MS);
+    else
+        p->stopped(p->stopped_arg);
+}
+
+void grant_pool_init(struct grant_pool *p, struct s3_gateway *g, struct writer *w)
+{
+    *p = (struct grant_pool){.gateway = g, .writer = w};
+    loop_timer_init(&p->stop_timer, g->loop, on_stop_timer, p);
+}
+
+void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg)
+{
+    p->stopped = stopped;
+    p->stopped_arg = arg;
+    p->stop_by_ms = loop_now_ms(p->gateway->loop) + STOP_MS;
+    loop_timer_set(&p->stop_timer, 0);
+}
+
+static void free_supply(struct grant_supply *s)
+{
+    writer_assign_cancel(&s->assign);
+    cancel_call(&s->open);
+    cancel_call(&s->update);
+    loop_timer_release(&s->retry);
+    loop_timer_release(&s->tick);
+    for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
+        next = TAILQ_NEXT(g, link);
+        CHECK(g->holds == 0);
+        free(g);
+    }
+    free(s->opening);
+    free(s);
+}
+
+void grant_pool_release(struct grant_pool *p)
+{
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->supplies[i] != NULL)
+            free_supply(p->supplies[i]);
+    loop_timer_release(&p->stop_timer);
+}

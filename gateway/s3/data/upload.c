@@ -1,0 +1,532 @@
+/* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
+ *
+ * Two chunks are under way at most.  Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
+ * A chunk that has been filled needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts
+ * whatever can start, and every event ends in it. */
+#include <sodium.h>
+#include <stdlib.h>
+
+#include "gateway/s3/auth/payload.h"
+#include "gateway/s3/data/body_reader.h"
+#include "gateway/s3/data/chunk_put.h"
+#include "gateway/s3/data/data.h"
+#include "needle/check.h"
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define SLOTS 2u
+#define INLINE_BYTES_MAX (64u << 10) /* a body up to this size is hashed and encrypted on the loop */
+#define SMALL_BYTES_MAX (256u << 10) /* of a body in SHARE_SMALL */
+#define HASH_BYTES_MIN (256u << 10)  /* that are worth a job while more is arriving */
+#define SLOW_CHUNK_BYTES (512u << 10)
+#define SHORT_CHUNKS_MAX 512u /* limits the size of the part's row */
+#define FILL_MS 2000u
+#define LAST_FILL_MS 60000u /* when no further chunk may be short */
+
+/* A chunk of the part.  It is in the request's arena. */
+struct listed_chunk {
+    S3__Chunk chunk;
+    struct granted_id id;
+    struct listed_chunk *next;
+};
+
+enum slot_state { SLOT_FREE, SLOT_WAITING, SLOT_FILLING, SLOT_FILLED, SLOT_ENCRYPTING, SLOT_READY, SLOT_WRITING, SLOT_WRITTEN };
+
+/* A chunk that is under way. */
+struct slot {
+    struct upload *upload;
+    enum slot_state state;
+    struct memory_lease lease;
+    uint32_t capacity, filled, hashed; /* bytes of content */
+    uint64_t nonce;
+    int cipher_rc;
+    struct listed_chunk *listed;
+    struct work encryption;
+    struct chunk_put put;
+};
+
+/* It outlives its request until no thread uses it. */
+struct upload {
+    struct s3_cleanup cleanup;
+    struct s3_request *request; /* NULL once that has ended */
+    struct s3_data *data;
+    s3_part_step *next;
+    struct body_reader *source; /* of a copy */
+    struct bytes unused;        /* of the source's last piece */
+    uint64_t bytes, bytes_max;
+    uint32_t chunk_count, short_chunks; /* that have been filled */
+    uint32_t hashed_chunks;
+    uint32_t jobs; /* on other threads */
+    struct listed_chunk *chunks, **last_chunk;
+    bool is_encrypted, is_slow, is_blocked, is_hashing, has_all, is_verified, has_stopped;
+    struct s3_body_key key;
+    uint64_t next_nonce;
+    struct digests digests;
+    struct hash_job hash;
+    struct slot slots[SLOTS];
+};
+
+static void continue_upload(struct upload *u);
+
+static struct slot *filling_slot(struct upload *u)
+{
+    return &u->slots[u->chunk_count % SLOTS];
+}
+
+static struct slot *hashing_slot(struct upload *u)
+{
+    return &u->slots[u->hashed_chunks % SLOTS];
+}
+
+static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
+{
+    return u->is_encrypted ? cipher_stored_bytes(content_bytes) : content_bytes;
+}
+
+/* ---- ending ---- */
+
+/* Releases all that the request no longer needs and no thread uses. */
+static void stop(struct upload *u)
+{
+    u->has_stopped = true;
+    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
+        chunk_put_cancel(&s->put);
+        memory_lease_filled(&u->data->memory, &s->lease);
+        if (u->jobs == 0 || s->state == SLOT_WAITING)
+            memory_lease_end(&u->data->memory, &s->lease);
+    }
+    if (u->source != NULL)
+        body_reader_end(u->source);
+    u->source = NULL;
+}
+
+static void free_if_unused(struct upload *u)
+{
+    if (u->request != NULL || u->jobs != 0)
+        return;
+    digests_release(&u->digests);
+    sodium_memzero(&u->key, sizeof u->key);
+    free(u);
+}
+
+static void on_request_ended(struct s3_cleanup *cleanup)
+{
+    struct upload *u = CONTAINER_OF(cleanup, struct upload, cleanup);
+
+    stop(u);
+    for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next)
+        granted_id_release(&c->id);
+    u->request = NULL;
+    free_if_unused(u);
+}
+
+static void fail(struct upload *u, enum s3_error error)
+{
+    stop(u);
+    s3_fail(u->request, error);
+}
+
+static void finish(struct upload *u)
+{
+    struct s3_request *r = u->request;
+    const struct checksum_type *type = checksum_type(u->digests.kind);
+    S3__Part *part = arena_message(&r->arena, &s3__part__descriptor);
+    S3__Chunk **chunks = arena_array(&r->arena, u->chunk_count + 1, sizeof(S3__Chunk *));
+    S3__Checksum *checksum = type != NULL ? arena_message(&r->arena, &s3__checksum__descriptor) : NULL;
+
+    if (part == NULL || chunks == NULL || (type != NULL && checksum == NULL)) {
+        fail(u, S3_SLOW_DOWN);
+        return;
+    }
+    stop(u);
+    part->size = u->bytes;
+    part->md5 = (ProtobufCBinaryData){MD5_BYTES, u->digests.md5_value};
+    part->chunks = chunks;
+    for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next)
+        chunks[part->n_chunks++] = &c->chunk;
+    if (checksum != NULL) {
+        checksum->kind = u->digests.kind;
+        checksum->value = (ProtobufCBinaryData){type->bytes, u->digests.checksum_value};
+        part->checksum = checksum;
+    }
+    u->next(r, part);
+}
+
+/* ---- filling ---- */
+
+static void release_slot(struct slot *s)
+{
+    memory_lease_end(&s->upload->data->memory, &s->lease);
+    s->state = SLOT_FREE;
+}
+
+/* Nothing is added to the chunk any more. */
+static void close_chunk(struct slot *s)
+{
+    struct upload *u = s->upload;
+
+    if (s->filled == 0) {
+        release_slot(s);
+        return;
+    }
+    if ((s->listed = arena_alloc(&u->request->arena, sizeof *s->listed)) == NULL) {
+        fail(u, S3_SLOW_DOWN);
+        return;
+    }
+    s3__chunk__init(&s->listed->chunk);
+    s->listed->chunk.size = s->filled;
+    s->listed->chunk.nonce = s->nonce = u->is_encrypted ? u->next_nonce++ : 0;
+    *u->last_chunk = s->listed;
+    u->last_chunk = &s->listed->next;
+    u->chunk_count++;
+    u->short_chunks += s->filled < S3_CHUNK_BYTES;
+    s->state = u->is_encrypted ? SLOT_FILLED : SLOT_READY;
+    memory_lease_filled(&u->data->memory, &s->lease);
+}
+
+static void on_buffer_granted(struct memory_lease *l)
+{
+    struct slot *s = CONTAINER_OF(l, struct slot, lease);
+    struct s3_request *r = s->upload->request;
+
+    s3_enter(r);
+    s->state = SLOT_FILLING;
+    if (l->buffer == NULL)
+        fail(s->upload, S3_SLOW_DOWN);
+    continue_upload(s->upload);
+    s3_leave(r);
+}
+
+/* The bytes so far become a short chunk, so that the buffer is free once they are written. */
+static void on_preempted(struct memory_lease *l)
+{
+    struct slot *s = CONTAINER_OF(l, struct slot, lease);
+    struct upload *u = s->upload;
+    struct s3_request *r = u->request;
+
+    s3_enter(r);
+    u->is_slow = true;
+    if (u->short_chunks >= SHORT_CHUNKS_MAX)
+        fail(u, S3_REQUEST_TIMEOUT);
+    else
+        close_chunk(s);
+    continue_upload(u);
+    s3_leave(r);
+}
+
+static void begin_chunk(struct slot *s)
+{
+    struct upload *u = s->upload;
+    struct chunk_memory *memory = &u->data->memory;
+    bool may_be_short = u->short_chunks < SHORT_CHUNKS_MAX;
+    bool is_apart = u->is_slow && !chunk_memory_is_ample(memory, SHARE_LARGE);
+
+    s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, is_apart && may_be_short ? SLOW_CHUNK_BYTES : S3_CHUNK_BYTES);
+    s->filled = s->hashed = s->put.crc = 0;
+    s->lease = (struct memory_lease){
+        .share = is_apart ? SHARE_SLOW : u->bytes_max <= SMALL_BYTES_MAX && !u->is_slow ? SHARE_SMALL : SHARE_LARGE,
+        .bytes = needle_bytes(u, s->capacity),
+        .granted = on_buffer_granted,
+        .preempted = on_preempted,
+        .patience_ms = may_be_short ? FILL_MS : LAST_FILL_MS,
+    };
+    int rc = memory_lease_start(memory, &s->lease);
+    s->state = rc == DFS_EAGAIN ? SLOT_WAITING : SLOT_FILLING;
+    if (rc != 0 && rc != DFS_EAGAIN)
+        fail(u, S3_SLOW_DOWN);
+}
+
+/* Counts n bytes that have been put behind the others in the buffer.  The body's last chunk is closed only at its end, which may
+ * yet turn out to be invalid. */
+static void add_to_chunk(struct slot *s, uint32_t n)
+{
+    struct upload *u = s->upload;
+
+    if (!u->is_encrypted)
+        s->put.crc = crc32c(s->put.crc, s->lease.buffer + s->filled, n);
+    s->filled += n;
+    u->bytes += n;
+    if (s->filled == s->capacity && u->bytes < u->bytes_max) {
+        u->is_slow = false;
+        close_chunk(s);
+    }
+}
+
+/* Returns how many bytes it has taken. */
+static size_t fill(struct upload *u, struct bytes in)
+{
+    size_t taken = 0;
+
+    if (in.n > u->bytes_max - u->bytes)
+        fail(u, S3_ENTITY_TOO_LARGE);
+    while (taken < in.n && !u->has_stopped) {
+        struct slot *s = filling_slot(u);
+
+        if (s->state == SLOT_FREE) {
+            begin_chunk(s);
+        } else if (s->state == SLOT_FILLING) {
+            uint32_t n = (uint32_t)min_u64(in.n - taken, s->capacity - s->filled);
+
+            memcpy(s->lease.buffer + s->filled, in.p + taken, n);
+            taken += n;
+            add_to_chunk(s, n);
+        } else {
+            u->is_blocked = true;
+            break;
+        }
+    }
+    return taken;
+}
+
+static void end_content(struct upload *u)
+{
+    u->has_all = true;
+    if (!u->has_stopped && filling_slot(u)->state == SLOT_FILLING)
+        close_chunk(filling_slot(u));
+}
+
+/* ---- hashing, encrypting and writing ---- */
+
+static void on_job_done(struct upload *u)
+{
+    struct s3_request *r = u->request;
+
+    u->jobs--;
+    if (r == NULL) {
+        stop(u);
+        free_if_unused(u);
+        return;
+    }
+    s3_enter(r);
+    continue_upload(u);
+    s3_leave(r);
+}
+
+static void on_hashed(struct hash_job *j, size_t bytes)
+{
+    struct upload *u = CONTAINER_OF(j, struct upload, hash);
+
+    hashing_slot(u)->hashed += (uint32_t)bytes;
+    u->is_hashing = false;
+    on_job_done(u);
+}
+
+static void advance_hashing(struct upload *u)
+{
+    for (;;) {
+        struct slot *s = hashing_slot(u);
+        bool is_closed = u->hashed_chunks < u->chunk_count;
+
+        if (!is_closed && s->state != SLOT_FILLING)
+            return;
+        u->hash.in = bytes_of(s->lease.buffer + s->hashed, s->filled - s->hashed);
+        if (u->is_hashing || (!is_closed && u->hash.in.n < HASH_BYTES_MIN))
+            return;
+        if (u->hash.in.n != 0 && u->bytes > INLINE_BYTES_MAX) {
+            u->is_hashing = true;
+            u->jobs++;
+            hash_pool_submit(&u->data->hashes, &u->hash);
+            return;
+        }
+        digests_update(&u->digests, u->hash.in);
+        s->hashed = s->filled;
+        u->hashed_chunks++;
+    }
+}
+
+static void encrypt_chunk(struct work *w)
+{
+    struct slot *s = CONTAINER_OF(w, struct slot, encryption);
+
+    s->cipher_rc = cipher_encrypt_chunk(&s->upload->key, s->nonce, s->lease.buffer, s->filled);
+    if (s->cipher_rc == 0)
+        s->put.crc = crc32c(0, s->lease.buffer, cipher_stored_bytes(s->filled));
+}
+
+static void on_encrypted(struct work *w)
+{
+    struct slot *s = CONTAINER_OF(w, struct slot, encryption);
+
+    s->state = SLOT_READY;
+    on_job_done(s->upload);
+}
+
+static void on_written(struct chunk_put *p, enum s3_error error, struct granted_id id)
+{
+    struct slot *s = CONTAINER_OF(p, struct slot, put);
+    struct s3_request *r = s->upload->request;
+    S3__Chunk *chunk = &s->listed->chunk;
+
+    s3_enter(r);
+    s->state = SLOT_WRITTEN;
+    s->listed->id = id;
+    chunk->volume = id.fid.volume_id;
+    chunk->key = id.fid.key;
+    chunk->cookie = id.fid.cookie;
+    chunk->grant = id.grant_id;
+    if (error != S3_OK)
+        fail(s->upload, error);
+    continue_upload(s->upload);
+    s3_leave(r);
+}
+
+static void advance_slot(struct slot *s)
+{
+    struct upload *u = s->upload;
+    bool is_hashed = s->hashed == s->filled;
+
+    if (s->state == SLOT_FILLED && is_hashed && u->bytes <= INLINE_BYTES_MAX) {
+        encrypt_chunk(&s->encryption);
+        s->state = SLOT_READY;
+    } else if (s->state == SLOT_FILLED && is_hashed) {
+        s->state = SLOT_ENCRYPTING;
+        s->encryption = (struct work){.run = encrypt_chunk, .done = on_encrypted};
+        u->jobs++;
+        hash_pool_run(&u->data->hashes, &s->encryption);
+    }
+    if (s->state == SLOT_READY && s->cipher_rc != 0) {
+        fail(u, S3_SLOW_DOWN);
+    } else if (s->state == SLOT_READY) {
+        s->state = SLOT_WRITING;
+        s->put.partition = u->request->bucket->entry->partition;
+        s->put.needle = bytes_of(s->lease.buffer, needle_bytes(u, s->filled));
+        s->put.done = on_written;
+        chunk_put_start(u->data, &s->put);
+    } else if (s->state == SLOT_WRITTEN && is_hashed) {
+        release_slot(s);
+    }
+}
+
+static void advance(struct upload *u)
+{
+    bool is_idle = true;
+
+    if (u->has_stopped || s3_has_ended(u->request)) {
+        stop(u);
+        return;
+    }
+    advance_hashing(u);
+    if (u->has_all && u->hashed_chunks == u->chunk_count && !u->is_verified) {
+        u->is_verified = digests_verify(&u->digests, u->request);
+        if (!u->is_verified)
+            stop(u);
+    }
+    for (struct slot *s = u->slots; s < u->slots + SLOTS && !u->has_stopped; s++) {
+        advance_slot(s);
+        is_idle &= s->state == SLOT_FREE;
+    }
+    if (u->is_verified && is_idle && !u->has_stopped)
+        finish(u);
+}
+
+/* ---- the two sources of content ---- */
+
+static void read_source(struct upload *u)
+{
+    while (!u->has_stopped && !u->is_blocked && !u->has_all) {
+        int rc = u->unused.n != 0 ? 0 : body_reader_next(u->source, &u->unused);
+
+        if (rc == DFS_EAGAIN)
+            break;
+        if (rc == 0) {
+            size_t n = fill(u, u->unused);
+
+            u->unused = bytes_of(u->unused.p + n, u->unused.n - n);
+        } else if (rc == 1) {
+            end_content(u);
+        } else {
+            fail(u, body_reader_error(u->source));
+        }
+    }
+    advance(u);
+}
+
+static void on_source_ready(void *arg)
+{
+    struct upload *u = arg;
+    struct s3_request *r = u->request;
+
+    s3_enter(r);
+    read_source(u);
+    s3_leave(r);
+}
+
+/* Advances, and asks for more content if there is room for it again. */
+static void continue_upload(struct upload *u)
+{
+    advance(u);
+    if (u->has_stopped || !u->is_blocked || (filling_slot(u)->state != SLOT_FREE && filling_slot(u)->state != SLOT_FILLING))
+        return;
+    u->is_blocked = false;
+    if (u->source != NULL)
+        read_source(u);
+    else
+        s3_resume_body(u->request);
+}
+
+static size_t take_body(struct s3_request *r, struct bytes in)
+{
+    size_t taken = fill(r->receiver, in);
+
+    advance(r->receiver);
+    return taken;
+}
+
+static void end_body(struct s3_request *r)
+{
+    end_content(r->receiver);
+    advance(r->receiver);
+}
+
+static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const struct s3_body_key *key, s3_part_step *next)
+{
+    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
+
+    if (u == NULL) {
+        s3_fail(r, bytes_max <= S3_PART_MAX ? S3_SLOW_DOWN : S3_ENTITY_TOO_LARGE);
+        return NULL;
+    }
+    u->cleanup.run = on_request_ended;
+    u->request = r;
+    u->data = r->gateway->data;
+    u->next = next;
+    u->bytes_max = bytes_max;
+    u->last_chunk = &u->chunks;
+    u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
+    for (uint32_t i = 0; i < SLOTS; i++)
+        u->slots[i].upload = u;
+    if (key != NULL) {
+        u->is_encrypted = true;
+        u->key = *key;
+        u->next_nonce = rand_u64();
+    }
+    s3_add_cleanup(r, &u->cleanup);
+    if (bytes_max != 0)
+        grant_pool_prepare(&u->data->grants, r->bucket->entry->partition);
+    return u;
+}
+
+void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next)
+{
+    static const struct s3_sink sink = {.take = take_body, .end = end_body};
+    const struct http_head *head = &r->http->head;
+    uint64_t bound = head->has_length && !head->chunked ? min_u64(head->content_length, S3_PART_MAX) : S3_PART_MAX;
+    struct upload *u = new_upload(r, r->content_length != S3_LENGTH_UNKNOWN ? r->content_length : bound, key, next);
+
+    r->receiver = u;
+    if (u != NULL && digests_expect(&u->digests, r, true) && digests_begin(&u->digests, r, true, checksum))
+        s3_receive_body(r, &sink);
+}
+
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__ChecksumKind checksum, const struct s3_body_key *key,
+                     s3_part_step *next)
+{
+    struct upload *u = new_upload(r, from->length, key, next);
+
+    if (u == NULL || !digests_begin(&u->digests, r, true, checksum))
+        return;
+    u->source = body_reader_start(r, from, on_source_ready, u);
+    if (u->source != NULL)
+        read_source(u);
+}
