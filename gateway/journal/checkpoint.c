@@ -75,6 +75,20 @@ int journal_retire(struct journal *j, const struct journal_needle *needle)
     return needle->fid.volume_id != 0 ? dead_runs_add(&c->dead, &run) : 0;
 }
 
+uint64_t journal_born(const struct journal *j)
+{
+    return j->checkpoint.committed + 1;
+}
+
+int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born)
+{
+    struct checkpoint *c = &j->checkpoint;
+    struct dead_run run = {*first, count, .born = born, .died = born != 0 ? c->committed + 1 : 0, .is_doubtful = born == 0};
+
+    CHECK(c->state == CHECKPOINT_WRITING && first->volume_id != 0 && count > 0 && count <= ROOT_RANGE_IDS_MAX);
+    return dead_runs_add(&c->dead, &run);
+}
+
 int journal_checkpoint_finish(struct journal *j, struct bytes manifest)
 {
     struct checkpoint *c = &j->checkpoint;

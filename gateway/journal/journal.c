@@ -127,3 +127,8 @@ uint64_t journal_id(const struct journal *j)
 {
     return j->reg.id;
 }
+
+uint64_t journal_epoch(const struct journal *j)
+{
+    return j->reg.epoch;
+}

@@ -89,13 +89,20 @@ void journal_close(struct journal *j);
 void journal_remove(struct journal *j);
 /* Stops at once, as a crash would, and calls closed().  Allowed in every state. */
 void journal_abort(struct journal *j);
+/* Cancels everything and frees the journal, without closed().  Not allowed inside one of its callbacks. */
+void journal_free(struct journal *j);
 
 /* Known from load() on. */
 uint64_t journal_id(const struct journal *j);
+uint64_t journal_epoch(const struct journal *j);
 /* Reads the clock.  A user checks this after it has read its state and before it responds to a read. */
 bool journal_has_lease(const struct journal *j);
 /* Whether the store is out of space.  The journal then writes to the reserve, so the user appends only records that free space. */
 bool journal_is_full(const struct journal *j);
+/* The `born` of a needle that a record appended from now on begins to use. */
+uint64_t journal_born(const struct journal *j);
+/* The pins in the committed root. */
+uint32_t journal_pin_count(const struct journal *j);
 /* Handles a request as if a tool had sent it.  journal_close() waits for its effect. */
 void journal_apply_request(struct journal *j, const struct journal_request *request);
 
@@ -119,11 +126,14 @@ int journal_append(struct journal *j, struct journal_write *w);
 
 /* Asks for a checkpoint soon.  The journal also starts them itself: by the size of the tail, when idle, and for pins. */
 void journal_want_checkpoint(struct journal *j);
-/* These three are allowed between checkpoint() and journal_checkpoint_finish().  DFS_ENOMEM, DFS_ETOOBIG. */
+/* These four are allowed between checkpoint() and journal_checkpoint_finish().  DFS_ENOMEM, DFS_ETOOBIG. */
 int journal_write_blob(struct journal *j, struct journal_write *w);
 /* The checkpoint no longer uses this needle of this journal.  It is deleted after the commit, once no pin keeps it and the reads
  * that began before the commit have ended. */
 int journal_retire(struct journal *j, const struct journal_needle *needle);
+/* The same for 1 to 16,384 consecutive ids that the user has written itself.  `born` is what journal_born() returned before the user
+ * began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later. */
+int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born);
 /* Call it after all blobs are done.  The manifest is copied. */
 int journal_checkpoint_finish(struct journal *j, struct bytes manifest);
 

@@ -10,6 +10,11 @@
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 
+uint32_t journal_pin_count(const struct journal *j)
+{
+    return j->root.pins.count;
+}
+
 static bool is_name(const char text[JOURNAL_NAME_MAX])
 {
     return text[0] != '\0' && strnlen(text, JOURNAL_NAME_MAX) < JOURNAL_NAME_MAX;

@@ -333,7 +333,4 @@ bool closing_after_failure(struct journal *j);
 /* Cancels either. */
 void closing_stop(struct journal *j);
 
-/* journal.c: cancels everything and frees the journal, without closed().  Not allowed inside one of its callbacks. */
-void journal_free(struct journal *j);
-
 #endif
