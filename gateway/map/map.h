@@ -14,7 +14,10 @@
 
 #define MAP_KEY_MAX 2048u            /* a key is not empty, and one that begins with a zero byte belongs to the map itself */
 #define MAP_VALUE_MAX (512u << 10)
-#define MAP_BATCH_MAX (1u << 20)     /* of the keys, values and stored response of one transaction */
+#define MAP_BATCH_MAX (1u << 20)     /* of one transaction: its stored response, and its writes with their overhead */
+#define MAP_WRITE_OVERHEAD 7u        /* of a put or delete, beside key and value */
+#define MAP_RETIRE_BYTES 29u         /* what a retirement takes of a batch */
+#define MAP_RETIRE_MAX 16384u        /* ids in one retirement */
 #define MAP_RESPONSE_MAX (16u << 20)
 #define MAP_SESSION_SLOTS 256u
 #define MAP_LABEL_MAX 256u
@@ -30,8 +33,9 @@ struct map_txn;
 /* DFS_ENOTFOUND. */
 int map_get(struct map_txn *t, struct bytes key, struct bytes *value);
 
-/* Visits the keys from `from` up to and excluding `to`, in the order of their bytes.  A transaction may have several cursors, and
- * they end with it.  A cursor need not see what its transaction writes after map_scan().  The keys are copied.  DFS_ENOMEM. */
+/* Visits the keys from `from` up to and excluding `to`, in the order of their bytes; an empty `to` is no limit.  A transaction may
+ * have several cursors, and they end with it.  A cursor need not see what its transaction writes after map_scan().  The keys are
+ * copied.  DFS_ENOMEM. */
 struct map_cursor;
 int map_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_cursor **out);
 /* DFS_ENOTFOUND: there is no further key.  The time does not grow with the number of deleted keys on the way. */
@@ -39,7 +43,7 @@ int map_next(struct map_cursor *c, struct bytes *key, struct bytes *value);
 /* Skips the keys before `key`.  Never moves back. */
 int map_seek(struct map_cursor *c, struct bytes key);
 
-/* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_ENOMEM) is remembered, and fails the transaction when run() returns. */
+/* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_EINVAL, DFS_ENOMEM) fails the transaction when run() returns. */
 void map_put(struct map_txn *t, struct bytes key, struct bytes value);
 void map_delete(struct map_txn *t, struct bytes key);
 /* Forgets the writes, retired ids, response and remembered error so far.  The transaction goes on, and may still respond. */
@@ -52,8 +56,12 @@ uint64_t map_unique(struct map_txn *t);
 /* A row that begins to name a needle stores this number with it, for map_retire(). */
 uint64_t map_born(const struct map_txn *t);
 /* After this transaction no row names these `count` consecutive ids.  They are deleted once no pin keeps a checkpoint that does.
- * `born` is 0 for ids that no row has ever named.  Errors as for map_put(). */
+ * `born` is 0 for ids that no row has ever named; a write to them may still arrive, so they are deleted again a day later.  The
+ * ids are dead in the root of the checkpoint that covers the transaction, which follows within seconds.  Errors as for map_put(). */
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born);
+
+/* The pins of the map's journal.  While there are any, retired needles may still exist. */
+uint32_t map_pin_count(const struct map_txn *t);
 
 /* Whether the store is out of space.  A transaction should then write only if that frees space. */
 bool map_is_full(const struct map_txn *t);
@@ -80,14 +88,15 @@ struct map_call {
      * DFS_ECHANGED: the session has ended, or the slot has a higher counter.  Nothing was run now. */
     void (*done)(struct map_call *call, int rc, struct bytes response);
     struct map_ticket ticket;
-    /* With a ticket, instead of run(): opens a session, whose id is the response (8 bytes, big-endian). */
+    /* Instead of run() and a ticket: opens a session, whose id is the response (8 bytes, big-endian). */
     bool opens_session;
 
     /* private */
     struct map_txn *txn;
 };
 
-/* Starts a transaction on an open map.  It waits out outages.  DFS_ENOMEM. */
+/* Starts a transaction on an open map.  It waits out outages, and run() is never called inside this call.  DFS_ENOMEM.
+ * DFS_ESTALE, only during the callbacks of a map that has closed. */
 int map_start(struct map *m, struct map_call *call);
 
 /* ---- opening and closing ---- */
@@ -113,11 +122,23 @@ int map_open(const struct journal_client *client, const struct journal_open_opti
 void map_close(struct map *m);
 /* Stops at once, as a crash would.  Allowed in every state. */
 void map_abort(struct map *m);
+/* The same, but the callbacks run before it returns, so it also works after the loop has ended.  Not allowed in a callback of this
+ * map.  NULL is allowed. */
+void map_free(struct map *m);
+/* The epoch of an open map's journal.  It rises with each holder. */
+uint64_t map_epoch(const struct map *m);
+
+/* Opens the checkpoint with this manifest, which a pin keeps, for reading.  Transactions may start at once, and one that writes
+ * fails with DFS_EREADONLY.  Only map_free() ends this map.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM. */
+int map_open_checkpoint(const struct journal_client *client, struct bytes manifest, struct map_cache *cache, struct map **out);
 
 /* The manifest of an empty map, for journal_create_start().  Every later manifest keeps `label`, so that a process can read it
  * without holding the map.  The caller frees *out.  DFS_ENOMEM, DFS_ETOOBIG. */
 int map_first_manifest(struct bytes label, char **out, size_t *bytes);
 /* The label, as a view of the manifest.  DFS_ECORRUPT, DFS_EVERSION. */
 int map_manifest_label(struct bytes manifest, struct bytes *label);
+/* Calls visit() for each needle of the map itself that the manifest names, and stops with its first error.  The needles that rows
+ * name are not among them.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM. */
+int map_manifest_needles(struct bytes manifest, int (*visit)(void *arg, const struct journal_needle *needle), void *arg);
 
 #endif

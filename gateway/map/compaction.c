@@ -1,0 +1,257 @@
+/* Chooses compactions, and replaces their inputs with their outputs.  A map runs one at a time.
+ *
+ * Blobs can be written only in a checkpoint, and a compaction may take several.  Its finished outputs wait in the level
+ * LSM_UNFINISHED meanwhile.  Only a flush changes the levels beside it, by appending to level 0, so its spans stay valid. */
+#include "gateway/map/state.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+/* Tables in level 0: a compaction is due; it no longer waits for those of other maps or for free space; writes wait. */
+#define LEVEL0_DUE 4u
+#define LEVEL0_URGENT 8u
+#define LEVEL0_MAX 12u
+
+#define TURN_POLL_MS 20u
+#define RETRY_MS 60000u
+/* A table is compacted for its tombstones if a quarter of its entries are such, and if that rewrites at most this many entries of
+ * the next level for each.  Scattered deletes thus wait for the usual compactions. */
+#define ENTRIES_PER_TOMBSTONE 8u
+
+bool lsm_compaction_lags(const struct map *m)
+{
+    return m->tree.levels[0].count >= LEVEL0_MAX && m->compaction.retry_ms[0] == 0;
+}
+
+/* ---- choosing ---- */
+
+struct overlap {
+    struct lsm_span span;
+    uint64_t bytes, entries;
+};
+
+static struct overlap overlap_of(const struct lsm_level *level, struct bytes first, struct bytes last)
+{
+    struct overlap o = {.span.first = lsm_tables_find(level->v, level->count, first)};
+
+    for (uint32_t i = o.span.first; i < level->count && lsm_compare(level->v[i]->first, last) <= 0; i++) {
+        o.span.count++;
+        o.bytes += level->v[i]->needle.bytes;
+        o.entries += level->v[i]->entries;
+    }
+    return o;
+}
+
+static bool has_dense_tombstones(const struct map *m, const struct lsm_table *t)
+{
+    return t->tombstones >= m->cache->sizes.dense_tombstones && t->tombstones >= t->entries / 4;
+}
+
+static bool may_compact(struct map *m, uint32_t level)
+{
+    return lsm_time_has_come(m, m->compaction.retry_ms[level]);
+}
+
+/* The level that exceeds its size by the largest factor, or LSM_LEVELS. */
+static uint32_t fullest_level(struct map *m)
+{
+    uint32_t fullest = LSM_LEVELS;
+    double target = (double)m->cache->sizes.level1_bytes, highest = 0;
+
+    for (uint32_t i = 0; i + 1 < LSM_LEVELS; i++) {
+        const struct lsm_level *level = &m->tree.levels[i];
+        double factor = i == 0 ? (double)level->count / LEVEL0_DUE : (double)level->bytes / target;
+
+        if (factor >= 1 && factor > highest && may_compact(m, i)) {
+            highest = factor;
+            fullest = i;
+        }
+        target *= i == 0 ? 1 : m->cache->sizes.level_ratio;
+    }
+    return fullest;
+}
+
+/* The table whose compaction rewrites the least of the next level, for its size. */
+static uint32_t cheapest_table(const struct lsm_level *level)
+{
+    uint64_t lowest = UINT64_MAX;
+    uint32_t cheapest = 0;
+
+    for (uint32_t i = 0; i < level->count; i++) {
+        const struct lsm_table *t = level->v[i];
+        uint64_t cost = overlap_of(level + 1, t->first, t->last).bytes * 1024 / t->needle.bytes;
+
+        if (cost < lowest) {
+            lowest = cost;
+            cheapest = i;
+        }
+    }
+    return cheapest;
+}
+
+static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upper)
+{
+    for (*level = 1; *level + 1 < LSM_LEVELS; ++*level) {
+        const struct lsm_level *l = &m->tree.levels[*level];
+
+        for (uint32_t i = 0; i < l->count; i++) {
+            const struct lsm_table *t = l->v[i];
+
+            if (has_dense_tombstones(m, t) && may_compact(m, *level) &&
+                overlap_of(l + 1, t->first, t->last).entries <= (uint64_t)ENTRIES_PER_TOMBSTONE * t->tombstones) {
+                *upper = (struct lsm_span){i, 1};
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
+{
+    *level = journal_is_full(m->journal) ? 0 : fullest_level(m);
+    if (*level == LSM_LEVELS)
+        return find_tombstones(m, level, upper);
+    if (*level == 0)
+        *upper = (struct lsm_span){0, m->tree.levels[0].count};
+    else
+        *upper = (struct lsm_span){cheapest_table(&m->tree.levels[*level]), 1};
+    return may_compact(m, *level);
+}
+
+static void begin(struct map *m, uint32_t level, struct lsm_span upper)
+{
+    struct lsm_compaction *c = &m->compaction;
+    struct lsm_table *const *inputs = m->tree.levels[level].v + upper.first;
+    struct bytes first = inputs[0]->first, last = inputs[0]->last;
+
+    for (uint32_t i = 1; i < upper.count; i++) {
+        first = lsm_compare(inputs[i]->first, first) < 0 ? inputs[i]->first : first;
+        last = lsm_compare(inputs[i]->last, last) > 0 ? inputs[i]->last : last;
+    }
+    c->upper = upper;
+    c->lower = overlap_of(&m->tree.levels[level + 1], first, last).span;
+    c->is_move = upper.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, inputs[0]);
+    m->cache->compactions++;
+    lsm_rewrite_start(m, &c->rewrite, level + 1);
+}
+
+static bool awaits_retry(const struct lsm_compaction *c)
+{
+    for (uint32_t level = 0; level < LSM_LEVELS; level++)
+        if (c->retry_ms[level] != 0)
+            return true;
+    return false;
+}
+
+/* The maps of a loop take turns, because each compaction has a table in memory. */
+static void begin_if_due(struct map *m)
+{
+    struct lsm_compaction *c = &m->compaction;
+    bool is_urgent = m->tree.levels[0].count >= LEVEL0_URGENT;
+    struct lsm_span upper;
+    uint32_t level;
+
+    if (!c->may_be_due || (journal_is_full(m->journal) && !is_urgent))
+        return;
+    if (m->cache->compactions > 0 && !is_urgent)
+        (void)lsm_time_has_come(m, loop_now_ms(m->loop) + TURN_POLL_MS);
+    else if (choose(m, &level, &upper))
+        begin(m, level, upper);
+    else
+        c->may_be_due = awaits_retry(c);
+}
+
+/* ---- running ---- */
+
+void lsm_compaction_add_inputs(const struct map *m, struct lsm_merge *merge)
+{
+    const struct lsm_compaction *c = &m->compaction;
+    const struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = lower - 1;
+
+    for (uint32_t i = c->upper.count; i-- > 0;)
+        lsm_merge_add_tables(merge, &upper->v[c->upper.first + i], 1);
+    if (c->lower.count > 0)
+        lsm_merge_add_tables(merge, &lower->v[c->lower.first], c->lower.count);
+}
+
+static void retire(struct map *m, struct lsm_level *level, struct lsm_span span)
+{
+    while (span.count-- > 0) {
+        struct lsm_table *table = lsm_level_remove(level, span.first + span.count);
+
+        lsm_succeeded(m, journal_retire(m->journal, &table->needle));
+        lsm_cache_forget(m->cache, table);
+        free(table);
+    }
+}
+
+static void move_table(struct map *m, struct lsm_level *from, uint32_t at, struct lsm_level *to, uint32_t before)
+{
+    if (lsm_succeeded(m, lsm_level_insert(to, before, from->v[at])))
+        lsm_level_remove(from, at);
+}
+
+static void install(struct map *m)
+{
+    struct lsm_compaction *c = &m->compaction;
+    struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = lower - 1, *outputs = &m->tree.levels[LSM_UNFINISHED];
+
+    c->retry_ms[c->rewrite.level - 1] = 0;
+    if (c->is_move) {
+        move_table(m, upper, c->upper.first, lower, c->lower.first);
+        return;
+    }
+    retire(m, upper, c->upper);
+    retire(m, lower, c->lower);
+    for (uint32_t i = outputs->count; i-- > 0;)
+        move_table(m, outputs, i, lower, c->lower.first);
+}
+
+void lsm_compaction_stop(struct map *m)
+{
+    m->cache->compactions -= m->compaction.rewrite.is_running;
+    lsm_rewrite_stop(&m->compaction.rewrite);
+}
+
+/* The steps grow with level 0, so that a busy loop slows down before its writes have to stop. */
+static void proceed(struct map *m)
+{
+    struct lsm_compaction *c = &m->compaction;
+    uint32_t backlog = m->tree.levels[0].count - (uint32_t)min_u64(m->tree.levels[0].count, LEVEL0_DUE);
+    int rc = c->is_move ? 0 : lsm_rewrite_step(&c->rewrite, LSM_STEP_NS * (1 + min_u64(backlog, LEVEL0_MAX)));
+
+    if (rc == DFS_EAGAIN)
+        return;
+    if (rc == 0) {
+        install(m);
+    } else if (rc == DFS_ECORRUPT) {
+        log_error("cannot compact level %u of the map with id %016llx, because a block is corrupt; the map tries again in a minute",
+                  c->rewrite.level - 1, (unsigned long long)journal_id(m->journal));
+        c->retry_ms[c->rewrite.level - 1] = loop_now_ms(m->loop) + clock_interval_ms(RETRY_MS);
+    } else {
+        lsm_succeeded(m, rc);
+    }
+    lsm_compaction_stop(m);
+    lsm_wake(m);
+}
+
+void lsm_compaction_step(struct map *m)
+{
+    struct lsm_rewrite *w = &m->compaction.rewrite;
+    struct lsm_level *unfinished = &m->tree.levels[LSM_UNFINISHED];
+    bool is_open = m->checkpoint.state == LSM_CHECKPOINT_OPEN;
+
+    if (w->is_running && w->table == NULL && m->state == MAP_CLOSING)
+        lsm_compaction_stop(m);
+    if (w->is_running && is_open)
+        proceed(m);
+    if (!w->is_running && is_open)
+        retire(m, unfinished, (struct lsm_span){0, unfinished->count});
+    /* The tables that a predecessor has left unfinished must go first, which takes a checkpoint. */
+    if (!w->is_running && unfinished->count == 0 && (m->state == MAP_OPEN || m->state == MAP_DRAINING))
+        begin_if_due(m);
+}

@@ -1,0 +1,215 @@
+/* Runs the attempts of transactions, parks those that must wait, and completes them. */
+#include "gateway/map/state.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+/* The pages that a transaction may hold: always, and at most.  Between the two it needs room in the cache, or to be the map's only
+ * large transaction. */
+#define HOLD_BYTES_MIN (256u << 10)
+#define HOLD_BYTES_MAX (256u << 20)
+#define CHANGES_KEPT_BYTES (16u << 10) /* a larger buffer is freed after its attempt */
+
+int map_start(struct map *m, struct map_call *call)
+{
+    if (m->state == MAP_ENDED)
+        return DFS_ESTALE;
+    struct map_txn *t = calloc(1, sizeof *t);
+    if (t == NULL)
+        return DFS_ENOMEM;
+    t->map = m;
+    t->call = call;
+    call->txn = t;
+    TAILQ_INSERT_TAIL(m->state <= MAP_OPEN ? &m->txns.runnable : &m->txns.late, t, link);
+    lsm_wake(m);
+    return 0;
+}
+
+static void finish(struct map_txn *t, int rc)
+{
+    t->call->txn = NULL;
+    t->call->done(t->call, rc, rc == 0 ? bytes_of(t->response, t->response_bytes) : BYTES_NONE);
+    lsm_holds_release(&t->holds);
+    free(t->response);
+    free(t);
+}
+
+/* ---- attempts ---- */
+
+static uint64_t hold_limit(const struct map_txn *t)
+{
+    if (t == t->map->txns.large)
+        return HOLD_BYTES_MAX;
+    return min_u64(max_u64(HOLD_BYTES_MIN, t->holds.bytes + lsm_cache_room(t->map->cache)), HOLD_BYTES_MAX);
+}
+
+/* The pages of the attempt before are released only now, so each attempt gets at least as far as that one. */
+static void wait_for_pages(struct map_txn *t)
+{
+    struct lsm_txns *txns = &t->map->txns;
+    struct lsm_holds *latest = &t->map->attempt.holds, earlier = t->holds;
+
+    t->holds = *latest;
+    *latest = earlier;
+    if (!lsm_holds_are_ready(&t->holds)) {
+        TAILQ_INSERT_TAIL(&txns->fetching, t, link);
+    } else if (txns->large == NULL) {
+        txns->large = t;
+        TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+    } else {
+        TAILQ_INSERT_TAIL(&txns->oversized, t, link);
+    }
+}
+
+static void end_attempts(struct map_txn *t, struct lsm_txn_list *next)
+{
+    struct lsm_txns *txns = &t->map->txns;
+
+    lsm_holds_release(&t->holds);
+    TAILQ_INSERT_TAIL(next, t, link);
+    if (txns->large == t) {
+        txns->large = NULL;
+        TAILQ_CONCAT(&txns->runnable, &txns->oversized, link);
+    }
+}
+
+static void commit(struct map_txn *t)
+{
+    t->last_record = lsm_log_add(t->map);
+    if (t->last_record != 0)
+        lsm_memtable_commit(t->map->memtable, t->last_record);
+}
+
+/* Whether the last attempt stopped only because it may hold no more pages, and no larger limit is left to try. */
+static bool needs_too_much(struct map_txn *t)
+{
+    return t == t->map->txns.large && t->holds.is_at_limit && t->holds.limit_bytes == HOLD_BYTES_MAX;
+}
+
+static int reject(struct map_call *call, struct map_txn *t)
+{
+    (void)call, (void)t;
+    return DFS_ETOOBIG;
+}
+
+static void attempt(struct map_txn *t)
+{
+    struct map *m = t->map;
+    struct lsm_attempt *a = &m->attempt;
+
+    *a = (struct lsm_attempt){a->holds, .changes = {a->changes.p, .cap = a->changes.cap}};
+    lsm_holds_begin(&a->holds, &m->fetcher, hold_limit(t));
+    t->last_record = 0;
+    t->rc = lsm_sessions_run(t, needs_too_much(t) ? reject : t->call->run);
+
+    bool writes = a->changes.n > 0 || a->has_unique;
+    if (t->rc == DFS_EAGAIN) {
+        wait_for_pages(t);
+    } else if (writes && lsm_checkpoint_throttles(m)) {
+        lsm_discard(t);
+        end_attempts(t, &m->txns.throttled);
+    } else {
+        if (writes)
+            commit(t);
+        else
+            lsm_memtable_rollback(m->memtable);
+        end_attempts(t, &m->txns.ended);
+    }
+    lsm_holds_clear(&a->holds);
+    if (a->changes.cap > CHANGES_KEPT_BYTES)
+        lsm_buffer_release(&a->changes);
+}
+
+static void resume_fetched(struct lsm_txns *txns)
+{
+    txns->has_fetched = false;
+    for (struct map_txn *t = TAILQ_FIRST(&txns->fetching), *next; t != NULL; t = next) {
+        next = TAILQ_NEXT(t, link);
+        if (lsm_holds_are_ready(&t->holds)) {
+            TAILQ_REMOVE(&txns->fetching, t, link);
+            TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+        }
+    }
+}
+
+/* The list whose first transaction runs next, or NULL.  Those that were throttled have waited longest. */
+static struct lsm_txn_list *next_list(struct map *m)
+{
+    if (m->state == MAP_ENDING)
+        return NULL;
+    if (!TAILQ_EMPTY(&m->txns.throttled) && !lsm_checkpoint_throttles(m))
+        return &m->txns.throttled;
+    return TAILQ_EMPTY(&m->txns.runnable) ? NULL : &m->txns.runnable;
+}
+
+static void run_attempts(struct map *m)
+{
+    struct lsm_txn_list *list = next_list(m);
+    uint64_t end_ns = list != NULL ? clock_mono_ns() + LSM_STEP_NS : 0;
+
+    while (list != NULL) {
+        struct map_txn *t = TAILQ_FIRST(list);
+
+        TAILQ_REMOVE(list, t, link);
+        attempt(t);
+        list = next_list(m);
+        if (list != NULL && clock_mono_ns() >= end_ns) {
+            lsm_wake(m);
+            return;
+        }
+    }
+}
+
+/* ---- completing ---- */
+
+/* The lease is read after the transactions have run and their records are acknowledged, so no successor had begun by then. */
+static void complete(struct map *m)
+{
+    struct lsm_txn_list *ended = &m->txns.ended;
+
+    if (TAILQ_EMPTY(ended) || (m->journal != NULL && !journal_has_lease(m->journal)))
+        return;
+    for (struct map_txn *t = TAILQ_FIRST(ended), *next; t != NULL && m->state != MAP_ENDING; t = next) {
+        next = TAILQ_NEXT(t, link);
+        if (t->last_record <= m->log.acked) {
+            TAILQ_REMOVE(ended, t, link);
+            finish(t, t->rc);
+        }
+    }
+}
+
+void lsm_txns_step(struct map *m)
+{
+    if (m->txns.has_fetched)
+        resume_fetched(&m->txns);
+    run_attempts(m);
+    lsm_log_step(m);
+    complete(m);
+}
+
+bool lsm_txns_are_done(const struct map *m)
+{
+    const struct lsm_txns *t = &m->txns;
+
+    return TAILQ_EMPTY(&t->runnable) && TAILQ_EMPTY(&t->fetching) && TAILQ_EMPTY(&t->throttled) && TAILQ_EMPTY(&t->oversized) &&
+           TAILQ_EMPTY(&t->ended);
+}
+
+void lsm_txns_stop(struct map *m)
+{
+    struct lsm_txns *txns = &m->txns;
+    struct lsm_txn_list *lists[] = {&txns->ended, &txns->throttled, &txns->oversized, &txns->fetching, &txns->runnable, &txns->late};
+
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
+        for (struct map_txn *t = TAILQ_FIRST(lists[i]), *next; t != NULL; t = next) {
+            next = TAILQ_NEXT(t, link);
+            finish(t, DFS_ESTALE);
+        }
+        TAILQ_INIT(lists[i]);
+    }
+    lsm_holds_release(&m->attempt.holds);
+    lsm_buffer_release(&m->attempt.changes);
+}
