@@ -1,0 +1,67 @@
+/* The messages on a gateway's peer port.  The input is tried as a whole message, as the body of a correctly sealed one, and as a
+ * list of members.  What decodes must encode to the same bytes. */
+#include "gateway/map/partitions/peer_message.h"
+#include "needle/check.h"
+#include "net/sys/rand.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const uint8_t secret[PEER_SECRET_BYTES] = {1};
+
+/* Returns the entries of the message, encoded again and not sealed; an empty buffer if it is rejected. */
+static struct text_buffer decode(struct bytes message)
+{
+    struct peer_reader r = {.secret = secret};
+    struct peer_entry entries[PEER_ENTRIES_MAX];
+    struct text_buffer again = {0};
+    size_t half = message.n / 2;
+    uint32_t count;
+
+    if (message.n > 0 && peer_reader_feed(&r, bytes_of(message.p, half)) == 0 &&
+        peer_reader_feed(&r, bytes_of(message.p + half, message.n - half)) == 0 && peer_reader_finish(&r, entries, &count) == 0) {
+        for (uint32_t i = 0; i < count; i++) {
+            CHECK(entries[i].position < PEER_ENTRIES_MAX && entries[i].ticket.slot < MAP_SESSION_SLOTS && entries[i].rc <= 0);
+            peer_message_add(&again, &entries[i]);
+        }
+    }
+    peer_reader_release(&r);
+    return again;
+}
+
+static void decode_as_body(struct bytes body)
+{
+    static const char header[PEER_HEADER_BYTES];
+    struct text_buffer message = {0};
+
+    text_append(&message, bytes_of(header, sizeof header));
+    text_append(&message, body);
+    CHECK(peer_message_seal(&message, secret, &(struct peer_header){0}, NULL) == 0);
+    struct text_buffer again = decode(bytes_of(message.data, message.len));
+
+    CHECK(again.len == 0 || bytes_eq(bytes_of(again.data + sizeof header, again.len - sizeof header), body));
+    text_release(&again);
+    text_release(&message);
+}
+
+static void decode_as_members(struct bytes list)
+{
+    struct text_buffer again = {0};
+    struct member m;
+
+    for (struct bytes rest = list; member_decode(&rest, &m);)
+        member_encode(&m, &again);
+    CHECK(again.len <= list.n && bytes_eq(bytes_of(again.data, again.len), bytes_of(list.p, again.len)));
+    text_release(&again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct bytes input = bytes_of(data, size);
+
+    CHECK(rand_init() == 0);
+    CHECK(decode(input).len == 0);
+    if (size <= PEER_BODY_MAX)
+        decode_as_body(input);
+    decode_as_members(input);
+    return 0;
+}

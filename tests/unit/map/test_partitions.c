@@ -1,0 +1,504 @@
+/* Gateways with real maps and real peer ports on loopback, over a cluster in memory.  Their service stores each request as a key,
+ * and fails the test if a change finds its own key.  DFS_TEST_ROUNDS sets the length of the random test. */
+#include "tests/unit/journal/fake_cluster.h"
+
+#include <time.h>
+
+#include "gateway/map/partitions/state.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
+
+#define PARTITIONS 6u
+#define CALLS_MAX 20000u
+#define PATIENCE_S 300u
+#define NO_TIMEOUT_MS UINT32_MAX
+#define LARGE_BYTES (MAP_RESPONSE_MAX / 2 + 1)
+
+/* ---- time ---- */
+
+static struct loop *loop;
+static struct loop_timer poll_timer;
+static uint64_t skipped_s;
+
+static uint64_t real_ns(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+static uint64_t test_ns(void *arg)
+{
+    (void)arg;
+    return real_ns() + skipped_s * NS_PER_S;
+}
+
+static void stop_loop(void *arg)
+{
+    loop_stop(arg);
+}
+
+static void turn(void)
+{
+    loop_timer_set(&poll_timer, fake.event_count == 0 ? 2 : 0);
+    loop_run(loop);
+}
+
+#define RUN_UNTIL(condition)                                \
+    for (uint64_t start_ = real_ns(); !(condition); turn()) \
+        if (real_ns() - start_ > PATIENCE_S * NS_PER_S)     \
+    fail_msg("timed out waiting for %s", #condition)
+
+/* ---- the service ---- */
+
+enum verb { ADD = 'a', FIND = 'f', READ_LARGE = 'l' };
+
+struct holding {
+    bool is_releasing;
+};
+
+static uint32_t takeovers, holdings;
+
+static void *held(void *arg, uint32_t index, struct map *map)
+{
+    (void)arg, (void)index, (void)map;
+    takeovers++;
+    holdings++;
+    return calloc(1, sizeof(struct holding));
+}
+
+static int serve(void *state, struct map_txn *t, struct bytes request)
+{
+    struct bytes key = bytes_of(request.p + 1, request.n - 1), value;
+    int rc = map_get(t, key, &value);
+
+    assert_non_null(state);
+    if (request.p[0] == READ_LARGE) {
+        memset(map_respond(t, LARGE_BYTES), 0, LARGE_BYTES);
+        return 0;
+    }
+    if (request.p[0] == ADD && rc == 0)
+        fail_msg("the change %.*s has run twice", (int)key.n, key.p);
+    if (request.p[0] == ADD && rc == DFS_ENOTFOUND) {
+        map_put(t, key, key);
+        rc = 0;
+    }
+    if (rc == 0)
+        memcpy(map_respond(t, key.n), key.p, key.n);
+    return rc;
+}
+
+static void releasing(void *state)
+{
+    struct holding *h = state;
+
+    assert_false(h->is_releasing);
+    h->is_releasing = true;
+}
+
+static void released(void *state)
+{
+    assert_true(((struct holding *)state)->is_releasing);
+    holdings--;
+    free(state);
+}
+
+/* ---- gateways ---- */
+
+struct gateway {
+    struct journal_client client;
+    struct partitions *p;
+    bool has_stopped;
+};
+
+static struct object_client objects;
+static struct gateway gateways[3], tool;
+static struct gateway *const a = &gateways[0], *const b = &gateways[1], *const c = &gateways[2];
+
+static void start(struct gateway *g, uint64_t holder)
+{
+    static const struct partition_service service = {.held = held, .serve = serve, .releasing = releasing, .released = released};
+    struct partitions_options o = {&g->client, "s3", PARTITIONS, g != &tool ? &service : NULL, NULL, "127.0.0.1", 0, 1u << 20};
+
+    *g = (struct gateway){.client = {&objects, holder, "127.0.0.1:1", JOURNAL_LEASE_MAX_MS}};
+    assert_int_equal(partitions_new(&o, &g->p), 0);
+    if (g != &tool)
+        snprintf(g->client.address, sizeof g->client.address, "127.0.0.1:%u", http_server_port(g->p->server));
+}
+
+static void crash(struct gateway *g)
+{
+    partitions_free(g->p);
+    g->p = NULL;
+}
+
+static void on_stopped(void *arg)
+{
+    ((struct gateway *)arg)->has_stopped = true;
+}
+
+static void stop(struct gateway *g)
+{
+    partitions_stop(g->p, on_stopped, g);
+    RUN_UNTIL(g->has_stopped);
+    crash(g);
+}
+
+static uint32_t load(const struct gateway *g)
+{
+    return partitions_view(g->p).held;
+}
+
+/* ---- calls ---- */
+
+struct test_call {
+    struct partition_call call;
+    char request[16];
+    bool is_done;
+    int rc;
+};
+
+static struct test_call *calls;
+static uint32_t call_count;
+static char last_error[1024];
+
+static void on_done(struct partition_call *call, int rc, struct bytes response)
+{
+    struct test_call *t = CONTAINER_OF(call, struct test_call, call);
+
+    assert_false(t->is_done);
+    if (rc == 0 && t->request[0] == READ_LARGE)
+        assert_int_equal(response.n, LARGE_BYTES);
+    else if (rc == 0)
+        assert_true(bytes_eq(response, bytes_str(t->request + 1)));
+    else
+        snprintf(last_error, sizeof last_error, "%s", call->error);
+    t->is_done = true;
+    t->rc = rc;
+}
+
+static struct test_call *begin_within(struct gateway *g, uint32_t index, enum verb verb, uint32_t key, uint32_t timeout_ms)
+{
+    struct test_call *t = &calls[call_count++];
+
+    assert_true(call_count <= CALLS_MAX);
+    snprintf(t->request, sizeof t->request, "%c%u", verb, key);
+    t->call = (struct partition_call){index, bytes_str(t->request), verb == ADD, timeout_ms, .done = on_done};
+    assert_int_equal(partition_start(g->p, &t->call), 0);
+    assert_false(t->is_done);
+    return t;
+}
+
+/* The key of a change is its index in `calls`. */
+static struct test_call *begin_add(struct gateway *g, uint32_t index)
+{
+    return begin_within(g, index, ADD, call_count, NO_TIMEOUT_MS);
+}
+
+static struct test_call *begin_find(struct gateway *g, const struct test_call *added)
+{
+    return begin_within(g, added->call.index, FIND, (uint32_t)(added - calls), NO_TIMEOUT_MS);
+}
+
+static int result_of(const struct test_call *t)
+{
+    RUN_UNTIL(t->is_done);
+    return t->rc;
+}
+
+/* Every call that has not been cancelled succeeds, and what was added is found. */
+static void check_calls(struct gateway *g)
+{
+    uint32_t count = call_count;
+
+    for (const struct test_call *t = calls; t < calls + count; t++) {
+        if (t->is_done || t->call.exchange != NULL)
+            assert_int_equal(result_of(t), 0);
+        if (t->is_done && t->call.changes)
+            begin_find(g, t);
+    }
+    for (uint32_t i = count; i < call_count; i++)
+        assert_int_equal(result_of(&calls[i]), 0);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    fake_start(loop, 1);
+    calls = calloc(CALLS_MAX, sizeof *calls);
+    call_count = takeovers = 0;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    crash(&tool);
+    for (size_t i = 0; i < ARRAY_LEN(gateways); i++)
+        crash(&gateways[i]);
+    assert_int_equal(holdings, 0);
+    RUN_UNTIL(fake.event_count == 0);
+    fake_stop();
+    free(calls);
+    return 0;
+}
+
+/* `a` holds partition 0, and `b` has a session there. */
+static void start_pair(void)
+{
+    start(a, 1);
+    assert_int_equal(result_of(begin_add(a, 0)), 0);
+    start(b, 2);
+    assert_int_equal(result_of(begin_add(b, 0)), 0);
+}
+
+/* ---- tests ---- */
+
+static void gateways_that_start_together_agree_and_create_only_what_is_called(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < ARRAY_LEN(gateways); i++) {
+        start(&gateways[i], i + 1);
+        begin_add(&gateways[i], 3);
+        begin_add(&gateways[i], 0);
+    }
+    check_calls(a);
+    assert_int_equal(partitions_view(c->p).count, PARTITIONS);
+    assert_int_equal(fake_register(0, "s3/3")->kind, JOURNAL_KIND_MAP);
+    assert_null(fake_register(0, "s3/1"));
+    assert_int_equal(result_of(begin_add(a, PARTITIONS)), DFS_EINVAL);
+}
+
+static void calls_beyond_the_slots_wait_and_large_responses_arrive(void **state)
+{
+    (void)state;
+    start_pair();
+    for (uint32_t i = 0; i < 2 * MAP_SESSION_SLOTS + 10; i++) {
+        begin_add(a, 0);
+        begin_add(b, 0);
+    }
+    begin_within(b, 0, READ_LARGE, 0, NO_TIMEOUT_MS);
+    begin_within(b, 0, READ_LARGE, 0, NO_TIMEOUT_MS);
+    check_calls(b);
+}
+
+static void an_ended_session_leaves_only_sent_calls_in_doubt(void **state)
+{
+    (void)state;
+    start_pair();
+    for (struct gateway *g = a; g <= b; g++) {
+        g->p->all[0]->calls.session += 1000;
+        assert_int_equal(result_of(begin_add(g, 0)), 0);
+    }
+    struct partition *remote = b->p->all[0];
+
+    remote->calls.session += 1000;
+    struct test_call *sent = begin_add(b, 0);
+
+    calls_step(remote);
+    calls_redirect(remote); /* the response is lost */
+    struct test_call *unsent = begin_add(b, 0);
+
+    assert_int_equal(result_of(sent), DFS_ETIMEOUT);
+    assert_non_null(strstr(last_error, "unknown"));
+    assert_int_equal(result_of(unsent), 0);
+}
+
+static enum peer_entry_kind response_kind;
+
+static void on_peer_response(struct peer_call *call, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    assert_true(rc == 0 && count == 1 && entries[0].rc == 0);
+    response_kind = entries[0].kind;
+    peer_call_release(call);
+}
+
+static enum peer_entry_kind send_to_holder(struct peer_entry entry)
+{
+    struct peer_call call = {.done = on_peer_response};
+
+    response_kind = 0;
+    peer_message_add(&call.message, &entry);
+    assert_int_equal(peer_call_start(b->p, &call, a->client.address, 0), 0);
+    RUN_UNTIL(response_kind != 0);
+    return response_kind;
+}
+
+static void a_replayed_request_opens_no_session(void **state)
+{
+    (void)state;
+    start_pair();
+    struct peer_entry open = {PEER_OPEN_SESSION, .ticket.counter = a->p->all[0]->challenge};
+
+    assert_int_equal(send_to_holder(open), PEER_RESULT);
+    assert_int_equal(send_to_holder(open), PEER_CHALLENGE);
+}
+
+static void a_gateway_is_alone_only_if_no_other_can_have_cached_a_result(void **state)
+{
+    (void)state;
+    start(a, 1);
+    struct test_call *added = begin_add(a, 1);
+
+    assert_int_equal(result_of(added), 0);
+    assert_int_equal(partitions_view(a->p).gateways, 1);
+    start(&tool, 9);
+    assert_int_equal(result_of(begin_find(&tool, added)), 0);
+    assert_int_equal(partitions_view(a->p).gateways, 1);
+
+    start(b, 2);
+    b->p->is_stopping = true; /* so it sends no heartbeat */
+    a->p->company_ms = 0;
+    assert_int_equal(result_of(begin_find(b, added)), 0);
+    assert_true(a->p->company_ms != 0 && b->p->company_ms != 0 && a->p->placement.member_count == 0);
+
+    crash(b);
+    crash(a);
+    start(a, 1);
+    assert_int_equal(result_of(begin_add(a, 1)), 0);
+    assert_true(a->p->company_ms != 0);
+    skipped_s += 3;
+    RUN_UNTIL(partitions_view(a->p).gateways == 1);
+}
+
+static void an_unreachable_holder_keeps_its_partition_until_its_lease_ends(void **state)
+{
+    (void)state;
+    start(a, 1);
+    snprintf(a->client.address, sizeof a->client.address, "127.0.0.2:%u", http_server_port(a->p->server));
+    assert_int_equal(result_of(begin_add(a, 0)), 0);
+    start(b, 2);
+    struct test_call *waiting = begin_add(b, 0);
+
+    RUN_UNTIL(b->p->all[0]->calls.failures >= 5);
+    assert_true(takeovers == 1 && !waiting->is_done);
+    assert_int_equal(result_of(begin_within(b, 0, FIND, 0, 1)), DFS_ETIMEOUT);
+    assert_true(strstr(last_error, a->client.address) != NULL && strstr(last_error, "-ip") != NULL);
+    crash(a);
+    fake.lease_is_over = true;
+    assert_int_equal(result_of(waiting), 0);
+}
+
+static void a_lost_partition_is_not_replaced_by_an_empty_one(void **state)
+{
+    (void)state;
+    start(a, 1);
+    struct test_call *added = begin_add(a, 1);
+
+    assert_int_equal(result_of(added), 0);
+    *fake_register(0, "s3/1") = (struct journal_register){0};
+    RUN_UNTIL(a->p->all[1]->tenure == TENURE_NONE);
+    struct test_call *find = begin_find(a, added);
+
+    RUN_UNTIL(a->p->all[1]->lookups >= 3);
+    assert_true(!find->is_done && fake_register(0, "s3/1") == NULL);
+}
+
+static void a_tool_needs_a_gateway_and_holds_nothing(void **state)
+{
+    (void)state;
+    start(&tool, 9);
+    assert_int_equal(result_of(begin_add(&tool, 2)), DFS_ENOTFOUND);
+    assert_null(fake_register(0, "s3/0"));
+    start(a, 1);
+    RUN_UNTIL(load(a) == 1);
+    assert_int_equal(result_of(begin_add(&tool, 2)), 0);
+    assert_int_equal(load(a), 2);
+    stop(a);
+    struct test_call *alone = begin_add(&tool, 2);
+
+    RUN_UNTIL(tool.p->all[0]->vacant_since_ms != 0 && tool.p->all[2]->vacant_since_ms != 0);
+    skipped_s += 6;
+    assert_int_equal(result_of(alone), DFS_EUNAVAILABLE);
+    assert_non_null(strstr(last_error, "no gateway is running"));
+}
+
+static void partitions_spread_over_gateways_that_join_and_leave(void **state)
+{
+    (void)state;
+    start(a, 1);
+    for (uint32_t i = 0; i < PARTITIONS; i++)
+        begin_add(a, i);
+    check_calls(a);
+    skipped_s += 4;
+    start(b, 2);
+    start(c, 3);
+    RUN_UNTIL(load(a) == 2 && load(b) == 2 && load(c) == 2 && partitions_view(c->p).gateways == 3);
+    stop(a);
+    RUN_UNTIL(load(b) + load(c) == PARTITIONS); /* without a call */
+    skipped_s += 4;
+    RUN_UNTIL(load(b) == 3 && load(c) == 3);
+    uint32_t own = load(c);
+
+    crash(c);
+    start(c, 3);
+    RUN_UNTIL(load(c) == own); /* although the lease has not ended */
+    check_calls(c);
+}
+
+static void disturb(struct gateway *g)
+{
+    struct partition *part = g->p->all[fake_below(PARTITIONS)];
+    uint32_t what = fake_below(16);
+
+    if (what == 0) {
+        crash(g);
+        start(g, g->client.holder);
+    } else if (what == 1) {
+        stop(g);
+        start(g, g->client.holder); /* a delayed TAKE may have given it a partition, whose lease never ends here */
+    } else if (what == 2 && part != NULL) {
+        holder_give_up(part);
+    } else if (what < 6) {
+        partition_cancel(&calls[call_count - 1 - fake_below(8)].call);
+    } else if (part != NULL) {
+        calls_redirect(part);
+    }
+}
+
+static void changes_run_once_despite_lost_responses_crashes_and_handovers(void **state)
+{
+    const char *rounds = getenv("DFS_TEST_ROUNDS");
+
+    (void)state;
+    for (uint32_t i = 0; i < ARRAY_LEN(gateways); i++)
+        start(&gateways[i], i + 1);
+    for (uint64_t round = rounds != NULL ? min_u64(strtoull(rounds, NULL, 10), CALLS_MAX / 20) : 80; round > 0; round--) {
+        for (uint32_t i = 0; i < 8; i++)
+            begin_add(&gateways[fake_below(3)], fake_below(PARTITIONS));
+        for (uint32_t n = fake_below(40); n > 0; n--)
+            turn();
+        disturb(&gateways[fake_below(3)]);
+    }
+    check_calls(a);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(gateways_that_start_together_agree_and_create_only_what_is_called),
+        TEST(calls_beyond_the_slots_wait_and_large_responses_arrive),
+        TEST(an_ended_session_leaves_only_sent_calls_in_doubt),
+        TEST(a_replayed_request_opens_no_session),
+        TEST(a_gateway_is_alone_only_if_no_other_can_have_cached_a_result),
+        TEST(an_unreachable_holder_keeps_its_partition_until_its_lease_ends),
+        TEST(a_lost_partition_is_not_replaced_by_an_empty_one),
+        TEST(a_tool_needs_a_gateway_and_holds_nothing),
+        TEST(partitions_spread_over_gateways_that_join_and_leave),
+        TEST(changes_run_once_despite_lost_responses_crashes_and_handovers),
+    };
+
+    log_threshold = LOG_ERROR;
+    clock_set_ops(&(const struct clock_ops){.wall_ns = test_ns, .mono_ns = test_ns});
+    if (rand_init() != 0 || loop_new("", &loop) != 0)
+        return 1;
+    loop_timer_init(&poll_timer, loop, stop_loop, loop);
+    objects = (struct object_client){.loop = loop, .timeout_ms = PATIENCE_S * 1000, .masters = (struct master_client *)&fake};
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+
+    loop_free(loop);
+    return failed;
+}

@@ -1,0 +1,122 @@
+/* The messages of the peer port: what is sealed opens again, and nothing else does. */
+#include "tests/unit/bench/unit.h"
+
+#include "gateway/map/partitions/peer_message.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+static const uint8_t secret[PEER_SECRET_BYTES] = {1}, other_secret[PEER_SECRET_BYTES] = {2};
+static const struct peer_entry sent[] = {
+    {PEER_CALL, 0, 0, {UINT64_MAX - 1, 255, 77}, {"a request", 9}},
+    {PEER_RESULT, DFS_ECHANGED, PEER_ENTRIES_MAX - 1, {0}, {NULL, 0}},
+};
+
+static struct text_buffer seal(struct peer_header *header, const struct peer_header *request)
+{
+    struct text_buffer message = {0};
+
+    *header = (struct peer_header){.partition = 255, .sender = 42};
+    for (size_t i = 0; i < ARRAY_LEN(sent); i++)
+        peer_message_add(&message, &sent[i]);
+    assert_int_equal(peer_message_seal(&message, secret, header, request), 0);
+    return message;
+}
+
+static int open_message(const struct text_buffer *message, const uint8_t *key, const struct peer_header *request)
+{
+    struct peer_reader r = {.secret = key, .request = request};
+    struct peer_entry entries[PEER_ENTRIES_MAX];
+    uint32_t count;
+    int rc = peer_reader_feed(&r, bytes_of(message->data, message->len));
+
+    if (rc == 0)
+        rc = peer_reader_finish(&r, entries, &count);
+    peer_reader_release(&r);
+    return rc;
+}
+
+static void a_message_opens_in_pieces_of_any_size(void **state)
+{
+    struct peer_header header;
+    struct text_buffer message = seal(&header, NULL);
+
+    (void)state;
+    assert_null(memmem(message.data, message.len, "request", 7));
+    for (size_t piece = 1; piece <= message.len; piece++) {
+        struct peer_reader r = {.secret = secret};
+        struct peer_entry got[PEER_ENTRIES_MAX];
+        uint32_t count;
+
+        for (size_t at = 0; at < message.len; at += piece)
+            assert_int_equal(peer_reader_feed(&r, bytes_of(message.data + at, min_u64(piece, message.len - at))), 0);
+        assert_int_equal(peer_reader_finish(&r, got, &count), 0);
+        assert_true(count == ARRAY_LEN(sent) && r.header.partition == 255 && r.header.sender == 42);
+        for (uint32_t i = 0; i < count; i++) {
+            assert_true(got[i].kind == sent[i].kind && got[i].rc == sent[i].rc && got[i].position == sent[i].position);
+            assert_true(got[i].ticket.session == sent[i].ticket.session && got[i].ticket.slot == sent[i].ticket.slot);
+            assert_true(got[i].ticket.counter == sent[i].ticket.counter && bytes_eq(got[i].payload, sent[i].payload));
+        }
+        peer_reader_release(&r);
+    }
+    text_release(&message);
+}
+
+static void every_change_is_rejected(void **state)
+{
+    struct peer_header header;
+    struct text_buffer message = seal(&header, NULL);
+    size_t bytes = message.len;
+
+    (void)state;
+    assert_int_equal(open_message(&message, other_secret, NULL), DFS_EDENIED);
+    for (size_t bit = 0; bit < 8 * bytes; bit++) {
+        message.data[bit / 8] ^= (char)(1 << bit % 8);
+        assert_int_equal(open_message(&message, secret, NULL), DFS_EDENIED);
+        message.data[bit / 8] ^= (char)(1 << bit % 8);
+    }
+    for (message.len = 0; message.len < bytes; message.len++)
+        assert_int_equal(open_message(&message, secret, NULL), DFS_EPROTO);
+    assert_int_equal(open_message(&message, secret, NULL), 0);
+    text_append(&message, BYTES_LIT("x"));
+    assert_int_equal(open_message(&message, secret, NULL), DFS_EPROTO);
+    text_release(&message);
+}
+
+static void a_response_opens_only_for_its_request(void **state)
+{
+    struct peer_header first, second, header;
+    struct text_buffer request = seal(&first, NULL), other_request = seal(&second, NULL), response = seal(&header, &first);
+
+    (void)state;
+    assert_int_equal(open_message(&response, secret, &first), 0);
+    assert_int_equal(open_message(&response, secret, &second), DFS_EDENIED);
+    assert_int_equal(open_message(&response, secret, NULL), DFS_EDENIED);
+    assert_int_equal(open_message(&request, secret, &first), DFS_EDENIED);
+    text_release(&request);
+    text_release(&other_request);
+    text_release(&response);
+}
+
+static void a_forged_header_allocates_nothing(void **state)
+{
+    struct peer_header header;
+    struct text_buffer message = seal(&header, NULL);
+    struct peer_reader r = {.secret = other_secret};
+
+    (void)state;
+    assert_int_equal(peer_reader_feed(&r, bytes_of(message.data, message.len)), DFS_EDENIED);
+    assert_null(r.body.data);
+    text_release(&message);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_message_opens_in_pieces_of_any_size),
+        cmocka_unit_test(every_change_is_rejected),
+        cmocka_unit_test(a_response_opens_only_for_its_request),
+        cmocka_unit_test(a_forged_header_allocates_nothing),
+    };
+
+    return rand_init() != 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
+}
