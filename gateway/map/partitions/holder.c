@@ -102,7 +102,7 @@ static void on_opened(void *arg)
         return;
     register_call_cancel(&part->lookup);
     set_route(part, 0, "");
-    if (part->epoch != 0) /* an earlier holder may have served other gateways a moment ago */
+    if (map_epoch(part->map) > 1) /* an earlier holder may have served other gateways a moment ago */
         partitions_note_company(p);
     part->tenure = TENURE_HELD;
     part->has_had_holder = true;
@@ -201,7 +201,7 @@ void holder_abort(struct partition *part)
     }
     if (part->map != NULL) {
         begin_closing(part);
-        map_abort(part->map);
+        map_free(part->map);
     }
 }
 

@@ -15,8 +15,6 @@ static void run_steps(void *arg)
 {
     struct partition *part = arg;
 
-    if (part->set->is_freeing)
-        return;
     calls_step(part);
     holder_step(part);
 }
@@ -110,25 +108,6 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
     loop_timer_set(&p->stop_timer, 0);
 }
 
-static void stop_loop(void *loop)
-{
-    loop_stop(loop);
-}
-
-/* An aborted map ends in a later step of the loop. */
-static void abort_maps(struct partitions *p)
-{
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
-        if (p->all[i] != NULL)
-            holder_abort(p->all[i]);
-    p->stopped = stop_loop;
-    p->stopped_arg = p->loop;
-    while (has_maps(p)) {
-        loop_timer_set(&p->stop_timer, 0);
-        loop_run(p->loop);
-    }
-}
-
 void partitions_free(struct partitions *p)
 {
     if (p == NULL)
@@ -139,7 +118,9 @@ void partitions_free(struct partitions *p)
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (p->all[i] != NULL)
             calls_release(p->all[i]);
-    abort_maps(p);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->all[i] != NULL)
+            holder_abort(p->all[i]);
     http_server_free(p->server);
     peer_client_release(p);
     placement_release(p);

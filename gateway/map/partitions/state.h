@@ -183,7 +183,7 @@ void holder_step(struct partition *part);
 void holder_create(struct partition *part);
 /* Closes the map, if this gateway holds or opens it. */
 void holder_give_up(struct partition *part);
-/* Ends the lookup and the creation, and begins to abort the map. */
+/* Ends the lookup, the creation and the map, as in a crash. */
 void holder_abort(struct partition *part);
 /* The gateway to which calls are sent, or NULL. */
 const struct partition *holder_route(struct partition *part);
