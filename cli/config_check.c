@@ -154,7 +154,7 @@ int config_check(struct config *c, int argc, char **argv)
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);
     if (config_runs_nbd(c, cmd))
-        rc |= check_directory(config_origin(c, "dir", IN(NBD))->where, c->nbd.dir);
+        rc |= check_directory(config_origin(c, "dir", IN(NBD))->where, c->nbd.core.dir);
     rc |= check_ports(c);
     if (rc == 0)
         show_all(c);

@@ -136,7 +136,7 @@ static void take_masters_of_node(struct config *c, enum command_id cmd)
         int rc = ini_read(&node, CMD_SERVER, path);
 
         if (rc == 0 && cmd != CMD_STATUS && config_origin(&node, "master", IN(NBD))->value != NULL)
-            masters = config_keep(c, node.nbd.masters, strlen(node.nbd.masters));
+            masters = config_keep(c, node.nbd.core.masters, strlen(node.nbd.core.masters));
         else if (rc == 0 && config_finish(&node, CMD_SERVER) == 0)
             masters = config_keep(c, node.volume.masters, strlen(node.volume.masters));
     }

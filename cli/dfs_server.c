@@ -167,8 +167,8 @@ static void say_hello(const struct config *c, bool with_master, bool with_volume
     if (with_volume)
         log_info("dfs %s: volume server at %s:%u, %u data %s", version_text(), c->common.ip, c->volume.port,
                  c->volume.dir_count, c->volume.dir_count == 1 ? "directory" : "directories");
-    if (c->cmd == CMD_NBD || (config_runs_nbd(c, c->cmd) && strcmp(c->nbd.masters, c->volume.masters) != 0))
-        log_info("dfs %s: NBD gateway for the masters %s", version_text(), c->nbd.masters);
+    if (c->cmd == CMD_NBD || (config_runs_nbd(c, c->cmd) && strcmp(c->nbd.core.masters, c->volume.masters) != 0))
+        log_info("dfs %s: NBD gateway for the masters %s", version_text(), c->nbd.core.masters);
     if (c->cmd != CMD_NBD && (strncmp(c->common.ip, "127.", 4) == 0 || strcmp(c->common.ip, "localhost") == 0))
         log_info("-ip is %s: other machines cannot reach this node", c->common.ip);
 }

@@ -418,41 +418,50 @@ static int check_nbd_access(const struct config *c, const char *prefix)
 }
 
 /* A list of masters that the user gave may belong to another cluster than the master in this process. */
-static int name_own_admin_port(struct config *c)
+static int name_own_admin_port(struct config *c, struct gateway_options *o)
 {
     const struct master_options *m = &c->master;
     char address[ADDR_TEXT_MAX];
 
-    if (!c->common.run_master || m->port_admin == 0 || config_given(c, "master", IN(NBD)) || config_given(c, "master", IN(VOLUME)))
+    if (!c->common.run_master || m->port_admin == 0 || config_given(c, "master", IN(VOLUME)))
         return 0;
     const char *host = m->ip_admin[0] != '\0' ? m->ip_admin : m->ip_bind;
     addr_join(bytes_str(addr_text_is_any(host) ? m->ip : host), m->port_admin, address);
-    c->nbd.admin_name = m->ip;
-    c->nbd.admin_address = config_keep(c, address, strlen(address));
-    return c->nbd.admin_address != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+    o->admin_name = m->ip;
+    o->admin_address = config_keep(c, address, strlen(address));
+    return o->admin_address != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+}
+
+/* gateway: the command that runs it alone.  service_dir: its directory under systemd. */
+static int finish_gateway(struct config *c, int cmd, enum command_id gateway, const char *service_dir, struct gateway_options *o)
+{
+    const char *name = command_table[gateway].name;
+    char path[PATH_MAX];
+
+    o->stop_timeout_s = c->common.stop_timeout_s;
+    if (cmd == CMD_SERVER && !config_given(c, "master", command_scope(gateway))) {
+        o->masters = c->volume.masters;
+        if (name_own_admin_port(c, o) != 0)
+            return -1;
+    }
+    if (o->dir[0] != '\0') {
+        o->dir = keep_folder(c, o->dir, strlen(o->dir));
+    } else if (cmd != CMD_SERVER && c->common.service) {
+        o->dir = service_dir;
+    } else {
+        snprintf(path, sizeof path, cmd == CMD_SERVER ? "%s/dfs.%s" : "%s/%s", cmd == CMD_SERVER ? c->volume.dirs[0] : ".", name);
+        o->dir = config_keep(c, path, strlen(path));
+    }
+    return o->dir != NULL ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
 static int finish_nbd(struct config *c, int cmd)
 {
     struct nbd_options *o = &c->nbd;
-    char path[PATH_MAX];
 
-    o->stop_timeout_s = c->common.stop_timeout_s;
     if (o->listen[0] == '\0' && o->unix_path[0] == '\0')
         o->listen = NBD_DEFAULT_LISTEN;
-    if (cmd == CMD_SERVER && !config_given(c, "master", IN(NBD)))
-        o->masters = c->volume.masters;
-    if (cmd == CMD_SERVER && name_own_admin_port(c) != 0)
-        return -1;
-    if (o->dir[0] != '\0') {
-        o->dir = keep_folder(c, o->dir, strlen(o->dir));
-    } else if (cmd == CMD_SERVER) {
-        snprintf(path, sizeof path, "%s/dfs.nbd", c->volume.dirs[0]);
-        o->dir = config_keep(c, path, strlen(path));
-    } else {
-        o->dir = c->common.service ? SERVICE_NBD : "./nbd";
-    }
-    return o->dir != NULL ? check_nbd_access(c, prefix_of(cmd, "nbd.")) : config_error(NULL, NULL, "out of memory");
+    return finish_gateway(c, cmd, CMD_NBD, SERVICE_NBD, &o->core) != 0 ? -1 : check_nbd_access(c, prefix_of(cmd, "nbd."));
 }
 
 static bool holds(const char *folder, const char *name)

@@ -13,7 +13,7 @@
 #define COMMON(field) offsetof(struct config, common.field)
 #define MASTER(field) offsetof(struct config, master.field)
 #define VOLUME(field) offsetof(struct config, volume.field)
-#define GATEWAY(field) offsetof(struct config, nbd.field)
+#define NBD(field) offsetof(struct config, nbd.field)
 #define BENCH(field) offsetof(struct config, bench.field)
 #define MODE(field) offsetof(struct config, mode.field)
 #define PLOT(field) offsetof(struct config, plot.field)
@@ -289,33 +289,33 @@ const struct option option_table[] = {
      "Number of HTTP threads; 0 means one per core, up to 8.", NULL},
 
     /* NBD gateway */
-    {"master", NULL, IN(NBD), OPTION_TEXT, GATEWAY(masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", NULL, IN(NBD), OPTION_TEXT, NBD(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
-    {"listen", NULL, IN(NBD), OPTION_TEXT, GATEWAY(listen), 0, 0, 0, NULL, "", "address:port",
+    {"listen", NULL, IN(NBD), OPTION_TEXT, NBD(listen), 0, 0, 0, NULL, "", "address:port",
      "TCP address for NBD clients. If it and the Unix socket are both empty, " NBD_DEFAULT_LISTEN " is used. An address other than "
      "loopback requires the gateway's allowlist or TLS.", check_listen_address},
-    {"unix", NULL, IN(NBD), OPTION_TEXT, GATEWAY(unix_path), 0, 0, 0, NULL, "", "path",
+    {"unix", NULL, IN(NBD), OPTION_TEXT, NBD(unix_path), 0, 0, 0, NULL, "", "path",
      "Unix socket for NBD clients. The gateway's user and group may connect to it.", NULL},
-    {"dir", NULL, IN(NBD), OPTION_TEXT, GATEWAY(dir), 0, 0, 0, NULL, "", "dir",
+    {"dir", NULL, IN(NBD), OPTION_TEXT, NBD(core.dir), 0, 0, 0, NULL, "", "dir",
      "Directory for the gateway's lock file and read cache. If empty, ./nbd is used, or in `dfs server` dfs.nbd in the first "
      "directory of -dir.", NULL},
-    {"cacheMB", NULL, IN(NBD), OPTION_U64, GATEWAY(cache_bytes), MB, 0, 16777216, NULL, "0", "MB",
+    {"cacheMB", NULL, IN(NBD), OPTION_U64, NBD(cache_bytes), MB, 0, 16777216, NULL, "0", "MB",
      "Size of the read cache, a file in the gateway's directory that is best on a local SSD; 0 disables it.", NULL},
-    {"lease", NULL, IN(NBD), OPTION_DURATION, GATEWAY(lease_ms), 0, 0, 0, NULL, "30s", NULL,
+    {"lease", NULL, IN(NBD), OPTION_DURATION, NBD(core.lease_ms), 0, 0, 0, NULL, "30s", NULL,
      "How long the gateway goes on serving a disk without reaching the masters, and how long another gateway must wait for that "
      "disk; from 2s to 5m.", check_lease},
-    {"whiteList", NULL, IN(NBD), OPTION_TEXT, GATEWAY(white_list), 0, 0, 0, NULL, "", "address[,network]",
+    {"whiteList", NULL, IN(NBD), OPTION_TEXT, NBD(white_list), 0, 0, 0, NULL, "", "address[,network]",
      "Allowlist of the clients that may connect to the NBD port. Each of them can read and write every disk.", NULL},
-    {"tls", NULL, IN(NBD), OPTION_TEXT, GATEWAY(tls_dir), 0, 0, 0, NULL, "", "dir",
+    {"tls", NULL, IN(NBD), OPTION_TEXT, NBD(tls_dir), 0, 0, 0, NULL, "", "dir",
      "Certificate directory from `dfs cert`, with ca.crt, node.crt and node.key. Clients of the NBD port must then use TLS, with a "
      "certificate from that CA.", NULL},
-    {"maxConnections", NULL, IN(NBD), OPTION_U32, GATEWAY(max_connections), 0, 1, 65536, NULL, "1024", NULL,
+    {"maxConnections", NULL, IN(NBD), OPTION_U32, NBD(max_connections), 0, 1, 65536, NULL, "1024", NULL,
      "Maximum number of NBD connections; further connections are closed.", NULL},
-    {"bufferMB", NULL, IN(NBD), OPTION_U64, GATEWAY(buffer_bytes), MB, 64, 1048576, NULL, "512", "MB",
+    {"bufferMB", NULL, IN(NBD), OPTION_U64, NBD(buffer_bytes), MB, 64, 1048576, NULL, "512", "MB",
      "Total memory for the data of NBD requests in progress; further requests wait.", NULL},
-    {"metricsPort", NULL, IN(NBD), OPTION_U16, GATEWAY(metrics_port), 0, 0, 65535, NULL, "0", "port",
+    {"metricsPort", NULL, IN(NBD), OPTION_U16, NBD(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
      "Port for the gateway's /metrics; 0 opens no port.", NULL},
-    {"metricsIp", NULL, IN(NBD), OPTION_TEXT, GATEWAY(metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
+    {"metricsIp", NULL, IN(NBD), OPTION_TEXT, NBD(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Listen address of the gateway's metrics port.", NULL},
 
     /* benchmark */

@@ -5,7 +5,6 @@
 
 #include "gateway/journal/read_cache.h"
 #include "net/sys/log.h"
-#include "net/tls/setup.h"
 
 #define DROP_LOG_INTERVAL_MS 5000u
 
@@ -67,36 +66,10 @@ static void put_cache(struct text_buffer *out, const struct read_cache *cache)
     metric_put_gauge(out, "dfs_nbd_cache_capacity_bytes", "Size of the read cache.", s.capacity_bytes);
 }
 
-static void on_request(struct http_req *r)
+void nbd_metrics_write(const struct nbd_metrics *m, struct text_buffer *out)
 {
-    const struct nbd_metrics *m = r->server_arg;
-    struct text_buffer text = {0};
-
-    if (!bytes_eq(r->head.path, BYTES_LIT("/metrics"))) {
-        http_reply_text(r, 404, "404 page not found\n");
-        return;
-    }
-    put_requests(&text, m);
-    put_connections(&text, m);
+    put_requests(out, m);
+    put_connections(out, m);
     if (m->cache != NULL)
-        put_cache(&text, m->cache);
-    tls_metrics(&text);
-    http_reply_begin(r, text.failed ? 500 : 200);
-    http_reply_header(r, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
-    http_reply_bytes(r, bytes_of(text.data, text.failed ? 0 : text.len));
-    text_release(&text);
+        put_cache(out, m->cache);
 }
-
-static int skip_body(struct http_req *r, struct bytes in, size_t *taken)
-{
-    (void)r;
-    *taken = in.n;
-    return 0;
-}
-
-static void do_nothing(struct http_req *r)
-{
-    (void)r;
-}
-
-const struct http_handler nbd_metrics_handler = {on_request, skip_body, do_nothing, do_nothing};

@@ -1,11 +1,10 @@
-/* What the NBD gateway counts, and the optional HTTP port that serves it as /metrics.  The gateway's loop only. */
+/* What the NBD gateway counts.  The gateway's loop only. */
 #ifndef DFS_GATEWAY_NBD_NBD_METRICS_H
 #define DFS_GATEWAY_NBD_NBD_METRICS_H
 
 #include <stdint.h>
 
 #include "gateway/nbd/protocol.h"
-#include "net/http/http_server.h"
 #include "net/metrics.h"
 
 struct read_cache;
@@ -28,7 +27,7 @@ struct nbd_metrics {
 /* Counts a closed connection, and logs the reason at a limited rate. */
 void nbd_metrics_drop(struct nbd_metrics *m, enum nbd_drop kind, const char *client, const char *why);
 
-/* Its server's `arg` is the struct nbd_metrics. */
-extern const struct http_handler nbd_metrics_handler;
+/* Appends the metrics in the Prometheus text format. */
+void nbd_metrics_write(const struct nbd_metrics *m, struct text_buffer *out);
 
 #endif

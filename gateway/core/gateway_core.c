@@ -1,0 +1,210 @@
+#include "gateway/core/gateway_core.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include "gateway/journal/holder_id.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/http/http_server.h"
+#include "net/listener.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/tls/setup.h"
+
+#define REQUEST_TIMEOUT_MS 10000u
+#define CONNECTIONS_PER_SERVER 256u
+#define METRICS_CONNECTIONS 64u
+#define RESOLVE_RETRY_MS 1000u
+#define RESOLVE_LOG_INTERVAL_MS 30000u
+
+/* ---- the masters ---- */
+
+static int add_if_resolvable(struct bytes entry, void *arg)
+{
+    struct gateway_core *core = arg;
+    struct addr a;
+
+    core->listed_masters++;
+    if (addr_parse(entry, &a) == 0 && addr_look_up(&a) == 0) {
+        text_printf(&core->masters, "%.*s,", (int)entry.n, entry.p);
+        core->resolved_masters++;
+    }
+    return 0;
+}
+
+/* Without a cluster key, masters that have an admin port serve the registers only there. */
+static void use_own_admin_port(struct gateway_core *core)
+{
+    const struct gateway_options *o = core->options;
+    struct addr admin;
+
+    if (o->admin_address == NULL || addr_parse(bytes_str(o->admin_address), &admin) != 0 || addr_look_up(&admin) != 0)
+        return;
+    snprintf(admin.name, sizeof admin.name, "%s", o->admin_name);
+    admin.role = ADDR_OF_MASTER;
+    master_client_set_admin_port(core->objects.masters, &admin);
+}
+
+/* The name of a master that is down may not resolve, so a majority is enough.  This blocks, but no journal is open yet. */
+static void open_client(void *arg)
+{
+    static struct log_gate gate;
+    struct gateway_core *core = arg;
+    const char *listed = core->options->masters;
+    struct http_client_options http;
+    char error[OBJECT_ERROR_MAX] = "most of their names do not resolve";
+    uint64_t more;
+
+    text_release(&core->masters);
+    core->listed_masters = core->resolved_masters = 0;
+    addr_list_each(bytes_str(listed), add_if_resolvable, core);
+    http_client_options_init(&http);
+    http.max_per_address = CONNECTIONS_PER_SERVER;
+    if (2 * core->resolved_masters > core->listed_masters && !core->masters.failed &&
+        object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
+        use_own_admin_port(core);
+        if (core->resolved_masters < core->listed_masters)
+            log_warning("some of the masters %s do not resolve; the gateway uses them only after a restart", listed);
+        return;
+    }
+    if (log_every(&gate, RESOLVE_LOG_INTERVAL_MS, &more))
+        log_warning("the %s gateway waits for the masters %s: %s", core->kind->name, listed, error);
+    loop_timer_set(&core->resolve, RESOLVE_RETRY_MS);
+}
+
+/* ---- the metrics port ---- */
+
+static void serve_metrics(struct http_req *r)
+{
+    struct gateway_core *core = r->server_arg;
+    struct text_buffer text = {0};
+
+    if (!bytes_eq(r->head.path, BYTES_LIT("/metrics"))) {
+        http_reply_text(r, 404, "404 page not found\n");
+        return;
+    }
+    core->kind->write_metrics(core, &text);
+    tls_metrics(&text);
+    http_reply_begin(r, text.failed ? 500 : 200);
+    http_reply_header(r, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
+    http_reply_bytes(r, bytes_of(text.data, text.failed ? 0 : text.len));
+    text_release(&text);
+}
+
+static int skip_body(struct http_req *r, struct bytes in, size_t *taken)
+{
+    (void)r;
+    *taken = in.n;
+    return 0;
+}
+
+static void do_nothing(struct http_req *r)
+{
+    (void)r;
+}
+
+/* As in the other daemons, the metrics port is not worth failing the start. */
+static void listen_for_metrics(struct gateway_core *core)
+{
+    static const struct http_handler handler = {serve_metrics, skip_body, do_nothing, do_nothing};
+    struct http_server_options h;
+
+    if (core->options->metrics_port == 0)
+        return;
+    http_server_options_init(&h);
+    h.accept_loop = core->loop;
+    h.loops = &core->loop;
+    h.loop_count = 1;
+    h.host = core->options->metrics_ip;
+    h.port = core->options->metrics_port;
+    h.max_connections = METRICS_CONNECTIONS;
+    h.server_header = core->kind->server_header;
+    h.handler = &handler;
+    h.arg = core;
+    int rc = http_server_new(&h, &core->metrics_port);
+    if (rc != 0)
+        log_error("cannot listen at %s:%u (the %s gateway's -metricsPort): %s; continuing without it", h.host, h.port,
+                  core->kind->name, listener_error_text(rc));
+}
+
+/* ---- starting and stopping ---- */
+
+static int lock_directory(struct gateway_core *core)
+{
+    const char *dir = core->options->dir, *name = core->kind->name;
+    char path[PATH_MAX];
+    int rc = (size_t)snprintf(path, sizeof path, "%s/%s", dir, core->kind->lock_file) < sizeof path ? disk_mkdir(dir) : DFS_ETOOBIG;
+
+    if (rc == 0)
+        rc = holder_id_lock(path, &core->lock_fd, &core->journals.holder);
+    if (rc == DFS_EBUSY)
+        log_error("another %s gateway uses the directory '%s': give each gateway its own -dir", name, dir);
+    else if (rc != 0)
+        log_error("cannot use '%s' as the %s gateway's directory: %s", dir, name,
+                  rc == DFS_ETOOBIG ? "name too long" : strerror(errno));
+    return rc;
+}
+
+int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o)
+{
+    *core = (struct gateway_core){
+        .kind = kind, .options = o, .lock_fd = -1, .journals = {.objects = &core->objects, .lease_ms = o->lease_ms},
+    };
+    int rc = lock_directory(core);
+    if (rc == 0)
+        rc = loop_new(kind->thread_name, &core->loop);
+    if (rc != 0) {
+        disk_close(&core->lock_fd);
+        return rc;
+    }
+    core->objects = (struct object_client){.loop = core->loop, .timeout_ms = REQUEST_TIMEOUT_MS, .retries = 1};
+    loop_timer_init(&core->resolve, core->loop, open_client, core);
+    loop_timer_set(&core->resolve, 0);
+    return 0;
+}
+
+int gateway_core_start(struct gateway_core *core)
+{
+    listen_for_metrics(core);
+    return loop_start(core->loop);
+}
+
+static void on_stop(struct loop_msg *msg)
+{
+    struct gateway_core *core = CONTAINER_OF(msg, struct gateway_core, stop);
+
+    loop_timer_cancel(&core->resolve);
+    core->kind->stop(core);
+}
+
+void gateway_core_stop(struct gateway_core *core, struct loop *loop, struct loop_msg *stopped)
+{
+    core->owner_loop = loop;
+    core->stopped = stopped;
+    core->stop.run = on_stop;
+    loop_post(core->loop, &core->stop);
+}
+
+void gateway_core_stopped(struct gateway_core *core)
+{
+    loop_post(core->owner_loop, core->stopped);
+}
+
+void gateway_core_join(struct gateway_core *core)
+{
+    loop_stop(core->loop);
+    loop_join(core->loop);
+    http_server_free(core->metrics_port);
+    core->metrics_port = NULL;
+}
+
+void gateway_core_release(struct gateway_core *core)
+{
+    object_client_close(&core->objects);
+    text_release(&core->masters);
+    loop_timer_release(&core->resolve);
+    loop_free(core->loop);
+    disk_close(&core->lock_fd);
+}

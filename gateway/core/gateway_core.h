@@ -1,0 +1,50 @@
+/* What every gateway has, whatever its protocol: a loop, a locked directory that gives it its holder id, a client of the cluster,
+ * and an optional metrics port.  These functions belong to the main thread, and the members to the loop once that runs. */
+#ifndef DFS_GATEWAY_CORE_GATEWAY_CORE_H
+#define DFS_GATEWAY_CORE_GATEWAY_CORE_H
+
+#include "gateway/core/gateway_options.h"
+#include "gateway/journal/journal.h"
+#include "net/text/text_buffer.h"
+
+struct gateway_core;
+
+/* What differs between the gateways. */
+struct gateway_kind {
+    const char *name; /* in messages: "NBD" */
+    const char *thread_name, *lock_file, *server_header;
+    /* Both run on the loop.  stop() begins to stop the gateway, which calls gateway_core_stopped() in the end. */
+    void (*write_metrics)(struct gateway_core *core, struct text_buffer *out);
+    void (*stop)(struct gateway_core *core);
+};
+
+struct gateway_core {
+    const struct gateway_kind *kind;
+    const struct gateway_options *options;
+    struct loop *loop;
+    struct object_client objects;   /* it is opened on the loop, as soon as most of the masters' names resolve */
+    struct journal_client journals; /* the gateway fills in `address` */
+
+    /* private */
+    int lock_fd;
+    struct text_buffer masters; /* those that resolve, each followed by a comma */
+    uint32_t listed_masters, resolved_masters;
+    struct loop_timer resolve;
+    struct http_server *metrics_port;
+    struct loop_msg stop, *stopped;
+    struct loop *owner_loop;
+};
+
+/* Creates the loop and locks the directory.  Blocks.  After an error, whose cause it logs, there is nothing to release. */
+int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o);
+/* Opens the metrics port and starts the loop.  DFS_ENOTHREAD. */
+int gateway_core_start(struct gateway_core *core);
+/* Has kind->stop() called.  `stopped` is posted to `loop` when the gateway has stopped. */
+void gateway_core_stop(struct gateway_core *core, struct loop *loop, struct loop_msg *stopped);
+/* Reports that.  The gateway's loop. */
+void gateway_core_stopped(struct gateway_core *core);
+/* Ends the loop, if it runs.  The gateway then frees its own parts, and calls gateway_core_release() last. */
+void gateway_core_join(struct gateway_core *core);
+void gateway_core_release(struct gateway_core *core);
+
+#endif
