@@ -35,11 +35,12 @@ static struct bytes before_token(struct bytes path)
 }
 
 /* The path is not parsed, because a malformed file id still contains its cookie. */
-void http_logged_path(struct bytes path, char *out, size_t cap)
+static void format_path(struct bytes path, bool has_secrets, char *out, size_t cap)
 {
     size_t n = 0, hex_from = 0, hex_end = 0;
 
-    path = before_token(path);
+    if (has_secrets)
+        path = before_token(path);
     for (size_t i = 0; i < path.n && n + sizeof "%00" <= cap; i++) {
         unsigned char c = (unsigned char)path.p[i];
 
@@ -47,7 +48,7 @@ void http_logged_path(struct bytes path, char *out, size_t cap)
             hex_from = i;
             hex_end = end_of_hex(path, i);
         }
-        if (hex_end - hex_from > COOKIE_DIGITS && hex_end - i <= COOKIE_DIGITS)
+        if (has_secrets && hex_end - hex_from > COOKIE_DIGITS && hex_end - i <= COOKIE_DIGITS)
             out[n++] = 'x';
         else if (c <= ' ' || c > '~' || c == '"' || c == '\\')
             n += (size_t)snprintf(out + n, cap - n, "%%%02X", c);
@@ -57,9 +58,14 @@ void http_logged_path(struct bytes path, char *out, size_t cap)
     out[n] = '\0';
 }
 
-static void write_line(struct http_req *r, const char *daemon)
+void http_logged_path(struct bytes path, char *out, size_t cap)
 {
-    char line[2 * PATH_SHOWN], path[PATH_SHOWN], when[32];
+    format_path(path, true, out, cap);
+}
+
+static void write_line(struct http_req *r, bool has_secrets, const char *user, const char *more)
+{
+    char line[3 * PATH_SHOWN], path[PATH_SHOWN], when[32];
     time_t now = (time_t)loop_wall_s(r->loop);
     struct bytes id = http_req_id(r);
     struct tm tm = {0};
@@ -67,10 +73,10 @@ static void write_line(struct http_req *r, const char *daemon)
 
     gmtime_r(&now, &tm);
     strftime(when, sizeof when, "%d/%b/%Y:%T", &tm);
-    http_logged_path(r->head.path, path, sizeof path);
-    n = snprintf(line, sizeof line, "%s - - [%s +0000] \"%.*s %s HTTP/1.%d\" %d %" PRIu64 " %" PRIu64 " %.6f %.*s %s\n",
-                 http_req_peer(r), when, BYTES_SHOWN(r->head.method_text, 16), path, r->head.minor, http_logged_status(r),
-                 r->sent_bytes, r->body_bytes, (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), daemon);
+    format_path(r->head.path, has_secrets, path, sizeof path);
+    n = snprintf(line, sizeof line, "%s - %s [%s +0000] \"%.*s %s HTTP/1.%d\" %d %" PRIu64 " %" PRIu64 " %.6f %.*s %s\n",
+                 http_req_peer(r), user, when, BYTES_SHOWN(r->head.method_text, 16), path, r->head.minor, http_logged_status(r),
+                 r->sent_bytes, r->body_bytes, (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), more);
     if (n > 0 && (size_t)n < sizeof line)
         log_access(line, (size_t)n);
 }
@@ -78,5 +84,11 @@ static void write_line(struct http_req *r, const char *daemon)
 void http_log_access(struct http_req *r, const char *daemon)
 {
     if (log_access_is_open())
-        write_line(r, daemon);
+        write_line(r, true, "-", daemon);
+}
+
+void http_log_access_by(struct http_req *r, const char *user, const char *more)
+{
+    if (log_access_is_open())
+        write_line(r, false, user, more);
 }

@@ -73,22 +73,27 @@ static int done_or_failed(int result)
 /* ---- open, read, write ---- */
 
 /* Non-blocking means nothing to a file; a pipe that somebody made of that name would hold the thread for ever. */
-int disk_open(const char *path, int flags, int *fd)
+static int open_with_mode(const char *path, int flags, mode_t mode, int *fd)
 {
     const int always = O_CLOEXEC | O_NONBLOCK;
     bool is_new = (flags & O_EXCL) != 0;
-    int got = RETRY_EINTR(ops()->open(path, flags | always | (is_new ? 0 : O_NOATIME), DISK_FILE_MODE));
+    int got = RETRY_EINTR(ops()->open(path, flags | always | (is_new ? 0 : O_NOATIME), mode));
 
     /* Only a file's owner may leave its access time alone.  A new file may belong to somebody else (NFS), and the kernel says so
      * when it has made it: no second try then, and asked for afterwards. */
     if (got == -1 && errno == EPERM && !is_new)
-        got = RETRY_EINTR(ops()->open(path, flags | always, DISK_FILE_MODE));
+        got = RETRY_EINTR(ops()->open(path, flags | always, mode));
     if (got == -1)
         return failed();
     if (is_new)
         (void)fcntl(got, F_SETFL, (flags & (O_APPEND | O_DIRECT)) | O_NONBLOCK | O_NOATIME);
     *fd = got;
     return 0;
+}
+
+int disk_open(const char *path, int flags, int *fd)
+{
+    return open_with_mode(path, flags, DISK_FILE_MODE, fd);
 }
 
 int disk_open_unnamed(const char *dir, int *fd)
@@ -537,10 +542,10 @@ static int folder_of(const char *path, char out[PATH_MAX])
     return 0;
 }
 
-static int write_new_file(const char *path, const void *buf, size_t n)
+static int write_new_file(const char *path, mode_t mode, const void *buf, size_t n)
 {
     int fd = -1;
-    int rc = disk_open(path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
+    int rc = open_with_mode(path, O_WRONLY | O_CREAT | O_TRUNC, mode, &fd);
     if (rc != 0)
         return rc;
     rc = disk_write(fd, buf, n, 0);
@@ -552,7 +557,7 @@ static int write_new_file(const char *path, const void *buf, size_t n)
     return rc;
 }
 
-int disk_replace_file(const char *path, const void *buf, size_t n)
+static int replace_file(const char *path, mode_t mode, const void *buf, size_t n)
 {
     static const char suffix[] = ".tmp";
     char folder[PATH_MAX], tmp[PATH_MAX];
@@ -567,7 +572,7 @@ int disk_replace_file(const char *path, const void *buf, size_t n)
     memcpy(tmp, path, length);
     memcpy(tmp + length, suffix, sizeof suffix);
 
-    rc = write_new_file(tmp, buf, n);
+    rc = write_new_file(tmp, mode, buf, n);
     if (rc == 0)
         rc = disk_rename(tmp, path);
     if (rc != 0) {
@@ -577,6 +582,16 @@ int disk_replace_file(const char *path, const void *buf, size_t n)
         return rc;
     }
     return disk_sync_folder(folder);
+}
+
+int disk_replace_file(const char *path, const void *buf, size_t n)
+{
+    return replace_file(path, DISK_FILE_MODE, buf, n);
+}
+
+int disk_replace_private_file(const char *path, const void *buf, size_t n)
+{
+    return replace_file(path, S_IRUSR | S_IWUSR, buf, n);
 }
 
 int disk_read_file(const char *path, size_t max, char **buf, size_t *n)

@@ -136,6 +136,8 @@ int disk_rmdir(const char *path);
 int disk_sync_folder(const char *path);
 /* Writes a small file so that after a crash it is the old or the new one, whole: tmp, fsync, rename, fsync of the folder. */
 int disk_replace_file(const char *path, const void *buf, size_t n);
+/* The same for a secret: only the owner may read the file. */
+int disk_replace_private_file(const char *path, const void *buf, size_t n);
 /* Reads a small file whole into malloc'd memory with a closing zero; DFS_ETOOBIG over `max`, DFS_EINVAL for what is no file. */
 int disk_read_file(const char *path, size_t max, char **buf, size_t *n);
 /* Creates the file if need be and locks it against other processes until *fd is closed; DFS_EBUSY when another holds it. */

@@ -3,11 +3,8 @@
 #ifndef DFS_GATEWAY_S3_API_ARGUMENTS_H
 #define DFS_GATEWAY_S3_API_ARGUMENTS_H
 
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/request.h"
-
-/* A call for s3_call() that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
-#define S3_CALL(CASE, member, value) \
-    (&(S3__Call){.base = PROTOBUF_C_MESSAGE_INIT(&s3__call__descriptor), .op_case = S3__CALL__OP_##CASE, .member = (value)})
 
 /* Memory that becomes the request's `state`; an initialised protobuf message; a copy of a text.  NULL after an error response. */
 void *s3_new_state(struct s3_request *r, size_t bytes);

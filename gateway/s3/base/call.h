@@ -6,6 +6,10 @@
 
 #include "net/pb/s3.pb-c.h"
 
+/* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
+#define S3_CALL(CASE, member, value) \
+    (&(S3__Call){.base = PROTOBUF_C_MESSAGE_INIT(&s3__call__descriptor), .op_case = S3__CALL__OP_##CASE, .member = (value)})
+
 /* The value for partition_call.changes. */
 static inline bool s3_call_changes(const S3__Call *call)
 {

@@ -4,8 +4,14 @@
 
 #include "gateway/s3/base/request.h"
 
+#define S3_CATALOG_TTL_MS 1000u
+/* This long after a change has been acknowledged, no gateway uses the previous value.  The margin is for clocks that drift. */
+#define S3_CATALOG_SETTLE_MS (S3_CATALOG_TTL_MS + 20u)
+
 /* DFS_ENOMEM. */
 int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out);
+/* Lookups of keys wait for this call, so that none of them misses the admin key that the gateway stores at its start. */
+void s3_catalog_open(struct s3_catalog *c);
 /* After all requests have ended.  NULL is allowed. */
 void s3_catalog_free(struct s3_catalog *c);
 

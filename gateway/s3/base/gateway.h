@@ -25,7 +25,8 @@ struct s3_gateway {
     struct s3_catalog *catalog; /* gateway/s3/base/catalog.h */
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
-    struct s3_metrics *metrics;
+    struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
+    struct s3_health *health;   /* gateway/s3/health.h */
 };
 
 #endif

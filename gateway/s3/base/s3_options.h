@@ -5,12 +5,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define S3_CREDENTIAL_MAX 128u /* bytes of an access key's id, and of its secret */
+
 struct s3_options {
     const char *domain;   /* a request to BUCKET.domain names its bucket in the host; "" for none */
     const char *region;
     const char *key_file; /* for SSE-S3; "" for none */
     uint64_t pool_bytes;  /* for the chunks of all requests together */
-    uint32_t undo_days;
+    double undo_days;
     bool acts_as_minio;   /* MinIO's variables are set */
 };
 
