@@ -155,6 +155,8 @@ int config_check(struct config *c, int argc, char **argv)
     rc |= check_log(c, "accessLog", c->common.access_log);
     if (config_runs_nbd(c, cmd))
         rc |= check_directory(config_origin(c, "dir", IN(NBD))->where, c->nbd.core.dir);
+    if (config_runs_s3(c, cmd))
+        rc |= check_directory(config_origin(c, "dir", IN(S3))->where, c->s3.core.dir);
     rc |= check_ports(c);
     if (rc == 0)
         show_all(c);

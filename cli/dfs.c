@@ -15,6 +15,7 @@
 #include "cli/help.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/disk_commands.h"
+#include "cli/s3/s3_commands.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
 #include "conf/config.h"
@@ -45,6 +46,7 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     case CMD_VOLUME:
         return daemons_run(c, false, true);
     case CMD_NBD:
+    case CMD_S3:
         return daemons_run(c, false, false);
     case CMD_CONFIG: /* reading was all */
         return 0;
@@ -79,6 +81,12 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     case CMD_NBD_SNAPSHOT:
     case CMD_NBD_CLONE:
         return disk_command(cmd, &c->tool, argc, argv);
+    case CMD_S3_KEY:
+        return tool_s3_key(&c->tool, argc, argv);
+    case CMD_S3_ALLOW:
+        return tool_s3_allow(&c->tool, argc, argv);
+    case CMD_S3_BUCKET:
+        return tool_s3_bucket(&c->tool, argc, argv);
     case CMD_UNDO:
         return tool_undo(&c->tool, argc, argv);
     case CMD_PURGE:
@@ -116,6 +124,7 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
         return show_main(&c->files, argc, argv);
     case CMD_CERT:
         return cert_main(c->common.cert_days, argc, argv);
+    case CMD_S3_CHECK:
     case CMD_COUNT:
         break;
     }
@@ -149,7 +158,7 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
 {
     int rc = option_parse(c, cmd, argc, argv, rest);
 
-    if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_SERVER) && !own_address_wait(c, cmd))
+    if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_SERVER || cmd == CMD_S3) && !own_address_wait(c, cmd))
         exit(0);
     if (rc == 0)
         rc = config_finish(c, cmd);

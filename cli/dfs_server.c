@@ -1,7 +1,7 @@
-/* One process with any of a master, a volume server and an NBD gateway.
+/* One process with any of a master, a volume server, an NBD gateway and an S3 gateway.
  *
  * The main loop takes signals and accepts the volume server's connections; the master has a loop of its own, so that assigns
- * never wait behind accepts.  At a stop the gateway releases its disks first, because it needs the other two for that.  Then a
+ * never wait behind accepts.  At a stop the gateways release their journals first, because they need the servers for that.  Then a
  * master that leads hands over; then the volume server drains (its last heartbeat still reaches the master), then the master, then
  * the loops end; files are closed last. */
 #include "cli/dfs_server.h"
@@ -13,22 +13,27 @@
 #include "cli/daemon.h"
 #include "cli/version.h"
 #include "gateway/nbd/nbd_server.h"
+#include "gateway/s3/s3_server.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/process_metrics.h"
 #include "net/sys/log.h"
 #include "net/tls/handshake_slots.h"
-#include "net/tls/tls.h"
+#include "net/tls/setup.h"
 
 struct process {
     const struct config *config;
     struct loop *main_loop, *master_loop;
     struct master_server *master;
     struct volume_server *volume;
-    pthread_mutex_t metrics_lock; /* around `shown` */
+    pthread_mutex_t metrics_lock; /* around the next two */
     struct volume_server *shown;  /* the volume server while its metrics may be asked for */
+    struct s3_server *shown_s3;   /* likewise */
     struct nbd_server *nbd;
+    struct s3_server *s3;
+    uint32_t stopping_gateways;
     struct daemon *daemon;
-    struct loop_msg nbd_stopped, hand_over, drain_volume, drain_master, master_drained;
+    struct loop_msg nbd_stopped, s3_stopped, hand_over, drain_volume, drain_master, master_drained;
 };
 
 static void on_master_drained_main(struct loop_msg *msg)
@@ -86,24 +91,41 @@ static void on_hand_over(struct loop_msg *msg)
     master_server_hand_over(p->master, on_handed_over, p);
 }
 
-static void on_nbd_stopped(struct loop_msg *msg)
+static void stop_servers(struct process *p)
 {
-    struct process *p = CONTAINER_OF(msg, struct process, nbd_stopped);
-
     if (p->master != NULL)
         loop_post(p->master_loop, &p->hand_over);
     else
         on_drain_volume(&p->drain_volume);
 }
 
+static void on_gateway_stopped(struct process *p)
+{
+    if (--p->stopping_gateways == 0)
+        stop_servers(p);
+}
+
+static void on_nbd_stopped(struct loop_msg *msg)
+{
+    on_gateway_stopped(CONTAINER_OF(msg, struct process, nbd_stopped));
+}
+
+static void on_s3_stopped(struct loop_msg *msg)
+{
+    on_gateway_stopped(CONTAINER_OF(msg, struct process, s3_stopped));
+}
+
 static void on_stop(void *arg)
 {
     struct process *p = arg;
 
+    p->stopping_gateways = (p->nbd != NULL) + (p->s3 != NULL);
     if (p->nbd != NULL)
         nbd_server_stop(p->nbd, p->main_loop, &p->nbd_stopped);
-    else
-        on_nbd_stopped(&p->nbd_stopped);
+    if (p->s3 != NULL)
+        s3_server_stop(p->s3, p->main_loop, &p->s3_stopped);
+    if (p->stopping_gateways == 0)
+        stop_servers(p);
 }
 
 static void on_tune(const struct config *c, void *arg)
@@ -116,20 +138,27 @@ static void on_tune(const struct config *c, void *arg)
         volume_server_tune(p->volume, &c->volume);
 }
 
-static void show_volume_metrics(struct text_buffer *out, void *arg)
+static void show_more_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
 
     pthread_mutex_lock(&p->metrics_lock);
-    if (p->shown != NULL)
+    if (p->shown != NULL) {
         volume_server_metrics(p->shown, out);
+    } else {
+        tls_metrics(out);
+        process_metrics(out);
+    }
+    if (p->shown_s3 != NULL)
+        s3_server_metrics(p->shown_s3, out);
     pthread_mutex_unlock(&p->metrics_lock);
 }
 
-static void show_metrics_of(struct process *p, struct volume_server *volume)
+static void show_metrics_of(struct process *p, struct volume_server *volume, struct s3_server *s3)
 {
     pthread_mutex_lock(&p->metrics_lock);
     p->shown = volume;
+    p->shown_s3 = s3;
     pthread_mutex_unlock(&p->metrics_lock);
 }
 
@@ -138,8 +167,8 @@ static int start_master(struct process *p, bool with_volume)
     struct master_options o = p->config->master;
     int rc = loop_new("dfs-master", &p->master_loop);
 
-    if (with_volume) {
-        o.more_metrics = show_volume_metrics;
+    if (with_volume || config_runs_s3(p->config, p->config->cmd)) {
+        o.more_metrics = show_more_metrics;
         o.more_metrics_arg = p;
     }
     if (rc == 0)
@@ -156,8 +185,14 @@ static int start_volume(struct process *p)
     if (rc == 0)
         rc = volume_server_start(p->volume);
     if (rc == 0)
-        show_metrics_of(p, p->volume);
+        show_metrics_of(p, p->volume, NULL);
     return rc;
+}
+
+static int start_s3(struct process *p)
+{
+    show_metrics_of(p, p->volume, p->s3);
+    return s3_server_start(p->s3);
 }
 
 static void say_hello(const struct config *c, bool with_master, bool with_volume)
@@ -169,6 +204,8 @@ static void say_hello(const struct config *c, bool with_master, bool with_volume
                  c->volume.dir_count, c->volume.dir_count == 1 ? "directory" : "directories");
     if (c->cmd == CMD_NBD || (config_runs_nbd(c, c->cmd) && strcmp(c->nbd.core.masters, c->volume.masters) != 0))
         log_info("dfs %s: NBD gateway for the masters %s", version_text(), c->nbd.core.masters);
+    if (c->cmd == CMD_S3 || (config_runs_s3(c, c->cmd) && strcmp(c->s3.core.masters, c->volume.masters) != 0))
+        log_info("dfs %s: S3 gateway for the masters %s", version_text(), c->s3.core.masters);
     if (c->cmd != CMD_NBD && (strncmp(c->common.ip, "127.", 4) == 0 || strcmp(c->common.ip, "localhost") == 0))
         log_info("-ip is %s: other machines cannot reach this node", c->common.ip);
 }
@@ -176,7 +213,7 @@ static void say_hello(const struct config *c, bool with_master, bool with_volume
 static bool serves_tls(void)
 {
     return tls_is_on(TLS_GRPC_MASTER) || tls_is_on(TLS_GRPC_VOLUME) || tls_is_on(TLS_HTTP_MASTER) || tls_is_on(TLS_HTTP_VOLUME) ||
-           tls_is_on(TLS_NBD);
+           tls_is_on(TLS_NBD) || tls_is_on(TLS_S3);
 }
 
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
@@ -186,6 +223,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     int rc;
 
     p.nbd_stopped.run = on_nbd_stopped;
+    p.s3_stopped.run = on_s3_stopped;
     p.hand_over.run = on_hand_over;
     p.drain_volume.run = on_drain_volume;
     p.drain_master.run = on_drain_master;
@@ -202,6 +240,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         rc = start_volume(&p);
     if (rc == 0 && config_runs_nbd(c, c->cmd))
         rc = nbd_server_new(&c->nbd, &p.nbd);
+    if (rc == 0 && config_runs_s3(c, c->cmd))
+        rc = s3_server_new(&c->s3, &p.s3);
     if (rc == 0 && serves_tls())
         rc = handshake_slots_start();
     if (rc == 0)
@@ -210,14 +250,17 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         say_hello(c, with_master, with_volume);
     if (rc == 0 && p.nbd != NULL)
         rc = nbd_server_start(p.nbd);
+    if (rc == 0 && p.s3 != NULL)
+        rc = start_s3(&p);
     if (rc == 0) {
         loop_run(p.main_loop);
     } else if (!log_had_error()) { /* else the line with the cause is to be the last one */
         log_error("cannot start: %s", dfs_err_text(rc));
     }
     handshake_slots_stop();
+    show_metrics_of(&p, NULL, NULL);
+    s3_server_free(p.s3);
     nbd_server_free(p.nbd);
-    show_metrics_of(&p, NULL);
     volume_server_free(p.volume);
     if (master_started) {
         loop_stop(p.master_loop);

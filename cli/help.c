@@ -140,6 +140,7 @@ void help_ini(FILE *out)
     ini_section(out, "master", CMD_MASTER, IN(MASTER), SHARED);
     ini_section(out, "volume", CMD_VOLUME, IN(VOLUME), SHARED);
     ini_section(out, "nbd", CMD_NBD, IN(NBD), SHARED);
+    ini_section(out, "s3", CMD_S3, IN(S3), SHARED);
 }
 
 static void offer(FILE *out, const char *begun, const char *word, size_t n)

@@ -15,6 +15,7 @@
 #include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
+#include "conf/s3_environment.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "net/addr.h"
@@ -394,6 +395,11 @@ bool config_runs_nbd(const struct config *c, int cmd)
     return cmd == CMD_NBD || (cmd == CMD_SERVER && c->common.run_nbd);
 }
 
+bool config_runs_s3(const struct config *c, int cmd)
+{
+    return cmd == CMD_S3 || (cmd == CMD_SERVER && c->common.run_s3);
+}
+
 /* NBD has no authentication of its own, and whoever connects can read and overwrite every disk. */
 static int check_nbd_access(const struct config *c, const char *prefix)
 {
@@ -489,6 +495,64 @@ static int check_not_left(const struct config *c, enum command_id daemon, const 
                         usual, folders[0], daemon == CMD_MASTER ? "master" : "common");
 }
 
+/* MinIO's directory would look like an empty store, and its objects would seem lost. */
+static int check_not_of_minio(const char *dir)
+{
+    if (!holds(dir, ".minio.sys"))
+        return 0;
+    return config_error(NULL, NULL, "'%s' holds data of MinIO, which dfs cannot read: use another directory, and copy the buckets "
+                                    "with `rclone sync` while MinIO runs", dir);
+}
+
+static int finish_s3_ports(struct config *c, const char *prefix)
+{
+    const struct common_options *common = &c->common;
+    struct s3_server_options *o = &c->s3;
+
+    o->ip = common->ip;
+    o->peer_host = common->ip_bind_cluster[0] != '\0' ? common->ip_bind_cluster : common->ip_bind;
+    if (o->peer_host[0] == '\0')
+        o->peer_host = common->ip;
+    if (o->ip_bind[0] == '\0')
+        o->ip_bind = common->ip_bind[0] != '\0' ? common->ip_bind : common->ip;
+    if (o->peer_port != 0)
+        return 0;
+    if (o->port > UINT16_MAX - ADDR_GRPC_PORT_STEP)
+        return config_error(NULL, config_origin(c, "port", IN(S3))->where,
+                            "S3 port %u is too high for the default peer port, which is %d higher: set -%sport.peer", o->port,
+                            ADDR_GRPC_PORT_STEP, prefix);
+    o->peer_port = (uint16_t)(o->port + ADDR_GRPC_PORT_STEP);
+    return 0;
+}
+
+static int finish_s3(struct config *c, int cmd)
+{
+    const char *prefix = prefix_of(cmd, "s3.");
+    struct s3_server_options *o = &c->s3;
+
+    if (s3_environment_read(c, cmd) != 0 || finish_gateway(c, cmd, CMD_S3, SERVICE_S3, &o->core) != 0)
+        return -1;
+    int rc = finish_s3_ports(c, prefix);
+    if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(S3)))
+        o->service.undo_days = c->volume.undo_days;
+    if ((o->cert_file[0] == '\0') != (o->tls_key_file[0] == '\0'))
+        rc = config_error(NULL, NULL, "TLS on the S3 port needs both -%scert.file and -%skey.file", prefix, prefix);
+    if (c->again)
+        return rc;
+    for (uint32_t i = 0; i < c->volume.dir_count; i++)
+        rc |= check_not_of_minio(c->volume.dirs[i]);
+    return rc | check_not_of_minio(o->core.dir);
+}
+
+static int report_s3_mistake(const struct config *c)
+{
+    if (c->s3_mistake != NULL && c->common.run_s3)
+        return config_error("server", NULL, "%s", c->s3_mistake);
+    if (c->s3_mistake != NULL && !c->again)
+        config_error("server", NULL, "%s; it has no effect without -s3", c->s3_mistake);
+    return 0;
+}
+
 static int check_service(const struct config *c, int cmd)
 {
     if (cmd == CMD_MASTER)
@@ -504,8 +568,16 @@ int config_finish(struct config *c, int cmd)
 
     if (cmd == CMD_NBD)
         return finish_nbd(c, cmd);
-    if (own_address_choose(c, cmd) != 0)
+    if (cmd == CMD_S3_BUCKET) {
+        c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
+        c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));
+    }
+    if (cmd == CMD_S3 && c->s3.ip_bind[0] != '\0') /* it replaces the ip.bind of [common], also for the peer port */
+        c->common.ip_bind = c->s3.ip_bind;
+    if (report_s3_mistake(c) != 0 || own_address_choose(c, cmd) != 0)
         return -1;
+    if (cmd == CMD_S3)
+        return finish_s3(c, cmd);
     if (c->common.service && cmd != CMD_MASTER && !config_given(c, "dir", IN(VOLUME)))
         rc = option_set(c, cmd, "dir", SERVICE_DATA, "default of -service");
     if (cmd == CMD_VOLUME || cmd == CMD_SERVER)
@@ -516,5 +588,7 @@ int config_finish(struct config *c, int cmd)
         rc = finish_server(c);
     if (rc == 0 && config_runs_nbd(c, cmd))
         rc = finish_nbd(c, cmd);
+    if (rc == 0 && config_runs_s3(c, cmd))
+        rc = finish_s3(c, cmd);
     return rc == 0 && c->common.service && !c->again ? check_service(c, cmd) : rc;
 }

@@ -11,6 +11,7 @@
 #include "conf/option.h"
 #include "conf/tool_options.h"
 #include "gateway/nbd/nbd_options.h"
+#include "gateway/s3/s3_server_options.h"
 #include "master/master_server.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/volume_server.h"
@@ -19,6 +20,7 @@
 #define SERVICE_DATA "/data/dfs"
 #define SERVICE_STATE "/var/lib/dfs"
 #define SERVICE_NBD "/var/lib/dfs-nbd"
+#define SERVICE_S3 "/var/lib/dfs-s3"
 #define NBD_DEFAULT_LISTEN "127.0.0.1:10809"
 
 /* Options that both daemons share. */
@@ -46,7 +48,7 @@ struct common_options {
     const char *security_file;
     bool strict_security;
     uint32_t cert_days;
-    bool run_master, run_volume, run_nbd;
+    bool run_master, run_volume, run_nbd, run_s3;
     bool service;
     uint32_t stop_timeout_s; /* SIGTERM: time for requests under way */
     bool read_redirect;      /* the older spelling of -readMode */
@@ -66,6 +68,7 @@ struct config {
     struct master_options master;
     struct volume_options volume;
     struct nbd_options nbd;
+    struct s3_server_options s3;
     struct benchmark_options bench;
     struct mode_options mode;
     struct plot_options plot;
@@ -76,6 +79,7 @@ struct config {
     uint32_t owned_count, owned_cap;
     char *secret;
     struct option_origin *given; /* one for each row of the table */
+    const char *s3_mistake;      /* in the last -s3.* option of `dfs server` that had one, or NULL */
     /* what it was read from */
     enum command_id cmd;
     int argc;
@@ -96,8 +100,9 @@ const char *config_keep(struct config *c, const char *text, size_t n);
 const char *config_keep_secret(struct config *c, const char *text);
 void config_release(struct config *c);
 
-/* Whether the command runs the NBD gateway. */
+/* Whether the command runs that gateway. */
 bool config_runs_nbd(const struct config *c, int cmd);
+bool config_runs_s3(const struct config *c, int cmd);
 
 /* Spreads the shared options over the daemons' own, splits lists, and checks what one row cannot see (lists of unequal length,
  * ports that leave 16 bits, unsafe names, ...).  0, or -1 after a line for each mistake. */

@@ -22,8 +22,8 @@ static const char *command_prefix(const struct option *o, enum command_id cmd)
 {
     if (cmd != CMD_SERVER || (o->scope & SHARED) != 0 || (o->scope & IN(SERVER)) != 0)
         return "";
-    if ((o->scope & IN(NBD)) != 0)
-        return "nbd.";
+    if ((o->scope & IN_GATEWAYS) != 0)
+        return (o->scope & IN(NBD)) != 0 ? "nbd." : "s3.";
     return (o->scope & IN(MASTER)) != 0 ? "master." : "volume.";
 }
 
@@ -89,7 +89,7 @@ static const struct option *find(enum command_id cmd, const char *name, bool *tw
             continue;
         if (n == 0)
             return o;
-        if ((o->scope & IN(NBD)) != 0)
+        if ((o->scope & IN_GATEWAYS) != 0)
             continue;
         *twice = bare != NULL;
         bare = bare == NULL ? o : bare;
@@ -419,12 +419,38 @@ static bool set_tolerated(struct config *c, enum command_id cmd, const struct op
     return true;
 }
 
+/* Earlier releases ignored every -s3.* option, whatever its value.  So a mistake in one counts only if -s3 is given too, which
+ * config_finish() knows. */
+static bool is_s3_option(enum command_id cmd, const char *name)
+{
+    return cmd == CMD_SERVER && strncmp(name, "s3.", strlen("s3.")) == 0;
+}
+
+static int set_s3_option(struct config *c, const struct option *o, const char *name, const char *value, const char *where)
+{
+    char bare[4096], why_buf[256], text[1024];
+    const char *why;
+
+    value = option_unquote(value, bare, sizeof bare);
+    why = o->type == OPTION_REFUSED ? o->help : store_value(c, o, value, why_buf, sizeof why_buf);
+    if (why == NULL)
+        return note_origin(c, o, value, where);
+    if (o->type == OPTION_REFUSED)
+        snprintf(text, sizeof text, "option '-%s': %s", name, why);
+    else
+        snprintf(text, sizeof text, "value '%.200s' of option '-%s' %s", value, name, why);
+    c->s3_mistake = config_keep(c, text, strlen(text));
+    return c->s3_mistake != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+}
+
 /* in_ini: SeaweedFS does not read dfs.ini, so what only it accepts is a mistake there. */
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                    const char *where, bool in_ini)
 {
     char bare[4096], why_buf[256];
 
+    if (!in_ini && is_s3_option(cmd, name) && o->type != OPTION_IGNORED)
+        return set_s3_option(c, o, name, value, where);
     if (o->type == OPTION_REFUSED && strcmp(name, o->name) == 0) {
         bool wanted = true;
 
@@ -466,7 +492,8 @@ static bool is_daemon_option(const char *name)
     bool twice;
 
     return find(CMD_MASTER, name, &twice) != NULL || find(CMD_VOLUME, name, &twice) != NULL ||
-           find(CMD_NBD, name, &twice) != NULL || find_with_groups(CMD_SERVER, name, &twice) != NULL;
+           find(CMD_NBD, name, &twice) != NULL || find(CMD_S3, name, &twice) != NULL ||
+           find_with_groups(CMD_SERVER, name, &twice) != NULL;
 }
 
 int option_set(struct config *c, enum command_id cmd, const char *name, const char *value, const char *where)
@@ -493,12 +520,13 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     const struct option *o = find(section, name, &twice);
     enum command_id other = section == CMD_MASTER ? CMD_VOLUME : CMD_MASTER;
 
-    if (o == NULL && section != CMD_SERVER && section != CMD_NBD && find(other, name, &(bool){false}) != NULL)
+    if (o == NULL && section != CMD_SERVER && !command_is_gateway(section) && find(other, name, &(bool){false}) != NULL)
         return config_error(command_table[section].name, where, "option '-%s' belongs under [%s]", name, command_table[other].name);
     if (o == NULL)
         return complain_unknown(section, name, twice, where);
     /* A gateway beside other daemons needs its own log and pid file, so their sections do not share such options. */
-    if ((o->scope & SHARED) != 0 && section != CMD_SERVER && (section == CMD_NBD) != (cmd == CMD_NBD))
+    if ((o->scope & SHARED) != 0 && section != CMD_SERVER && section != cmd &&
+        (command_is_gateway(section) || command_is_gateway(cmd)))
         return 0;
     if (option_applies(o, cmd))
         return set_row(c, cmd, o, name, value, where, true);
@@ -596,7 +624,8 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             value = "true";
         if (value == NULL && o->type == OPTION_IGNORED && o->dflt != NULL)
             value = "true";
-        if (value == NULL && (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED || (o->scope & WAS_IGNORED) != 0))
+        if (value == NULL && (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED || (o->scope & WAS_IGNORED) != 0 ||
+                              is_s3_option(cmd, name)))
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)
@@ -645,8 +674,8 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return config_error(command, NULL, "'%s' must come before the options: dfs %s [OPTION ...]", argv[rest], near);
     if (near != NULL)
         return config_error(command, NULL, "unknown mode '%s'; did you mean %s?", argv[rest], near);
-    if (cmd == CMD_NBD && rest == 0)
-        return config_error(command, NULL, "unknown command '%s'; `dfs nbd -h` lists the commands", argv[rest]);
+    if (command_is_gateway(cmd) && rest == 0)
+        return config_error(command, NULL, "unknown command '%s'; `dfs %s -h` lists the commands", argv[rest], command);
     after = argc - rest - 1;
     if (after == 0)
         return config_error(command, NULL, "'%s' is not an option", argv[rest]);

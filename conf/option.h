@@ -2,8 +2,8 @@
  * row, and so do `-h`, the man pages' lists and the annotated dfs.ini.
  *
  * Names.  An option of a daemon is `-x` in `dfs volume` and `-volume.x` in `dfs server`; shared ones have no prefix.  In
- * `dfs server` an unprefixed name is taken when only the master or only the volume server has it; the NBD gateway's
- * options always need `nbd.`.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or `-x=false`.
+ * `dfs server` an unprefixed name is taken when only the master or only the volume server has it; the gateways'
+ * options always need `nbd.` or `s3.`.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or `-x=false`.
  * The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment,
  * master.toml, default; but see seaweedfs_variable_wins().
  *
@@ -38,6 +38,7 @@ enum command_id {
     CMD_MASTER,
     CMD_VOLUME,
     CMD_NBD,
+    CMD_S3,
     CMD_CONFIG,
     CMD_BENCHMARK,
     CMD_OBJECTS,
@@ -58,6 +59,10 @@ enum command_id {
     CMD_NBD_RM,
     CMD_NBD_SNAPSHOT,
     CMD_NBD_CLONE,
+    CMD_S3_KEY,
+    CMD_S3_ALLOW,
+    CMD_S3_BUCKET,
+    CMD_S3_CHECK,
     CMD_STATUS,
     CMD_UNDO,
     CMD_PURGE,
@@ -89,12 +94,14 @@ typedef __uint128_t option_scope;
 #define WAS_IGNORED SCOPE_FLAG(2) /* earlier releases accepted it with any value, or none; an invalid one still does nothing */
 
 #define IN_DAEMONS (IN(MASTER) | IN(VOLUME) | SHARED)
-#define IN_PROCESS (IN_DAEMONS | IN(NBD)) /* an option of the process, which the NBD gateway has too */
+#define IN_GATEWAYS (IN(NBD) | IN(S3))
+#define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
 #define IN_TOOLS (IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_ADMIN (IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
-#define IN_JOURNALS (IN_DISKS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
+#define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
+#define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))
@@ -131,13 +138,18 @@ extern const struct command command_table[CMD_COUNT];
 /* An option applies to the command if its scope has one of these bits. */
 static inline option_scope command_scope(enum command_id cmd)
 {
-    return (option_scope)1 << cmd | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN(NBD) : 0);
+    return (option_scope)1 << cmd | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN_GATEWAYS : 0);
+}
+
+static inline bool command_is_gateway(int cmd)
+{
+    return cmd == CMD_NBD || cmd == CMD_S3;
 }
 
 /* Whether the command runs until it is stopped, and reads dfs.ini. */
 static inline bool command_is_daemon(int cmd)
 {
-    return cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_NBD;
+    return cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME || command_is_gateway(cmd);
 }
 
 /* The command that argv begins with: of two words when there is one of that name.  *words is how many it took.  -1: none. */

@@ -4,6 +4,7 @@
 #include "conf/config.h"
 #include "conf/duration.h"
 #include "conf/option.h"
+#include "gateway/map/partitions/partitions.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
@@ -14,6 +15,7 @@
 #define MASTER(field) offsetof(struct config, master.field)
 #define VOLUME(field) offsetof(struct config, volume.field)
 #define NBD(field) offsetof(struct config, nbd.field)
+#define S3(field) offsetof(struct config, s3.field)
 #define BENCH(field) offsetof(struct config, bench.field)
 #define MODE(field) offsetof(struct config, mode.field)
 #define PLOT(field) offsetof(struct config, plot.field)
@@ -95,16 +97,23 @@ static const char *check_lease(const char *value)
         "must be a time from 2s to 5m";
 }
 
+static const char *check_domain(const char *value)
+{
+    bool is_name = value[0] != '.' && value[strspn(value, "abcdefghijklmnopqrstuvwxyz0123456789.-")] == '\0';
+
+    return is_name ? NULL : "is not one host name in lower case and without a port, such as s3.example.com";
+}
+
 const struct option option_table[] = {
     /* where and who */
     {"dir", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(dir), 0, 0, 0, NULL, "./data", "dir[,dir]",
      "Data directories, usually one per disk. Missing directories are created.", NULL},
-    {"ip", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip), 0, 0, 0, NULL, "127.0.0.1", "address",
+    {"ip", NULL, IN_DAEMONS | IN(S3), OPTION_TEXT, COMMON(ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Address that this node advertises. It is detected if set to 0.0.0.0, or if only -ip.bind is given.", NULL},
     {"ip.bind", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind), 0, 0, 0, NULL, "", "address",
      "Address to listen on; 0.0.0.0 and :: mean all IPv4 and IPv6 addresses. If empty, -ip is used.", NULL},
-    {"ip.bind.cluster", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
-     "Listen address of the gRPC and Raft ports, which other servers reach at -ip. If empty, -ip.bind is used.", NULL},
+    {"ip.bind.cluster", NULL, IN_DAEMONS | IN(S3), OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
+     "Listen address of the gRPC, Raft and S3 peer ports, which other servers reach at -ip. If empty, -ip.bind is used.", NULL},
     {"dataCenter", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
      "Data center of this node, for replica placement.", NULL},
     {"rack", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
@@ -133,13 +142,13 @@ const struct option option_table[] = {
      "File to which the process id is written.", NULL},
     {"logFile", NULL, IN_PROCESS, OPTION_TEXT, COMMON(log_file), 0, 0, 0, NULL, "", "file",
      "Log file, reopened on SIGHUP. If empty, the log goes to standard error.", NULL},
-    {"accessLog", NULL, IN_DAEMONS | LIVE, OPTION_TEXT, COMMON(access_log), 0, 0, 0, NULL, "", "file",
+    {"accessLog", NULL, IN_DAEMONS | IN(S3) | LIVE, OPTION_TEXT, COMMON(access_log), 0, 0, 0, NULL, "", "file",
      "File that gets one line per HTTP request, reopened on SIGHUP. If empty, requests are not logged.", NULL},
     {"logLevel", NULL, IN_PROCESS | LIVE, OPTION_CHOICE, COMMON(log_level), 0, 0, 0, "debug|info|warning|error", "info", NULL,
      "Lowest severity that is logged.", NULL},
     {"service", NULL, IN_PROCESS | IN(CONFIG), OPTION_BOOL, COMMON(service), 0, 0, 0, NULL, "false", NULL,
-     "Use the default directories of the systemd units: " SERVICE_DATA ", or " SERVICE_STATE " for `dfs master` and " SERVICE_NBD
-     " for `dfs nbd`.", NULL},
+     "Use the default directories of the systemd units: " SERVICE_DATA ", or " SERVICE_STATE " for `dfs master`, " SERVICE_NBD
+     " for `dfs nbd` and " SERVICE_S3 " for `dfs s3`.", NULL},
     {"conf", NULL, IN_PROCESS | IN(CONFIG), OPTION_TEXT, COMMON(conf_file), 0, 0, 0, NULL, "", "file",
      "Configuration file. If empty, ./dfs.ini or /etc/dfs/dfs.ini is read if it exists.", NULL},
     {"security", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS | IN_MODES | IN_ADMIN | IN(BACKUP) | IN_JOURNALS, OPTION_TEXT,
@@ -154,6 +163,7 @@ const struct option option_table[] = {
     {"volume", NULL, IN(SERVER), OPTION_BOOL, COMMON(run_volume), 0, 0, 0, NULL, "true", NULL, "Run a volume server.", NULL},
     {"nbd", NULL, IN(SERVER), OPTION_BOOL, COMMON(run_nbd), 0, 0, 0, NULL, "false", NULL,
      "Also run an NBD gateway, which serves virtual disks.", NULL},
+    {"s3", NULL, IN(SERVER), OPTION_BOOL, COMMON(run_s3), 0, 0, 0, NULL, "false", NULL, "Also run an S3 gateway.", NULL},
 
     /* master */
     {"port", NULL, IN(MASTER), OPTION_U32, MASTER(port), 0, 1, 65535, NULL, "9333", "port", "HTTP port.", NULL},
@@ -316,6 +326,50 @@ const struct option option_table[] = {
     {"metricsPort", NULL, IN(NBD), OPTION_U16, NBD(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
      "Port for the gateway's /metrics; 0 opens no port.", NULL},
     {"metricsIp", NULL, IN(NBD), OPTION_TEXT, NBD(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
+     "Listen address of the gateway's metrics port.", NULL},
+
+    /* S3 gateway */
+    {"master", NULL, IN(S3), OPTION_TEXT, S3(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+     "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
+    {"port", NULL, IN(S3), OPTION_U16, S3(port), 0, 1, 65535, NULL, "8333", "port",
+     "Port for S3 clients. If MINIO_ROOT_USER is set, the default is 9000.", NULL},
+    {"ip.bind", NULL, IN(S3), OPTION_TEXT, S3(ip_bind), 0, 0, 0, NULL, "", "address",
+     "Listen address of the S3 port. If empty, that of the node's other ports is used.", NULL},
+    {"port.peer", NULL, IN(S3), OPTION_U16, S3(peer_port), 0, 0, 65535, NULL, "0", "port",
+     "Port for other gateways and the `dfs s3` commands; 0 means the S3 port plus 10000.", NULL},
+    {"dir", NULL, IN(S3), OPTION_TEXT, S3(core.dir), 0, 0, 0, NULL, "", "dir",
+     "Directory for the gateway's lock file and a generated admin key. If empty, ./s3 is used, or in `dfs server` dfs.s3 in the "
+     "first directory of -dir.", NULL},
+    {"domain", "domainName", IN(S3), OPTION_TEXT, S3(service.domain), 0, 0, 0, NULL, "", "name",
+     "Domain for virtual-hosted requests, which name their bucket as BUCKET.domain. If empty, only the path names the bucket.",
+     check_domain},
+    {"region", NULL, IN(S3), OPTION_TEXT, S3(service.region), 0, 0, 0, NULL, "us-east-1", "name",
+     "Region that the gateway reports. It accepts signatures for any region.", check_run_name},
+    {"cert.file", NULL, IN(S3), OPTION_TEXT, S3(cert_file), 0, 0, 0, NULL, "", "file",
+     "Certificate chain in PEM format, with which the S3 port serves HTTPS. It is reloaded when the file changes.", NULL},
+    {"key.file", NULL, IN(S3), OPTION_TEXT, S3(tls_key_file), 0, 0, 0, NULL, "", "file",
+     "Private key of that certificate, in PEM format.", NULL},
+    {"keyFile", NULL, IN(S3), OPTION_TEXT, S3(service.key_file), 0, 0, 0, NULL, "", "file",
+     "File with the keys for server-side encryption (SSE-S3), the same on all gateways. If empty, SSE-S3 is rejected.", NULL},
+    {"undoDays", NULL, IN(S3), OPTION_DOUBLE, S3(service.undo_days), 0, 0, 3650, NULL, "7", "days",
+     "How long deleted or overwritten objects stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is "
+     "the volume server's value.", NULL},
+    {"poolMB", NULL, IN(S3), OPTION_U64, S3(service.pool_bytes), MB, 16, 1048576, NULL, "256", "MB",
+     "Total memory for the content of S3 requests in progress; further requests wait.", NULL},
+    {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "32", "MB",
+     "Memory for caching the index of object names.", NULL},
+    {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
+     "Number of partitions over which the buckets are spread. Only the first start of a cluster's first gateway uses it.", NULL},
+    {"lease", NULL, IN(S3), OPTION_DURATION, S3(core.lease_ms), 0, 0, 0, NULL, "3s", NULL,
+     "How long the gateway goes on serving a partition without reaching the masters, and how long another gateway must wait for "
+     "that partition; from 2s to 5m.", check_lease},
+    {"idleTimeout", NULL, IN(S3), OPTION_U32, S3(idle_timeout_s), 0, 1, 86400, NULL, "120", "s",
+     "Time after which an S3 connection that makes no progress is closed.", NULL},
+    {"maxConnections", NULL, IN(S3), OPTION_U32, S3(max_connections), 0, 16, 1000000, NULL, "16384", NULL,
+     "Maximum number of S3 connections; further connections get HTTP 503.", NULL},
+    {"metricsPort", NULL, IN(S3), OPTION_U16, S3(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
+     "Port for the gateway's /metrics; 0 opens no port. In `dfs server` with a master, -metricsPort has these metrics too.", NULL},
+    {"metricsIp", NULL, IN(S3), OPTION_TEXT, S3(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Listen address of the gateway's metrics port.", NULL},
 
     /* benchmark */
@@ -538,7 +592,7 @@ const struct option option_table[] = {
      NULL},
     {"timeout", NULL, IN_ADMIN, OPTION_DURATION, TOOL(status_timeout_ms), 0, 0, 0, NULL, "5s", NULL,
      "Time to wait for the masters to report their status.", NULL},
-    {"json", NULL, IN_ADMIN | IN(NBD_LS) | IN(NBD_INFO), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+    {"json", NULL, IN_ADMIN | IN(NBD_LS) | IN(NBD_INFO) | IN_S3_TOOLS, OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
      "Print JSON instead of text.", NULL},
     {"size", NULL, IN(NBD_CREATE), OPTION_BYTES, TOOL(size_bytes), 0, 0, 0, NULL, "0", "size",
      "Size of the disk, such as 10g; required. Only written blocks take space.", NULL},
@@ -550,6 +604,17 @@ const struct option option_table[] = {
      "Remove a disk even if some of its volumes are lost. Data that cannot be found or deleted then stays behind.", NULL},
     {"force", NULL, IN(NBD_RELEASE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Take the disk from its gateway even if clients are connected. This waits until the gateway's lease has ended.", NULL},
+    {"admin", NULL, IN(S3_KEY), OPTION_BOOL, TOOL(is_admin), 0, 0, 0, NULL, "false", NULL,
+     "Give the new key every right to every bucket.", NULL},
+    {"create", NULL, IN(S3_KEY), OPTION_BOOL, TOOL(may_create), 0, 0, 0, NULL, "false", NULL,
+     "Let the new key create buckets, which it then owns.", NULL},
+    {"public", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(is_public), 0, 0, 0, NULL, "false", NULL,
+     "Let everybody get the bucket's objects, but not list them; -public=false ends that. If omitted, the setting is kept.", NULL},
+    {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
+     "Limit for the bucket's objects, old versions and open uploads, such as 100g; 0 removes it. If omitted, the limit is kept.",
+     NULL},
+    {"repair", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,
+     "Delete orphaned data, and correct the usage counters.", NULL},
     {"force", NULL, IN(JOURNAL_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Clean up after an interrupted create or clone without waiting a day. No such command may be running, and all volume servers "
      "must be up.",
@@ -630,12 +695,16 @@ const struct option option_table[] = {
     IGNORED_FLAG("pprof", IN(VOLUME), "use perf"),
     IGNORED_FLAG_AS("allowUntrustedRemoteEndpoints", "volume.allowUntrustedRemoteEndpoints", IN(VOLUME),
                     "dfs never connects to an address taken from a request"),
+    IGNORED("port.grpc", IN(S3), "the S3 gateway has no gRPC port"),
+    IGNORED("port.iceberg", IN(S3), "dfs has no Iceberg catalog"),
+    IGNORED("port.lance", IN(S3), "dfs has no Lance catalog"),
+    IGNORED("localSocket", IN(S3), "the S3 gateway has no Unix socket"),
 #undef IGNORED_FLAG
 #undef IGNORED_FLAG_AS
 #undef IGNORED
 #define REFUSED(name, scope, why) {name, NULL, scope, OPTION_REFUSED, 0, 0, 0, 0, NULL, NULL, NULL, why, NULL}
     REFUSED("filer", IN(SERVER), "dfs has no filer; the one from SeaweedFS works with a dfs master"),
-    REFUSED("s3", IN(SERVER), "dfs has no S3 gateway; the one from SeaweedFS works with a dfs master"),
+    REFUSED("s3", IN(SERVER), "the S3 gateway of dfs has no such option"), /* for each unknown -s3.* */
     REFUSED("iam", IN(SERVER), "dfs does not provide this service"),
     REFUSED("webdav", IN(SERVER), "dfs does not provide this service"),
     REFUSED("sftp", IN(SERVER), "dfs does not provide this service"),
@@ -658,7 +727,12 @@ const struct command command_table[CMD_COUNT] = {
                  "commands for disks, each with its own options (dfs nbd create -h):\n"
                  "  dfs nbd create|ls|info|resize|release|rm|snapshot|clone",
                  false},
-    [CMD_CONFIG] = {"config check", "[server | master | volume | nbd]",
+    [CMD_S3] = {"s3", NULL, "run an S3 gateway",
+                "dfs s3 -master 127.0.0.1:9333 -port 8333\n\n"
+                "commands for keys and buckets, each with its own options (dfs s3 key -h):\n"
+                "  dfs s3 key|allow|bucket|check",
+                false},
+    [CMD_CONFIG] = {"config check", "[server | master | volume | nbd | s3]",
                     "validate a daemon's options, and show each value with its source", "dfs config check -conf /etc/dfs/dfs.ini",
                     false},
     [CMD_BENCHMARK] = {"benchmark", NULL, "write objects, read them back, verify them and print a report",
@@ -694,6 +768,14 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_NBD_RM] = {"nbd rm", "NAME[@SNAP]", "remove a disk or a snapshot", "dfs nbd rm vm1@monday", true},
     [CMD_NBD_SNAPSHOT] = {"nbd snapshot", "NAME@SNAP", "take a snapshot of a disk", "dfs nbd snapshot vm1@monday", true},
     [CMD_NBD_CLONE] = {"nbd clone", "NAME@SNAP NEW", "create a disk from a snapshot", "dfs nbd clone vm1@monday vm2", true},
+    [CMD_S3_KEY] = {"s3 key", "new NAME | list | remove NAME", "create, list or remove S3 access keys",
+                    "dfs s3 key new backup -create", true},
+    [CMD_S3_ALLOW] = {"s3 allow", "NAME BUCKET read|write|own|none", "set the right of an access key to a bucket",
+                      "dfs s3 allow backup photos read", true},
+    [CMD_S3_BUCKET] = {"s3 bucket", "[BUCKET]", "create or change a bucket and show its usage, or list all buckets",
+                       "dfs s3 bucket photos -quota 100g", true},
+    [CMD_S3_CHECK] = {"s3 check", NULL, "verify that the names and the data of S3 objects match",
+                      "dfs s3 check -master 127.0.0.1:9333", true},
     [CMD_STATUS] = {"status", NULL, "report whether the files are safe, what is wrong, and what to do",
                     "dfs status -master 127.0.0.1:9333", false},
     [CMD_UNDO] = {"undo", "[FID ...]", "restore deleted or overwritten files, or a dropped collection",

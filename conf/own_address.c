@@ -164,8 +164,9 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     struct detection d = {.master_port = runs_master(c, cmd) ? c->master.port : 0};
     bool by_peers = runs_master(c, cmd) || (cmd == CMD_SERVER && config_origin(c, "master", IN(VOLUME))->value == NULL);
     bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
+    const char *masters = cmd == CMD_S3 ? c->s3.core.masters : c->volume.masters;
 
-    addr_list_each(bytes_str(by_peers ? c->master.peers : c->volume.masters), examine_master, &d);
+    addr_list_each(bytes_str(by_peers ? c->master.peers : masters), examine_master, &d);
     memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
     found = out[0] != '\0' || (!depends_on_loopback(c, cmd, &d) && pick_interface(d.interfaces, out));
     if (has_interfaces)

@@ -17,6 +17,9 @@ struct tool_options {
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */
+    bool is_admin, may_create;       /* s3 key new */
+    bool is_public, sets_public, sets_quota; /* s3 bucket */
+    uint64_t quota_bytes;
     bool purge_all;
     bool use_public_url;
     bool fsync, overwrite, allow_stale;

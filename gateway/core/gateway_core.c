@@ -14,7 +14,6 @@
 #include "net/tls/setup.h"
 
 #define REQUEST_TIMEOUT_MS 10000u
-#define CONNECTIONS_PER_SERVER 256u
 #define METRICS_CONNECTIONS 64u
 #define RESOLVE_RETRY_MS 1000u
 #define RESOLVE_LOG_INTERVAL_MS 30000u
@@ -61,7 +60,7 @@ static void open_client(void *arg)
     core->listed_masters = core->resolved_masters = 0;
     addr_list_each(bytes_str(listed), add_if_resolvable, core);
     http_client_options_init(&http);
-    http.max_per_address = CONNECTIONS_PER_SERVER;
+    http.max_per_address = core->kind->connections_per_server;
     if (2 * core->resolved_masters > core->listed_masters && !core->masters.failed &&
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
         use_own_admin_port(core);

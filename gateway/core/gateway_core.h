@@ -13,6 +13,7 @@ struct gateway_core;
 struct gateway_kind {
     const char *name; /* in messages: "NBD" */
     const char *thread_name, *lock_file, *server_header;
+    uint32_t connections_per_server; /* at most, to a volume server */
     /* Both run on the loop.  stop() begins to stop the gateway, which calls gateway_core_stopped() in the end. */
     void (*write_metrics)(struct gateway_core *core, struct text_buffer *out);
     void (*stop)(struct gateway_core *core);

@@ -17,6 +17,7 @@
 #include "net/sys/log.h"
 #include "net/version.h"
 
+#define CONNECTIONS_PER_SERVER 256u
 #define KEEP_ALIVE_S 60u /* a client whose host has died must not keep its disk held */
 #define LOCAL_SEND_BUFFER_BYTES (1 << 20) /* the default takes a read of 1 MiB in five sends */
 #define STOP_POLL_MS 10u
@@ -177,7 +178,9 @@ static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 
 int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
 {
-    static const struct gateway_kind kind = {"NBD", "dfs-nbd", "nbd.lock", "dfs NBD " DFS_VERSION, write_metrics, on_stop};
+    static const struct gateway_kind kind = {
+        "NBD", "dfs-nbd", "nbd.lock", "dfs NBD " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
+    };
     struct nbd_server *s = calloc(1, sizeof *s);
     int rc = s != NULL ? gateway_core_init(&s->core, &kind, &o->core) : DFS_ENOMEM;
 

@@ -17,13 +17,14 @@
 /* ---- the target ---- */
 
 /* The part of the host before ".domain", or an empty text. */
-static struct bytes bucket_of_host(const struct s3_request *r)
+static struct bytes bucket_of_host(const struct http_req *http)
 {
-    struct bytes domain = bytes_str(r->gateway->options->domain), rest, host;
+    const struct s3_gateway *g = http->server_arg;
+    struct bytes domain = bytes_str(g->options->domain), rest, host;
 
     if (domain.n == 0)
         return BYTES_NONE;
-    rest = http_header_get(&r->http->head, "host");
+    rest = http_header_get(&http->head, "host");
     if (!bytes_split(&rest, ':', &host) || host.n < domain.n + 2)
         return BYTES_NONE;
     size_t n = host.n - domain.n - 1;
@@ -33,7 +34,7 @@ static struct bytes bucket_of_host(const struct s3_request *r)
 /* The path is decoded once and never cleaned: "a//b" and "../a" are keys like any other. */
 static bool decode_target(struct s3_request *r)
 {
-    struct bytes raw = r->http->head.raw_path, host = bucket_of_host(r);
+    struct bytes raw = r->http->head.raw_path, host = bucket_of_host(r->http);
     char *path = s3_alloc(r, raw.n + 1 + host.n + 1);
     size_t n;
 
@@ -115,7 +116,7 @@ static void begin(struct s3_request *r)
 
 static void on_request(struct http_req *http)
 {
-    if (s3_serve_health(http))
+    if (bucket_of_host(http).n == 0 && s3_serve_health(http))
         return;
     struct s3_request *r = s3_request_new(http->server_arg, http);
     if (r == NULL) {

@@ -2,9 +2,20 @@
 #ifndef DFS_GATEWAY_S3_HEALTH_H
 #define DFS_GATEWAY_S3_HEALTH_H
 
+#include "gateway/s3/base/gateway.h"
 #include "net/http/http_server.h"
 
-/* Responds and returns true if the request is such a probe.  The `arg` of its server is the struct s3_gateway. */
+/* DFS_ENOMEM. */
+int s3_health_new(struct s3_gateway *g, struct s3_health **out);
+/* Before the partitions are freed.  NULL is allowed. */
+void s3_health_free(struct s3_health *h);
+/* Between these two calls, the gateway is ready as long as it reaches the first partition, which has the keys. */
+void s3_health_start(struct s3_health *h);
+void s3_health_stop(struct s3_health *h);
+bool s3_is_ready(const struct s3_health *h);
+
+/* Responds and returns true if the request is such a probe.  Its host must name no bucket, and the `arg` of its server is the
+ * struct s3_gateway. */
 bool s3_serve_health(struct http_req *req);
 
 #endif

@@ -28,6 +28,7 @@ static struct nbd_file {
     struct setting setting;
     char path[PATH_MAX];
 } nbd_cert, nbd_key, nbd_ca;
+static struct setting s3_cert, s3_key, s3_ca; /* unset without tls_serve_s3() */
 
 bool tls_is_on(enum tls_use use)
 {
@@ -337,6 +338,13 @@ void tls_serve_nbd(const char *dir, const char *where)
     name_nbd_file(&nbd_ca, dir, "ca.crt", where);
 }
 
+void tls_serve_s3(const char *cert_file, const char *key_file, const char *where)
+{
+    s3_cert = (struct setting){.name = "s3.cert.file", .text = cert_file, .where = where};
+    s3_key = (struct setting){.name = "s3.key.file", .text = key_file, .where = where};
+    s3_ca = (struct setting){.name = "", .text = "", .where = where};
+}
+
 static bool plan_all(struct planning *g, const char *master_host, const char *volume_host)
 {
     bool is_tool = master_host == NULL && volume_host == NULL;
@@ -344,6 +352,7 @@ static bool plan_all(struct planning *g, const char *master_host, const char *vo
     g->plans[TLS_NBD] = (struct tls_plan){
         .on = is_set(&nbd_cert.setting), .server = true, .cert = &nbd_cert.setting, .key = &nbd_key.setting, .ca = &nbd_ca.setting,
     };
+    g->plans[TLS_S3] = (struct tls_plan){.on = is_set(&s3_cert), .server = true, .cert = &s3_cert, .key = &s3_key, .ca = &s3_ca};
     if (!plan_http_client(g) || (is_tool && !plan_grpc_client(g, &g->o->grpc_client, TLS_GRPC_CLIENT)) ||
         (master_host != NULL && !plan_master(g, master_host)) || (volume_host != NULL && !plan_volume(g, volume_host)))
         return false;

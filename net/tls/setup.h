@@ -16,6 +16,8 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
 /* Before the first tls_setup(): the NBD gateway serves TLS with a node's directory from `dfs cert`, and requires a certificate from
  * its CA.  where: the origin of the option, for messages; it must stay valid.  Main thread. */
 void tls_serve_nbd(const char *dir, const char *where);
+/* The same for the S3 port, which asks for no certificate.  The paths must stay valid. */
+void tls_serve_s3(const char *cert_file, const char *key_file, const char *where);
 
 /* All below: any thread. */
 

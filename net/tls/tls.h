@@ -16,6 +16,7 @@ enum tls_use {
     TLS_HTTP_MASTER,
     TLS_HTTP_VOLUME,
     TLS_NBD,
+    TLS_S3,
     TLS_GRPC_CLIENT,        /* calls of a master or a tool */
     TLS_GRPC_VOLUME_CLIENT, /* calls of a volume server, which may share its process with a master */
     TLS_HTTP_CLIENT,

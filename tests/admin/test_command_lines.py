@@ -217,12 +217,12 @@ runs('F21 spaces and quotes in a file; the command line wins', ['volume', '-opti
 c.ok('F21 the folder of the file was used', os.path.exists(f + '/fb/vol_dir.uuid'), os.listdir(f + '/fb'))
 ends('F21 an -options file that is not there', 2, ['volume', '-options=none.opts', *common], 'none.opts', folder=f)
 ends('F21 server -port', 2, ['server', '-port=8080', '-dir=fa'], 'volume.port', folder=f)
-for word in ('-filer=true', '-filer', '-s3', '-webdav'):
+for word in ('-filer=true', '-filer', '-webdav'):
     ends(f'F21 server {word}', 2, ['server', word, '-dir=fa', '-ip=127.0.0.1', f'-master.port={m}', f'-volume.port={v}'], folder=f)
 runs('F21 server -filer=false runs', ['server', '-filer=false', '-dir=fa', '-ip=127.0.0.1', f'-master.port={m}',
                                       f'-master.port.grpc={mg}', f'-volume.port={v}', f'-volume.port.grpc={vg}'], f)
 
-for word in ('-filer.port=8888', '-filer.dir=x', '-s3.port=8333', '-webdav.port=7333'):
+for word in ('-filer.port=8888', '-filer.dir=x', '-s3.config=x', '-webdav.port=7333'):
     ends(f'F21 server {word}: it says that there is none, and goes on', 1, ['server', word, '-dir=/dev/null/fa'],
          'dfs does not provide' if 'webdav' in word else 'dfs has no ', folder=f)
 

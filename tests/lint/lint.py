@@ -121,7 +121,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/s3/store': S3_BASE,
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
-    'cli': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/undo'},
+    'cli': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/s3', 'cli/undo'},
     'cli/admin': set(),
     'cli/journal': {'cli/admin', 'cli/nbd'},
     'cli/nbd': {'cli/admin'},

@@ -1,0 +1,510 @@
+#include "cli/s3/s3_commands.h"
+
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/s3/partition_client.h"
+#include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/call.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/credentials.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/text/jsonw.h"
+#include "net/text/reporter.h"
+
+#define KEY_NAME_MAX 64u
+#define KEY_NAME_RULE "1 to 64 letters, digits, '.', '_' and '-', of which the first is a letter or digit"
+#define CREATE_ATTEMPTS 3u
+#define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s\n"
+
+static const char *const right_names[] = {
+    [S3__RIGHT__NO_RIGHT] = "none", [S3__RIGHT__READ] = "read", [S3__RIGHT__WRITE] = "write", [S3__RIGHT__OWN] = "own",
+};
+
+/* A step returns 0, or a code with one line in client.admin.error. */
+struct command_run {
+    const struct tool_options *options;
+    const char *key_name, *bucket_name;
+    S3__Right right;
+    struct partition_client client;
+    struct arena arena; /* has the results */
+    struct jsonw json;
+    bool has_changed; /* something that gateways may have cached */
+};
+
+#define fail(run, rc, ...) journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__)
+
+/* ---- calls ---- */
+
+/* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
+static int call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
+{
+    struct bytes packed, response;
+
+    request->bucket = bucket != NULL ? bucket->id : 0;
+    packed = arena_pack(&run->arena, &request->base);
+    if (packed.p == NULL)
+        return fail(run, DFS_ENOMEM, "out of memory");
+    int rc = partition_client_call(&run->client, bucket != NULL ? bucket->partition : 0, packed, s3_call_changes(request), &response);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
+    S3__Result *result = *out = arena_unpack(&run->arena, &s3__result__descriptor, response);
+    if (result == NULL)
+        return fail(run, DFS_EPROTO, "cannot decode the gateway's response");
+    if (result->error == S3_INVALID_ACCESS_KEY_ID)
+        return fail(run, DFS_ENOTFOUND, "there is no key '%s'", run->key_name != NULL ? run->key_name : "admin");
+    if (result->error == S3_NO_SUCH_BUCKET)
+        return fail(run, DFS_ENOTFOUND, "there is no bucket '%s'", run->bucket_name != NULL ? run->bucket_name : "");
+    if (result->error == S3_ENTITY_ALREADY_EXISTS)
+        return fail(run, DFS_EEXIST, "the key '%s' already exists", run->key_name);
+    if (result->error != S3_OK)
+        return fail(run, DFS_EINVAL, "%s", result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
+    return 0;
+}
+
+static int incomplete(struct command_run *run)
+{
+    return fail(run, DFS_EPROTO, "the gateway's response is incomplete");
+}
+
+static int call_for_entry(struct command_run *run, S3__Call *request, S3__BucketEntry **out)
+{
+    S3__Result *result = NULL;
+    int rc = call(run, NULL, request, &result);
+
+    if (rc != 0)
+        return rc;
+    if (result->n_entries != 1)
+        return incomplete(run);
+    *out = result->entries[0];
+    return 0;
+}
+
+/* The result has the bucket, with its entry, and the usage. */
+static int read_bucket(struct command_run *run, const S3__BucketEntry *entry, S3__Result **out)
+{
+    static S3__Usage no_usage = S3__USAGE__INIT;
+    int rc = call(run, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), out);
+
+    if (rc != 0)
+        return rc;
+    if ((*out)->usage == NULL)
+        (*out)->usage = &no_usage;
+    return (*out)->bucket != NULL && (*out)->bucket->entry != NULL ? 0 : incomplete(run);
+}
+
+static int find_bucket(struct command_run *run, S3__BucketEntry **entry)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *unused;
+
+    name.name = (char *)run->bucket_name;
+    int rc = call_for_entry(run, S3_CALL(GET_ENTRY, get_entry, &name), entry);
+    return rc != 0 ? rc : read_bucket(run, *entry, &unused);
+}
+
+static int list_keys(struct command_run *run, S3__Result **out)
+{
+    return call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), out);
+}
+
+static int list_entries(struct command_run *run, S3__Result **out)
+{
+    S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
+
+    list.limit = S3_BUCKETS_MAX;
+    return call(run, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), out);
+}
+
+/* With -json, the step adds the members of one object. */
+static int run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
+{
+    const struct tool_options *o = run->options;
+    struct bytes text;
+
+    if (partition_client_open(&run->client, tool, o->server, o->timeout_ms) != 0)
+        return tool_complain(tool, "%s", run->client.admin.error);
+    jsonw_init(&run->json, true);
+    jsonw_object(&run->json);
+    int rc = step(run);
+    if (run->has_changed)
+        clock_sleep_ms(S3_CATALOG_SETTLE_MS);
+    if (rc == 0 && o->json) {
+        jsonw_object_end(&run->json);
+        if (jsonw_done(&run->json, &text) == 0)
+            printf("%.*s\n", (int)text.n, text.p);
+        else
+            rc = fail(run, DFS_ENOMEM, "out of memory");
+    }
+    int status = rc == 0 ? 0 : tool_complain(tool, "%s", run->client.admin.error);
+    jsonw_release(&run->json);
+    arena_release(&run->arena);
+    partition_client_close(&run->client);
+    return status;
+}
+
+/* ---- dfs s3 key ---- */
+
+static bool is_key_name(const char *name)
+{
+    size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
+
+    return n > 0 && n <= KEY_NAME_MAX && name[n] == '\0' && strchr("._-", name[0]) == NULL;
+}
+
+static void put_key(struct jsonw *w, const S3__AccessKey *key)
+{
+    jsonw_put_str(w, "Name", key->name);
+    jsonw_put_str(w, "Id", key->id);
+    jsonw_put_bool(w, "Admin", key->admin);
+    jsonw_put_bool(w, "MayCreate", key->admin || key->may_create);
+    jsonw_put_u64(w, "Created", key->created_s);
+}
+
+static int create_key(struct command_run *run)
+{
+    S3__AccessKey key = S3__ACCESS_KEY__INIT;
+    S3__PutKey put = S3__PUT_KEY__INIT;
+    struct s3_credentials credentials;
+    S3__Result *result;
+
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
+    s3_credentials_generate(&credentials);
+    key.name = (char *)run->key_name;
+    key.id = credentials.id;
+    key.secret = credentials.secret;
+    key.admin = run->options->is_admin;
+    key.may_create = run->options->is_admin || run->options->may_create;
+    key.created_s = clock_wall_s();
+    put.key = &key;
+    int rc = call(run, NULL, S3_CALL(PUT_KEY, put_key, &put), &result);
+    if (rc != 0)
+        return rc;
+    put_key(&run->json, &key);
+    jsonw_put_str(&run->json, "Secret", key.secret);
+    if (!run->options->json)
+        printf("# The key '%s'. Its secret is shown only once.\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
+               key.name, key.id, key.secret);
+    return 0;
+}
+
+static int remove_key(struct command_run *run)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *result;
+
+    name.name = (char *)run->key_name;
+    int rc = call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
+    if (rc != 0)
+        return rc;
+    run->has_changed = true;
+    jsonw_put_str(&run->json, "Removed", run->key_name);
+    if (!run->options->json)
+        printf("removed the key '%s'\n", run->key_name);
+    return 0;
+}
+
+static const char *right_to(const S3__AccessKey *key, uint64_t bucket)
+{
+    size_t low = 0, high = key->n_permits;
+
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        const S3__Permit *permit = key->permits[middle];
+
+        if (permit->bucket == bucket)
+            return (size_t)permit->right < ARRAY_LEN(right_names) ? right_names[permit->right] : "unknown";
+        if (permit->bucket < bucket)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return NULL;
+}
+
+static void show_key(struct command_run *run, const S3__AccessKey *key, const S3__Result *buckets, int width)
+{
+    bool as_text = !run->options->json;
+    const char *right;
+
+    jsonw_object(&run->json);
+    put_key(&run->json, key);
+    jsonw_put_object(&run->json, "Rights");
+    if (as_text)
+        printf("%-*s  %-20s %s", width, key->name, key->id, key->admin ? " admin" : key->may_create ? " create" : "");
+    for (size_t i = 0; i < buckets->n_entries && !key->admin; i++) {
+        if ((right = right_to(key, buckets->entries[i]->id)) == NULL)
+            continue;
+        jsonw_put_str(&run->json, buckets->entries[i]->name, right);
+        if (as_text)
+            printf(" %s:%s", buckets->entries[i]->name, right);
+    }
+    if (as_text)
+        putchar('\n');
+    jsonw_object_end(&run->json);
+    jsonw_object_end(&run->json);
+}
+
+static int show_keys(struct command_run *run)
+{
+    S3__Result *keys = NULL, *buckets = NULL;
+    size_t width = strlen("NAME");
+    int rc = list_keys(run, &keys);
+
+    if (rc != 0 || (rc = list_entries(run, &buckets)) != 0)
+        return rc;
+    for (size_t i = 0; i < keys->n_access_keys; i++)
+        width = max_u64(width, strlen(keys->access_keys[i]->name));
+    if (!run->options->json)
+        printf("%-*s  %-20s  %s\n", (int)width, "NAME", "ID", "RIGHTS");
+    jsonw_put_array(&run->json, "Keys");
+    for (size_t i = 0; i < keys->n_access_keys; i++)
+        show_key(run, keys->access_keys[i], buckets, (int)width);
+    jsonw_array_end(&run->json);
+    return 0;
+}
+
+int tool_s3_key(const struct tool_options *o, int argc, char **argv)
+{
+    static const char tool[] = "s3 key";
+    struct command_run run = {.options = o, .key_name = argc == 2 ? argv[1] : NULL};
+    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0;
+
+    if (!is_new && (o->is_admin || o->may_create))
+        return tool_usage(tool, "-admin and -create apply only to `dfs s3 key new NAME`");
+    if (argc == 1 && strcmp(argv[0], "list") == 0)
+        return run_step(tool, &run, show_keys);
+    if (!is_new && (argc != 2 || strcmp(argv[0], "remove") != 0))
+        return tool_usage(tool, "expected `new NAME`, `list` or `remove NAME`");
+    if (!is_key_name(run.key_name))
+        return tool_usage(tool, "the name of a key has " KEY_NAME_RULE);
+    return run_step(tool, &run, is_new ? create_key : remove_key);
+}
+
+/* ---- dfs s3 allow ---- */
+
+static int set_right(struct command_run *run)
+{
+    S3__Permit permit = S3__PERMIT__INIT;
+    S3__SetPermit set = S3__SET_PERMIT__INIT;
+    S3__BucketEntry *entry = NULL;
+    S3__Result *result = NULL;
+    int rc = list_keys(run, &result);
+
+    if (rc != 0 || (rc = find_bucket(run, &entry)) != 0)
+        return rc;
+    for (size_t i = 0; i < result->n_access_keys; i++)
+        if (result->access_keys[i]->admin && strcmp(result->access_keys[i]->name, run->key_name) == 0)
+            return fail(run, DFS_EINVAL, "'%s' is an admin key, which always has every right", run->key_name);
+    permit.bucket = entry->id;
+    permit.right = run->right;
+    set.key_name = (char *)run->key_name;
+    set.permit = &permit;
+    rc = call(run, NULL, S3_CALL(SET_PERMIT, set_permit, &set), &result);
+    if (rc != 0)
+        return rc;
+    run->has_changed = true;
+    jsonw_put_str(&run->json, "Key", run->key_name);
+    jsonw_put_str(&run->json, "Bucket", run->bucket_name);
+    jsonw_put_str(&run->json, "Right", right_names[run->right]);
+    if (!run->options->json)
+        printf("the right of the key '%s' to the bucket '%s' is now '%s'\n", run->key_name, run->bucket_name,
+               right_names[run->right]);
+    return 0;
+}
+
+int tool_s3_allow(const struct tool_options *o, int argc, char **argv)
+{
+    static const char tool[] = "s3 allow";
+
+    for (size_t right = 0; argc == 3 && right < ARRAY_LEN(right_names); right++) {
+        if (strcmp(argv[2], right_names[right]) != 0)
+            continue;
+        struct command_run run = {.options = o, .key_name = argv[0], .bucket_name = argv[1], .right = (S3__Right)right};
+        if (!is_key_name(run.key_name))
+            return tool_usage(tool, "the name of a key has " KEY_NAME_RULE);
+        if (!s3_is_bucket_name(run.bucket_name))
+            return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
+        return run_step(tool, &run, set_right);
+    }
+    return tool_usage(tool, "expected the name of a key, a bucket, and one of read, write, own and none");
+}
+
+/* ---- dfs s3 bucket ---- */
+
+/* Every bucket has an owner, which here is an admin key. */
+static int choose_owner(struct command_run *run, char **key_id)
+{
+    S3__Result *keys = NULL;
+    int rc = list_keys(run, &keys);
+
+    *key_id = NULL;
+    for (size_t i = 0; rc == 0 && i < keys->n_access_keys; i++)
+        if (keys->access_keys[i]->admin && (*key_id == NULL || strcmp(keys->access_keys[i]->name, "admin") == 0))
+            *key_id = keys->access_keys[i]->id;
+    if (rc == 0 && *key_id == NULL)
+        return fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
+    return rc;
+}
+
+/* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota from the start. */
+static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
+{
+    S3__AddEntry add = S3__ADD_ENTRY__INIT;
+    S3__Bucket bucket = S3__BUCKET__INIT;
+    S3__Result *result;
+    int rc = choose_owner(run, &add.key_id);
+
+    add.name = (char *)run->bucket_name;
+    add.partitions = partitions_view(run->client.partitions).count;
+    bucket.quota_bytes = run->options->quota_bytes;
+    for (uint32_t attempt = 0; rc == 0 && attempt < CREATE_ATTEMPTS; attempt++) {
+        rc = call_for_entry(run, S3_CALL(ADD_ENTRY, add_entry, &add), entry);
+        if (rc != 0)
+            return rc;
+        bucket.entry = *entry;
+        rc = call(run, *entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+        if (rc != DFS_ENOTFOUND)
+            return rc;
+        rc = call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, *entry), &result); /* that of a deleted bucket */
+    }
+    return rc != 0 ? rc : fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
+}
+
+static int change_setting(struct command_run *run, const S3__BucketEntry *entry, S3__Setting setting)
+{
+    S3__Bucket values = S3__BUCKET__INIT;
+    S3__SetBucket set = S3__SET_BUCKET__INIT;
+    S3__Result *result;
+
+    values.public_get = run->options->is_public;
+    values.quota_bytes = run->options->quota_bytes;
+    set.setting = setting;
+    set.values = &values;
+    run->has_changed |= setting == S3__SETTING__PUBLIC; /* the holder enforces a quota itself */
+    return call(run, entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
+}
+
+static const char *versioning_of(const S3__Bucket *b)
+{
+    return b->versioning == S3__VERSIONING__OFF ? "off" : b->versioning == S3__VERSIONING__ENABLED ? "enabled" : "suspended";
+}
+
+static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
+{
+    jsonw_put_str(w, "Name", b->entry->name);
+    jsonw_put_str(w, "Owner", b->entry->owner);
+    jsonw_put_u64(w, "Created", b->entry->created_s);
+    jsonw_put_u64(w, "Partition", b->entry->partition);
+    jsonw_put_bool(w, "Public", b->public_get);
+    jsonw_put_str(w, "Versioning", versioning_of(b));
+    jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
+    jsonw_put_u64(w, "Objects", u->objects);
+    jsonw_put_u64(w, "Bytes", u->bytes);
+    jsonw_put_u64(w, "OldVersions", u->old_objects);
+    jsonw_put_u64(w, "OldVersionBytes", u->old_bytes);
+    jsonw_put_u64(w, "Uploads", u->uploads);
+    jsonw_put_u64(w, "UploadBytes", u->upload_bytes);
+    jsonw_put_u64(w, "TrashObjects", u->trash_objects);
+    jsonw_put_u64(w, "TrashBytes", u->trash_bytes);
+}
+
+static void print_usage(const char *what, uint64_t count, uint64_t bytes)
+{
+    printf("  %-13s %s (%s)\n", what, phrase_number(count).text, phrase_bytes(bytes).text);
+}
+
+static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
+{
+    printf("%sbucket '%s'\n", is_new ? "created the " : "", b->entry->name);
+    printf("  %-13s %s, by '%s'\n", "created", phrase_time(b->entry->created_s).text, b->entry->owner);
+    printf("  %-13s %s\n", "public", b->public_get ? "yes: everybody may get its objects" : "no");
+    printf("  %-13s %s\n", "versioning", versioning_of(b));
+    printf("  %-13s %s\n", "quota", b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "none");
+    print_usage("objects", u->objects, u->bytes);
+    print_usage("old versions", u->old_objects, u->old_bytes);
+    print_usage("open uploads", u->uploads, u->upload_bytes);
+    print_usage("trash", u->trash_objects, u->trash_bytes);
+}
+
+static int apply_to_bucket(struct command_run *run)
+{
+    S3__BucketEntry *entry = NULL;
+    S3__Result *result = NULL;
+
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
+    int rc = find_bucket(run, &entry);
+    bool is_new = rc == DFS_ENOTFOUND;
+    if (is_new)
+        rc = create_bucket(run, &entry);
+    if (rc == 0 && run->options->sets_quota)
+        rc = change_setting(run, entry, S3__SETTING__QUOTA);
+    if (rc == 0 && run->options->sets_public)
+        rc = change_setting(run, entry, S3__SETTING__PUBLIC);
+    if (rc != 0 || (rc = read_bucket(run, entry, &result)) != 0)
+        return rc;
+    put_bucket(&run->json, result->bucket, result->usage);
+    if (!run->options->json)
+        print_bucket(result->bucket, result->usage, is_new);
+    return 0;
+}
+
+static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, int width)
+{
+    struct arena kept = run->arena;
+    S3__Result *result = NULL;
+
+    run->arena = (struct arena){0}; /* one arena cannot hold the settings of all buckets */
+    int rc = read_bucket(run, entry, &result);
+    if (rc == 0) {
+        const S3__Bucket *b = result->bucket;
+        const S3__Usage *u = result->usage;
+
+        jsonw_object(&run->json);
+        put_bucket(&run->json, b, u);
+        jsonw_object_end(&run->json);
+        if (!run->options->json)
+            printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
+                   phrase_bytes(u->bytes + u->old_bytes + u->upload_bytes).text,
+                   b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
+                   b->public_get ? "yes" : "no", entry->owner);
+    }
+    arena_release(&run->arena);
+    run->arena = kept;
+    return rc == DFS_ENOTFOUND ? 0 : rc; /* it is being created or deleted */
+}
+
+static int list_buckets(struct command_run *run)
+{
+    S3__Result *all = NULL;
+    size_t width = strlen("NAME");
+    int rc = list_entries(run, &all);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < all->n_entries; i++)
+        width = max_u64(width, strlen(all->entries[i]->name));
+    if (!run->options->json)
+        printf(BUCKET_ROW, (int)width, "NAME", "OBJECTS", "USED", "QUOTA", "TRASH", "PUBLIC", "OWNER");
+    jsonw_put_array(&run->json, "Buckets");
+    for (size_t i = 0; i < all->n_entries && rc == 0; i++)
+        rc = list_bucket(run, all->entries[i], (int)width);
+    jsonw_array_end(&run->json);
+    return rc;
+}
+
+int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
+{
+    static const char tool[] = "s3 bucket";
+    struct command_run run = {.options = o, .bucket_name = argc > 0 ? argv[0] : NULL};
+
+    if (argc > 1)
+        return tool_usage(tool, "expected the name of one bucket, or none to list all");
+    if (argc == 0 && (o->sets_public || o->sets_quota))
+        return tool_usage(tool, "-public and -quota need the name of a bucket");
+    if (argc == 1 && !s3_is_bucket_name(argv[0]))
+        return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
+    return run_step(tool, &run, argc == 0 ? list_buckets : apply_to_bucket);
+}

@@ -1,0 +1,179 @@
+/* Only the gateway's loop counts, and any thread may read.  Rows are never removed, and a row's labels do not change once it is
+ * published, so a scrape needs no lock on them.  Only buckets that exist become labels, and the number of rows is limited. */
+#include "gateway/s3/s3_metrics.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <xxhash.h>
+
+#include "needle/err.h"
+#include "net/http/access_log.h"
+#include "net/metrics.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define OPERATIONS_MAX 128u
+#define ROWS_MAX 4096u
+#define BUCKET_ROWS_MAX 2048u /* further combinations are counted under OTHER_BUCKETS */
+#define SLOTS (2 * ROWS_MAX)
+#define OTHER_BUCKETS "_other"
+#define NO_OPERATION "Unknown"
+
+enum counter { REQUESTS, RECEIVED_BYTES, SENT_BYTES, COUNTERS };
+
+struct latency {
+    const char *operation;
+    struct metric_histogram histogram;
+};
+
+struct row {
+    const char *operation;
+    int status;
+    char bucket[S3_BUCKET_NAME_MAX + 1];
+    struct latency *latency; /* or NULL */
+    _Atomic uint64_t counters[COUNTERS];
+};
+
+struct s3_metrics {
+    pthread_mutex_t gauges_lock;
+    struct s3_gauges gauges;
+    _Atomic uint32_t row_count, latency_count;
+    uint16_t slots[SLOTS]; /* open addressing; a row's index plus 1, or 0 */
+    struct row rows[ROWS_MAX];
+    struct latency latencies[OPERATIONS_MAX];
+};
+
+int s3_metrics_new(struct s3_metrics **out)
+{
+    struct s3_metrics *m = calloc(1, sizeof *m);
+
+    if (m == NULL)
+        return DFS_ENOMEM;
+    pthread_mutex_init(&m->gauges_lock, NULL);
+    *out = m;
+    return 0;
+}
+
+void s3_metrics_free(struct s3_metrics *m)
+{
+    if (m != NULL)
+        pthread_mutex_destroy(&m->gauges_lock);
+    free(m);
+}
+
+/* ---- counting ---- */
+
+static struct latency *latency_of(struct s3_metrics *m, const char *operation)
+{
+    uint32_t count = m->latency_count;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (strcmp(m->latencies[i].operation, operation) == 0)
+            return &m->latencies[i];
+    if (count == OPERATIONS_MAX)
+        return NULL;
+    m->latencies[count].operation = operation;
+    m->latency_count = count + 1;
+    return &m->latencies[count];
+}
+
+/* NULL if the row is new, and there are `limit` rows already. */
+static struct row *row_of(struct s3_metrics *m, const char *operation, int status, const char *bucket, uint32_t limit)
+{
+    uint64_t seed = XXH3_64bits(operation, strlen(operation)) + (unsigned)status;
+    uint32_t slot = XXH3_64bits_withSeed(bucket, strlen(bucket), seed) % SLOTS;
+    uint32_t count = m->row_count;
+    struct row *row;
+
+    for (; m->slots[slot] != 0; slot = (slot + 1) % SLOTS) {
+        row = &m->rows[m->slots[slot] - 1];
+        if (row->status == status && strcmp(row->operation, operation) == 0 && strcmp(row->bucket, bucket) == 0)
+            return row;
+    }
+    if (count >= limit)
+        return NULL;
+    row = &m->rows[count];
+    row->operation = operation;
+    row->status = status;
+    row->latency = latency_of(m, operation);
+    snprintf(row->bucket, sizeof row->bucket, "%s", bucket);
+    m->slots[slot] = (uint16_t)(count + 1);
+    m->row_count = count + 1;
+    return row;
+}
+
+static void log_request(struct s3_request *r, const char *operation, const char *bucket)
+{
+    char more[192];
+
+    snprintf(more, sizeof more, "s3 %s %s %s", operation, bucket[0] != '\0' ? bucket : "-",
+             r->error != S3_OK ? s3_error_info(r->error)->code : "-");
+    http_log_access_by(r->http, r->signer != NULL ? r->signer->name : "-", more);
+}
+
+void s3_metrics_record(struct s3_request *r)
+{
+    struct s3_metrics *m = r->gateway->metrics;
+    const char *operation = r->operation != NULL ? r->operation->name : NO_OPERATION;
+    const char *bucket = r->bucket != NULL ? r->bucket_name : "";
+    int status = http_logged_status(r->http);
+    struct row *row = row_of(m, operation, status, bucket, bucket[0] != '\0' ? BUCKET_ROWS_MAX : ROWS_MAX);
+
+    if (log_access_is_open())
+        log_request(r, operation, bucket);
+    if (row == NULL && (row = row_of(m, operation, status, OTHER_BUCKETS, ROWS_MAX)) == NULL)
+        return;
+    row->counters[REQUESTS]++;
+    row->counters[RECEIVED_BYTES] += r->http->body_bytes;
+    row->counters[SENT_BYTES] += r->http->sent_bytes;
+    if (row->latency != NULL)
+        metric_observe_ns(&row->latency->histogram, clock_mono_ns() - r->http->start_ns);
+}
+
+void s3_metrics_publish(struct s3_metrics *m, const struct s3_gauges *gauges)
+{
+    pthread_mutex_lock(&m->gauges_lock);
+    m->gauges = *gauges;
+    pthread_mutex_unlock(&m->gauges_lock);
+}
+
+/* ---- writing ---- */
+
+static void put_counters(const struct s3_metrics *m, struct text_buffer *out, enum counter counter, const char *name,
+                         const char *help)
+{
+    struct metric_family f = metric_family(out, METRIC_COUNTER, name, help);
+
+    for (const struct row *row = m->rows, *end = row + m->row_count; row < end; row++)
+        metric_put(f, LABELS("bucket", row->bucket, "code", metric_number((uint64_t)row->status).text, "operation", row->operation),
+                   row->counters[counter]);
+}
+
+static void put_gauges(struct s3_metrics *m, struct text_buffer *out)
+{
+    pthread_mutex_lock(&m->gauges_lock);
+    const struct s3_gauges g = m->gauges;
+    pthread_mutex_unlock(&m->gauges_lock);
+
+    metric_put_gauge(out, "dfs_s3_ready", "1 if the gateway reaches the first partition, which has the keys.", g.is_ready);
+    metric_put_gauge(out, "dfs_s3_gateways", "Running S3 gateways of the cluster.", g.partitions.gateways);
+    metric_put_gauge(out, "dfs_s3_partitions", "Partitions of the cluster.", g.partitions.count);
+    metric_put_gauge(out, "dfs_s3_held_partitions", "Partitions that this gateway holds.", g.partitions.held);
+    metric_put_gauge(out, "dfs_s3_connections", "Open connections to the S3 port.", g.http.connections);
+    metric_put_counter(out, "dfs_s3_rejected_connections_total", "Connections above -maxConnections.", g.http.refused);
+    metric_put_counter(out, "dfs_s3_malformed_requests_total", "Requests that were not valid HTTP.", g.http.bad_requests);
+}
+
+void s3_metrics_write(struct s3_metrics *m, struct text_buffer *out)
+{
+    put_counters(m, out, REQUESTS, "dfs_s3_requests_total", "S3 requests, by bucket, HTTP status and operation.");
+    put_counters(m, out, RECEIVED_BYTES, "dfs_s3_received_bytes_total", "Bytes of the bodies of S3 requests.");
+    put_counters(m, out, SENT_BYTES, "dfs_s3_sent_bytes_total", "Bytes sent in response to S3 requests.");
+
+    struct metric_family f = metric_family(out, METRIC_HISTOGRAM, "dfs_s3_request_seconds", "Duration of S3 requests.");
+    for (const struct latency *l = m->latencies, *end = l + m->latency_count; l < end; l++)
+        metric_put_histogram(f, LABELS("operation", l->operation), &l->histogram);
+    put_gauges(m, out);
+}

@@ -1,0 +1,249 @@
+/* Creates the parts of the gateway, connects them, and stops them in order. */
+#include "gateway/s3/s3_server.h"
+
+#include <stdlib.h>
+
+#include "gateway/core/gateway_core.h"
+#include "gateway/s3/admin_key.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/catalog.h"
+#include "gateway/s3/data/data.h"
+#include "gateway/s3/dispatch.h"
+#include "gateway/s3/health.h"
+#include "gateway/s3/s3_metrics.h"
+#include "gateway/s3/store/store.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/health/process_metrics.h"
+#include "net/listener.h"
+#include "net/sys/log.h"
+#include "net/version.h"
+
+#define SERVER_HEADER "dfs S3 " DFS_VERSION
+#define CONNECTIONS_PER_SERVER 4096u /* a paused download keeps one, and the journals must still find a free one */
+#define PUBLISH_INTERVAL_MS 1000u
+#define STOP_POLL_MS 10u
+#define RELEASE_TIMEOUT_MS 3000u /* for each of the last two phases, which cannot complete during an outage */
+
+/* A gateway that stops goes through these in order.  Each phase needs the parts that the later ones stop. */
+enum phase { SERVING, DRAINING, RETURNING_GRANTS, RELEASING_PARTITIONS, STOPPED };
+
+struct s3_server {
+    struct gateway_core core;
+    const struct s3_server_options *options;
+    struct s3_gateway gateway;
+    struct admin_key *admin_key;
+    struct http_server *http;
+    struct loop_timer publish;
+
+    enum phase phase;
+    bool has_returned_grants, has_released_partitions;
+    uint64_t phase_deadline_ms;
+    struct loop_timer stop_poll;
+};
+
+/* ---- metrics ---- */
+
+static void publish_gauges(void *arg)
+{
+    struct s3_server *s = arg;
+    struct s3_gauges gauges = {.is_ready = s3_is_ready(s->gateway.health), .partitions = partitions_view(s->gateway.partitions)};
+
+    http_server_stats(s->http, &gauges.http);
+    s3_metrics_publish(s->gateway.metrics, &gauges);
+    loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);
+}
+
+void s3_server_metrics(struct s3_server *s, struct text_buffer *out)
+{
+    s3_metrics_write(s->gateway.metrics, out);
+}
+
+static void write_metrics(struct gateway_core *core, struct text_buffer *out)
+{
+    struct s3_server *s = CONTAINER_OF(core, struct s3_server, core);
+
+    publish_gauges(s);
+    s3_server_metrics(s, out);
+    process_metrics(out);
+}
+
+/* ---- stopping ---- */
+
+static void set_flag(void *flag)
+{
+    *(bool *)flag = true;
+}
+
+static bool is_phase_complete(const struct s3_server *s)
+{
+    if (s->phase == DRAINING)
+        return http_server_connections(s->http) == 0;
+    return s->phase == RETURNING_GRANTS ? s->has_returned_grants : s->has_released_partitions;
+}
+
+static void begin_next_phase(struct s3_server *s)
+{
+    s->phase++;
+    s->phase_deadline_ms = loop_now_ms(s->core.loop) + RELEASE_TIMEOUT_MS;
+    if (s->phase == RETURNING_GRANTS)
+        s3_data_stop(s->gateway.data, set_flag, &s->has_returned_grants);
+    else if (s->phase == RELEASING_PARTITIONS)
+        partitions_stop(s->gateway.partitions, set_flag, &s->has_released_partitions);
+}
+
+static void on_stop_poll(void *arg)
+{
+    struct s3_server *s = arg;
+
+    if (is_phase_complete(s) || loop_now_ms(s->core.loop) >= s->phase_deadline_ms) {
+        if (s->phase == DRAINING && !is_phase_complete(s))
+            log_warning("-stopTimeout has passed: interrupting %u S3 connections", http_server_connections(s->http));
+        begin_next_phase(s);
+    }
+    if (s->phase == STOPPED)
+        gateway_core_stopped(&s->core);
+    else
+        loop_timer_set(&s->stop_poll, STOP_POLL_MS);
+}
+
+static void on_stop(struct gateway_core *core)
+{
+    struct s3_server *s = CONTAINER_OF(core, struct s3_server, core);
+
+    s->phase = DRAINING;
+    s->phase_deadline_ms = loop_now_ms(core->loop) + UINT64_C(1000) * core->options->stop_timeout_s;
+    s3_health_stop(s->gateway.health);
+    http_server_drain(s->http);
+    loop_timer_set(&s->stop_poll, 0);
+}
+
+void s3_server_stop(struct s3_server *s, struct loop *loop, struct loop_msg *stopped)
+{
+    gateway_core_stop(&s->core, loop, stopped);
+}
+
+/* ---- starting ---- */
+
+static void on_admin_key(void *arg)
+{
+    struct s3_server *s = arg;
+
+    s3_catalog_open(s->gateway.catalog);
+    if (s->phase == SERVING)
+        s3_health_start(s->gateway.health);
+    publish_gauges(s);
+}
+
+static int create_partitions(struct s3_server *s)
+{
+    const struct s3_server_options *o = s->options;
+    const struct partitions_options partitions = {
+        .client = &s->core.journals,
+        .name = "s3",
+        .count = o->partitions,
+        .service = &s3_store_service,
+        .arg = &s->gateway,
+        .peer_host = o->peer_host,
+        .peer_port = o->peer_port,
+        .cache_bytes = o->cache_bytes,
+    };
+
+    addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
+    return partitions_new(&partitions, &s->gateway.partitions);
+}
+
+static int listen_for_clients(struct s3_server *s)
+{
+    const struct s3_server_options *o = s->options;
+    struct http_server_options h;
+
+    http_server_options_init(&h);
+    h.accept_loop = s->core.loop;
+    h.loops = &s->core.loop;
+    h.loop_count = 1;
+    h.host = o->ip_bind;
+    h.port = o->port;
+    h.tls = TLS_S3;
+    h.arg = &s->gateway;
+    h.server_header = SERVER_HEADER;
+    h.max_connections = o->max_connections;
+    h.connections_per_ip = 0; /* behind a load balancer, all clients have one address */
+    h.idle_timeout_ms = h.body_timeout_ms = 1000 * o->idle_timeout_s;
+    s3_dispatch_configure(&h);
+    int rc = http_server_new(&h, &s->http);
+    if (rc != 0)
+        log_error("cannot listen for S3 clients at %s:%u: %s", h.host, h.port, listener_error_text(rc));
+    return rc;
+}
+
+static int create_parts(struct s3_server *s)
+{
+    struct s3_gateway *g = &s->gateway;
+    int rc = s3_metrics_new(&g->metrics);
+
+    if (rc == 0)
+        rc = listen_for_clients(s);
+    if (rc == 0)
+        rc = create_partitions(s);
+    if (rc == 0)
+        rc = s3_catalog_new(g, &g->catalog);
+    if (rc == 0)
+        rc = s3_auth_new(&g->auth);
+    if (rc == 0)
+        rc = s3_data_new(g, &g->data);
+    if (rc == 0)
+        rc = s3_health_new(g, &g->health);
+    return rc == 0 ? admin_key_new(g, s->options, on_admin_key, s, &s->admin_key) : rc;
+}
+
+int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
+{
+    static const struct gateway_kind kind = {
+        "S3", "dfs-s3", "s3.lock", SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
+    };
+    struct s3_server *s = calloc(1, sizeof *s);
+    int rc = s != NULL ? gateway_core_init(&s->core, &kind, &o->core) : DFS_ENOMEM;
+
+    if (rc != 0) {
+        free(s);
+        return rc;
+    }
+    s->options = o;
+    s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
+    loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
+    loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
+    loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);
+    rc = create_parts(s);
+    if (rc != 0) {
+        s3_server_free(s);
+        return rc;
+    }
+    *out = s;
+    return 0;
+}
+
+int s3_server_start(struct s3_server *s)
+{
+    return gateway_core_start(&s->core);
+}
+
+/* The requests end first, because their cleanups use every other part. */
+void s3_server_free(struct s3_server *s)
+{
+    if (s == NULL)
+        return;
+    gateway_core_join(&s->core);
+    http_server_free(s->http);
+    admin_key_free(s->admin_key);
+    s3_health_free(s->gateway.health);
+    s3_catalog_free(s->gateway.catalog);
+    s3_auth_free(s->gateway.auth);
+    s3_data_free(s->gateway.data);
+    partitions_free(s->gateway.partitions);
+    s3_metrics_free(s->gateway.metrics);
+    loop_timer_release(&s->publish);
+    loop_timer_release(&s->stop_poll);
+    gateway_core_release(&s->core);
+    free(s);
+}
