@@ -22,7 +22,7 @@ mv "$doc"/*.service "$root/lib/systemd/system"
 sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty, \./data is#empty, /var/lib/dfs is#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
 gzip -9nr "$root/usr/share/man"
 install -m 0644 conf/package/copyright "$doc"
-for script in postinst prerm postrm; do
+for script in preinst postinst prerm postrm; do
     install "conf/package/$script.sh" "$root/DEBIAN/$script"
 done
 (cd "$root" && find lib usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)

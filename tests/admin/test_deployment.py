@@ -154,10 +154,10 @@ def s3(c):
     c.equal('the filer is not reached from outside', ask(f'{first.host}:8888', '/', timeout=2)[0], 0)
     replicas = [p.name for n in nodes for directory in ('/data/dfs', '/disk2') for p in n.path(directory).glob('first_*.dat')]
     c.equal('the bucket has two replicas', {replicas.count(name) for name in replicas}, {2})
-    first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-s3')
+    first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-weed-s3')
     wait_for('the names after a kill', has_objects, 180)
     first.type(commands('docs/s3.md', 'Back up the names'))
-    first.type('systemctl stop dfs-s3 dfs-filer; rm -r /var/lib/dfs-filer; systemctl start dfs-s3')
+    first.type('systemctl stop dfs-weed-s3 dfs-filer; rm -r /var/lib/dfs-filer; systemctl start dfs-weed-s3')
     wait_for('an empty gateway', lambda: first.attempt(rclone + 'lsf dfs:') == (0, ''), 180)
     first.type(commands('docs/s3.md', 'Restore the names'))
     wait_for('the names from their backup', has_objects, 180)
