@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+"""`dfs s3 key`, `allow` and `bucket`, and how soon a change made by them or through one gateway holds on another.
+
+it waits"""
+import contextlib
+import json
+import os
+import sys
+import threading
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.client import ADMIN
+from kit.s3.servers import S3Gateway, S3Server
+
+o = arguments(__doc__)
+
+
+def json_of(*words):
+    return json.loads(server.must('s3', *words, '-json'))
+
+
+@contextlib.contextmanager
+def kept_cached(bucket, key=ADMIN):
+    """Keeps the key and the bucket in the catalog of both gateways."""
+    def use():
+        with server.client(key) as a, gateway.client(key) as b:
+            while not done.wait(0.05):
+                a.head(bucket)
+                b.head(bucket)
+    done, thread = threading.Event(), threading.Thread(target=use)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+def statuses(key, method, *args):
+    return [x.client(key).request(method, *args).status for x in (server, gateway)]
+
+
+def rights_hold_at_once(c):
+    server.must('s3', 'bucket', 'shared')
+    server.client().put('shared', 'a', b'a').must()
+    key = server.new_key('app')
+    with kept_cached('shared', key):
+        c.equal('a new key is known, and has no rights', gateway.client(key).get('shared', 'a').outcome, (403, 'AccessDenied'))
+        for right, want in (('write', [200] * 4), ('read', [200, 200, 403, 403])):
+            server.must('s3', 'allow', 'app', 'shared', right)
+            c.equal(right, statuses(key, 'GET', 'shared', 'a') + statuses(key, 'PUT', 'shared', 'b'), want)
+        listed = {x['Name']: x for x in json_of('key', 'list')['Keys']}
+        c.equal('the list', (listed['app']['Id'], listed['app']['Rights'], listed['admin']['Admin']), (key.id, {'shared': 'read'}, True))
+        text = server.must('s3', 'key', 'list')
+        c.ok('it has no secret', 'shared:read' in text and key.secret not in text + json.dumps(listed), text)
+        server.must('s3', 'allow', 'app', 'shared', 'none')
+        c.equal('none', statuses(key, 'GET', 'shared', 'a'), [403, 403])
+        server.must('s3', 'key', 'remove', 'app')
+        c.equal('a removed key', gateway.client(key).get('shared', 'a').outcome, (403, 'InvalidAccessKeyId'))
+
+
+def buckets_change_at_once(c):
+    key = server.new_key('creator', '-create')
+    a, b = server.client(key), gateway.client(key)
+    with kept_cached('reborn', key):
+        for turn, (here, there) in enumerate([(a, b), (b, a)]):
+            here.create_bucket('reborn')
+            c.equal('a new bucket takes writes on the other gateway', there.put('reborn', f'{turn}', b'x').status, 200)
+            c.equal('and has no object of its predecessor', here.keys('reborn'), [f'{turn}'])
+            there.delete('reborn', f'{turn}').must()
+            there.delete('reborn').must()
+            c.equal('a deleted bucket is gone', here.head('reborn').status, 404)
+
+
+def settings_and_usage(c):
+    c.ok('a bucket is created', "created the bucket 'site'" in server.must('s3', 'bucket', 'site', '-quota=1k'))
+    s3 = gateway.client()
+    s3.put('site', 'page', bytes(600)).must()
+    c.equal('its quota holds', s3.put('site', 'more', bytes(600)).outcome, (403, 'QuotaExceeded'))
+    with kept_cached('site'):
+        shown = json_of('bucket', 'site', '-public')
+        c.equal('one setting changes', [shown[x] for x in ('Public', 'QuotaBytes', 'Objects', 'Bytes', 'Owner')],
+                [True, 1024, 1, 600, 'admin'])
+        c.equal('everybody gets, but nobody lists', statuses(None, 'GET', 'site', 'page') + statuses(None, 'GET', 'site'),
+                [200, 200, 403, 403])
+        c.equal('the other setting changes', [json_of('bucket', 'site', '-quota=0')[x] for x in ('Public', 'QuotaBytes')], [True, 0])
+        server.must('s3', 'bucket', 'site', '-public=false')
+        c.equal('private again', statuses(None, 'GET', 'site', 'page'), [403, 403])
+    c.ok('the list has it', ('site', 600) in [(x['Name'], x['Bytes']) for x in json_of('bucket')['Buckets']])
+    c.ok('also as text', '\nsite ' in server.must('s3', 'bucket'))
+
+
+def errors(c):
+    server.must('s3', 'bucket', 'exists')
+    for words, status, text in (
+            ('key new admin', 1, "the key 'admin' already exists"), ('key remove nobody', 1, "there is no key 'nobody'"),
+            ('allow nobody exists read', 1, "there is no key 'nobody'"), ('allow admin missing read', 1, "there is no bucket 'missing'"),
+            ('allow admin exists none', 1, 'always has every right'), ('key new a/b', 2, 'the name of a key'), ('key', 2, 'expected'),
+            ('key list -admin', 2, 'apply only to'), ('allow admin exists all', 2, 'one of read'), ('bucket UPPER', 2, 'lowercase'),
+            ('bucket -public', 2, 'need the name'), ('bucket exists -quota=lots', 2, 'must be a size'), ('buckets', 2, 's3 bucket')):
+        got = server.command('s3', *words.split())
+        c.ok(words, got[0] == status and text in got[1], got)
+
+
+checks = Checks()
+with S3Server(o.dfs, ['-s3.partitions=4']).up() as server, S3Gateway(o.dfs, server.masters).up() as gateway:
+    run_cases(checks, [rights_hold_at_once, buckets_change_at_once, settings_and_usage, errors], at_once=4)
+checks.done()
