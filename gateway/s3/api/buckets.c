@@ -153,7 +153,7 @@ static bool check_lock(struct s3_request *r, const S3__Bucket *bucket)
 
 static bool is_own_entry(const struct s3_request *r, const S3__BucketEntry *entry)
 {
-    return r->signer->admin || strcmp(entry->owner, r->signer->name) == 0;
+    return r->signer->admin || entry->creator == r->signer->number;
 }
 
 static void on_rows_created(struct s3_request *r, S3__Result *result)
