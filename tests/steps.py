@@ -28,7 +28,7 @@ TSAN_ENV = {
 # Pure functions, the master's tables, and damaged files that are opened one after the other by one thread: no races to find.
 ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
               'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_jsonw', 'test_multipart',
-              'test_consensus', 'unit/vdisk/')
+              'test_consensus', 'unit/vdisk/', 's3/test_store_')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 'quick', 'pins': 'quick', 'clones': 'slow',

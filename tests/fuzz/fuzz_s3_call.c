@@ -1,5 +1,6 @@
-/* Calls to the holder of a partition.  The input is a sequence of encoded calls, each after two bytes with its length, and they go to a
- * partition that has a key, a bucket, objects and an open upload.  No call may find a row corrupt or break an invariant of the rows. */
+/* Calls to the holder of a partition.  The input is a sequence of encoded calls, each after two bytes with its length, and they
+ * go to a partition that has a key, a bucket, objects and an open upload.  No call may find a row corrupt or break an invariant
+ * of the rows. */
 #include "tests/support/s3_store_rig.h"
 
 #define CALLS_MAX 32u

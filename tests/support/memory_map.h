@@ -1,6 +1,6 @@
-/* Replaces the transactions of gateway/map/map.h with a sorted array, for tests of the code that runs in them.  It defines the map's
- * functions, so only one file of a program may include it.  It enforces the map's limits, can pretend that a block is missing, and
- * records the ids that were retired. */
+/* Replaces the transactions of gateway/map/map.h with a sorted array, for tests of the code that runs in them.  It defines the
+ * map's functions, so only one file of a program may include it.  It enforces the map's limits, can pretend that a block is
+ * missing, and records the ids that were retired. */
 #ifndef DFS_TESTS_SUPPORT_MEMORY_MAP_H
 #define DFS_TESTS_SUPPORT_MEMORY_MAP_H
 

@@ -1,5 +1,5 @@
-/* The first partition of an S3 service on memory_map.h: sends calls to it, and checks the invariants of its rows.  The holder has no
- * background work, and the wall clock stands still unless a test moves it.  Only one file of a program may include this. */
+/* The first partition of an S3 service on memory_map.h: sends calls to it, and checks the invariants of its rows.  The holder
+ * has no background work, and the wall clock stands still unless a test moves it.  Only one file of a program may include this. */
 #ifndef DFS_TESTS_SUPPORT_S3_STORE_RIG_H
 #define DFS_TESTS_SUPPORT_S3_STORE_RIG_H
 
@@ -390,7 +390,8 @@ static inline void rig_audit_objects(struct rig_audit *a, enum row_type type, ui
                                                 : rig_decode(&s3__object__descriptor, value);
         struct row_fields f;
 
-        CHECK(row_parse(memory_map.rows[i]->key, &f) == 0 && o->is_marker == (o->body == 0) && (type != ROW_OBJECT || !o->is_marker));
+        CHECK(row_parse(memory_map.rows[i]->key, &f) == 0);
+        CHECK(o->is_marker == (o->body == 0) && (type != ROW_OBJECT || !o->is_marker));
         bytes -= o->size;
         if (type == ROW_VERSION)
             rig_audit_version(a, i, &f, o);

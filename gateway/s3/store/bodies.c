@@ -13,6 +13,15 @@ bool checksum_is_whole(const S3__Checksum *checksum)
 
 /* ---- writing ---- */
 
+/* Such a field may describe the content, and this release would neither store it in the right row nor limit its size. */
+static bool has_unknown_fields(const S3__Part *part)
+{
+    for (size_t i = 0; i < part->n_chunks; i++)
+        if (part->chunks[i]->base.n_unknown_fields != 0)
+            return true;
+    return part->base.n_unknown_fields != 0 || (part->checksum != NULL && part->checksum->base.n_unknown_fields != 0);
+}
+
 int part_accept(struct s3_txn *t, S3__Part *part)
 {
     uint64_t size = 0;
@@ -21,17 +30,16 @@ int part_accept(struct s3_txn *t, S3__Part *part)
         return S3_ENTITY_TOO_LARGE;
     if (part->checksum != NULL && part->checksum->kind == S3__CHECKSUM_KIND__NO_CHECKSUM)
         part->checksum = NULL;
-    if (part->md5.len != MD5_BYTES || part->n_chunks > PART_CHUNKS_MAX || part->base.n_unknown_fields != 0)
+    if (has_unknown_fields(part))
+        return S3_NOT_IMPLEMENTED;
+    if (part->md5.len != MD5_BYTES || part->n_chunks > PART_CHUNKS_MAX)
         return S3_INVALID_ARGUMENT;
-    if (part->checksum != NULL &&
-        (!checksum_is_whole(part->checksum) || part->checksum->composite || part->checksum->base.n_unknown_fields != 0))
+    if (part->checksum != NULL && (!checksum_is_whole(part->checksum) || part->checksum->composite))
         return S3_INVALID_ARGUMENT;
     for (size_t i = 0; i < part->n_chunks; i++) {
-        const S3__Chunk *chunk = part->chunks[i];
-
-        if (chunk->size == 0 || chunk->size > S3_CHUNK_BYTES || chunk->base.n_unknown_fields != 0)
+        if (part->chunks[i]->size == 0 || part->chunks[i]->size > S3_CHUNK_BYTES)
             return S3_INVALID_ARGUMENT;
-        size += chunk->size;
+        size += part->chunks[i]->size;
     }
     if (size != part->size)
         return S3_INVALID_ARGUMENT;

@@ -171,8 +171,9 @@ static bool starts_with(struct bytes text, struct bytes prefix)
 /* The common prefix that stands for a key which has the list's prefix, or nothing. */
 static struct bytes common_prefix(const struct listing *l, struct bytes key)
 {
-    const char *found = l->delimiter.n != 0 ? memmem(key.p + l->prefix.n, key.n - l->prefix.n, l->delimiter.p, l->delimiter.n) : NULL;
-
+    if (l->delimiter.n == 0)
+        return BYTES_NONE;
+    const char *found = memmem(key.p + l->prefix.n, key.n - l->prefix.n, l->delimiter.p, l->delimiter.n);
     return found != NULL ? bytes_of(key.p, (size_t)(found - key.p) + l->delimiter.n) : BYTES_NONE;
 }
 

@@ -147,7 +147,7 @@ static int share_source(struct s3_txn *t, const S3__PutObject *put)
     int rc = find_source(t, bytes_str(put->source_key), put->source, &source);
     if (rc == 0)
         rc = body_share(t, source, put->object);
-    return rc == 0 && s3__object__get_packed_size(put->object) > VERSION_ROW_MAX - HOLDER_FIELDS_BYTES / 4 ? S3_METADATA_TOO_LARGE : rc;
+    return rc == 0 ? check_size(put->object) : rc;
 }
 
 int s3_serve_put_object(struct s3_txn *t, const S3__Call *call)

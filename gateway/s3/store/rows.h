@@ -1,7 +1,8 @@
 /* The keys of a partition's rows, and the values that are not protobuf messages.  DESIGN.md explains them.  Pure; any thread.
  *
- * A key is one letter followed by fields.  Numbers are big-endian and have 8 bytes, except a part's number, which has 2.  `~` inverts
- * a number, so that the newest row comes first.  B is a bucket's id, K an access key's number, and time is Unix time in ms. */
+ * A key is one letter followed by fields.  Numbers are big-endian and have 8 bytes, except a part's number, which has 2.  `~`
+ * inverts a number, so that the newest row comes first.  B is a bucket's id, K an access key's number, and time is Unix time in
+ * ms. */
 #ifndef DFS_GATEWAY_S3_STORE_ROWS_H
 #define DFS_GATEWAY_S3_STORE_ROWS_H
 
@@ -96,7 +97,7 @@ void part_list_set(char *value, uint32_t index, uint32_t number, uint64_t end);
 uint32_t part_list_number(struct part_list l, uint32_t index);
 /* `index` may be the count, which yields the body's size. */
 uint64_t part_list_offset(struct part_list l, uint32_t index);
-/* The index of the first part whose number is at least `number`, or of the part that contains `offset`; the count if there is none. */
+/* The index of the first part whose number is at least `number`, or that contains `offset`.  The count if there is none. */
 uint32_t part_list_find_number(struct part_list l, uint32_t number);
 uint32_t part_list_find_offset(struct part_list l, uint64_t offset);
 

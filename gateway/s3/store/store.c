@@ -54,26 +54,31 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
 };
 
-/* Whether this release knows the value of every enum in a message.  No message of s3.proto contains its own type. */
-static bool has_known_enums(const ProtobufCMessage *message) /* NOLINT(misc-no-recursion) */
+/* Whether this release knows the value of every enum in a message, and could decode the message again after storing it: protobuf-c
+ * accepts the field number 0 in an overlong encoding, but not in its own.  No message of s3.proto contains its own type. */
+static bool is_understood(const ProtobufCMessage *message)
 {
     const char *base = (const char *)message;
 
-    for (unsigned i = 0; message != NULL && i < message->descriptor->n_fields; i++) {
+    if (message == NULL)
+        return true;
+    for (unsigned i = 0; i < message->n_unknown_fields; i++)
+        if (message->unknown_fields[i].tag == 0)
+            return false;
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *f = &message->descriptor->fields[i];
         const void *member = base + f->offset, *quantifier = base + f->quantifier_offset;
-        bool is_repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
+        bool is_repeated = f->label == PROTOBUF_C_LABEL_REPEATED, is_enum = f->type == PROTOBUF_C_TYPE_ENUM;
 
-        if (f->type != PROTOBUF_C_TYPE_ENUM && f->type != PROTOBUF_C_TYPE_MESSAGE)
+        if (!is_enum && f->type != PROTOBUF_C_TYPE_MESSAGE)
             continue;
         if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 && *(const uint32_t *)quantifier != f->id)
             continue;
         const void *values = is_repeated ? *(const void *const *)member : member;
-        for (size_t j = 0; j < (is_repeated ? *(const size_t *)quantifier : 1); j++) {
-            if (f->type == PROTOBUF_C_TYPE_ENUM ? protobuf_c_enum_descriptor_get_value(f->descriptor, ((const int *)values)[j]) == NULL
-                                                : !has_known_enums(((const ProtobufCMessage *const *)values)[j]))
+        for (size_t j = 0; j < (is_repeated ? *(const size_t *)quantifier : 1); j++)
+            if (is_enum ? protobuf_c_enum_descriptor_get_value(f->descriptor, ((const int *)values)[j]) == NULL
+                        : !is_understood(((const ProtobufCMessage *const *)values)[j]))
                 return false;
-        }
     }
     return true;
 }
@@ -83,8 +88,8 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
     size_t op = (size_t)call->op_case;
     const struct call_type *type = op < sizeof call_types / sizeof *call_types ? &call_types[op] : NULL;
 
-    if (type == NULL || type->serve == NULL || !has_known_enums(&call->base))
-        return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not know this call. Upgrade it.");
+    if (type == NULL || type->serve == NULL || !is_understood(&call->base))
+        return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not understand this call.");
     if (type->scope == FIRST_PARTITION && t->holder->index != 0)
         return S3_INVALID_REQUEST;
     if (type->scope == BUCKET_ID || type->scope == BUCKET) {

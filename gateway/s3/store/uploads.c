@@ -144,7 +144,9 @@ static bool has_checksum(const S3__Checksum *c)
 /* Whether `stored` is the checksum that the caller expects, if it expects any. */
 static bool checksum_matches(const S3__Checksum *expected, const S3__Checksum *stored)
 {
-    return !has_checksum(expected) || (stored != NULL && expected->kind == stored->kind && binary_eq(expected->value, stored->value));
+    if (!has_checksum(expected))
+        return true;
+    return stored != NULL && expected->kind == stored->kind && binary_eq(expected->value, stored->value);
 }
 
 /* Reads the stored parts that the call lists.  It goes on after DFS_EAGAIN, so that all blocks are fetched together. */

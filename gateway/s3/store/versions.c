@@ -224,10 +224,10 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
 int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out)
 {
     struct bytes key = bytes_str(deletion->key);
-    bool adds_marker = deletion->version == NULL && !is_unversioned(t), is_conditional = object_has_conditions(deletion->conditions);
+    bool adds_marker = deletion->version == NULL && !is_unversioned(t);
     struct version v, newest;
 
-    if (adds_marker && !is_conditional)
+    if (adds_marker && !object_has_conditions(deletion->conditions))
         return add_marker(t, key, owner, out);
     int rc = version_find(t, key, deletion->version, &v);
     if (rc != 0 || v.object == NULL)

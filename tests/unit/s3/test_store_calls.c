@@ -510,7 +510,8 @@ static void complete_with_checksum(S3__ChecksumKind kind, bool composite, struct
         memcpy(md5s + i * MD5_BYTES, parts[i]->md5.data, MD5_BYTES);
         assert_ok(rig_put_part(bucket, "k", upload, parts[i]));
     }
-    assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, completion(upload, (S3__Part *[]){parts[1], parts[0]}, 2)), S3_INVALID_PART_ORDER);
+    S3__Part *reversed[] = {parts[1], parts[0]};
+    assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, completion(upload, reversed, 2)), S3_INVALID_PART_ORDER);
     parts[1]->checksum->value.data[0] ^= 1;
     assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, c), S3_INVALID_PART);
     parts[1]->checksum = NULL;
@@ -525,7 +526,8 @@ static void complete_with_checksum(S3__ChecksumKind kind, bool composite, struct
     const S3__Object *listed = list(S3__LISTING__OBJECTS, "", 1, NULL)->items[0]->object;
     assert_int_equal(listed->checksum->composite, composite);
     assert_memory_equal(listed->checksum->value.data, c->checksum->value.data, each);
-    assert_memory_equal(listed->md5.data, checksum(S3__CHECKSUM_KIND__MD5, false, bytes_of(md5s, sizeof md5s))->value.data, MD5_BYTES);
+    const S3__Checksum *etag = checksum(S3__CHECKSUM_KIND__MD5, false, bytes_of(md5s, sizeof md5s));
+    assert_memory_equal(listed->md5.data, etag->value.data, MD5_BYTES);
     assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, completion(upload, parts, 1)), S3_NO_SUCH_UPLOAD);
     assert_ok(put("k"));
     assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, c), S3_NO_SUCH_UPLOAD);
@@ -598,7 +600,8 @@ static void a_damaged_row_is_not_a_missing_one(void **state)
     append_to_row(row_of_key(&k, ROW_OBJECT, bucket, BYTES_LIT("k")), BYTES_LIT("\x6a\x7f"));
     assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_GET_OBJECT, get), &result), DFS_ECORRUPT);
     assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_LIST, all), &result), DFS_ECORRUPT);
-    assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_PUT_OBJECT, rig_put_message("k", rig_part(0, 0, 0))), &result), DFS_ECORRUPT);
+    S3__PutObject *replacement = rig_put_message("k", rig_part(0, 0, 0));
+    assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_PUT_OBJECT, replacement), &result), DFS_ECORRUPT);
     free(memory_map_swap(row_of_part(&k, ROW_CHUNKS, bucket, body, 1), NULL));
     assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_LOCATE, locate), &result), DFS_ECORRUPT);
     append_to_row(row_of_number(&k, ROW_BUCKET, bucket), BYTES_LIT("\xff"));
@@ -613,6 +616,9 @@ static void malformed_calls_are_rejected(void **state)
 
     (void)state;
     assert_int_equal(rig_send(BYTES_LIT("\xff"), &result), DFS_EPROTO);
+    /* CreateUpload in bucket 1, whose object has a field with the number 0 */
+    assert_int_equal(rig_send(BYTES_LIT("\x08\x01\xea\x01\x08\x0a\x01k\x12\x03\x80\x00\x01"), &result), 0);
+    assert_error(result, S3_NOT_IMPLEMENTED);
     assert_error(rig_call(bucket, S3__CALL__OP__NOT_SET, NULL), S3_NOT_IMPLEMENTED);
     assert_error(put(filled('k', S3_KEY_MAX + 1)), S3_KEY_TOO_LONG);
     assert_error(put("\xff"), S3_INVALID_URI);

@@ -1,5 +1,5 @@
-/* Random calls on one bucket, compared with a model that keeps each key's versions in an array.  Reads miss blocks at random, and the
- * garbage queue is swept in between.  A failure prints its seed, and SEED=N repeats that run alone. */
+/* Random calls on one bucket, compared with a model that keeps each key's versions in an array.  Reads miss blocks at random,
+ * and the garbage queue is swept in between.  A failure prints its seed, and SEED=N repeats that run alone. */
 #include "tests/unit/bench/unit.h"
 
 #include <inttypes.h>
@@ -9,7 +9,7 @@
 #include "net/sys/rand.h"
 #include "tests/support/s3_store_rig.h"
 
-#define SEEDS 12u
+#define SEEDS 16u
 #define STEPS 1200u
 #define UPLOADS 4u
 #define PARTS 3u
@@ -112,7 +112,7 @@ static void add_newest(struct model_key *k, const S3__Object *o, uint64_t size)
 {
     assert_int_equal(o->is_null, m.versioning != S3__VERSIONING__ENABLED);
     assert_true(k->count == 0 || o->version > newest(k)->number);
-    insert(k, (struct model_version){.number = o->version, .size = size, .body = o->body, .is_null = o->is_null, .is_marker = o->is_marker});
+    insert(k, (struct model_version){o->version, size, o->body, o->is_null, o->is_marker, false});
 }
 
 static uint64_t part_bytes(struct model_part part)
@@ -265,9 +265,9 @@ static void hold(size_t key)
     set->values = RIG_NEW(object);
     set->values->legal_hold = pick(3) == 0;
     miss_sometimes();
-    enum s3_error expected = !m.has_lock ? S3_INVALID_REQUEST : v == NULL ? S3_NO_SUCH_VERSION : v->is_marker ? S3_METHOD_NOT_ALLOWED : S3_OK;
-    assert_int_equal(RIG_CALL(m.bucket, SET_OBJECT, set)->error, expected);
-    if (expected == S3_OK)
+    enum s3_error expected = v == NULL ? S3_NO_SUCH_VERSION : v->is_marker ? S3_METHOD_NOT_ALLOWED : S3_OK;
+    assert_int_equal(RIG_CALL(m.bucket, SET_OBJECT, set)->error, m.has_lock ? expected : S3_INVALID_REQUEST);
+    if (m.has_lock && expected == S3_OK)
         v->is_held = set->values->legal_hold;
 }
 
@@ -417,7 +417,8 @@ static size_t add_entry(const S3__List *call, struct entry *entries, size_t coun
     const char *delimiter = call->delimiter[0] != '\0' ? strstr(e.key.p + prefix, call->delimiter) : NULL;
     if (delimiter != NULL)
         e = (struct entry){.key = bytes_of(e.key.p, (size_t)(delimiter - e.key.p) + strlen(call->delimiter))};
-    if (memory_compare(e.key, bytes_str(call->after_key)) <= 0 || (e.number == 0 && count != 0 && bytes_eq(entries[count - 1].key, e.key)))
+    bool is_repeated = e.number == 0 && count != 0 && bytes_eq(entries[count - 1].key, e.key);
+    if (is_repeated || memory_compare(e.key, bytes_str(call->after_key)) <= 0)
         return count;
     assert_true(count < ENTRIES_MAX);
     entries[count] = e;
@@ -448,7 +449,8 @@ static size_t expect_list(const S3__List *call, struct entry *entries)
 
 static void list(size_t key)
 {
-    static const char *const prefixes[] = {"", "", "", "a", "a/", "a/c", "b", "x", "\xc3"}, *const delimiters[] = {"", "/", "/b", "a"};
+    static const char *const prefixes[] = {"", "", "", "a", "a/", "a/c", "b", "x", "\xc3"};
+    static const char *const delimiters[] = {"", "/", "/b", "a"};
     static struct entry expected[ENTRIES_MAX];
     S3__List *call = RIG_NEW(list);
     size_t seen = 0;
@@ -497,8 +499,9 @@ static void change_settings(void)
 
 static void run_seed(uint64_t seed)
 {
-    static void (*const steps[])(size_t key) = {put,    put,    copy, delete_current, delete_version, delete_version, delete_version,
-                                                upload, upload, hold, restore,        get,            list};
+    static void (*const steps[])(size_t key) = {
+        put, put, copy, delete_current, delete_version, delete_version, delete_version, upload, upload, hold, restore, get, list,
+    };
 
     memset(&m, 0, sizeof m);
     m.random = seed << 32;
