@@ -2,6 +2,7 @@
 scale: asan
 timers: 10"""
 import gzip
+import http.client
 import os
 import pathlib
 import random
@@ -10,8 +11,9 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
-from kit.s3.client import MIB, PART_MIN, checksum_of, etag_of, multipart_etag_of
-from kit.s3.servers import S3Server
+from kit.cluster import ReplicaCluster
+from kit.s3.client import MIB, PART_MIN, Response, checksum_of, etag_of, multipart_etag_of
+from kit.s3.servers import S3Gateway, S3Server
 
 o = arguments(__doc__)
 B, OTHER = 'copies', 'other'
@@ -102,11 +104,30 @@ def a_copy_outlasts_its_source(c):
     c.equal('the copy has the parts of its source', s3.get(B, 'parts', partNumber=2).body, b'end')
 
 
+def a_long_copy_keeps_its_connection_alive(c):
+    """The gateway's lease outlasts the test, so only the content has to wait for the frozen volume server."""
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-lease=5m', '-partitions=1']).up() as gateway:
+        client = gateway.client()
+        client.put(client.create_bucket(B), 'source', DATA).must()
+        client.create_bucket(OTHER)
+        s.volume_nodes[0].freeze()
+        with client.connect() as connection, http.client.HTTPResponse(connection) as response:
+            connection.sendall(client.prepare('PUT', OTHER, 'copy', headers={'x-amz-copy-source': f'{B}/source'}).head())
+            response.begin()
+            start = response.readline() + response.read(2)
+            s.volume_nodes[0].thaw()
+            r = Response(response.status, response.getheaders(), start + response.read())
+        c.equal('the response begins before the copy has ended', (r.status, start), (200, b'<?xml version="1.0" encoding="UTF-8"?>\n  '))
+        c.equal('its document follows', r.text('ETag'), etag_of(DATA))
+        c.ok('the copy is whole', client.get(OTHER, 'copy').body == DATA)
+
+
 checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     s3.create_bucket(B)
     s3.create_bucket(OTHER)
     run_cases(checks, [directives_choose_the_metadata, a_bad_copy_changes_nothing, parts_are_copied_from_ranges,
-                       a_copy_outlasts_its_source])
+                       a_copy_outlasts_its_source,
+                       a_long_copy_keeps_its_connection_alive])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()
