@@ -10,9 +10,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define MEMORY_MAP_WRITE_BYTES 16u /* what a write costs beside its key and value */
-#define MEMORY_MAP_RETIRE_BYTES 40u
-
 struct memory_row {
     struct bytes key, value;
     char data[];
@@ -202,7 +199,7 @@ static inline void memory_spend(struct map_txn *t, size_t bytes)
 
 static inline void memory_write(struct map_txn *t, struct bytes key, struct memory_row *row)
 {
-    memory_spend(t, MEMORY_MAP_WRITE_BYTES + key.n + (row != NULL ? row->value.n : 0));
+    memory_spend(t, MAP_WRITE_OVERHEAD + key.n + (row != NULL ? row->value.n : 0));
     t->changes = memory_grow(t->changes, t->change_count, sizeof *t->changes);
     t->changes[t->change_count++] = (struct memory_change){.before = memory_map_swap(key, row), .after = row};
     memory_map.writes++;
@@ -256,7 +253,7 @@ void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint
 {
     struct memory_map *m = &memory_map;
 
-    memory_spend(t, MEMORY_MAP_RETIRE_BYTES);
+    memory_spend(t, MAP_RETIRE_BYTES);
     m->retired = memory_grow(m->retired, m->retired_count, sizeof *m->retired);
     m->retired[m->retired_count++] = (struct memory_retired){.first = *first, .count = count, .born = born};
 }

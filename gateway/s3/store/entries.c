@@ -92,15 +92,17 @@ static int take_rights(struct s3_txn *t, S3__RemovedEntry *removed)
 {
     struct row_key k;
     struct map_cursor *cursor;
-    S3__KeyRight found = S3__KEY_RIGHT__INIT;
+    struct permit_row row;
     int rc = s3_txn_scan(t, row_of_number(&k, ROW_PERMIT_INDEX, removed->entry->id), &cursor);
 
-    while (rc == 0 && (rc = permit_next(cursor, &found.key, &found.right)) == 0) {
-        S3__KeyRight *right = arena_alloc(&t->arena, sizeof *right);
+    while (rc == 0 && (rc = permit_next(cursor, &row)) == 0) {
+        S3__KeyRight *right = arena_message(&t->arena, &s3__key_right__descriptor);
 
+        if (right == NULL)
+            return DFS_ENOMEM;
+        right->key = row.key;
+        right->right = row.right;
         rc = s3_txn_append(t, &removed->rights, &removed->n_rights, right);
-        if (rc == 0)
-            *right = found;
     }
     if (rc != DFS_ENOTFOUND)
         return rc;

@@ -1,6 +1,10 @@
 #include "gateway/s3/store/keys.h"
 
-#define LISTED_PERMITS_MAX 100000u /* a list of keys omits the permits of further keys, and says that it is truncated */
+#include <stdlib.h>
+
+#include "needle/order.h"
+
+#define LISTED_PERMITS_MAX 100000u /* a list of keys omits further permits, and says that it is truncated */
 
 int catalog_load(struct s3_txn *t, S3__Catalog **out)
 {
@@ -35,7 +39,7 @@ void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right
     }
 }
 
-int permit_next(struct map_cursor *cursor, uint64_t *number, S3__Right *right)
+int permit_next(struct map_cursor *cursor, struct permit_row *out)
 {
     struct bytes row, value;
     int rc = map_next(cursor, &row, &value);
@@ -44,26 +48,33 @@ int permit_next(struct map_cursor *cursor, uint64_t *number, S3__Right *right)
         return rc;
     if (row.n != ROW_HEAD_BYTES + 8 || value.n != 8 || be64_get(value.p) > S3__RIGHT__OWN)
         return DFS_ECORRUPT;
-    *number = be64_get(row.p + ROW_HEAD_BYTES);
-    *right = (S3__Right)be64_get(value.p);
+    uint64_t first = be64_get(row.p + 1), second = be64_get(row.p + ROW_HEAD_BYTES);
+    out->key = row.p[0] == ROW_PERMIT ? first : second;
+    out->bucket = row.p[0] == ROW_PERMIT ? second : first;
+    out->right = (S3__Right)be64_get(value.p);
     return 0;
+}
+
+static int add_permit(struct s3_txn *t, S3__AccessKey *key, const struct permit_row *row)
+{
+    S3__Permit *permit = arena_message(&t->arena, &s3__permit__descriptor);
+
+    if (permit == NULL)
+        return DFS_ENOMEM;
+    permit->bucket = row->bucket;
+    permit->right = row->right;
+    return s3_txn_append(t, &key->permits, &key->n_permits, permit);
 }
 
 int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key)
 {
     struct row_key k;
     struct map_cursor *cursor;
-    S3__Permit found = S3__PERMIT__INIT;
+    struct permit_row row;
     int rc = s3_txn_scan(t, row_of_number(&k, ROW_PERMIT, key->number), &cursor);
 
-    key->n_permits = 0;
-    while (rc == 0 && (rc = permit_next(cursor, &found.bucket, &found.right)) == 0) {
-        S3__Permit *permit = arena_alloc(&t->arena, sizeof *permit);
-
-        rc = s3_txn_append(t, &key->permits, &key->n_permits, permit);
-        if (rc == 0)
-            *permit = found;
-    }
+    while (rc == 0 && (rc = permit_next(cursor, &row)) == 0)
+        rc = add_permit(t, key, &row);
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
@@ -79,19 +90,10 @@ int access_key_find(struct s3_txn *t, const char *id, S3__AccessKey **out)
     struct row_key k;
 
     *out = NULL;
-    if (!is_text(id, S3_KEY_NAME_MAX))
+    if (!is_text(id, S3_CREDENTIAL_MAX))
         return S3_INVALID_ACCESS_KEY_ID;
     int rc = s3_txn_get(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(id)), &s3__access_key__descriptor, out);
     return rc == 0 && *out == NULL ? S3_INVALID_ACCESS_KEY_ID : rc;
-}
-
-/* The key that a ROW_KEY_NAME refers to. */
-static int find_indexed(struct s3_txn *t, struct bytes id, S3__AccessKey **out)
-{
-    const char *text = arena_text(&t->arena, id);
-    int rc = text != NULL ? access_key_find(t, text, out) : DFS_ENOMEM;
-
-    return rc == S3_INVALID_ACCESS_KEY_ID ? DFS_ECORRUPT : rc;
 }
 
 static int find_named(struct s3_txn *t, const char *name, S3__AccessKey **out)
@@ -102,7 +104,12 @@ static int find_named(struct s3_txn *t, const char *name, S3__AccessKey **out)
 
     if (rc == DFS_ENOTFOUND)
         return S3_INVALID_ACCESS_KEY_ID;
-    return rc == 0 ? find_indexed(t, id, out) : rc;
+    if (rc == 0)
+        rc = id.n <= S3_CREDENTIAL_MAX ? s3_txn_get(t, row_of_text(&k, ROW_ACCESS_KEY, id), &s3__access_key__descriptor, out)
+                                       : DFS_ECORRUPT;
+    if (rc != 0)
+        return rc;
+    return *out != NULL && bytes_eq(bytes_str((*out)->id), id) && strcmp((*out)->name, name) == 0 ? 0 : DFS_ECORRUPT;
 }
 
 int s3_serve_get_key(struct s3_txn *t, const S3__Call *call)
@@ -135,8 +142,8 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
     S3__AccessKey *key = NULL, *same_id = NULL;
     struct row_key k;
 
-    if (wanted == NULL || !is_text(wanted->id, S3_KEY_NAME_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
-        !is_text(wanted->secret, S3_SECRET_MAX) || wanted->n_permits != 0)
+    if (wanted == NULL || !is_text(wanted->id, S3_CREDENTIAL_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
+        !is_text(wanted->secret, S3_CREDENTIAL_MAX) || wanted->n_permits != 0)
         return S3_INVALID_ARGUMENT;
     int rc = access_key_find(t, wanted->id, &same_id);
     if (rc >= 0)
@@ -185,30 +192,57 @@ int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
     return catalog_save(t, catalog);
 }
 
+static int order_by_number(const void *a, const void *b)
+{
+    return order_by_u64(&(*(S3__AccessKey *const *)a)->number, &(*(S3__AccessKey *const *)b)->number);
+}
+
+static int order_by_name(const void *a, const void *b)
+{
+    return strcmp((*(S3__AccessKey *const *)a)->name, (*(S3__AccessKey *const *)b)->name);
+}
+
+/* Gives the result's keys their permits, in one scan.  The keys are in the order of their numbers. */
+static int distribute_permits(struct s3_txn *t)
+{
+    S3__AccessKey **key = t->result.access_keys, **last = key + t->result.n_access_keys - 1;
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct permit_row row;
+    int rc = s3_txn_scan(t, row_begin(&k, ROW_PERMIT), &cursor);
+
+    for (uint32_t count = 0; rc == 0 && (rc = permit_next(cursor, &row)) == 0 && count < LISTED_PERMITS_MAX; count++) {
+        while (key < last && (*key)->number < row.key)
+            key++;
+        rc = (*key)->number == row.key ? add_permit(t, *key, &row) : DFS_ECORRUPT;
+    }
+    t->result.is_truncated = rc == 0;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
 {
     S3__Result *result = &t->result;
     struct row_key k;
     struct map_cursor *cursor;
-    struct bytes row, id;
-    size_t permits = 0;
-    int rc = s3_txn_scan(t, row_begin(&k, ROW_KEY_NAME), &cursor);
+    struct bytes row, value;
+    int rc = s3_txn_scan(t, row_begin(&k, ROW_ACCESS_KEY), &cursor);
 
     (void)call;
-    while (rc == 0 && (rc = map_next(cursor, &row, &id)) == 0) {
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
         S3__AccessKey *key = NULL;
 
-        result->is_truncated = permits >= LISTED_PERMITS_MAX;
-        rc = find_indexed(t, id, &key);
-        if (rc == 0 && !result->is_truncated)
-            rc = access_key_load_permits(t, key);
-        if (rc != 0)
+        if ((rc = s3_txn_decode(t, value, &s3__access_key__descriptor, &key)) != 0)
             return rc;
-        permits += key->n_permits;
         key->secret = (char *)protobuf_c_empty_string;
         rc = s3_txn_append(t, &result->access_keys, &result->n_access_keys, key);
     }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (rc != DFS_ENOTFOUND || result->n_access_keys == 0)
+        return rc != DFS_ENOTFOUND ? rc : 0;
+    qsort(result->access_keys, result->n_access_keys, sizeof(S3__AccessKey *), order_by_number);
+    rc = distribute_permits(t);
+    qsort(result->access_keys, result->n_access_keys, sizeof(S3__AccessKey *), order_by_name);
+    return rc;
 }
 
 int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)

@@ -5,8 +5,12 @@
 #include "gateway/s3/store/txn.h"
 
 #define S3_KEYS_MAX 10000u
-#define S3_KEY_NAME_MAX 128u /* also of a key's id */
-#define S3_SECRET_MAX 256u
+#define S3_KEY_NAME_MAX 128u
+
+struct permit_row {
+    uint64_t key, bucket;
+    S3__Right right;
+};
 
 /* The counters of keys and buckets.  The caller writes them with catalog_save(). */
 int catalog_load(struct s3_txn *t, S3__Catalog **out);
@@ -18,8 +22,8 @@ int access_key_find(struct s3_txn *t, const char *id, S3__AccessKey **out);
 int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key);
 /* Writes, or for NO_RIGHT deletes, both rows of the right that the key with this number has to a bucket. */
 void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right);
-/* The next row of a cursor over ROW_PERMIT or ROW_PERMIT_INDEX: the second number of its key, and the right.  DFS_ENOTFOUND. */
-int permit_next(struct map_cursor *cursor, uint64_t *number, S3__Right *right);
+/* The next row of a cursor over ROW_PERMIT or ROW_PERMIT_INDEX.  DFS_ENOTFOUND. */
+int permit_next(struct map_cursor *cursor, struct permit_row *out);
 
 /* The calls of net/pb/s3.proto. */
 int s3_serve_get_key(struct s3_txn *t, const S3__Call *call);

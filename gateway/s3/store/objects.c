@@ -275,22 +275,6 @@ static int delete_one(struct s3_txn *t, const S3__Deletion *deletion, const char
     return 0;
 }
 
-/* Asks for the blocks of the remaining deletions, so that they are fetched together and not one in each run. */
-static void prefetch_deletions(struct s3_txn *t, const S3__DeleteObjects *d, size_t from)
-{
-    for (size_t i = from; i < d->n_deletions; i++) {
-        const S3__VersionId *id = d->deletions[i]->version;
-        struct bytes key = bytes_str(d->deletions[i]->key), value;
-        struct row_key k;
-
-        if (key.n > S3_KEY_MAX)
-            continue;
-        (void)map_get(t->map, row_of_key(&k, ROW_OBJECT, t->bucket_id, key), &value);
-        if (id != NULL && !id->is_null)
-            (void)map_get(t->map, row_of_version(&k, t->bucket_id, key, id->number), &value);
-    }
-}
-
 int s3_serve_delete_objects(struct s3_txn *t, const S3__Call *call)
 {
     const S3__DeleteObjects *d = call->delete_objects;
@@ -308,7 +292,8 @@ int s3_serve_delete_objects(struct s3_txn *t, const S3__Call *call)
     } while (rc == 0 && result->n_items < d->n_deletions && t->arena.total < ARENA_MAX / 2 &&
              map_room(t->map) >= VERSION_STEP_BYTES + d->n_deletions * DELETION_RESULT_BYTES);
     if (rc == DFS_EAGAIN)
-        prefetch_deletions(t, d, result->n_items);
+        for (size_t i = result->n_items; i < d->n_deletions; i++)
+            version_prefetch(t, d->deletions[i]);
     result->message = (char *)protobuf_c_empty_string; /* it may be that of one rejected deletion */
     return rc;
 }

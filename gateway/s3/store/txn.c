@@ -138,8 +138,6 @@ int s3_txn_append(struct s3_txn *t, void *array, size_t *count, void *message)
 {
     void **elements;
 
-    if (message == NULL)
-        return DFS_ENOMEM;
     memcpy(&elements, array, sizeof elements);
     if ((*count & (*count - 1)) == 0) { /* the array is full at every power of two */
         void **larger = arena_array(&t->arena, max_u64(2 * *count, 1), sizeof *larger);

@@ -57,8 +57,7 @@ void s3_txn_put_number(struct s3_txn *t, struct bytes key, uint64_t number);
 /* A cursor over the rows whose keys begin with `prefix`. */
 int s3_txn_scan(struct s3_txn *t, struct bytes prefix, struct map_cursor **out);
 
-/* Appends a message to a repeated field that is empty or was built by this function.  `array` is the field's address.  DFS_ENOMEM,
- * also if `message` is NULL. */
+/* Appends to a repeated field of messages, which is empty or was built this way.  `array` is its address.  DFS_ENOMEM. */
 int s3_txn_append(struct s3_txn *t, void *array, size_t *count, void *message);
 
 /* Adds an entry to the garbage queue. */

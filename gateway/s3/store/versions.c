@@ -245,6 +245,26 @@ int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *o
     return rc == 0 && !is_unversioned(t) ? reveal_newest(t, key, &newest) : rc;
 }
 
+void version_prefetch(struct s3_txn *t, const S3__Deletion *deletion)
+{
+    const S3__VersionId *id = deletion->version;
+    struct bytes key = bytes_str(deletion->key), row, value;
+    struct row_key k;
+    struct map_cursor *cursor;
+
+    if (key.n > S3_KEY_MAX)
+        return;
+    (void)map_get(t->map, row_of_key(&k, ROW_OBJECT, t->bucket_id, key), &value);
+    if (is_unversioned(t))
+        return;
+    if (id != NULL && !id->is_null)
+        (void)map_get(t->map, row_of_version(&k, t->bucket_id, key, id->number), &value);
+    else
+        (void)map_get(t->map, row_of_key(&k, ROW_NULL_VERSION, t->bucket_id, key), &value);
+    if (id != NULL && s3_txn_scan(t, row_of_key_prefix(&k, ROW_VERSION, t->bucket_id, key), &cursor) == 0)
+        (void)map_next(cursor, &row, &value);
+}
+
 int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp)
 {
     struct row_key k, queued;

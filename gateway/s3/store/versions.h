@@ -30,6 +30,8 @@ int version_add(struct s3_txn *t, struct bytes key, S3__Object *object);
 /* An ordinary DELETE, which sets out->object to the new delete marker or the removed version, if there is one.  A positive result,
  * such as S3_ACCESS_DENIED for a locked version, has written nothing.  `owner` is that of a new delete marker. */
 int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out);
+/* For a transaction that has met DFS_EAGAIN: asks for the blocks that a later deletion needs, so that they are fetched together. */
+void version_prefetch(struct s3_txn *t, const S3__Deletion *deletion);
 /* Moves a trash row back, with its version number and time, and removes its entry from the garbage queue.  If it is a null version,
  * the key's present null version goes to the trash.  Quotas are not checked.  A positive result has written nothing:
  * S3_NO_SUCH_VERSION if there is no such trash row; S3_ACCESS_DENIED if the version to be replaced is locked. */

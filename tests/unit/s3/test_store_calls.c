@@ -182,7 +182,9 @@ static void every_key_may_have_a_right_to_one_bucket(void **state)
         arena_release(&rig.arena);
     }
     assert_error(put_key("one-more", "X", false), S3_INVALID_REQUEST);
-    assert_int_equal(RIG_CALL(0, LIST_KEYS, RIG_NEW(empty))->n_access_keys, S3_KEYS_MAX);
+    const S3__Result *all = RIG_CALL(0, LIST_KEYS, RIG_NEW(empty));
+    assert_true(all->n_access_keys == S3_KEYS_MAX && !all->is_truncated);
+    assert_true(strcmp(all->access_keys[77]->name, "k00077") == 0 && all->access_keys[77]->n_permits == 1);
     S3__BucketEntry *entry = RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0];
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, entry));
     assert_int_equal(rig_run(run_entry_restore, &entry), 0);
@@ -237,7 +239,8 @@ static void an_undo_restores_settings_and_rights(void **state)
     assert_int_equal(rig_create_bucket(restored, false)->bucket->versioning, S3__VERSIONING__ENABLED);
     assert_int_equal(RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0]->id, bucket);
     assert_int_equal(get_key("S")->access_key->permits[0]->right, S3__RIGHT__WRITE);
-    assert_int_equal(get_key("G")->access_key->n_permits, 0);
+    S3__AccessKey **keys = RIG_CALL(0, LIST_KEYS, RIG_NEW(empty))->access_keys;
+    assert_true(strcmp(keys[0]->name, "goes") == 0 && keys[0]->n_permits == 0 && keys[1]->n_permits == 1);
 
     assert_ok(delete_bucket(bucket));
     assert_error(rig_create_bucket(restored, false), S3_NO_SUCH_BUCKET);
@@ -383,6 +386,7 @@ static void a_batch_delete_stops_where_the_transaction_is_full(void **state)
     }
     assert_int_equal(list(S3__LISTING__OBJECTS, "", 5000, NULL)->items[S3_PAGE_MAX - 1]->object->n_headers, 0);
     for (; batch->n_deletions != 0; calls++) {
+        memory_map.miss_at = 20;
         size_t done = RIG_CALL(bucket, DELETE_OBJECTS, batch)->n_items;
 
         assert_true(done != 0 && memory_map.response_bytes < 16 * done);
