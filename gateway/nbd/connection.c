@@ -615,7 +615,7 @@ void connections_init(struct connections *set, struct loop *loop, struct nbd_met
     CHECK(buffer_limit_bytes >= NBD_PAYLOAD_MAX);
     *set = (struct connections){.loop = loop, .metrics = metrics, .buffer_limit_bytes = buffer_limit_bytes};
     TAILQ_INIT(&set->waiting);
-    buffer_pool_init(&set->pool, loop, 0);
+    buffer_pool_init(&set->pool, loop, buffer_limit_bytes);
 }
 
 void connections_release(struct connections *set)
