@@ -47,6 +47,21 @@ static size_t take(void *arg, struct bytes content)
     return s3_has_ended(r) ? 0 : r->payload->sink->take(r, content);
 }
 
+static size_t direct_room(struct http_req *http, void **p)
+{
+    struct s3_request *r = http->user;
+    return r->payload->sink->room(r, p);
+}
+
+static size_t direct_filled(struct http_req *http, size_t n)
+{
+    struct s3_request *r = http->user;
+    s3_enter(r);
+    r->payload->sink->filled(r, n);
+    s3_leave(r);
+    return n;
+}
+
 /* ---- framings ---- */
 
 bool s3_expect_chunks(struct s3_request *r, struct sigv4_signer *signer, bool has_trailers)
@@ -99,11 +114,14 @@ static void finish(struct s3_request *r)
 
 void s3_receive_body(struct s3_request *r, const struct s3_sink *sink)
 {
+    static const struct http_direct direct = {direct_room, direct_filled};
     const struct http_head *head = &r->http->head;
     struct s3_payload *p = payload_of(r);
     if (p == NULL)
         return;
     p->sink = sink;
+    if (sink->room != NULL && p->chunks == NULL && p->form == NULL)
+        r->http->direct = &direct;
     if (!head->has_length && !head->chunked && (r->operation->flags & S3_TAKES_CONTENT) != 0)
         s3_fail(r, S3_MISSING_CONTENT_LENGTH);
     else if (has_no_body(r))

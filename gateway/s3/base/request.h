@@ -45,6 +45,10 @@ struct s3_sink {
     size_t (*take)(struct s3_request *r, struct bytes in);
     /* The body is complete, its chunk signatures and its length are right, and s3_trailer() works. */
     s3_step *end;
+    /* Both or neither.  A body without framing may be received straight into the memory that room() offers, if its size is not 0.
+     * filled() then reports how many bytes have arrived there, all of which count as taken. */
+    size_t (*room)(struct s3_request *r, void **p);
+    void (*filled)(struct s3_request *r, size_t n);
 };
 
 /* What must be cancelled or freed when the request ends.  Its owner embeds it.  The last one added runs first. */

@@ -473,6 +473,24 @@ static size_t take_body(struct s3_request *r, struct bytes in)
     return taken;
 }
 
+/* The first bytes of a chunk come through take_body(), so a buffer is requested only when there is something to put into it. */
+static size_t offer_room(struct s3_request *r, void **p)
+{
+    struct upload *u = r->receiver;
+    struct slot *s = filling_slot(u);
+
+    if (u->has_stopped || s->state != SLOT_FILLING)
+        return 0;
+    *p = s->lease.buffer + s->filled;
+    return s->capacity - s->filled;
+}
+
+static void on_room_filled(struct s3_request *r, size_t n)
+{
+    add_to_chunk(filling_slot(r->receiver), (uint32_t)n);
+    advance(r->receiver);
+}
+
 static void end_body(struct s3_request *r)
 {
     end_content(r->receiver);
@@ -509,7 +527,7 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
 
 void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next)
 {
-    static const struct s3_sink sink = {.take = take_body, .end = end_body};
+    static const struct s3_sink sink = {.take = take_body, .end = end_body, .room = offer_room, .filled = on_room_filled};
     const struct http_head *head = &r->http->head;
     uint64_t bound = head->has_length && !head->chunked ? min_u64(head->content_length, S3_PART_MAX) : S3_PART_MAX;
     struct upload *u = new_upload(r, r->content_length != S3_LENGTH_UNKNOWN ? r->content_length : bound, key, next);
