@@ -148,8 +148,8 @@ static void commit_reference(struct s3_request *r, struct copy *c)
     object->md5 = source->md5;
     object->parts = source->parts;
     object->checksum = source->checksum;
-    object->cipher = source->cipher;
-    s3_call(r, r->bucket, S3_CALL(PUT_OBJECT, put_object, &c->call), on_committed);
+    if (s3_share_body_key(r, object, c->source.extent.key))
+        s3_call(r, r->bucket, S3_CALL(PUT_OBJECT, put_object, &c->call), on_committed);
 }
 
 static void copy_content(struct s3_request *r)

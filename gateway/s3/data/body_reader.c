@@ -1,6 +1,7 @@
 /* A body of one chunk has it in its object.  The chunks of any other come from Locate, a page at a time. */
 #include "gateway/s3/data/body_reader.h"
 
+#include "gateway/s3/base/background_call.h"
 #include "gateway/s3/data/chunk_get.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -28,34 +29,23 @@ struct body_reader {
     uint64_t chunk_offset;
     struct arena page;
 
-    struct partition_call call;
-    uint8_t packed_call[64];
+    struct background_call call;
     bool wants_page; /* the call is running, and not only to keep the sweep away */
     struct loop_timer timer;
 };
 
-static void on_located(struct partition_call *call, int rc, struct bytes response);
-
 static int locate(struct body_reader *b, uint64_t offset, uint64_t length)
 {
+    const S3__BucketEntry *bucket = b->extent.bucket->entry;
     S3__Locate args = S3__LOCATE__INIT;
-    S3__Call call = S3__CALL__INIT;
+    S3__Call *call = S3_CALL(LOCATE, locate, &args);
 
     args.body = b->extent.object->body;
     args.offset = offset;
     args.length = length;
-    call.bucket = b->extent.bucket->entry->id;
-    call.op_case = S3__CALL__OP_LOCATE;
-    call.locate = &args;
-    CHECK(s3__call__get_packed_size(&call) <= sizeof b->packed_call);
-    partition_cancel(&b->call);
-    b->call = (struct partition_call){
-        .index = b->extent.bucket->entry->partition,
-        .request = bytes_of(b->packed_call, s3__call__pack(&call, b->packed_call)),
-        .timeout_ms = S3_OUTAGE_MS,
-        .done = on_located,
-    };
-    return partition_start(b->request->gateway->partitions, &b->call);
+    call->bucket = bucket->id;
+    background_call_cancel(&b->call);
+    return background_call_start(&b->call, b->request->gateway, bucket->partition, call, S3_OUTAGE_MS);
 }
 
 static void on_relocate_timer(void *arg)
@@ -124,18 +114,19 @@ static void start_reads(struct body_reader *b)
     }
 }
 
-static void on_located(struct partition_call *call, int rc, struct bytes response)
+static void on_located(struct background_call *call, struct background_outcome *outcome)
 {
     struct body_reader *b = CONTAINER_OF(call, struct body_reader, call);
+    const S3__Result *result = outcome->result;
 
     if (!b->wants_page)
         return;
     b->wants_page = false;
     arena_release(&b->page);
-
-    const S3__Result *result = rc == 0 ? arena_unpack(&b->page, &s3__result__descriptor, response) : NULL;
-    if (result == NULL) {
-        b->error = s3_error_of(rc != 0 ? rc : b->page.failed ? DFS_ENOMEM : DFS_EPROTO);
+    b->page = outcome->arena;
+    outcome->arena = (struct arena){0};
+    if (outcome->rc != 0) {
+        b->error = s3_error_of(outcome->rc);
     } else if (result->error != S3_OK) {
         b->error = result->error;
     } else if (result->n_chunks == 0) {
@@ -182,7 +173,7 @@ void body_reader_end(struct body_reader *b)
     for (uint32_t i = 0; i < b->read_count; i++)
         chunk_get_end(b->reads[i]);
     b->read_count = 0;
-    partition_cancel(&b->call);
+    background_call_cancel(&b->call);
     loop_timer_release(&b->timer);
     arena_release(&b->page);
 }
@@ -200,6 +191,7 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
         return NULL;
     CHECK((from->key != NULL) == (from->object->cipher != NULL));
     b->cleanup.run = release_reader;
+    b->call.done = on_located;
     b->request = r;
     b->extent = *from;
     b->ready = ready;

@@ -20,6 +20,8 @@ struct s3_body_key;
 
 /* For a new object or upload: follows the request's encryption headers or the bucket's default, and sets object->cipher. */
 bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_key **key);
+/* For a copy that shares a body which is not encrypted, or is under SSE-S3: wraps its key with the newest master key. */
+bool s3_share_body_key(struct s3_request *r, S3__Object *object, const struct s3_body_key *key);
 /* For an object or upload that exists: checks the customer's key in the request's headers, or in its copy-source headers. */
 bool s3_open_body_key(struct s3_request *r, const S3__Object *object, bool is_copy_source, struct s3_body_key **key);
 /* Adds the encryption headers of that object to the response. */

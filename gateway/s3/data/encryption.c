@@ -95,9 +95,32 @@ static bool check_method(struct s3_request *r, struct bytes method, bool has_cus
     return true;
 }
 
+/* Without a customer's key, the first master key wraps it. */
+static bool set_cipher(struct s3_request *r, S3__Object *object, const struct s3_body_key *key, const uint8_t *customer_key)
+{
+    struct master_key *master = r->gateway->data->keys.keys;
+    S3__Cipher *cipher = arena_message(&r->arena, &s3__cipher__descriptor);
+    uint8_t *wrapped = arena_alloc(&r->arena, WRAPPED_KEY_BYTES);
+
+    if (cipher == NULL || wrapped == NULL ||
+        cipher_wrap_key(customer_key != NULL ? customer_key : master->bytes, key, wrapped) != 0)
+        return s3_fail(r, S3_SLOW_DOWN);
+    cipher->is_customers = customer_key != NULL;
+    cipher->wrapped_key = (ProtobufCBinaryData){WRAPPED_KEY_BYTES, wrapped};
+    if (customer_key == NULL)
+        cipher->key_id = (ProtobufCBinaryData){MASTER_KEY_ID_BYTES, master->id};
+    object->cipher = cipher;
+    return true;
+}
+
+bool s3_share_body_key(struct s3_request *r, S3__Object *object, const struct s3_body_key *key)
+{
+    CHECK(key == NULL || r->gateway->data->keys.count != 0);
+    return key == NULL || set_cipher(r, object, key, NULL);
+}
+
 bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_key **key)
 {
-    struct master_keys *masters = &r->gateway->data->keys;
     struct bytes method = s3_header(r, SSE);
     struct customer_headers headers;
     bool is_customers = find_customer_headers(r, false, &headers);
@@ -108,26 +131,15 @@ bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_ke
         return false;
     if (!is_customers && method.p == NULL && !r->bucket->encrypts)
         return true;
-    if (!is_customers && masters->count == 0)
+    if (!is_customers && r->gateway->data->keys.count == 0)
         return s3_failf(r, S3_NOT_IMPLEMENTED, "SSE-S3 is not available, because the gateway was started without -s3.keyFile.");
 
     struct request_keys *k = new_keys(r);
     if (k == NULL || (is_customers && !read_customer_key(r, &headers, k->customer)))
         return false;
-
-    S3__Cipher *cipher = arena_message(&r->arena, &s3__cipher__descriptor);
-    uint8_t *wrapped = arena_alloc(&r->arena, WRAPPED_KEY_BYTES);
     rand_bytes(&k->body, sizeof k->body);
-    if (cipher == NULL || wrapped == NULL ||
-        cipher_wrap_key(is_customers ? k->customer : masters->keys[0].bytes, &k->body, wrapped) != 0)
-        return s3_fail(r, S3_SLOW_DOWN);
-    cipher->is_customers = is_customers;
-    cipher->wrapped_key = (ProtobufCBinaryData){WRAPPED_KEY_BYTES, wrapped};
-    if (!is_customers)
-        cipher->key_id = (ProtobufCBinaryData){MASTER_KEY_ID_BYTES, masters->keys[0].id};
-    object->cipher = cipher;
     *key = &k->body;
-    return true;
+    return set_cipher(r, object, &k->body, is_customers ? k->customer : NULL);
 }
 
 /* ---- bodies that exist ---- */

@@ -6,12 +6,11 @@
 #include <stdlib.h>
 
 #include "gateway/journal/timing.h"
-#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/background_call.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/data/context.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/pb/s3.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -52,11 +51,8 @@ struct grant_supply {
 
     struct open_grant *opening; /* from the assign until the holder has responded */
     struct writer_assign assign;
-    struct supply_call {
-        struct partition_call call;
-        struct arena arena;
-        bool is_running;
-    } open, update;
+    struct background_call open, update;
+    bool is_updating;
     uint32_t open_failures;
     struct loop_timer retry, tick;
 };
@@ -90,38 +86,10 @@ static void retire(struct open_grant *g)
     g->is_usable = false;
 }
 
-/* ---- calls to the holder ---- */
-
-static int start_call(struct grant_supply *s, struct supply_call *c, const S3__Call *call,
-                      void (*done)(struct partition_call *call, int rc, struct bytes response))
+/* NULL if the call has succeeded. */
+static const char *failure_of(const struct background_outcome *o)
 {
-    c->call = (struct partition_call){
-        .index = s->partition, .request = arena_pack(&c->arena, &call->base), .changes = true, .timeout_ms = S3_OUTAGE_MS,
-        .done = done};
-
-    int rc = c->call.request.p != NULL ? partition_start(s->pool->gateway->partitions, &c->call) : DFS_ENOMEM;
-    c->is_running = rc == 0;
-    if (rc != 0)
-        arena_release(&c->arena);
-    return rc;
-}
-
-/* Returns the result, which is in the call's arena, or NULL with the cause in *why. */
-static const S3__Result *end_call(struct supply_call *c, int rc, struct bytes response, const char **why)
-{
-    const S3__Result *result = rc == 0 ? arena_unpack(&c->arena, &s3__result__descriptor, response) : NULL;
-
-    c->is_running = false;
-    if (result != NULL && result->error == S3_OK)
-        return result;
-    *why = result != NULL ? s3_error_info(result->error)->text : rc != 0 ? c->call.error : "the response cannot be decoded";
-    return NULL;
-}
-
-static void cancel_call(struct supply_call *c)
-{
-    partition_cancel(&c->call);
-    arena_release(&c->arena);
+    return o->rc != 0 ? o->error : o->result->error != S3_OK ? s3_error_info(o->result->error)->text : NULL;
 }
 
 /* ---- lending ids ---- */
@@ -192,19 +160,16 @@ static void add_grant(struct grant_supply *s, uint64_t id)
 }
 
 /* If the outcome is unknown, the holder may have a grant that nobody renews, and closes it in time. */
-static void on_opened(struct partition_call *call, int rc, struct bytes response)
+static void on_opened(struct background_call *call, struct background_outcome *outcome)
 {
-    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, open.call);
-    const char *why = NULL;
-    const S3__Result *result = end_call(&s->open, rc, response, &why);
-    uint64_t id = result != NULL ? result->id : 0;
+    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, open);
+    const char *why = failure_of(outcome);
 
-    arena_release(&s->open.arena);
-    if (result == NULL) {
-        open_failed(s, rc == DFS_ENOSPC ? rc : DFS_EUNAVAILABLE, why);
+    if (why != NULL) {
+        open_failed(s, outcome->rc == DFS_ENOSPC ? DFS_ENOSPC : DFS_EUNAVAILABLE, why);
         return;
     }
-    add_grant(s, id);
+    add_grant(s, outcome->result->id);
     end_claims(s, 0);
     replenish(s);
 }
@@ -215,7 +180,6 @@ static void on_assigned(struct writer_assign *a, int rc)
     const struct fid *first = &a->result.reply.fid;
     S3__Grant grant = S3__GRANT__INIT;
     S3__OpenGrant open = S3__OPEN_GRANT__INIT;
-    S3__Call call = S3__CALL__INIT;
 
     if (rc != 0) {
         open_failed(s, rc, s->pool->writer->trouble);
@@ -227,9 +191,8 @@ static void on_assigned(struct writer_assign *a, int rc)
     grant.cookie = first->cookie;
     grant.count = GRANT_IDS;
     open.grant = &grant;
-    call.op_case = S3__CALL__OP_OPEN_GRANT;
-    call.open_grant = &open;
-    rc = start_call(s, &s->open, &call, on_opened);
+    s->open.done = on_opened;
+    rc = background_call_start(&s->open, s->pool->gateway, s->partition, S3_CALL(OPEN_GRANT, open_grant, &open), S3_OUTAGE_MS);
     if (rc != 0)
         open_failed(s, DFS_EUNAVAILABLE, dfs_err_text(rc));
 }
@@ -292,27 +255,28 @@ static bool is_listed(const uint64_t *ids, size_t count, uint64_t id)
 }
 
 /* After a failure, the next tick repeats the update. */
-static void on_updated(struct partition_call *call, int rc, struct bytes response)
+static void on_updated(struct background_call *call, struct background_outcome *outcome)
 {
-    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, update.call);
-    const char *why = NULL;
-    const S3__Result *result = end_call(&s->update, rc, response, &why);
+    struct grant_supply *s = CONTAINER_OF(call, struct grant_supply, update);
+    const char *why = failure_of(outcome);
+    const S3__Result *result = outcome->result;
     struct open_grant *g;
     uint32_t updated = 0;
 
-    if (result == NULL)
-        log_debug("cannot renew or return grants of S3 partition %u: %s", s->partition, why != NULL ? why : dfs_err_text(rc));
+    s->is_updating = false;
+    if (why != NULL) {
+        log_debug("cannot renew or return grants of S3 partition %u: %s", s->partition, why);
+        return;
+    }
     TAILQ_FOREACH(g, &s->grants, link) {
-        if (result != NULL && g->update != UPDATE_NONE) {
+        if (g->update != UPDATE_NONE) {
             updated++;
             g->renewed_ms = now_ms(s);
             g->is_closed = g->update == UPDATE_RETURNS || is_listed(result->closed_grants, result->n_closed_grants, g->id);
         }
         if (g->is_closed)
             retire(g);
-        g->update = UPDATE_NONE;
     }
-    arena_release(&s->update.arena);
     if (updated >= UPDATE_MAX)
         loop_timer_set(&s->tick, 0); /* more may be due than one call could take */
 }
@@ -323,7 +287,6 @@ static void update_grants(struct grant_supply *s)
     uint64_t renewed[UPDATE_MAX];
     S3__ReturnedGrant returned[UPDATE_MAX], *returned_list[UPDATE_MAX];
     S3__UpdateGrants update = S3__UPDATE_GRANTS__INIT;
-    S3__Call call = S3__CALL__INIT;
     struct open_grant *g;
 
     TAILQ_FOREACH(g, &s->grants, link) {
@@ -345,10 +308,10 @@ static void update_grants(struct grant_supply *s)
     }
     update.renewed = renewed;
     update.returned = returned_list;
-    call.op_case = S3__CALL__OP_UPDATE_GRANTS;
-    call.update_grants = &update;
+    s->update.done = on_updated;
     if (update.n_renewed + update.n_returned != 0)
-        (void)start_call(s, &s->update, &call, on_updated);
+        s->is_updating = background_call_start(&s->update, s->pool->gateway, s->partition,
+                                               S3_CALL(UPDATE_GRANTS, update_grants, &update), S3_OUTAGE_MS) == 0;
 }
 
 static void on_tick(void *arg)
@@ -364,7 +327,7 @@ static void on_tick(void *arg)
             free(g);
         }
     }
-    if (!s->update.is_running)
+    if (!s->is_updating)
         update_grants(s);
     if (!TAILQ_EMPTY(&s->grants))
         loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
@@ -466,7 +429,7 @@ static void on_stop_timer(void *arg)
 
         if (s != NULL) {
             on_tick(s);
-            is_busy |= s->opening != NULL || s->update.is_running;
+            is_busy |= s->opening != NULL || s->is_updating;
         }
     }
     if (is_busy && loop_now_ms(p->gateway->loop) < p->stop_by_ms)
@@ -492,8 +455,8 @@ void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg
 static void free_supply(struct grant_supply *s)
 {
     writer_assign_cancel(&s->assign);
-    cancel_call(&s->open);
-    cancel_call(&s->update);
+    background_call_cancel(&s->open);
+    background_call_cancel(&s->update);
     loop_timer_release(&s->retry);
     loop_timer_release(&s->tick);
     for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {

@@ -1,0 +1,98 @@
+"""The S3 gateway's memory under many uploads, and with clients that stall.
+scale: tsan"""
+import concurrent.futures
+import contextlib
+import os
+import random
+import socket
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import ReplicaCluster
+from kit.s3.client import MIB, PART_MIN, UNSIGNED, etag_of, read_response
+from kit.s3.servers import S3Gateway
+
+o = arguments(__doc__)
+B, POOL_MB = 'memory', 32
+NOISE = random.Random(2).randbytes(PART_MIN + 128)
+UNHASHED = {'x-amz-content-sha256': UNSIGNED}
+
+
+def is_sanitized():
+    with open(f'/proc/{gateway.pid}/maps') as f:
+        return 'san.so' in f.read()
+
+
+def begin(stack, request, body_bytes=0):
+    connection = stack.enter_context(s3.connect())
+    connection.sendall(request.head() + request.body[:body_bytes])
+    return connection
+
+
+def many_parts_wait_for_memory(c):
+    upload, before = s3.create_upload(B, 'parts'), gateway.rss_mb('VmRSS')
+
+    def put_part(number):
+        data = memoryview(NOISE)[number:number + (MIB if number % 4 else PART_MIN)]
+        with gateway.client() as client, contextlib.ExitStack() as stack:
+            connection = begin(stack, client.prepare('PUT', B, 'parts', b'', {**UNHASHED, 'content-length': len(data)},
+                                                     {'uploadId': upload, 'partNumber': number}))
+            connection.sendall(data)
+            r = read_response(connection)
+            return r.status, r.headers.get('etag') == etag_of(data)
+
+    with concurrent.futures.ThreadPoolExecutor(128) as pool:
+        c.equal('128 parts at once get 200 and the right ETag', set(pool.map(put_part, range(1, 129))), {(200, True)})
+    if not is_sanitized():
+        grown = gateway.rss_mb() - before
+        c.ok('they add little more than the pool', grown < POOL_MB + 32, f'{grown} MB')
+        gateway.wait('the memory to be returned', lambda: gateway.rss_mb('VmRSS') < gateway.rss_mb() - POOL_MB / 4)
+    s3.delete(B, 'parts', uploadId=upload).must()
+
+
+def stalled_uploads_do_not_starve_others(c):
+    sizes = [PART_MIN] * 8 + [200000] * 30  # more than either share of the pool
+    with contextlib.ExitStack() as stack:
+        stalled = [begin(stack, s3.prepare('PUT', B, f'stalled{i}', NOISE[:size], UNHASHED), 1001 + i) for i, size in enumerate(sizes)]
+        c.equal('a large and a small upload succeed meanwhile', [s3.put(B, 'other', NOISE[:n]).status for n in (PART_MIN, 200000)],
+                [200, 200])
+
+        def complete(i):
+            stalled[i].sendall(NOISE[1001 + i:sizes[i]])
+            return read_response(stalled[i]).headers.get('etag') == etag_of(NOISE[:sizes[i]])
+
+        with concurrent.futures.ThreadPoolExecutor(len(sizes)) as pool:
+            c.ok('the stalled ones can be completed', all(pool.map(complete, range(len(sizes)))))
+    c.equal('objects with wrong content', [i for i, n in enumerate(sizes) if s3.get(B, f'stalled{i}').body != NOISE[:n]], [])
+
+
+def stalled_downloads_do_not_starve_others(c):
+    data = NOISE * 3
+    s3.put(B, 'read', data, UNHASHED).must()
+    with contextlib.ExitStack() as stack:
+        stalled = [begin(stack, s3.prepare('GET', B, 'read')) for _ in range(24)]  # more than their share of the pool
+        for connection in stalled:
+            connection.recv(1, socket.MSG_PEEK)
+        s3.create_bucket('copies')
+        s3.copy('copies', 'read', B, 'read').must()
+        c.ok('a copy and a read succeed meanwhile', s3.get('copies', 'read').body == data)
+        c.ok('the first and the last can be completed', all(read_response(stalled[i]).body == data for i in (0, -1)))
+
+
+def abandoned_uploads_release_their_buffers(c):
+    for i in range(20):
+        with contextlib.ExitStack() as stack:
+            begin(stack, s3.prepare('PUT', B, 'abandoned', NOISE, UNHASHED), len(NOISE) - 1 - i * MIB // 4)
+    c.equal('nothing is stored', s3.head(B, 'abandoned').status, 404)
+    c.equal('another upload succeeds', s3.put(B, 'other', NOISE).status, 200)
+
+
+checks = Checks()
+with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, [f'-poolMB={POOL_MB}']).up() as gateway, \
+        gateway.client() as s3:
+    s3.create_bucket(B)
+    run_cases(checks, [many_parts_wait_for_memory, stalled_uploads_do_not_starve_others, stalled_downloads_do_not_starve_others,
+                       abandoned_uploads_release_their_buffers])
+    checks.equal('the gateway exits with 0', gateway.end(), 0)
+checks.done()
