@@ -102,7 +102,7 @@ static void open_session(struct served_request *q, struct served_call *c, const 
     struct partition *part = q->part;
 
     if (entry->ticket.counter != part->challenge) {
-        add_response(q, (struct peer_entry){.kind = PEER_CHALLENGE, .position = entry->position, .ticket.counter = part->challenge});
+        add_response(q, (struct peer_entry){PEER_CHALLENGE, .position = entry->position, .ticket.counter = part->challenge});
         return;
     }
     part->challenge = rand_u64();
