@@ -63,6 +63,15 @@ static void on_done(struct partition_call *call, int rc, struct bytes response)
     loop_stop(c->admin.client.objects->loop);
 }
 
+/* Reports a wrong address of the masters soon, and finds their admin port if they have one. */
+static int reach_masters(struct partition_client *c)
+{
+    struct register_call get;
+    int rc = c->admin.has_contact ? 0 : journal_admin_get(&c->admin, 0, "s3/0", &get);
+
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
 {
     struct blocking_call b = {
@@ -70,8 +79,11 @@ int partition_client_call(struct partition_client *c, uint32_t index, struct byt
         .client = c,
         .response = response,
     };
-    int rc = partition_start(c->partitions, &b.call);
+    int rc = reach_masters(c);
 
+    if (rc != 0)
+        return rc;
+    rc = partition_start(c->partitions, &b.call);
     if (rc != 0)
         return journal_admin_fail(&c->admin, rc, "cannot send the request: %s", dfs_err_text(rc));
     while (!b.is_done)

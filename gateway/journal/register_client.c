@@ -35,7 +35,7 @@ static int explain_status(struct register_call *call, int status, struct bytes b
     json_decref(root);
     if (status == 404) {
         snprintf(call->error, sizeof call->error,
-                 "the masters do not support virtual disks: upgrade all of them, and run them without -disableHttp");
+                 "the masters do not support virtual disks and S3: upgrade all of them, and run them without -disableHttp");
         return DFS_EUNSUPPORTED;
     }
     snprintf(call->error, sizeof call->error, "the master responded with %s%s", text,

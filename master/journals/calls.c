@@ -226,7 +226,7 @@ static int raise_feature_version(struct journal_call *call)
             return fail(call, DFS_EUNSUPPORTED, "the master %s runs a version without virtual disks: upgrade all masters first",
                         master_name(m->address).text);
         if (!m->up)
-            snprintf(why, sizeof why, "the first disk can be created only while all masters are up, and %s is down",
+            snprintf(why, sizeof why, "the first disk or S3 gateway needs all masters to be up, and %s is down",
                      master_name(m->address).text);
     }
     int rc = await_poll(call, why);
@@ -263,7 +263,8 @@ static int run_enable(struct journal_call *call)
     if (!fsm_journals_enabled(j))
         return enable(call, JOURNAL_ENABLE);
     if (call->proposed)
-        log_info("virtual disks are enabled, and use the collections '%s' and '%s'", j->log_collection, j->data_collection);
+        log_info("journals (for virtual disks and S3) are enabled, and use the collections '%s' and '%s'", j->log_collection,
+                 j->data_collection);
     return 0;
 }
 

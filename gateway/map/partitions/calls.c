@@ -356,6 +356,8 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
     for (uint32_t i = 0; i < count; i++)
         is_from_holder &= entries[i].kind != PEER_NOT_HOLDER && entries[i].rc != DFS_ESTALE;
     if (is_from_holder) {
+        if (part->calls.failures > 0)
+            partition_set_trouble(part, "its holder, %s, does not respond", part->address);
         part->calls.failures = part->lookups = 0;
     } else {
         pause_sending(part);

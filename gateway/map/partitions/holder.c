@@ -14,6 +14,7 @@
 #define HANDOVER_POLL_MS 20u
 /* A tool concludes that no gateway is running when a partition stays without a holder for this long. */
 #define TOOL_PATIENCE_MS 5000u
+#define CREATE_RETRY_MS 200u
 #define OPEN_RETRY_FIRST_MS 100u
 #define OPEN_RETRY_MAX_MS 10000u
 
@@ -63,11 +64,10 @@ static void on_created(struct journal_create *create, int rc)
     struct partition *part = create->arg;
 
     if (rc == 0 || rc == DFS_EEXIST) {
-        part->open_failures = 0;
         part->next_lookup_ms = 0;
     } else {
         partition_set_trouble(part, "cannot create the journal '%s': %s", part->name, create->error);
-        pause_after_failure(part);
+        part->next_open_ms = part->next_lookup_ms = partition_now_ms(part) + CREATE_RETRY_MS;
     }
     end_creation(part);
     partition_wake(part, 0);
@@ -84,6 +84,8 @@ void holder_create(struct partition *part)
     }
     part->creation = c;
     part->tenure = TENURE_CREATING;
+    if (part->trouble[0] == '\0')
+        partition_set_trouble(part, "the journal '%s' is still being created; see `dfs status`", part->name);
     c->create = (struct journal_create){
         .name = part->name, .kind = JOURNAL_KIND_MAP, .manifest = bytes_of(c->manifest, bytes), .arg = part, .done = on_created};
     int rc = journal_create_start(part->set->objects, &c->create);

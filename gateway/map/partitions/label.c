@@ -8,7 +8,7 @@
 #define LABEL_BYTES (4u + PEER_SECRET_BYTES)
 #define POLL_MS 10u
 #define RETRY_MS 100u
-#define SLOW_RETRY_MS 1000u
+#define SLOW_RETRY_MS 500u
 #define STARTUP_MS 5000u /* a cluster that has just started rejects calls, so failures are expected for this long */
 
 int label_first_manifest(const struct partitions *p, char **out, size_t *bytes)
