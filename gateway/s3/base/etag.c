@@ -60,6 +60,11 @@ bool s3_etag_listed(struct bytes list, const S3__Object *object)
     return false;
 }
 
+bool s3_has_conditions(const S3__Conditions *c)
+{
+    return c != NULL && (bytes_str(c->if_match).n != 0 || bytes_str(c->if_none_match).n != 0 || c->has_size || c->time_s != 0);
+}
+
 enum s3_error s3_check_conditions(const S3__Conditions *c, const S3__Object *object)
 {
     if (c == NULL)

@@ -17,6 +17,8 @@ struct bytes s3_etag_unquote(struct bytes text);
 /* Whether the value of If-Match or If-None-Match is "*" or lists the object's ETag, with or without quotes. */
 bool s3_etag_listed(struct bytes list, const S3__Object *object);
 
+/* Whether there is any condition.  `c` may be NULL. */
+bool s3_has_conditions(const S3__Conditions *c);
 /* Judges the conditions of a write: S3_OK, PreconditionFailed, or NoSuchKey if they need an object and there is none.  Both
  * arguments may be NULL, and a delete marker counts as no object. */
 enum s3_error s3_check_conditions(const S3__Conditions *c, const S3__Object *object);

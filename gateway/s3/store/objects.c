@@ -47,17 +47,12 @@ int object_prepare(struct s3_txn *t, S3__Object *object)
 
 /* ---- conditions and quota ---- */
 
-bool object_has_conditions(const S3__Conditions *c)
-{
-    return c != NULL && (c->if_match[0] != '\0' || c->if_none_match[0] != '\0' || c->has_size || c->time_s != 0);
-}
-
 static int check_write_conditions(struct s3_txn *t, struct bytes key, const S3__Conditions *c)
 {
     struct row_key k;
     S3__Object *present = NULL;
 
-    if (!object_has_conditions(c))
+    if (!s3_has_conditions(c))
         return 0;
     int rc = s3_txn_get(t, row_of_key(&k, ROW_OBJECT, t->bucket_id, key), &s3__object__descriptor, &present);
     return rc == 0 ? (int)s3_check_conditions(c, present) : rc;

@@ -10,9 +10,6 @@ int object_check_key(const char *key);
 /* Checks what a caller may choose for a new object or upload, and clears the fields that the holder sets. */
 int object_prepare(struct s3_txn *t, S3__Object *object);
 
-/* `conditions` may be NULL. */
-bool object_has_conditions(const S3__Conditions *conditions);
-
 /* The bytes that count against the quota.  The counters are loaded. */
 uint64_t quota_used(const struct s3_txn *t);
 /* S3_QUOTA_EXCEEDED if the bucket has grown since quota_used() returned `before`, and is now above its quota. */

@@ -34,6 +34,7 @@ struct s3_txn {
     S3__Usage *usage;   /* NULL until s3_txn_load_usage() */
 };
 
+/* Begins a run of a transaction, and reads the clock. */
 void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map);
 /* If rc is 0, writes the counters.  Then frees the arena.  Returns rc, or the error of writing the counters. */
 int s3_txn_end(struct s3_txn *t, int rc);

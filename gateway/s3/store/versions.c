@@ -1,7 +1,6 @@
 #include "gateway/s3/store/versions.h"
 
 #include "gateway/s3/base/etag.h"
-#include "gateway/s3/store/objects.h"
 
 static bool is_unversioned(const struct s3_txn *t)
 {
@@ -227,7 +226,7 @@ int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *o
     bool adds_marker = deletion->version == NULL && !is_unversioned(t);
     struct version v, newest;
 
-    if (adds_marker && !object_has_conditions(deletion->conditions))
+    if (adds_marker && !s3_has_conditions(deletion->conditions))
         return add_marker(t, key, owner, out);
     int rc = version_find(t, key, deletion->version, &v);
     if (rc != 0 || v.object == NULL)

@@ -301,6 +301,30 @@ static void a_copy_needs_a_living_source(void **state)
     assert_error(RIG_CALL(bucket, PUT_OBJECT, copy), S3_SERVICE_UNAVAILABLE);
 }
 
+static void a_conditional_delete_removes_only_what_it_names(void **state)
+{
+    S3__DeleteObjects *batch = RIG_NEW(delete_objects);
+
+    (void)state;
+    assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
+    assert_ok(put("k"));
+    batch->deletions = rig_alloc(4, sizeof *batch->deletions);
+    for (; batch->n_deletions < 4; batch->n_deletions++) {
+        S3__Deletion *deletion = batch->deletions[batch->n_deletions] = RIG_NEW(deletion);
+
+        deletion->key = (char *)(batch->n_deletions < 3 ? "k" : "missing");
+        deletion->conditions = RIG_NEW(conditions);
+        deletion->conditions->has_size = true;
+        deletion->conditions->size = batch->n_deletions == 0 ? 9 : 10;
+    }
+    S3__Item **items = RIG_CALL(bucket, DELETE_OBJECTS, batch)->items;
+    assert_error(items[0], S3_PRECONDITION_FAILED);
+    assert_true(items[1]->error == S3_OK && items[1]->object->is_marker);
+    assert_error(items[2], S3_PRECONDITION_FAILED);
+    assert_true(items[3]->error == S3_OK && items[3]->object == NULL);
+    assert_int_equal(rig_count(ROW_VERSION), 2);
+}
+
 static S3__Result *retain(S3__LockMode mode, uint64_t days, bool bypasses_governance)
 {
     S3__SetObject *set = RIG_NEW(set_object);
@@ -616,7 +640,7 @@ static void malformed_calls_are_rejected(void **state)
 {
     S3__PutObject *call = rig_put_message("k", rig_part(0, 1, 10));
     S3__Pair *header = RIG_NEW(pair);
-    S3__Result *result;
+    S3__Result *result = RIG_NEW(result);
 
     (void)state;
     assert_int_equal(rig_send(BYTES_LIT("\xff"), &result), DFS_EPROTO);
@@ -655,6 +679,7 @@ int main(void)
         TEST(a_deleted_bucket_leaves_no_chunks),
         TEST(a_closed_grant_commits_nothing),
         TEST(a_copy_needs_a_living_source),
+        TEST(a_conditional_delete_removes_only_what_it_names),
         TEST(a_retention_is_only_extended),
         TEST(a_full_store_still_deletes),
         TEST(a_batch_delete_stops_where_the_transaction_is_full),
