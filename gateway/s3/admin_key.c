@@ -1,5 +1,5 @@
 /* A generated key is written to its file before it is stored in the cluster, so a crash cannot leave a key that nobody knows.  The
- * file is never read: a key that the operator has removed must not come back. */
+ * key of an older file is never stored: the operator may have removed it from the cluster. */
 #include "gateway/s3/admin_key.h"
 
 #include <errno.h>
@@ -19,6 +19,8 @@
 #include "net/sys/work.h"
 
 #define KEY_FILE "admin.env"
+#define FILE_BYTES_MAX 1024u
+#define ID_LINE "export AWS_ACCESS_KEY_ID="
 #define RETRY_MS 1000u
 #define LOG_INTERVAL_MS 30000u
 
@@ -33,9 +35,10 @@ struct admin_key {
     struct loop_timer retry;
 
     struct s3_credentials generated;
-    bool had_file;  /* at the start */
-    bool is_saved;  /* the file has `generated` */
-    int save_errno; /* of a failed attempt */
+    char older_id[S3_ID_CHARS + 1]; /* of the key that the file had at the start, or "" */
+    bool has_older;                 /* the cluster has that key */
+    bool is_saved;                  /* the file has `generated` */
+    int save_errno;                 /* of a failed attempt */
     struct work_pool *pool;
     struct work work;
 };
@@ -66,7 +69,7 @@ static void finish(struct admin_key *a)
     if (o->admin_id != NULL) {
         log_info("serving S3 at %s; the admin key is that of %s", a->url,
                  o->service.acts_as_minio ? "MINIO_ROOT_USER" : "AWS_ACCESS_KEY_ID");
-    } else if (a->is_saved || a->had_file) {
+    } else if (a->is_saved || a->has_older) {
         log_info("serving S3 at %s; %s in '%s', for example:", a->url,
                  a->is_saved ? "the new admin key is" : "an earlier start has saved the admin key", a->path);
         log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->url);
@@ -82,11 +85,10 @@ static void finish(struct admin_key *a)
 static void save_file(struct work *w)
 {
     struct admin_key *a = CONTAINER_OF(w, struct admin_key, work);
-    char text[1024];
+    char text[FILE_BYTES_MAX];
 
     snprintf(text, sizeof text,
-             "export AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\nexport AWS_DEFAULT_REGION=%.255s\n"
-             "export AWS_ENDPOINT_URL=%s\n",
+             ID_LINE "%s\nexport AWS_SECRET_ACCESS_KEY=%s\nexport AWS_DEFAULT_REGION=%.255s\nexport AWS_ENDPOINT_URL=%s\n",
              a->generated.id, a->generated.secret, a->options->service.region, a->url);
     a->is_saved = disk_replace_private_file(a->path, text, strlen(text)) == 0;
     a->save_errno = errno;
@@ -98,7 +100,7 @@ static void remove_file(struct work *w)
     struct admin_key *a = CONTAINER_OF(w, struct admin_key, work);
 
     disk_unlink(a->path);
-    a->is_saved = a->had_file = false;
+    a->is_saved = false;
 }
 
 /* The next step follows from the state of the cluster, which is read again. */
@@ -182,6 +184,7 @@ static void on_keys(struct background_call *call, struct background_outcome *out
     }
     for (size_t i = 0; i < result->n_access_keys; i++) {
         has_admin |= result->access_keys[i]->admin || strcmp(result->access_keys[i]->name, S3_ADMIN_NAME) == 0;
+        a->has_older |= strcmp(result->access_keys[i]->id, a->older_id) == 0;
         has_generated |= strcmp(result->access_keys[i]->id, a->generated.id) == 0;
     }
     if (!has_admin && !a->is_saved)
@@ -206,18 +209,30 @@ static void read_cluster(void *arg)
         start_call(a, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), on_keys);
 }
 
+static void read_older_id(struct admin_key *a)
+{
+    char *text;
+    size_t n;
+
+    if (disk_read_file(a->path, FILE_BYTES_MAX, &text, &n) != 0)
+        return;
+    if (strncmp(text, ID_LINE, strlen(ID_LINE)) == 0)
+        snprintf(a->older_id, sizeof a->older_id, "%.*s", (int)S3_ID_CHARS, text + strlen(ID_LINE));
+    sodium_memzero(text, n);
+    free(text);
+}
+
 /* The path is absolute, so that the logged command works in any directory. */
 static int prepare_file(struct admin_key *a)
 {
     const char *dir = a->options->core.dir;
     char cwd[PATH_MAX] = "";
-    struct stat st;
 
     if (dir[0] != '/' && getcwd(cwd, sizeof cwd) != NULL && strncmp(dir, "./", 2) == 0)
         dir += 2;
     if ((size_t)snprintf(a->path, sizeof a->path, "%s%s%s/" KEY_FILE, cwd, cwd[0] != '\0' ? "/" : "", dir) >= sizeof a->path)
         return DFS_ETOOBIG;
-    a->had_file = disk_stat(a->path, &st) == 0;
+    read_older_id(a);
     s3_credentials_generate(&a->generated);
     return work_pool_new("dfs-s3-key", 1, &a->pool);
 }

@@ -62,6 +62,12 @@ def first_start_and_restart(c):
         server.env.update(AWS_SECRET_ACCESS_KEY='another-secret')
         server.restart().wait('the port', lambda: server.listens(server.s3_port))
         c.equal('so does a new secret', [server.client(x).get('').status for x in (ADMIN, Key(ADMIN.id, 'another-secret'))], [403, 200])
+        app = server.new_key('app')
+        server.env.update(AWS_ACCESS_KEY_ID=app.id, AWS_SECRET_ACCESS_KEY=app.secret)
+        server.restart().wait('the port', lambda: server.listens(server.s3_port))
+        c.equal('another key in the environment does not become admin', server.client(app).get('first', 'small').status, 403)
+        server.env.update(NO_KEY)
+        c.ok('an outdated file is not recommended', server.restart().says('with the keys of the cluster'))
         c.ok('these secrets are not logged either', not re.search(f'{ADMIN.secret}|another-secret', server.log_text()))
 
 
@@ -184,7 +190,7 @@ def metrics_and_access_log(c):
             c.equal('bytes received', value('received_bytes_total', operation='PutObject'), 1000)
             c.ok('bytes sent', value('sent_bytes_total', operation='GetObject', code=200) >= 1000)
             c.equal('the histogram', value('request_seconds_count', operation='PutObject'), 1)
-            c.ok('the gauges', eventually(lambda: [value(x) for x in ('ready', 'partitions', 'held_partitions')] == [1, 2, 2]))
+            c.ok('the gauges', eventually(lambda: [value(x) for x in ('ready', 'partitions', 'gateways')] == [1, 2, 1]))
             families = re.findall(r'^# TYPE (\S+)', ask(f'127.0.0.1:{port}', '/metrics')[2].decode(), re.M)
             c.equal('no family is repeated', len(families), len(set(families)))
         text = log.read_text()
