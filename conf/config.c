@@ -504,6 +504,18 @@ static int check_not_of_minio(const char *dir)
                                     "with `rclone sync` while MinIO runs", dir);
 }
 
+static int read_s3_environment(struct config *c, int cmd)
+{
+    struct s3_default defaults[S3_DEFAULTS];
+    int rc = s3_environment_read(&c->s3, c->again);
+
+    s3_environment_defaults(&c->s3, defaults);
+    for (const struct s3_default *d = defaults; d < defaults + S3_DEFAULTS; d++)
+        if (d->value != NULL && !config_given(c, d->option, IN(S3)))
+            rc |= option_set_in_section(c, cmd, CMD_S3, d->option, d->value, d->variable);
+    return rc;
+}
+
 static int finish_s3_ports(struct config *c, const char *prefix)
 {
     const struct common_options *common = &c->common;
@@ -530,7 +542,7 @@ static int finish_s3(struct config *c, int cmd)
     const char *prefix = prefix_of(cmd, "s3.");
     struct s3_server_options *o = &c->s3;
 
-    if (s3_environment_read(c, cmd) != 0 || finish_gateway(c, cmd, CMD_S3, SERVICE_S3, &o->core) != 0)
+    if (read_s3_environment(c, cmd) != 0 || finish_gateway(c, cmd, CMD_S3, SERVICE_S3, &o->core) != 0)
         return -1;
     int rc = finish_s3_ports(c, prefix);
     if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(S3)))

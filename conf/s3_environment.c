@@ -5,10 +5,14 @@
 #include <unistd.h>
 
 #include "conf/config_error.h"
+#include "needle/bytes.h"
 #include "needle/check.h"
 
 #define MINIO_USER "MINIO_ROOT_USER"
 #define MINIO_PASSWORD "MINIO_ROOT_PASSWORD"
+#define MINIO_DOMAIN "MINIO_DOMAIN"
+#define MINIO_REGION "MINIO_REGION"
+#define MINIO_PORT "9000"
 
 /* An empty variable counts as unset. */
 static const char *variable(const char *name)
@@ -43,17 +47,9 @@ static int read_admin_key(struct s3_server_options *o, const char *id_name, cons
     return 0;
 }
 
-/* Sets an option that was not given.  A NULL value sets nothing. */
-static int set_default(struct config *c, enum command_id cmd, const char *name, const char *value, const char *where)
-{
-    if (value == NULL || config_origin(c, name, IN(S3))->value != NULL)
-        return 0;
-    return option_set_in_section(c, cmd, CMD_S3, name, value, where);
-}
-
 static void report_ignored_variables(void)
 {
-    static const char *const used[] = {MINIO_USER, MINIO_PASSWORD, "MINIO_DOMAIN", "MINIO_REGION"};
+    static const char *const used[] = {MINIO_USER, MINIO_PASSWORD, MINIO_DOMAIN, MINIO_REGION};
 
     for (char **entry = environ; *entry != NULL; entry++) {
         struct bytes name = bytes_of(*entry, strcspn(*entry, "="));
@@ -66,15 +62,19 @@ static void report_ignored_variables(void)
     }
 }
 
-int s3_environment_read(struct config *c, enum command_id cmd)
+int s3_environment_read(struct s3_server_options *o, bool is_reload)
 {
-    c->s3.service.acts_as_minio = variable(MINIO_USER) != NULL || variable(MINIO_PASSWORD) != NULL;
-    if (!c->again)
+    o->service.acts_as_minio = variable(MINIO_USER) != NULL || variable(MINIO_PASSWORD) != NULL;
+    if (!is_reload)
         report_ignored_variables();
-    int rc = set_default(c, cmd, "domain", variable("MINIO_DOMAIN"), "MINIO_DOMAIN");
-    rc |= set_default(c, cmd, "region", variable("MINIO_REGION"), "MINIO_REGION");
-    if (!c->s3.service.acts_as_minio)
-        return rc | read_admin_key(&c->s3, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
-    rc |= set_default(c, cmd, "port", "9000", MINIO_USER);
-    return rc | read_admin_key(&c->s3, MINIO_USER, MINIO_PASSWORD);
+    if (o->service.acts_as_minio)
+        return read_admin_key(o, MINIO_USER, MINIO_PASSWORD);
+    return read_admin_key(o, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
+}
+
+void s3_environment_defaults(const struct s3_server_options *o, struct s3_default out[S3_DEFAULTS])
+{
+    out[0] = (struct s3_default){"port", o->service.acts_as_minio ? MINIO_PORT : NULL, MINIO_USER};
+    out[1] = (struct s3_default){"domain", variable(MINIO_DOMAIN), MINIO_DOMAIN};
+    out[2] = (struct s3_default){"region", variable(MINIO_REGION), MINIO_REGION};
 }

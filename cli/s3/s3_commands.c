@@ -17,6 +17,8 @@
 #define KEY_NAME_MAX 64u
 #define KEY_NAME_RULE "1 to 64 letters, digits, '.', '_' and '-', of which the first is a letter or digit"
 #define CREATE_ATTEMPTS 3u
+#define FIRST_START_MS 10000u
+#define POLL_MS 100u
 #define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s\n"
 
 static const char *const right_names[] = {
@@ -31,23 +33,38 @@ struct command_run {
     struct partition_client client;
     struct arena arena; /* has the results */
     struct jsonw json;
+    uint32_t waited_ms;
     bool has_changed; /* something that gateways may have cached */
 };
 
-#define fail(run, rc, ...) journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__)
+#define fail(run, rc, ...) (journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__), (rc))
 
 /* ---- calls ---- */
+
+/* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough. */
+static bool wait_for_first_start(struct command_run *run)
+{
+    if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
+        return false;
+    clock_sleep_ms(POLL_MS);
+    run->waited_ms += POLL_MS;
+    return true;
+}
 
 /* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
 static int call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
 {
+    uint32_t partition = bucket != NULL ? bucket->partition : 0;
     struct bytes packed, response;
+    int rc;
 
     request->bucket = bucket != NULL ? bucket->id : 0;
     packed = arena_pack(&run->arena, &request->base);
     if (packed.p == NULL)
         return fail(run, DFS_ENOMEM, "out of memory");
-    int rc = partition_client_call(&run->client, bucket != NULL ? bucket->partition : 0, packed, s3_call_changes(request), &response);
+    do
+        rc = partition_client_call(&run->client, partition, packed, s3_call_changes(request), &response);
+    while (rc == DFS_ENOTFOUND && wait_for_first_start(run));
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     S3__Result *result = *out = arena_unpack(&run->arena, &s3__result__descriptor, response);
@@ -334,19 +351,27 @@ int tool_s3_allow(const struct tool_options *o, int argc, char **argv)
 
 /* ---- dfs s3 bucket ---- */
 
+static char *id_of_an_admin(const S3__Result *keys)
+{
+    char *id = NULL;
+
+    for (size_t i = 0; i < keys->n_access_keys; i++)
+        if (keys->access_keys[i]->admin && (id == NULL || strcmp(keys->access_keys[i]->name, "admin") == 0))
+            id = keys->access_keys[i]->id;
+    return id;
+}
+
 /* Every bucket has an owner, which here is an admin key. */
 static int choose_owner(struct command_run *run, char **key_id)
 {
-    S3__Result *keys = NULL;
-    int rc = list_keys(run, &keys);
+    do {
+        S3__Result *keys = NULL;
+        int rc = list_keys(run, &keys);
 
-    *key_id = NULL;
-    for (size_t i = 0; rc == 0 && i < keys->n_access_keys; i++)
-        if (keys->access_keys[i]->admin && (*key_id == NULL || strcmp(keys->access_keys[i]->name, "admin") == 0))
-            *key_id = keys->access_keys[i]->id;
-    if (rc == 0 && *key_id == NULL)
-        return fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
-    return rc;
+        if (rc != 0 || (*key_id = id_of_an_admin(keys)) != NULL)
+            return rc;
+    } while (wait_for_first_start(run));
+    return fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
 }
 
 /* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota from the start. */

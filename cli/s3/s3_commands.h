@@ -5,8 +5,11 @@
 
 #include "conf/tool_options.h"
 
+/* argv: "new" and a name, "list", or "remove" and a name. */
 int tool_s3_key(const struct tool_options *o, int argc, char **argv);
+/* argv: a key's name, a bucket and a right. */
 int tool_s3_allow(const struct tool_options *o, int argc, char **argv);
+/* argv: a bucket, or nothing to list all. */
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv);
 
 #endif
