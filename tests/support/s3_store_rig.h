@@ -443,6 +443,10 @@ static inline void rig_audit_body(struct rig_audit *a, const struct rig_referenc
     CHECK(part_list_open(listed->value, &list) == 0 && part_list_offset(list, list.count) == r->object->size);
     for (uint32_t i = 0; i < list.count; i++)
         CHECK(memory_map_row(row_of_part(&k, ROW_CHUNKS, r->bucket, r->body, part_list_number(list, i))) != NULL);
+    size_t first, queued = 0;
+    for (size_t i = 0; i < a->owned_count; i++)
+        queued += a->owned[i] == r->body;
+    CHECK(queued != 0 || rig_rows(row_of_pair(&k, ROW_PART, r->bucket, r->body), &first) == list.count);
     a->part_lists++;
     a->owned[a->owned_count++] = r->body;
 }

@@ -4,6 +4,7 @@
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/store/entries.h"
 #include "gateway/s3/store/keys.h"
+#include "gateway/s3/store/versions.h"
 #include "tests/support/s3_store_rig.h"
 
 #define assert_error(result, expected) assert_int_equal((result)->error, expected)
@@ -370,6 +371,33 @@ static void a_retention_is_only_extended(void **state)
     assert_ok(rig_delete(bucket, "k", id, false));
 }
 
+static int restore_newest_trash(struct s3_txn *t, void *arg)
+{
+    struct row_key k;
+    struct row_fields f;
+    int rc = row_parse(memory_map.rows[memory_map_find(row_begin(&k, ROW_TRASH))]->key, &f);
+
+    (void)arg;
+    if (rc == 0)
+        rc = s3_txn_enter(t, bucket);
+    return rc == 0 ? version_restore(t, f.key, f.stamp) : rc;
+}
+
+static void an_undo_replaces_no_locked_version(void **state)
+{
+    uint64_t first = put("k")->object->body;
+
+    (void)state;
+    assert_ok(put("k"));
+    assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
+    assert_ok(rig_set_bucket(bucket, S3__SETTING__LOCK, RIG_NEW(bucket)));
+    assert_ok(retain(S3__LOCK_MODE__GOVERNANCE, 1, false));
+    assert_int_equal(rig_run(restore_newest_trash, NULL), S3_ACCESS_DENIED);
+    assert_ok(retain(S3__LOCK_MODE__UNLOCKED, 0, true));
+    assert_int_equal(rig_run(restore_newest_trash, NULL), 0);
+    assert_int_equal(rig_get(bucket, "k", NULL)->object->body, first);
+}
+
 static void a_full_store_still_deletes(void **state)
 {
     S3__Upload *upload = RIG_NEW(upload);
@@ -449,7 +477,10 @@ static void a_list_survives_the_deletion_of_its_marker(void **state)
     (void)state;
     for (uint32_t i = 0; i < 8; i++) {
         assert_ok(rig_set_versioning(bucket, i % 4 == 2 ? S3__VERSIONING__SUSPENDED : S3__VERSIONING__ENABLED));
-        assert_ok(put(i < 4 ? "a" : "b"));
+        if (i == 1)
+            assert_ok(rig_delete(bucket, "a", NULL, false));
+        else
+            assert_ok(put(i < 4 ? "a" : "b"));
     }
     for (uint32_t i = 0; i < 8; i++) {
         const S3__Result *page = list(S3__LISTING__VERSIONS, "", 1, last);
@@ -681,6 +712,7 @@ int main(void)
         TEST(a_copy_needs_a_living_source),
         TEST(a_conditional_delete_removes_only_what_it_names),
         TEST(a_retention_is_only_extended),
+        TEST(an_undo_replaces_no_locked_version),
         TEST(a_full_store_still_deletes),
         TEST(a_batch_delete_stops_where_the_transaction_is_full),
         TEST(a_list_reads_one_row_for_each_entry),
