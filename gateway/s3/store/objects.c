@@ -9,6 +9,7 @@
 #define MS_PER_DAY UINT64_C(86400000)
 #define HOLDER_FIELDS_BYTES 512u   /* the most that the fields which the holder sets add to an Object */
 #define DELETION_RESULT_BYTES 48u  /* the most that one deletion adds to the result */
+#define REPEATED_KEYS_MAX 128u     /* see has_room() */
 #define SOURCE_TRASH_ROWS_MAX 256u /* that a copy searches for its source */
 
 int object_check_key(const char *key)
@@ -270,10 +271,19 @@ static int delete_one(struct s3_txn *t, const S3__Deletion *deletion, const char
     return 0;
 }
 
+/* Whether the transaction takes another deletion.  Deleting a version scans past the versions of its key that this transaction has
+ * deleted, so the time grows with the square of `repeated`, the deletions that had the key of the one before. */
+static bool has_room(const struct s3_txn *t, const S3__DeleteObjects *d, uint32_t repeated)
+{
+    return repeated < REPEATED_KEYS_MAX && t->arena.total < ARENA_MAX / 2 &&
+           map_room(t->map) >= VERSION_STEP_BYTES + d->n_deletions * DELETION_RESULT_BYTES;
+}
+
 int s3_serve_delete_objects(struct s3_txn *t, const S3__Call *call)
 {
     const S3__DeleteObjects *d = call->delete_objects;
     S3__Result *result = &t->result;
+    uint32_t repeated = 0;
     int rc = 0;
 
     if (d->n_deletions == 0 || d->n_deletions > S3_PAGE_MAX || strlen(d->owner) > S3_KEY_NAME_MAX)
@@ -282,10 +292,11 @@ int s3_serve_delete_objects(struct s3_txn *t, const S3__Call *call)
     if (result->items == NULL)
         return DFS_ENOMEM;
     do {
-        rc = delete_one(t, d->deletions[result->n_items], d->owner, &result->items[result->n_items]);
-        result->n_items++;
-    } while (rc == 0 && result->n_items < d->n_deletions && t->arena.total < ARENA_MAX / 2 &&
-             map_room(t->map) >= VERSION_STEP_BYTES + d->n_deletions * DELETION_RESULT_BYTES);
+        size_t i = result->n_items++;
+
+        repeated += i != 0 && strcmp(d->deletions[i]->key, d->deletions[i - 1]->key) == 0;
+        rc = delete_one(t, d->deletions[i], d->owner, &result->items[i]);
+    } while (rc == 0 && result->n_items < d->n_deletions && has_room(t, d, repeated));
     if (rc == DFS_EAGAIN)
         for (size_t i = result->n_items; i < d->n_deletions; i++)
             version_prefetch(t, d->deletions[i]);

@@ -447,6 +447,11 @@ static void a_batch_delete_stops_where_the_transaction_is_full(void **state)
     }
     assert_in_range(calls, 2, 10);
     assert_int_equal(rig_count(ROW_OBJECT), 0);
+
+    batch->deletions -= S3_PAGE_MAX;
+    while (batch->n_deletions < S3_PAGE_MAX)
+        batch->deletions[batch->n_deletions++]->key = (char *)"the same";
+    assert_in_range(RIG_CALL(bucket, DELETE_OBJECTS, batch)->n_items, 100, 200);
 }
 
 /* ---- lists ---- */
