@@ -25,8 +25,6 @@ static struct bytes redirect_of(const struct s3_request *r)
 {
     struct bytes url = s3_header(r, "success_action_redirect");
 
-    if (url.n == 0)
-        url = s3_header(r, "redirect");
     return url.n != 0 && http_is_value(url) && memmem(url.p, url.n, "://", 3) != NULL ? url : BYTES_NONE;
 }
 

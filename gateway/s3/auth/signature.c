@@ -173,7 +173,7 @@ static bool parse_header_time(const struct http_head *head, struct signature *s,
 /* "Credential=..., SignedHeaders=..., Signature=...", in any order. */
 static bool parse_fields(struct bytes fields, struct bytes *credential, struct signature *s)
 {
-    struct bytes field, name;
+    struct bytes field, name = BYTES_NONE;
     while (bytes_split(&fields, ',', &field)) {
         field = bytes_trim(field);
         bytes_split(&field, '=', &name);

@@ -16,6 +16,7 @@ import functools
 import hashlib
 import hmac
 import http.client
+import json
 import select
 import socket
 import time
@@ -30,6 +31,7 @@ Key = collections.namedtuple('Key', 'id secret')
 ADMIN = Key('DFSTESTADMIN00000001', 'a-secret-that-only-tests-use-00000000001')
 ALGORITHM = 'AWS4-HMAC-SHA256'
 UNSIGNED = 'UNSIGNED-PAYLOAD'
+FORM_TYPE = {'content-type': 'multipart/form-data; boundary=B'}
 MIB = 1 << 20
 PART_MIN = 5 * MIB
 
@@ -75,6 +77,14 @@ def document(name, content):
 
 def tagging(tags):
     return document('Tagging', {'TagSet': {'Tag': [{'Key': name, 'Value': value} for name, value in tags.items()]}})
+
+
+def form_body(pairs, filename='a.txt'):
+    """multipart/form-data with the boundary of FORM_TYPE.  A value is text or bytes."""
+    parts = [b'--B\r\nContent-Disposition: form-data; name="%s"%s\r\n\r\n%s\r\n' % (
+        name.encode(), b'; filename="%s"' % filename.encode() if name == 'file' else b'', x if isinstance(x, bytes) else x.encode())
+        for name, x in pairs]
+    return b''.join([*parts, b'--B--\r\n'])
 
 
 class UnexpectedResponse(Exception):
@@ -227,6 +237,22 @@ class Client:
                              'X-Amz-Date': date, 'X-Amz-Expires': expires_s, 'X-Amz-SignedHeaders': ';'.join(sorted(signed))})
         return f'{path}?{text}&X-Amz-Signature={self.signature(method, path, text, signed, UNSIGNED, date)}'
 
+    def form_signature(self, conditions, version=4, expires_s=3600, **members):
+        """The fields that sign a POST form; none if the client is anonymous.  `members` replace those of the policy."""
+        if not self.key:
+            return {}
+        date = self.date()
+        v4_fields = {'x-amz-algorithm': ALGORITHM, 'x-amz-credential': f'{self.key.id}/{self.scope(date)}', 'x-amz-date': date}
+        policy = {'expiration': time.strftime('%Y-%m-%dT%H:%M:%S.000Z', time.gmtime(time.time() + expires_s)),
+                  'conditions': [*conditions, *({name: value} for name, value in v4_fields.items() if version == 4)], **members}
+        policy = base64.b64encode(json.dumps(policy).encode()).decode()
+        if version == 4:
+            return {**v4_fields, 'policy': policy, 'x-amz-signature': self.sign(date, policy)}
+        return {'AWSAccessKeyId': self.key.id, 'policy': policy, 'signature': self.sign_v2(policy)}
+
+    def sign_v2(self, text):
+        return base64.b64encode(hmac.digest(self.key.secret.encode(), text.encode(), 'sha1')).decode()
+
     # ---- the connection ----
 
     def connect(self):
@@ -280,6 +306,9 @@ class Client:
 
     def post(self, bucket, key='', body=b'', headers=None, **query):
         return self.request('POST', bucket, key, body, headers, query)
+
+    def post_form(self, bucket, fields, data):
+        return self.follow('POST', self.path(bucket), form_body([*fields.items(), ('file', data)]), FORM_TYPE)
 
     def delete(self, bucket, key='', headers=None, **query):
         return self.request('DELETE', bucket, key, b'', headers, query)

@@ -1,0 +1,144 @@
+"""Signatures in headers and links: what clients differ in is accepted, and a signature serves only the request that it was made for.
+tier: quick
+scale: asan"""
+import hashlib
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.client import ADMIN, Key, encode_query
+from kit.s3.servers import S3Server
+
+o = arguments(__doc__)
+B = 'signed'
+DENIED, MISMATCH = (403, 'AccessDenied'), (403, 'SignatureDoesNotMatch')
+DAY_S = 86400
+
+
+def v2_query(method, resource, amz_lines='', content_type='', expires_s=3600):
+    expires = int(time.time()) + expires_s
+    signature = s3.sign_v2(f'{method}\n\n{content_type}\n{expires}\n{amz_lines}{resource}')
+    return encode_query({'AWSAccessKeyId': ADMIN.id, 'Expires': expires, 'Signature': signature})
+
+
+def a_wrong_key_is_rejected(c):
+    c.equal('an unknown id', s3.with_key(Key('NOBODY', 'x')).get(B, 'k').outcome, (403, 'InvalidAccessKeyId'))
+    c.equal('a wrong secret, after the right one was used', s3.with_key(Key(ADMIN.id, 'x')).put(B, 'k', b'new').outcome, MISMATCH)
+    c.equal('a session token', s3.get(B, 'k', {'x-amz-security-token': 't'}).outcome, (400, 'InvalidToken'))
+    r = s3.follow('GET', f'/{B}/k', headers={'authorization': f'AWS {ADMIN.id}:c2ln'})
+    c.ok('Version 2 in a header, with advice', r.outcome == (400, 'InvalidRequest') and 'AWS4-HMAC-SHA256' in r.text('Message'), r)
+    c.equal('the object is unchanged', s3.get(B, 'k').body, b'old')
+
+
+def any_region_is_accepted(c):
+    regions = ['us-east-1', 'garage', 'auto', '', *(f'r{n}' for n in range(100))]
+    c.equal('the failures', [x for x in regions if server.client(region=x).get(B, 'k').status != 200], [])
+
+
+def the_path_is_tried_in_two_forms(c):
+    s3.put(B, 'a+b c=(ä)', b'x').must()
+    q = s3.prepare('GET', B, 'a+b c=(ä)')
+    q.target = f'/{B}/a+b%20c=(%c3%a4)'
+    c.equal('signed strictly, sent loosely', s3.send(q).body, b'x')
+    c.equal('signed as it is sent', s3.request('GET', path=q.target).body, b'x')
+    q = s3.prepare('GET', B, 'a b')
+    q.target = f'/{B}/a+b'
+    c.equal('a plus is no space', s3.send(q).outcome, MISMATCH)
+    q.target = f'/{B}/a%2520b'
+    c.equal('the path is decoded only once', s3.send(q).outcome, MISMATCH)
+
+
+def the_host_is_signed_as_sent(c):
+    c.equal('any name, with or without a port', [s3.get(B, 'k', {'host': x}).body for x in ('proxy', 'proxy:443')], [b'old'] * 2)
+    q = s3.prepare('GET', B, 'k', headers={'host': 'proxy:443'})
+    q.headers['host'] = 'proxy'
+    r = s3.send(q)
+    c.equal('a proxy has removed the port', r.outcome, MISMATCH)
+    c.ok('the error shows the canonical request', f'GET\n/{B}/k\n\nhost:proxy\n' in r.text('Message'), r)
+    c.equal('a bucket in the host', s3.request('GET', path='/k', headers={'host': f'{B}.s3.test:80'}).body, b'old')
+
+
+def times_are_limited(c):
+    now = time.time()
+    c.equal('a clock that is off by 10 minutes', [s3.request('GET', B, 'k', now=now + x).status for x in (-600, 600)], [200] * 2)
+    c.equal('by 20 minutes', [s3.request('GET', B, 'k', now=now + x).outcome for x in (-1200, 1200)], [(403, 'RequestTimeTooSkewed')] * 2)
+    c.equal('a link on its seventh day', s3.follow('GET', s3.link('GET', B, 'k', expires_s=7 * DAY_S, now=now - 6.5 * DAY_S)).body, b'old')
+    for what, lifetime_s, made in (('for more than 7 days', 7 * DAY_S + 1, now), ('that has expired', 60, now - 61),
+                                   ('from tomorrow', 60, now + DAY_S)):
+        c.equal(f'a link {what}', s3.follow('GET', s3.link('GET', B, 'k', expires_s=lifetime_s, now=made)).outcome, DENIED)
+
+
+def the_digest_of_the_body(c):
+    c.equal('it is verified', s3.put(B, 'k', b'new', {'x-amz-content-sha256': hashlib.sha256(b'other').hexdigest()}).outcome,
+            (400, 'XAmzContentSHA256Mismatch'))
+    c.equal('an unknown kind', s3.put(B, 'k', b'new', {'x-amz-content-sha256': 'STREAMING-X'}).outcome, (400, 'InvalidArgument'))
+    r = s3.put(B, 'k', b'new', {'x-amz-content-sha256': None})
+    c.ok('a body needs the header', r.outcome == (400, 'InvalidRequest') and 'UNSIGNED-PAYLOAD' in r.text('Message'), r)
+    q = s3.prepare('GET', B, 'k', headers={'x-amz-content-sha256': None})
+    signature = s3.signature('GET', q.target, '', {'host': s3.address, 'x-amz-date': q.date}, hashlib.sha256().hexdigest(), q.date)
+    q.headers['authorization'] = q.headers['authorization'].replace(q.signature, signature)
+    c.equal('a request without a body does not', s3.send(q).body, b'old')
+
+
+def a_signature_serves_one_operation(c):
+    q = s3.prepare('PUT', B, 'upload')
+    q.headers['x-amz-copy-source'] = f'/{B}/k'
+    c.equal('a header with an unsigned x-amz-* header', s3.send(q).outcome, DENIED)
+    for version, link in ((4, s3.link('PUT', B, 'upload')), (2, f'/{B}/upload?' + v2_query('PUT', f'/{B}/upload'))):
+        c.equal(f'V{version}: the link as a copy', s3.follow('PUT', link, headers={'x-amz-copy-source': f'/{B}/k'}).status, 403)
+        c.equal(f'V{version}: other methods', [s3.follow(x, link).outcome for x in ('GET', 'DELETE')], [MISMATCH] * 2)
+        for more in ('acl', 'tagging', 'retention', 'legal-hold', 'uploadId=1&partNumber=1', f'X-Amz-Copy-Source={B}/k',
+                     'x-amz-acl=public-read'):
+            c.equal(f'V{version}: with {more}', s3.follow('PUT', f'{link}&{more}').outcome, MISMATCH)
+        c.equal(f'V{version}: as it was signed', (s3.follow('PUT', link, b'v%d' % version).status, s3.get(B, 'upload').body),
+                (200, b'v%d' % version))
+    s3.put(B, 'k,2', b'second').must()
+    q = s3.prepare('PUT', B, 'split', headers={'x-amz-copy-source': f'/{B}/k,2'})
+    q.headers['x-amz-copy-source'] = [f'/{B}/k', '2']
+    c.equal('a value that is split into two headers keeps its meaning', (s3.send(q).status, s3.get(B, 'split').body), (200, b'second'))
+    c.equal('a parameter that is signed twice', s3.request('GET', B, query=[('prefix', 'a'), ('prefix', 'b')]).outcome,
+            (400, 'InvalidArgument'))
+
+
+def parameters_of_a_link_act_as_headers(c):
+    link = s3.link('PUT', B, 'linked', {'X-Amz-Meta-Colour': 'dark red', 'x-amz-acl': 'public-read', 'x-id': 'PutObject',
+                                        'x-amz-checksum-crc32': 'AAAAAA==', 'x-amz-sdk-checksum-algorithm': 'CRC32'})
+    c.equal('a header cannot replace them', s3.follow('PUT', link, b'x', {'x-amz-acl': 'private'}).outcome, DENIED)
+    c.equal('the checksum of an empty body is ignored', s3.follow('PUT', link, b'x').status, 200)
+    c.equal('the ACL and the metadata are stored', s3.follow('GET', f'/{B}/linked').headers.get('x-amz-meta-colour'), 'dark red')
+    c.equal('another checksum is verified', s3.follow('PUT', s3.link('PUT', B, 'linked', {'x-amz-checksum-crc32': 'AAAAAQ=='}), b'x').outcome,
+            (400, 'BadDigest'))
+    s3.follow('PUT', s3.link('PUT', B, 'copied', {'x-amz-copy-source': f'{B}/k'})).must()
+    c.equal('a link can copy', s3.get(B, 'copied').body, b'old')
+    link = s3.link('PUT', B, 'typed', headers={'content-type': 'image/png'})
+    c.equal('a signed header must be sent', [s3.follow('PUT', link, b'x', x).status for x in ({}, {'content-type': 'image/png'})], [403, 200])
+
+
+def version_2_links(c):
+    query = v2_query('GET', f'/{B}/k')
+    c.equal('path style', s3.follow('GET', f'/{B}/k?{query}').body, b'old')
+    c.equal('host style', s3.follow('GET', f'/k?{query}', headers={'host': f'{B}.s3.test'}).body, b'old')
+    c.equal('other operations', [s3.follow('GET', f'/{B}/k?{query}&{x}').outcome for x in ('attributes', 'versionId=null')], [MISMATCH] * 2)
+    c.equal('an expired one', s3.follow('GET', f'/{B}/k?' + v2_query('GET', f'/{B}/k', expires_s=-1)).outcome, DENIED)
+    c.equal('a bucket, signed with a slash', s3.follow('GET', f'/{B}?' + v2_query('GET', f'/{B}/')).status, 200)
+    query = v2_query('GET', f'/{B}/k/')
+    c.equal('a key, signed with a slash', [s3.follow('GET', f'/{B}{x}k?{query}').outcome for x in ('/', '%2F')], [MISMATCH] * 2)
+    query = v2_query('GET', f'/{B}/k?response-content-type=a/b')
+    c.equal('a response header', s3.follow('GET', f'/{B}/k?response-content-type=a%2Fb&{query}').headers.get('content-type'), 'a/b')
+    query = v2_query('PUT', f'/{B}/v2', 'x-amz-meta-a:1\n', 'image/png')
+    s3.follow('PUT', f'/{B}/v2?{query}&x-amz-meta-a=1&content-type=image%2Fpng', b'x').must()
+    r = s3.get(B, 'v2')
+    c.equal('headers in the query', (r.headers.get('x-amz-meta-a'), r.headers.get('content-type')), ('1', 'image/png'))
+
+
+checks = Checks()
+with S3Server(o.dfs, ['-s3.domain=s3.test']).up() as server:
+    s3 = server.client()
+    s3.put(s3.create_bucket(B), 'k', b'old').must()
+    run_cases(checks, [a_wrong_key_is_rejected, any_region_is_accepted, the_path_is_tried_in_two_forms, the_host_is_signed_as_sent,
+                       times_are_limited, the_digest_of_the_body, a_signature_serves_one_operation, parameters_of_a_link_act_as_headers,
+                       version_2_links])
+    checks.equal('the server exits with 0', server.end(), 0)
+checks.done()
