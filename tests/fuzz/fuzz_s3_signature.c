@@ -10,11 +10,11 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_text(const struct signed_request *q, const struct signature *s, enum signed_path path)
+static void check_text(const struct signed_request *q, const struct signature *s, enum signed_form form)
 {
     struct text_buffer text = {0};
     struct sigv4_signer signer = {.scope = s->scope};
-    if (signature_text(q, s, path, &text).error == S3_OK) {
+    if (signature_text(q, s, form, &text).error == S3_OK) {
         CHECK(text.len <= 4 * (size_t)q->head->head_bytes + 256);
         if (s->kind == SIGNATURE_V4) {
             CHECK(sigv4_derive_key(&signer.key, BYTES_LIT("secret"), s->scope) == 0);
@@ -42,10 +42,9 @@ static void check_request(struct arena *arena, struct http_head *head, const str
     q.host_bucket = head->head_bytes % 2 == 0 ? "bucket" : NULL;
     for (uint32_t i = 0; i < q.query_header_count; i++)
         CHECK(http_is_value(query_headers[i].value) && http_header_get(head, query_headers[i].name.p).p == NULL);
-    if (signature_parse(&q, NOW_S, &s).error == S3_OK && s.kind != SIGNATURE_NONE) {
-        check_text(&q, &s, SIGNED_PATH_USUAL);
-        check_text(&q, &s, SIGNED_PATH_OTHER);
-    }
+    if (signature_parse(&q, NOW_S, &s).error == S3_OK && s.kind != SIGNATURE_NONE)
+        for (enum signed_form form = SIGNED_USUALLY; form < SIGNED_FORMS; form++)
+            check_text(&q, &s, form);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

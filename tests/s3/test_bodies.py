@@ -171,7 +171,8 @@ def the_body_is_drained_after_an_error(c):
 def with_options(c, transport):
     global server
     site = Site(o.dfs) if transport == 'tls' else None
-    options = [f'-s3.cert.file={site.path("certs/node.crt")}', f'-s3.key.file={site.path("certs/node.key")}'] if site else []
+    node = site and site.path('certs', '127.0.0.1', 'node')
+    options = [f'-s3.cert.file={node}.crt', f'-s3.key.file={node}.key'] if site else []
     with S3Server(o.dfs, options) as server:
         server.tls = site and site.trust
         server.up().client().create_bucket(B, {'x-amz-acl': 'public-read-write'})

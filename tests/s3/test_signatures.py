@@ -76,10 +76,18 @@ def the_digest_of_the_body(c):
     c.equal('an unknown kind', s3.put(B, 'k', b'new', {'x-amz-content-sha256': 'STREAMING-X'}).outcome, (400, 'InvalidArgument'))
     r = s3.put(B, 'k', b'new', {'x-amz-content-sha256': None})
     c.ok('a body needs the header', r.outcome == (400, 'InvalidRequest') and 'UNSIGNED-PAYLOAD' in r.text('Message'), r)
-    q = s3.prepare('GET', B, 'k', headers={'x-amz-content-sha256': None})
-    signature = s3.signature('GET', q.target, '', {'host': s3.address, 'x-amz-date': q.date}, hashlib.sha256().hexdigest(), q.date)
-    q.headers['authorization'] = q.headers['authorization'].replace(q.signature, signature)
-    c.equal('a request without a body does not', s3.send(q).body, b'old')
+
+
+def requests_of_curl_7(c):
+    """They have no x-amz-content-sha256, and their query is signed as it is sent."""
+    for query in ('', 'location', 'prefix=k/&list-type=2'):
+        q = s3.prepare('GET', B, headers={'x-amz-content-sha256': None})
+        signature = s3.signature('GET', q.target, query, {'host': s3.address, 'x-amz-date': q.date}, hashlib.sha256().hexdigest(), q.date)
+        q.headers['authorization'] = q.headers['authorization'].replace(q.signature, signature)
+        q.target += '?' + query
+        c.equal(f'the query "{query}"', s3.send(q).status, 200)
+        q.target += '&max-keys=1'
+        c.equal('with another parameter', s3.send(q).outcome, MISMATCH)
 
 
 def a_signature_serves_one_operation(c):
@@ -139,6 +147,6 @@ with S3Server(o.dfs, ['-s3.domain=s3.test']).up() as server:
     s3.put(s3.create_bucket(B), 'k', b'old').must()
     run_cases(checks, [a_wrong_key_is_rejected, any_region_is_accepted, the_path_is_tried_in_two_forms, the_host_is_signed_as_sent,
                        times_are_limited, the_digest_of_the_body, a_signature_serves_one_operation, parameters_of_a_link_act_as_headers,
-                       version_2_links])
+                       version_2_links, requests_of_curl_7])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

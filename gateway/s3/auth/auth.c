@@ -8,7 +8,6 @@
 #include "gateway/s3/auth/framing.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/checksum.h"
-#include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
@@ -106,29 +105,28 @@ static bool signs(struct s3_authentication *a, const S3__AccessKey *key, struct 
     return sigv4_matches(&a->signer, a->signature.value);
 }
 
-static struct bytes signed_text(struct s3_request *r, enum signed_path path)
+static struct bytes signed_text(struct s3_request *r, enum signed_form form)
 {
     struct s3_authentication *a = r->authentication;
     struct text_buffer *text = s3_auth_scratch(r->gateway->auth);
-    return s3_accept(r, signature_text(&a->request, &a->signature, path, text)) ? bytes_of(text->data, text->len) : BYTES_NONE;
+    return s3_accept(r, signature_text(&a->request, &a->signature, form, text)) ? bytes_of(text->data, text->len) : BYTES_NONE;
 }
 
 static bool verify_request(struct s3_request *r, const S3__AccessKey *key)
 {
-    static const enum signed_path paths[] = {SIGNED_PATH_USUAL, SIGNED_PATH_OTHER};
     struct s3_authentication *a = r->authentication;
     struct bytes text;
     if (!use_key(r, key, s3_header(r, "x-amz-security-token")))
         return false;
-    for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
-        if ((text = signed_text(r, paths[i])).p == NULL)
+    for (enum signed_form form = SIGNED_USUALLY; form < SIGNED_FORMS; form++) {
+        if ((text = signed_text(r, form)).p == NULL)
             return false;
         if (signs(a, key, text)) {
             r->signer = key;
             return true;
         }
     }
-    text = signed_text(r, SIGNED_PATH_USUAL);
+    text = signed_text(r, SIGNED_USUALLY);
     return s3_failf(r, S3_SIGNATURE_DOES_NOT_MATCH,
                     "%s Check the secret key, and that no proxy changes the Host header or the path. The server's %s is:\n%.*s",
                     s3_error_info(S3_SIGNATURE_DOES_NOT_MATCH)->text,

@@ -284,13 +284,13 @@ static void append_line(struct text_buffer *out, struct bytes text)
     text_append(out, BYTES_LIT("\n"));
 }
 
-static struct verdict append_v4_path(struct text_buffer *out, struct bytes sent, enum signed_path path)
+static struct verdict append_v4_path(struct text_buffer *out, struct bytes sent, enum signed_form form)
 {
     char decoded[HTTP_TARGET_MAX];
     size_t n;
     if (sent.n > sizeof decoded || http_percent_decode(sent, false, decoded, &n) != 0)
         return REJECTED(S3_INVALID_URI, NULL);
-    if (path == SIGNED_PATH_USUAL)
+    if (form == SIGNED_USUALLY)
         sigv4_append_encoded(out, bytes_of(decoded, n), true);
     else
         text_append(out, sent);
@@ -339,15 +339,17 @@ static struct verdict append_v4_headers(struct text_buffer *out, const struct si
     return ACCEPTED;
 }
 
-static struct verdict v4_text(const struct signed_request *q, const struct signature *s, enum signed_path path,
+static struct verdict v4_text(const struct signed_request *q, const struct signature *s, enum signed_form form,
                               struct text_buffer *out)
 {
     struct verdict v;
     append_line(out, q->head->method_text);
-    if ((v = append_v4_path(out, q->head->raw_path, path)).error != S3_OK)
+    if ((v = append_v4_path(out, q->head->raw_path, form)).error != S3_OK)
         return v;
     append_line(out, BYTES_NONE);
-    if ((v = append_v4_query(out, q->params, s->is_link)).error != S3_OK)
+    if (form == SIGNED_AS_SENT && !s->is_link)
+        text_append(out, q->head->query);
+    else if ((v = append_v4_query(out, q->params, s->is_link)).error != S3_OK)
         return v;
     append_line(out, BYTES_NONE);
     if ((v = append_v4_headers(out, q, s)).error != S3_OK)
@@ -443,7 +445,7 @@ static struct verdict append_v2_query(struct text_buffer *out, const struct sign
     return ACCEPTED;
 }
 
-static struct verdict v2_text(const struct signed_request *q, enum signed_path path, struct text_buffer *out)
+static struct verdict v2_text(const struct signed_request *q, enum signed_form form, struct text_buffer *out)
 {
     struct bytes sent = q->head->raw_path;
     append_line(out, q->head->method_text);
@@ -459,15 +461,15 @@ static struct verdict v2_text(const struct signed_request *q, enum signed_path p
     /* A slash after a key would name another object.  So would one after "/bucket%2Fkey", if that were decoded first. */
     bool is_bucket = q->host_bucket == NULL && sent.n > 1 && memchr(sent.p + 1, '/', sent.n - 1) == NULL &&
                      memchr(sent.p, '%', sent.n) == NULL;
-    if (path == SIGNED_PATH_OTHER && is_bucket)
+    if (form == SIGNED_WITH_OTHER_PATH && is_bucket)
         text_append(out, BYTES_LIT("/"));
     return append_v2_query(out, q);
 }
 
-struct verdict signature_text(const struct signed_request *q, const struct signature *s, enum signed_path path,
+struct verdict signature_text(const struct signed_request *q, const struct signature *s, enum signed_form form,
                               struct text_buffer *out)
 {
-    struct verdict v = s->kind == SIGNATURE_V4 ? v4_text(q, s, path, out) : v2_text(q, path, out);
+    struct verdict v = s->kind == SIGNATURE_V4 ? v4_text(q, s, form, out) : v2_text(q, form, out);
     return out->failed != 0 ? OUT_OF_MEMORY : v;
 }
 

@@ -47,13 +47,17 @@ struct verdict signature_parse(const struct signed_request *q, uint64_t now_s, s
 /* Sets key_id and scope from "ID/20130524/us-east-1/s3/aws4_request", with any region.  False: it is malformed. */
 bool signature_parse_credential(struct bytes credential, struct signature *s);
 
-/* Clients disagree about the path that they sign, so a server tries both forms.  In Version 4 the second is the path as it was
- * sent.  In Version 2 it is the path of a bucket with a slash after it. */
-enum signed_path { SIGNED_PATH_USUAL, SIGNED_PATH_OTHER };
+/* Clients disagree about the text that they sign, so a server tries these forms in turn. */
+enum signed_form {
+    SIGNED_USUALLY,
+    SIGNED_WITH_OTHER_PATH, /* Version 4: the path as it was sent.  Version 2: the path of a bucket with a slash after it */
+    SIGNED_AS_SENT,         /* Version 4 in a header: the path and the query as they were sent, as curl 7 does */
+    SIGNED_FORMS,
+};
 
 /* Appends the canonical request of Version 4, or the string to sign of Version 2.  Rejects a request if that text would leave out
  * something that decides what the request does. */
-struct verdict signature_text(const struct signed_request *q, const struct signature *s, enum signed_path path,
+struct verdict signature_text(const struct signed_request *q, const struct signature *s, enum signed_form form,
                               struct text_buffer *out);
 /* Whether `signature` is the HMAC-SHA-1 of the text, in base64.  Compares in constant time. */
 bool signature_v2_matches(struct bytes secret, struct bytes text, struct bytes signature);

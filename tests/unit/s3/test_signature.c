@@ -101,7 +101,7 @@ static enum s3_error verify(const char *example, const char *from, const char *t
     enum s3_error error = signature_query_headers(&arena, &head, &params, &query_headers, &q.query_header_count).error;
     q.query_headers = query_headers;
     if (error == S3_OK && (error = signature_parse(&q, now_s, &s).error) == S3_OK &&
-        (error = signature_text(&q, &s, SIGNED_PATH_USUAL, &text).error) == S3_OK && !is_signed(&s, bytes_of(text.data, text.len)))
+        (error = signature_text(&q, &s, SIGNED_USUALLY, &text).error) == S3_OK && !is_signed(&s, bytes_of(text.data, text.len)))
         error = S3_SIGNATURE_DOES_NOT_MATCH;
     text_release(&text);
     text_release(&request);
