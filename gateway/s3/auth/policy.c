@@ -15,6 +15,9 @@
 #define RESOURCE_PREFIX "arn:aws:s3:::"
 #define PRINCIPAL_PREFIX "arn:aws:iam::"
 #define RESOURCE_MAX 2048u /* more than a bucket's name, a slash and a key */
+/* Of all patterns together.  Each such byte may be compared with every byte of a key, on the gateway's loop, and a batch delete has
+ * 1,000 keys. */
+#define BETWEEN_STARS_MAX 512u
 
 struct strings {
     char **v;
@@ -78,25 +81,40 @@ static const struct {
 
 /* ---- wildcards ---- */
 
+static bool is_continuation(char c)
+{
+    return (c & 0xc0) == 0x80;
+}
+
 static const char *after_character(const char *text)
 {
     do
         text++;
-    while ((*text & 0xc0) == 0x80);
+    while (is_continuation(*text));
     return text;
 }
 
+/* The end of the text that has as many characters as the pattern, or all of a shorter text. */
+static const char *tail_for(const char *pattern, const char *text)
+{
+    const char *tail = text + strlen(text);
+    for (; *pattern != '\0' && tail > text; pattern = after_character(pattern))
+        do
+            tail--;
+        while (tail > text && is_continuation(*tail));
+    return tail;
+}
+
 /* '*' is any text, and '?' one character of UTF-8.  A mismatch returns only to the latest '*', because whatever an earlier one
- * could absorb, that one can too.  The time is therefore at most the product of the two lengths. */
+ * could absorb, that one can too.  Only the bytes between the first and the last '*' are compared more than once. */
 static bool matches(const char *pattern, const char *text, bool lowers_text)
 {
     const char *after_star = NULL, *resumed = NULL;
     while (*text != '\0') {
         if (*pattern == '*') {
-            after_star = ++pattern;
-            resumed = text;
-            if (*pattern == '\0')
-                return true;
+            bool is_last = strchr(++pattern, '*') == NULL;
+            after_star = is_last ? NULL : pattern;
+            text = resumed = is_last ? tail_for(pattern, text) : text;
         } else if (*pattern == '?') {
             pattern++;
             text = after_character(text);
@@ -119,6 +137,7 @@ struct parser {
     struct arena *arena;
     const char *bucket;
     char *why;
+    size_t between_stars;
 };
 
 __attribute__((format(printf, 2, 3))) static bool reject(struct parser *p, const char *fmt, ...)
@@ -154,6 +173,9 @@ static bool parse_strings(struct parser *p, json_t *value, const char *name, str
             return reject(p, "%s must be a string or an array of strings.", name);
         if (strstr(text, "${") != NULL)
             return reject(p, "Policy variables are not supported: \"%.100s\".", text);
+        const char *star = strchr(text, '*');
+        if (star != NULL && (p->between_stars += (size_t)(strrchr(text, '*') - star)) > BETWEEN_STARS_MAX)
+            return reject(p, "The patterns have more than %u bytes in all between their first and last *.", BETWEEN_STARS_MAX);
         if ((out->v[i] = arena_text(p->arena, bytes_str(text))) == NULL)
             return false;
     }

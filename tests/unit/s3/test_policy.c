@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <fnmatch.h>
 #include <stdio.h>
 
 #include "gateway/s3/api/operations.h"
@@ -132,6 +133,43 @@ static void resources(void **state)
     IS_SILENT(ON("photos/*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*b"), .key = key);
 }
 
+static void spell(char *out, const char *alphabet, unsigned number)
+{
+    unsigned base = (unsigned)strlen(alphabet);
+    for (; number > 0; number = (number - 1) / base)
+        *out++ = alphabet[(number - 1) % base];
+    *out = '\0';
+}
+
+static void short_patterns_match_like_those_of_the_shell(void **state)
+{
+    char pattern[8], prefix[8], text[256];
+    struct policy_request q = {.action = "s3:ListBucket", .bucket = "photos", .key = "", .prefix = prefix};
+    (void)state;
+    for (unsigned i = 0; i < 1365; i++) {
+        struct policy *p = NULL;
+        spell(pattern, "ab*?", i);
+        snprintf(text, sizeof text, WHEN("'StringLike': {'s3:prefix': '%s'}"), pattern);
+        assert_int_equal(parse(text, &p), 0);
+        for (unsigned k = 0; k < 63; k++) {
+            spell(prefix, "ab", k);
+            if ((policy_evaluate(p, &q) == POLICY_ALLOW) != (fnmatch(pattern, prefix, 0) == 0))
+                fail_msg("'%s' and '%s'", pattern, prefix);
+        }
+        policy_free(p);
+    }
+}
+
+static void the_cost_of_patterns_is_limited(void **state)
+{
+    char text[2048];
+    (void)state;
+    for (int extra = 0; extra <= 1; extra++) {
+        snprintf(text, sizeof text, WHEN("'StringLike': {'s3:prefix': ['*%255s*%999s', '*%*s*']}"), "", "", 255 + extra, "");
+        assert_int_equal(parse(text, NULL), extra == 0 ? 0 : DFS_EINVAL);
+    }
+}
+
 static void conditions(void **state)
 {
     const char *networks = WHEN("'IpAddress': {'aws:sourceip': ['10.1.0.0/16', 'fd00::/8']}, "
@@ -169,6 +207,8 @@ int main(void)
         cmocka_unit_test(the_action_of_every_operation_can_be_named),
         cmocka_unit_test(principals_and_actions),
         cmocka_unit_test(resources),
+        cmocka_unit_test(short_patterns_match_like_those_of_the_shell),
+        cmocka_unit_test(the_cost_of_patterns_is_limited),
         cmocka_unit_test(conditions),
         cmocka_unit_test(a_denial_wins_in_any_order),
     };
