@@ -23,7 +23,12 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_LIST:
     case S3__CALL__OP_GET_UPLOAD:
     case S3__CALL__OP_LOCATE:
+    case S3__CALL__OP_LIST_DELETED:
         return false;
+    case S3__CALL__OP_UNDO:
+        return !call->undo->is_dry;
+    case S3__CALL__OP_PURGE:
+        return !call->purge->is_dry;
     default:
         return true;
     }

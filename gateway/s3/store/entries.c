@@ -140,37 +140,73 @@ int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
     return rc == 0 ? catalog_save(t, catalog) : rc;
 }
 
-/* Deletes the newest ROW_REMOVED_ENTRY of a name, and returns its value. */
-static int take_removed(struct s3_txn *t, const char *name, S3__RemovedEntry **out)
+static int decode_removed(struct s3_txn *t, struct bytes value, S3__RemovedEntry **out)
 {
-    struct row_key k;
-    struct map_cursor *cursor;
-    struct row_fields fields;
-    struct bytes row, value;
-    int rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bytes_str(name)), &cursor);
+    int rc = s3_txn_decode(t, value, &s3__removed_entry__descriptor, out);
 
-    if (rc == 0)
-        rc = map_next(cursor, &row, &value);
-    if (rc == 0)
-        rc = row_parse(row, &fields);
-    if (rc == 0)
-        rc = s3_txn_decode(t, value, &s3__removed_entry__descriptor, out);
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
-    map_delete(t->map, row);
-    map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
-    return (*out)->entry != NULL && strcmp((*out)->entry->name, name) == 0 ? 0 : DFS_ECORRUPT;
+    return rc == 0 && (*out)->entry == NULL ? DFS_ECORRUPT : rc;
 }
 
-int entry_restore(struct s3_txn *t, const char *name, S3__BucketEntry **out)
+int s3_serve_list_deleted(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Result *result = &t->result;
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+
+    if (!s3_is_bucket_name(call->list_deleted->name))
+        return S3_INVALID_BUCKET_NAME;
+    int rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bytes_str(call->list_deleted->name)), &cursor);
+    while (rc == 0 && result->n_deleted_buckets < S3_PAGE_MAX && (rc = map_next(cursor, &row, &value)) == 0) {
+        S3__DeletedBucket *deleted = arena_message(&t->arena, &s3__deleted_bucket__descriptor);
+        S3__RemovedEntry *removed = NULL;
+        struct row_fields fields;
+
+        if ((rc = s3_txn_append(t, &result->deleted_buckets, &result->n_deleted_buckets, deleted)) != 0 ||
+            (rc = row_parse(row, &fields)) != 0 || (rc = decode_removed(t, value, &removed)) != 0)
+            break;
+        deleted->entry = removed->entry;
+        deleted->time_ms = fields.stamp.time_ms;
+        deleted->number = fields.stamp.number;
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Deletes a ROW_REMOVED_ENTRY, and returns its value.  S3_NO_SUCH_BUCKET. */
+static int take_removed(struct s3_txn *t, const S3__DeletedBucket *deleted, S3__RemovedEntry **out)
+{
+    struct trash_stamp stamp = {deleted->time_ms, deleted->number};
+    struct row_key k;
+    struct bytes value;
+
+    if (deleted->entry == NULL || !s3_is_bucket_name(deleted->entry->name))
+        return S3_INVALID_BUCKET_NAME;
+    struct bytes row = row_of_trash(&k, ROW_REMOVED_ENTRY, 0, bytes_str(deleted->entry->name), stamp);
+    int rc = map_get(t->map, row, &value);
+    if (rc != 0 || (rc = decode_removed(t, value, out)) != 0)
+        return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
+    map_delete(t->map, row);
+    map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number));
+    return strcmp((*out)->entry->name, deleted->entry->name) == 0 ? 0 : DFS_ECORRUPT;
+}
+
+int s3_serve_purge_entry(struct s3_txn *t, const S3__Call *call)
+{
+    S3__RemovedEntry *removed = NULL;
+    int rc = take_removed(t, call->purge_entry, &removed);
+
+    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
+}
+
+int s3_serve_restore_entry(struct s3_txn *t, const S3__Call *call)
 {
     S3__BucketEntry *present = NULL;
     S3__RemovedEntry *removed = NULL;
     S3__Catalog *catalog = NULL;
-    int rc = s3_is_bucket_name(name) ? find_entry(t, name, &present) : S3_NO_SUCH_BUCKET;
+    int rc = take_removed(t, call->restore_entry, &removed);
 
-    if (rc == 0)
-        rc = present == NULL ? take_removed(t, name, &removed) : S3_BUCKET_ALREADY_EXISTS;
+    if (rc == 0 && (rc = find_entry(t, removed->entry->name, &present)) == 0 && present != NULL)
+        rc = S3_BUCKET_ALREADY_EXISTS;
     if (rc == 0)
         rc = catalog_load(t, &catalog);
     if (rc != 0)
@@ -186,8 +222,8 @@ int entry_restore(struct s3_txn *t, const char *name, S3__BucketEntry **out)
             return rc;
     }
     removed->entry->generation++;
-    *out = removed->entry;
-    return link_entry(t, catalog, removed->entry);
+    rc = link_entry(t, catalog, removed->entry);
+    return rc == 0 ? respond(t, removed->entry) : rc;
 }
 
 static int compare_permit(const void *bucket, const void *element)

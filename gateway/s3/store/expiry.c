@@ -1,6 +1,6 @@
-/* A pass begins at midnight UTC, when rules fall due.  For each bucket with rules it scans the objects, then the other versions, then
- * the uploads, and it stores its position with every step, so that a new holder continues it.  A row is judged and deleted in one
- * transaction, by the code of an ordinary DELETE: locks hold, and the result can be undone. */
+/* A pass begins at midnight UTC, when rules fall due.  For each bucket with rules it scans the objects, then the other versions,
+ * then the uploads, and it stores its position with every step, so that a new holder continues it.  A row is judged and deleted in
+ * one transaction, by the code of an ordinary DELETE: locks hold, and the result can be undone. */
 #include "gateway/s3/store/expiry.h"
 
 #include "gateway/s3/base/lifecycle.h"
@@ -106,8 +106,8 @@ static int visit_version(struct scan *s, struct bytes row, char *key, const S3__
     return rc;
 }
 
-/* A scan may continue inside a key only if the version that it has seen last still exists, because the next one might otherwise have
- * become the current one.  If not, *from is moved back to the key's beginning. */
+/* A scan may continue inside a key only if the version that it has seen last still exists, because the next one might otherwise
+ * have become the current one.  If not, *from is moved back to the key's beginning. */
 static int resume_versions(struct scan *s, struct bytes *from)
 {
     struct bytes newer = bytes_of(s->pass->newer_row.data, s->pass->newer_row.len);

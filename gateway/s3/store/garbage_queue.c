@@ -1,14 +1,15 @@
-/* The queue is ordered by time, so a pass ends at the first entry that is not due.  An entry whose work does not fit in one step stays
- * in the queue, and the next step repeats it on the rows that are left. */
+/* The queue is ordered by time, so a pass ends at the first entry that is not due.  An entry whose work does not fit in one step
+ * stays in the queue, and the next step repeats it on the rows that are left. */
 #include "gateway/s3/store/garbage_queue.h"
 
+#include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
 #include "net/sys/clock.h"
 
 #define HOURS_IN_A_DAY 24u
 #define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
-#define RETIRED_ID_BYTES 64u                 /* the most that map_retire() writes */
+#define PART_BYTES ((size_t)PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
 #define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only minutes later */
 #define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as */
@@ -29,11 +30,6 @@ struct entry {
 static bool has_room(const struct s3_txn *t, size_t bytes)
 {
     return map_room(t->map) >= bytes + TRASH_REMOVAL_BYTES && t->arena.total < STEP_ARENA_BYTES;
-}
-
-static void retire(struct s3_txn *t, const S3__Chunk *chunk, uint64_t born)
-{
-    map_retire(t->map, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key}, 1, born);
 }
 
 /* ---- trash ---- */
@@ -72,9 +68,10 @@ static int drop_reference(struct s3_txn *t, const S3__Object *object)
         map_delete(t->map, row);
     if (references > 1)
         return 0;
-    if (object->chunk == NULL)
-        return garbage_queue_add_body(t, object->body);
-    retire(t, object->chunk, object->born);
+    const S3__Chunk *chunk = object->chunk;
+    if (chunk == NULL)
+        return object->size != 0 || object->parts != 0 ? garbage_queue_add_body(t, object->body) : 0;
+    map_retire(t->map, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key}, 1, object->born);
     return 0;
 }
 
@@ -85,8 +82,8 @@ int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, c
 
     if (rc != 0)
         return rc;
-    t->usage->trash_objects -= min_u64(t->usage->trash_objects, 1);
-    t->usage->trash_bytes -= min_u64(t->usage->trash_bytes, object->size);
+    t->usage->trash_objects--;
+    t->usage->trash_bytes -= object->size;
     map_delete(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp));
     map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number));
     return object->body != 0 ? drop_reference(t, object) : 0;
@@ -115,25 +112,14 @@ static int sweep_trash(struct s3_txn *t, struct entry *e)
 
 /* ---- parts and uploads ---- */
 
-static int remove_part(struct s3_txn *t, struct entry *e, uint32_t number, struct bytes chunks)
+static int remove_part(struct s3_txn *t, uint64_t body, uint32_t number)
 {
     struct row_key k;
-    S3__Part *part;
-    int rc = s3_txn_decode(t, chunks, &s3__part__descriptor, &part);
+    int rc = part_retire(t, body, number);
 
-    if (rc != 0)
-        return rc;
-    if (part->n_chunks > MAP_BATCH_MAX / 2 / RETIRED_ID_BYTES)
-        return DFS_ECORRUPT;
-    if (!has_room(t, part->n_chunks * RETIRED_ID_BYTES)) {
-        e->outcome = ENTRY_UNFINISHED;
-        return 0;
-    }
-    for (size_t i = 0; i < part->n_chunks; i++)
-        retire(t, part->chunks[i], part->born);
-    map_delete(t->map, row_of_part(&k, ROW_PART, t->bucket_id, e->garbage->body, number));
-    map_delete(t->map, row_of_part(&k, ROW_CHUNKS, t->bucket_id, e->garbage->body, number));
-    return 0;
+    map_delete(t->map, row_of_part(&k, ROW_PART, t->bucket_id, body, number));
+    map_delete(t->map, row_of_part(&k, ROW_CHUNKS, t->bucket_id, body, number));
+    return rc;
 }
 
 static bool is_listed(struct part_list list, uint32_t number)
@@ -158,20 +144,18 @@ static int sweep_parts(struct s3_txn *t, struct entry *e, uint32_t *budget)
         return rc;
     struct bytes prefix = row_of_pair(&k, ROW_PART, t->bucket_id, e->garbage->body);
     rc = s3_txn_scan(t, prefix, &cursor);
-    while (rc == 0 && e->outcome == ENTRY_DONE && (rc = map_next(cursor, &row, &value)) == 0) {
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
         if (row.n != prefix.n + 2)
             return DFS_ECORRUPT;
         uint32_t number = be16_get(row.p + prefix.n);
         if (is_listed(kept, number))
             continue;
-        if (*budget == 0) {
+        if (*budget == 0 || !has_room(t, PART_BYTES)) {
             e->outcome = ENTRY_UNFINISHED;
             break;
         }
         --*budget;
-        rc = map_get(t->map, row_of_part(&k, ROW_CHUNKS, t->bucket_id, e->garbage->body, number), &value);
-        if (rc == 0 || rc == DFS_ENOTFOUND)
-            rc = remove_part(t, e, number, rc == 0 ? value : BYTES_NONE);
+        rc = remove_part(t, e->garbage->body, number);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
@@ -243,7 +227,8 @@ static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *st
     return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), hour_ms(step));
 }
 
-/* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the holder. */
+/* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
+ * holder. */
 static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
     bool is_urgent = map_is_full(t->map) && step->early_bytes < EARLY_BYTES_MAX;

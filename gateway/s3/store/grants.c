@@ -4,20 +4,20 @@
 
 #include "net/sys/clock.h"
 
-#define UPDATES_MAX 1024u     /* renewed or returned grants in one call */
+#define UPDATES_MAX 1024u         /* renewed or returned grants in one call */
 #define CLOSING_BYTES (16u << 10) /* the most that closing one grant writes */
 
-static bool is_valid(const S3__Grant *grant)
+bool grant_is_valid(const S3__Grant *grant)
 {
     return grant->volume != 0 && grant->count >= 1 && grant->count <= GRANT_IDS_MAX &&
            grant->first_key <= UINT64_MAX - grant->count && grant->used.len == (grant->count + 7) / 8;
 }
 
-int grant_decode(struct s3_txn *t, struct bytes value, S3__Grant **out)
+static int decode(struct s3_txn *t, struct bytes value, S3__Grant **out)
 {
     int rc = s3_txn_decode(t, value, &s3__grant__descriptor, out);
 
-    return rc == 0 && !is_valid(*out) ? DFS_ECORRUPT : rc;
+    return rc == 0 && !grant_is_valid(*out) ? DFS_ECORRUPT : rc;
 }
 
 bool grant_is_used(const S3__Grant *grant, uint32_t index)
@@ -32,7 +32,7 @@ static int load(struct s3_txn *t, uint64_t id, S3__Grant **out)
     struct bytes value;
     int rc = map_get(t->map, row_of_number(&k, ROW_GRANT, id), &value);
 
-    return rc == 0 ? grant_decode(t, value, out) : rc;
+    return rc == 0 ? decode(t, value, out) : rc;
 }
 
 static int save(struct s3_txn *t, uint64_t id, S3__Grant *grant)
@@ -105,7 +105,7 @@ int s3_serve_open_grant(struct s3_txn *t, const S3__Call *call)
     grant.cookie = wanted->cookie;
     grant.count = wanted->count;
     grant.used = (ProtobufCBinaryData){(wanted->count + 7) / 8, used};
-    if (!is_valid(&grant))
+    if (!grant_is_valid(&grant))
         return S3_INVALID_ARGUMENT;
     t->result.id = map_unique(t->map);
     sweep_wake(t->holder, SWEEP_GRANTS, clock_interval_ms(SWEEP_SILENCE_MS));
@@ -167,7 +167,7 @@ int grants_close_silent(struct s3_txn *t, struct sweep_step *step)
 
         if (visited == step->limit || map_room(t->map) < CLOSING_BYTES)
             return sweep_continue_at(step, row);
-        if ((rc = grant_decode(t, value, &grant)) != 0)
+        if ((rc = decode(t, value, &grant)) != 0)
             return sweep_fail_at(step, row, visited, rc);
         if (step->settles_in_ms == 0 && (grant->renewed_s + 1) * 1000 + silence_ms <= t->now_ms)
             close_grant(t, row, grant, grant->count);

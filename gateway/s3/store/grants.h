@@ -10,8 +10,8 @@
 /* Marks the chunks' ids as used in their grants, because a row is about to name them.  S3_SERVICE_UNAVAILABLE: a grant is closed.
  * S3_INVALID_ARGUMENT: an id is not in its grant, or is used already. */
 int grants_take(struct s3_txn *t, S3__Chunk *const *chunks, size_t count);
-/* Decodes and validates a grant's row.  DFS_ECORRUPT, DFS_ENOMEM. */
-int grant_decode(struct s3_txn *t, struct bytes value, S3__Grant **out);
+/* Whether a decoded grant has a plausible range of ids, and a bit for each. */
+bool grant_is_valid(const S3__Grant *grant);
 /* Whether a row has named the id with this index, which is below the grant's count. */
 bool grant_is_used(const S3__Grant *grant, uint32_t index);
 /* A job of the sweep: closes the grants that have not been renewed. */

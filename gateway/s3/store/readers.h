@@ -1,5 +1,5 @@
-/* The bodies that are being read, each with the time until which the sweep must leave it alone.  It is kept in memory only, which is
- * why a new holder waits.  One thread. */
+/* The bodies that are being read, each with the time until which the sweep must leave it alone.  It is kept in memory only, which
+ * is why a new holder waits.  One thread. */
 #ifndef DFS_GATEWAY_S3_STORE_READERS_H
 #define DFS_GATEWAY_S3_STORE_READERS_H
 

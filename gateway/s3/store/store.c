@@ -9,7 +9,9 @@
 #include "gateway/s3/store/keys.h"
 #include "gateway/s3/store/lists.h"
 #include "gateway/s3/store/objects.h"
+#include "gateway/s3/store/repair.h"
 #include "gateway/s3/store/sweep.h"
+#include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
 
 enum scope {
@@ -35,6 +37,9 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_ADD_ENTRY] = {s3_serve_add_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_REMOVE_ENTRY] = {s3_serve_remove_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_BUCKETS] = {s3_serve_list_buckets, FIRST_PARTITION, false},
+    [S3__CALL__OP_LIST_DELETED] = {s3_serve_list_deleted, FIRST_PARTITION, false},
+    [S3__CALL__OP_RESTORE_ENTRY] = {s3_serve_restore_entry, FIRST_PARTITION, false},
+    [S3__CALL__OP_PURGE_ENTRY] = {s3_serve_purge_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
@@ -50,6 +55,9 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_COMPLETE_UPLOAD] = {s3_serve_complete_upload, BUCKET, true},
     [S3__CALL__OP_ABORT_UPLOAD] = {s3_serve_abort_upload, BUCKET, false},
     [S3__CALL__OP_LOCATE] = {s3_serve_locate, BUCKET_ID, false},
+    [S3__CALL__OP_UNDO] = {s3_serve_undo, BUCKET_ID, false},
+    [S3__CALL__OP_PURGE] = {s3_serve_purge, BUCKET_ID, false},
+    [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
 };

@@ -1,0 +1,51 @@
+/* The check has seen a checkpoint, and requests have gone on since.  They change a counter and the rows alike, so the difference
+ * that it has found is still the same. */
+#include "gateway/s3/store/repair.h"
+
+#include "gateway/s3/store/garbage_queue.h"
+
+/* The arithmetic wraps, as that of a counter that was too low has done. */
+static int repair_usage(struct s3_txn *t, const S3__Usage *stored, const S3__Usage *counted)
+{
+    int rc = s3_txn_load_usage(t);
+
+    if (rc != 0)
+        return rc;
+    t->usage->objects += counted->objects - stored->objects;
+    t->usage->bytes += counted->bytes - stored->bytes;
+    t->usage->old_objects += counted->old_objects - stored->old_objects;
+    t->usage->old_bytes += counted->old_bytes - stored->old_bytes;
+    t->usage->uploads += counted->uploads - stored->uploads;
+    t->usage->upload_bytes += counted->upload_bytes - stored->upload_bytes;
+    t->usage->trash_objects += counted->trash_objects - stored->trash_objects;
+    t->usage->trash_bytes += counted->trash_bytes - stored->trash_bytes;
+    return 0;
+}
+
+/* A count that is lowered twice would lose data, so it must still be the stored one.  A body that no row had cannot have got
+ * one. */
+static int repair_references(struct s3_txn *t, const S3__WrongReferences *wrong)
+{
+    struct row_key k;
+    struct bytes row = row_of_pair(&k, ROW_REFERENCES, t->bucket_id, wrong->body);
+    uint64_t references = 0;
+    int rc = s3_txn_get_number(t, row, &references);
+
+    if (rc != 0)
+        return rc;
+    if (max_u64(references, 1) != max_u64(wrong->stored, 1))
+        return s3_txn_reject(t, S3_OPERATION_ABORTED, "The references have changed meanwhile. Run the check again.");
+    if (wrong->counted > 1)
+        s3_txn_put_number(t, row, wrong->counted);
+    else
+        map_delete(t->map, row);
+    return wrong->counted == 0 ? garbage_queue_add_body(t, wrong->body) : 0;
+}
+
+int s3_serve_repair(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__Repair *repair = call->repair;
+    int rc = repair->stored != NULL && repair->counted != NULL ? repair_usage(t, repair->stored, repair->counted) : 0;
+
+    return rc == 0 && repair->references != NULL ? repair_references(t, repair->references) : rc;
+}

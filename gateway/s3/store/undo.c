@@ -1,0 +1,393 @@
+/* An undo gives each key the content that it has lost first since the given time.  It scans the trash, where it moves back every
+ * numbered version and the oldest null version.  Then it scans the noncurrent versions, and writes the chosen one again as the
+ * newest.
+ *
+ * The choice does not depend on what an undo has done, because a null version that is restored also stays in the trash.  So an
+ * interrupted command can be run again.  An undo never hides a key: it restores no delete marker, and leaves new keys alone. */
+#include "gateway/s3/store/undo.h"
+
+#include "gateway/s3/store/bodies.h"
+#include "gateway/s3/store/garbage_queue.h"
+#include "gateway/s3/store/versions.h"
+
+#define CALL_ROWS 256u /* that one call visits */
+#define CALL_ARENA_BYTES (ARENA_MAX / 4)
+#define CHANGE_BYTES (S3_KEY_MAX + 64u)
+
+struct undo {
+    struct s3_txn *t;
+    struct bytes wanted; /* the key or the prefix */
+    bool is_prefix, is_dry;
+    uint64_t since_s;
+    uint32_t visited;
+
+    struct bytes key;   /* of the row that was visited last */
+    S3__Position *next; /* it has the choice for that key */
+};
+
+/* ---- calls ---- */
+
+static int begin(struct undo *u, const char *key, const S3__Position *position)
+{
+    struct s3_txn *t = u->t;
+
+    u->wanted = bytes_str(key);
+    if (u->wanted.n > S3_KEY_MAX)
+        return S3_KEY_TOO_LONG;
+    t->result.changes = arena_array(&t->arena, 2 * CALL_ROWS + 2, sizeof(S3__Change *));
+    u->next = arena_message(&t->arena, &s3__position__descriptor);
+    if (t->result.changes == NULL || u->next == NULL)
+        return DFS_ENOMEM;
+    if (position != NULL)
+        *u->next = *position;
+    return 0;
+}
+
+/* A cursor over the wanted rows of that type, from the position on. */
+static int open_cursor(struct undo *u, enum row_type type, struct map_cursor **out)
+{
+    struct row_key k, end;
+    struct bytes from = bytes_of(u->next->row.data, u->next->row.len);
+    struct bytes prefix = u->is_prefix ? row_of_key(&k, type, u->t->bucket_id, u->wanted)
+                                       : row_of_key_prefix(&k, type, u->t->bucket_id, u->wanted);
+    struct row_fields fields = {0};
+
+    if (from.n != 0 && (from.n < prefix.n || memcmp(from.p, prefix.p, prefix.n) != 0 || row_parse(from, &fields) != 0))
+        return S3_INVALID_ARGUMENT;
+    u->key = fields.key;
+    u->next->row.len = 0;
+    return map_scan(u->t->map, from.n != 0 ? from : prefix, row_after(&end, prefix), out);
+}
+
+/* If the call has done enough, it returns `row` as the position.  The response is stored too, so it needs room as well. */
+static bool stops_at(struct undo *u, struct bytes row)
+{
+    struct s3_txn *t = u->t;
+
+    if (u->visited++ < CALL_ROWS && t->arena.total < CALL_ARENA_BYTES &&
+        map_room(t->map) >= 3 * (size_t)VERSION_STEP_BYTES + t->result.n_changes * CHANGE_BYTES)
+        return false;
+    u->next->row = (ProtobufCBinaryData){row.n, (uint8_t *)row.p};
+    t->result.position = u->next;
+    return true;
+}
+
+/* Adds a change to the result.  `rc` is its outcome; a positive one is reported in the change, and does not fail the call. */
+static int report(struct undo *u, struct bytes key, const S3__Object *object, S3__Change change, int rc)
+{
+    struct s3_txn *t = u->t;
+
+    if (rc < 0)
+        return rc;
+    S3__Change *copy = arena_alloc(&t->arena, sizeof *copy);
+    change.key = arena_text(&t->arena, key);
+    if (copy == NULL || change.key == NULL)
+        return DFS_ENOMEM;
+    change.size = object->size;
+    change.written_s = object->time_s;
+    change.error = (uint32_t)rc;
+    *copy = change;
+    t->result.changes[t->result.n_changes++] = copy;
+    return 0;
+}
+
+/* ---- restoring one version ---- */
+
+static int find_null_version(struct s3_txn *t, struct bytes key, S3__Object **out)
+{
+    S3__VersionId id = S3__VERSION_ID__INIT;
+    struct version found = {0};
+
+    id.is_null = true;
+    int rc = version_find(t, key, &id, &found);
+    *out = found.object;
+    return rc;
+}
+
+/* Whether the bucket may take `object` in place of `replaced`, which may be NULL. */
+static int admit(struct s3_txn *t, const S3__Object *object, const S3__Object *replaced)
+{
+    uint64_t freed = replaced != NULL ? replaced->size : 0;
+    int rc = s3_txn_load_usage(t);
+
+    if (rc != 0)
+        return rc;
+    if (replaced != NULL && version_is_locked(t, replaced, false))
+        return S3_ACCESS_DENIED;
+    uint64_t used = t->usage->bytes + t->usage->old_bytes + t->usage->upload_bytes;
+    bool exceeds = t->bucket->quota_bytes != 0 && object->size > freed && used + (object->size - freed) > t->bucket->quota_bytes;
+    return exceeds ? S3_QUOTA_EXCEEDED : 0;
+}
+
+/* Puts back the trash row that version_restore() has taken. */
+static int keep_in_trash(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    S3__Garbage garbage = S3__GARBAGE__INIT;
+    S3__Object restored = S3__OBJECT__INIT;
+    struct row_key k;
+
+    garbage.bucket = t->bucket_id;
+    if ((garbage.key = arena_text(&t->arena, key)) == NULL)
+        return DFS_ENOMEM;
+    t->usage->trash_objects++;
+    t->usage->trash_bytes += trash->object->size;
+    int rc = s3_txn_put(t, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp), &trash->base);
+    if (rc == 0)
+        rc = s3_txn_queue(t, stamp, &garbage);
+    return rc != 0 ? rc : body_share(t, trash->object, &restored);
+}
+
+static bool is_same_write(const S3__Object *a, const S3__Object *b)
+{
+    return a != NULL && a->version == b->version && a->body == b->body;
+}
+
+static int restore_from_trash(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    const S3__Object *object = trash->object;
+    S3__Change change = S3__CHANGE__INIT;
+    S3__Object *replaced = NULL;
+    int rc = object->is_null ? find_null_version(u->t, key, &replaced) : 0;
+
+    if (rc != 0 || is_same_write(replaced, object))
+        return rc;
+    change.version = object->is_null ? 0 : object->version;
+    change.deleted_s = stamp.time_ms / 1000;
+    change.replaced_s = replaced != NULL && !replaced->is_marker ? replaced->time_s : 0;
+    rc = admit(u->t, object, replaced);
+    if (rc == 0 && !u->is_dry && (rc = version_restore(u->t, key, stamp)) == 0 && object->is_null)
+        rc = keep_in_trash(u->t, key, stamp, trash);
+    return report(u, key, object, change, rc);
+}
+
+static bool has_same_content(const S3__Object *a, const S3__Object *b)
+{
+    bool is_same = !a->is_marker && a->body == b->body && a->size == b->size && a->n_headers == b->n_headers;
+
+    for (size_t i = 0; is_same && i < a->n_headers; i++)
+        is_same = strcmp(a->headers[i]->name, b->headers[i]->name) == 0 && strcmp(a->headers[i]->value, b->headers[i]->value) == 0;
+    return is_same;
+}
+
+/* Writes a noncurrent version again, like a copy onto its own key.  The versions in between stay. */
+static int make_current(struct undo *u, struct bytes key, const S3__Object *object)
+{
+    struct s3_txn *t = u->t;
+    S3__Change change = S3__CHANGE__INIT;
+    S3__Object copy = *object, *replaced = NULL;
+    struct version newest;
+    int rc = version_find(t, key, NULL, &newest);
+
+    if (rc != 0 || newest.object == NULL || has_same_content(newest.object, object))
+        return rc;
+    change.deleted_s = newest.object->time_s;
+    change.replaced_s = newest.object->is_marker ? 0 : newest.object->time_s;
+    if (t->bucket->versioning != S3__VERSIONING__ENABLED)
+        rc = find_null_version(t, key, &replaced);
+    if (rc == 0)
+        rc = admit(t, object, replaced);
+    if (rc == 0 && !u->is_dry && (rc = version_add(t, key, &copy)) == 0)
+        rc = body_share(t, object, &copy);
+    return report(u, key, object, change, rc);
+}
+
+/* ---- choosing by time ---- */
+
+/* Restores the row that was chosen for the key that the scan has left, if it still exists. */
+static int restore_choice(struct undo *u, enum row_type type)
+{
+    struct trash_stamp stamp = {u->next->choice_ms, u->next->choice_number};
+    bool has_choice = u->next->has_choice && u->key.n != 0;
+    struct row_key k;
+    struct bytes value;
+    S3__Trash *trash;
+    S3__Object *object;
+
+    u->next->has_choice = false;
+    if (!has_choice)
+        return 0;
+    int rc = map_get(u->t->map,
+                     type == ROW_TRASH ? row_of_trash(&k, type, u->t->bucket_id, u->key, stamp)
+                                       : row_of_version(&k, u->t->bucket_id, u->key, stamp.number),
+                     &value);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (type == ROW_TRASH)
+        return (rc = trash_decode(u->t, value, &trash)) != 0 ? rc : restore_from_trash(u, u->key, stamp, trash);
+    return (rc = s3_txn_decode(u->t, value, &s3__object__descriptor, &object)) != 0 ? rc : make_current(u, u->key, object);
+}
+
+static void choose(struct undo *u, uint64_t time_ms, uint64_t number)
+{
+    u->next->has_choice = true;
+    u->next->choice_ms = time_ms;
+    u->next->choice_number = number;
+}
+
+/* These two set *is_last if the key's older rows do not matter. */
+static int visit_trash(struct undo *u, const struct row_fields *row, struct bytes value, bool *is_last)
+{
+    S3__Trash *trash;
+
+    *is_last = row->stamp.time_ms / 1000 < u->since_s;
+    if (*is_last)
+        return 0;
+    int rc = trash_decode(u->t, value, &trash);
+    if (rc != 0 || trash->object->is_marker)
+        return rc;
+    if (!trash->object->is_null)
+        return restore_from_trash(u, row->key, row->stamp, trash);
+    choose(u, row->stamp.time_ms, row->stamp.number);
+    return 0;
+}
+
+/* The scan reaches a key's further versions only while their successors were written since the time. */
+static int visit_version(struct undo *u, const struct row_fields *row, struct bytes value, bool is_first, bool *is_last)
+{
+    struct version newest;
+    S3__Object *object;
+    int rc = is_first ? version_find(u->t, row->key, NULL, &newest) : 0;
+
+    *is_last = rc == 0 && is_first && (newest.object == NULL || newest.object->time_s < u->since_s);
+    if (rc != 0 || *is_last || (rc = s3_txn_decode(u->t, value, &s3__object__descriptor, &object)) != 0)
+        return rc;
+    if (!object->is_marker)
+        choose(u, 0, row->number);
+    *is_last = object->time_s < u->since_s;
+    return 0;
+}
+
+static int scan(struct undo *u, enum row_type type)
+{
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = open_cursor(u, type, &cursor);
+
+    /* A call that begins with a key's first row must treat it as such, and a call without a choice may do so for any row. */
+    if (rc == 0 && !u->next->has_choice)
+        u->key = BYTES_NONE;
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        struct row_key k, end;
+        struct row_fields fields;
+        bool is_last = false;
+
+        if ((rc = row_parse(row, &fields)) != 0)
+            return rc;
+        bool is_first = !bytes_eq(fields.key, u->key);
+        u->t->result.existed = true;
+        if ((is_first && (rc = restore_choice(u, type)) != 0) || stops_at(u, row))
+            return rc;
+        u->key = fields.key;
+        rc = type == ROW_TRASH ? visit_trash(u, &fields, value, &is_last) : visit_version(u, &fields, value, is_first, &is_last);
+        if (rc == 0 && is_last)
+            rc = map_seek(cursor, row_after(&end, row_of_key_prefix(&k, type, u->t->bucket_id, fields.key)));
+    }
+    return rc == DFS_ENOTFOUND ? restore_choice(u, type) : rc;
+}
+
+static int undo_since(struct undo *u)
+{
+    bool is_in_versions = u->next->row.len != 0 && u->next->row.data[0] == ROW_VERSION;
+    int rc = is_in_versions ? 0 : scan(u, ROW_TRASH);
+
+    return rc != 0 || u->t->result.position != NULL ? rc : scan(u, ROW_VERSION);
+}
+
+/* ---- the last change of one key ---- */
+
+/* Finds the newest row of that type that is no delete marker and differs from the key's newest version, which may be NULL. */
+static int find_previous(struct undo *u, enum row_type type, const S3__Object *newest, struct row_fields *fields, S3__Trash **out)
+{
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = open_cursor(u, type, &cursor);
+
+    for (uint32_t i = 0; i < CALL_ROWS && rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; i++) {
+        S3__Trash *found = NULL;
+
+        u->t->result.existed = true;
+        if (type == ROW_TRASH)
+            rc = trash_decode(u->t, value, &found);
+        else if ((found = arena_message(&u->t->arena, &s3__trash__descriptor)) != NULL)
+            rc = s3_txn_decode(u->t, value, &s3__object__descriptor, &found->object);
+        if (rc != 0 || found == NULL)
+            return rc != 0 ? rc : DFS_ENOMEM;
+        const S3__Object *object = found->object;
+        if (object->is_marker || (type == ROW_TRASH ? is_same_write(newest, object) : has_same_content(newest, object)))
+            continue;
+        *out = found;
+        return row_parse(row, fields);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int undo_last_change(struct undo *u)
+{
+    struct row_fields trash_row, version_row;
+    S3__Trash *trashed = NULL, *noncurrent = NULL;
+    struct version newest;
+    int rc = version_find(u->t, u->wanted, NULL, &newest);
+
+    if (rc == 0)
+        rc = find_previous(u, ROW_TRASH, newest.object, &trash_row, &trashed);
+    if (rc == 0 && newest.object != NULL)
+        rc = find_previous(u, ROW_VERSION, newest.object, &version_row, &noncurrent);
+    if (rc != 0)
+        return rc;
+    if (trashed != NULL && (noncurrent == NULL || trash_row.stamp.number > newest.object->version))
+        return restore_from_trash(u, u->wanted, trash_row.stamp, trashed);
+    return noncurrent != NULL ? make_current(u, u->wanted, noncurrent->object) : 0;
+}
+
+int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__Undo *undo = call->undo;
+    struct undo u = {.t = t, .is_prefix = undo->is_prefix, .is_dry = undo->is_dry, .since_s = undo->since_s};
+    struct row_key k;
+    int rc = begin(&u, undo->key, undo->position);
+
+    if (rc == 0 && t->bucket == NULL && u.is_dry)
+        rc = s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &s3__bucket__descriptor, &t->bucket);
+    if (rc != 0 || t->bucket == NULL)
+        return rc != 0 ? rc : S3_NO_SUCH_BUCKET;
+    if (u.since_s != 0)
+        return undo_since(&u);
+    return u.is_prefix ? S3_INVALID_ARGUMENT : undo_last_change(&u);
+}
+
+/* ---- purging ---- */
+
+/* A version can be in the trash with its lock still in force, because a DELETE may bypass governance. */
+static int purge_row(struct undo *u, struct bytes row, struct bytes value)
+{
+    S3__Change change = S3__CHANGE__INIT;
+    struct row_fields fields;
+    S3__Trash *trash;
+    int rc = row_parse(row, &fields);
+
+    if (rc != 0 || (rc = trash_decode(u->t, value, &trash)) != 0)
+        return rc;
+    if (version_is_locked(u->t, trash->object, false))
+        rc = S3_ACCESS_DENIED;
+    else if (!u->is_dry)
+        rc = trash_remove(u->t, fields.key, fields.stamp, trash->object);
+    return rc == 0 && trash->object->is_marker ? 0 : report(u, fields.key, trash->object, change, rc);
+}
+
+int s3_serve_purge(struct s3_txn *t, const S3__Call *call)
+{
+    struct undo u = {.t = t, .is_prefix = call->purge->is_prefix, .is_dry = call->purge->is_dry};
+    struct version newest = {0};
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = begin(&u, call->purge->key, call->purge->position);
+
+    if (rc == 0 && !u.is_prefix && t->bucket != NULL)
+        rc = version_find(t, u.wanted, NULL, &newest);
+    t->result.existed = newest.object != NULL;
+    if (rc == 0)
+        rc = open_cursor(&u, ROW_TRASH, &cursor);
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0 && !stops_at(&u, row))
+        rc = purge_row(&u, row, value);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
