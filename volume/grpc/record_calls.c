@@ -203,11 +203,11 @@ struct walk {
     struct raw_volume *volume;
 };
 
-static int send_prefix(struct walk *w, const struct idx_row *row, uint32_t prefix_bytes)
+static int send_prefix(struct walk *w, const struct idx_row *row, uint32_t prefix_bytes, bool skips_content)
 {
     VolumeServerPb__ReadAllNeedlesResponse m = VOLUME_SERVER_PB__READ_ALL_NEEDLES_RESPONSE__INIT;
     uint8_t version = w->volume->info.version;
-    uint32_t size = (uint32_t)min_u64(row->size, RECORD_BODY_MAX);
+    uint32_t size = skips_content ? 0 : (uint32_t)min_u64(row->size, RECORD_BODY_MAX);
     struct needle_header header;
     struct bytes record, data;
     struct needle n;
@@ -215,7 +215,7 @@ static int send_prefix(struct walk *w, const struct idx_row *row, uint32_t prefi
     if (rc != 0)
         return rc;
     needle_header_decode((const uint8_t *)record.p, &header);
-    m.unverified = !is_intact(version, record, row->size, &n, &data) || n.key != row->key;
+    m.unverified = skips_content || !is_intact(version, record, row->size, &n, &data) || n.key != row->key;
     if (m.unverified)
         data = bytes_of(record.p + needle_data_offset(version), record.n - needle_data_offset(version));
     m.volume_id = w->volume->info.id;
@@ -239,7 +239,7 @@ static int send_if_live(void *arg, const struct idx_row *row)
     if (rc == 0 && live.offset.units8 != row->offset.units8 && needle_offset_bytes(live.offset) < w->volume->info.dat_bytes)
         return 0;
     if (rc == 0 && q->prefix_bytes != 0)
-        return send_prefix(w, &live, q->prefix_bytes);
+        return send_prefix(w, &live, q->prefix_bytes, q->skips_content);
     if (rc == 0)
         rc = read_needle(w->call, w->volume, &live, &n, &data);
     if (rc != 0)

@@ -37,6 +37,7 @@ static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t
     q.n_volume_ids = 1;
     q.volume_ids = &volume_id;
     q.prefix_bytes = scan->prefix_bytes;
+    q.skips_content = scan->skips_content;
     for (size_t i = 0; i < count && (i == 0 || (rc != 0 && rc != DFS_ENOMEM)); i++) {
         struct replica_scan replica = {.scan = scan};
 

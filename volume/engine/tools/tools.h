@@ -63,6 +63,7 @@ struct collection_scan {
     const char *masters;
     const char *collection; /* NULL: only set `incomplete` */
     uint32_t prefix_bytes;
+    bool skips_content; /* only the ids are wanted, so a server need not read and verify the needles */
     void *arg;
     /* A needle may come more than once.  DFS_ECORRUPT: the volume is also read from another replica.  DFS_ENOMEM ends the scan. */
     int (*take)(void *arg, const struct scanned_needle *needle);
