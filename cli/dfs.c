@@ -15,7 +15,9 @@
 #include "cli/help.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/disk_commands.h"
+#include "cli/s3/check.h"
 #include "cli/s3/s3_commands.h"
+#include "cli/s3/s3_undo.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
 #include "conf/config.h"
@@ -88,9 +90,9 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     case CMD_S3_BUCKET:
         return tool_s3_bucket(&c->tool, argc, argv);
     case CMD_UNDO:
-        return tool_undo(&c->tool, argc, argv);
+        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : tool_undo(&c->tool, argc, argv);
     case CMD_PURGE:
-        return tool_purge(&c->tool, argc, argv);
+        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : tool_purge(&c->tool, argc, argv);
     case CMD_KEY:
         return key_command(c->common.key_file, argc, argv);
     case CMD_STATUS:
@@ -125,6 +127,7 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     case CMD_CERT:
         return cert_main(c->common.cert_days, argc, argv);
     case CMD_S3_CHECK:
+        return tool_s3_check(&c->tool);
     case CMD_COUNT:
         break;
     }

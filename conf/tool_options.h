@@ -21,6 +21,7 @@ struct tool_options {
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;
     bool purge_all;
+    bool is_prefix;          /* undo, purge: of S3 keys */
     bool use_public_url;
     bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/s3/partition_client.h"
+#include "cli/s3/holder_call.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
@@ -54,31 +54,20 @@ static bool wait_for_first_start(struct command_run *run)
 /* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
 static int call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
 {
-    uint32_t partition = bucket != NULL ? bucket->partition : 0;
-    struct bytes packed, response;
     int rc;
 
-    request->bucket = bucket != NULL ? bucket->id : 0;
-    packed = arena_pack(&run->arena, &request->base);
-    if (packed.p == NULL)
-        return fail(run, DFS_ENOMEM, "out of memory");
     do
-        rc = partition_client_call(&run->client, partition, packed, s3_call_changes(request), &response);
+        rc = holder_call(&run->client, &run->arena, bucket, request, out);
     while (rc == DFS_ENOTFOUND && wait_for_first_start(run));
-    if (rc != 0)
+    if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
-    S3__Result *result = *out = arena_unpack(&run->arena, &s3__result__descriptor, response);
-    if (result == NULL)
-        return fail(run, DFS_EPROTO, "cannot decode the gateway's response");
-    if (result->error == S3_INVALID_ACCESS_KEY_ID)
+    if (rc == S3_INVALID_ACCESS_KEY_ID)
         return fail(run, DFS_ENOTFOUND, "there is no key '%s'", run->key_name != NULL ? run->key_name : "admin");
-    if (result->error == S3_NO_SUCH_BUCKET)
+    if (rc == S3_NO_SUCH_BUCKET)
         return fail(run, DFS_ENOTFOUND, "there is no bucket '%s'", run->bucket_name != NULL ? run->bucket_name : "");
-    if (result->error == S3_ENTITY_ALREADY_EXISTS)
+    if (rc == S3_ENTITY_ALREADY_EXISTS)
         return fail(run, DFS_EEXIST, "the key '%s' already exists", run->key_name);
-    if (result->error != S3_OK)
-        return fail(run, DFS_EINVAL, "%s", result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
-    return 0;
+    return DFS_EINVAL;
 }
 
 static int incomplete(struct command_run *run)

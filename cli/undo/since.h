@@ -4,6 +4,8 @@
 
 #include <time.h>
 
+#define SINCE_USAGE "-since takes a time in the past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d"
+
 /* "14:00[:05]", the last time that the clock showed that; "2026-12-24[ 14:00[:05]]", also with a T; either in local time, or with
  * " UTC" or "Z" behind it; or an age: "90s", "30m", "2h", "3d".  DFS_EINVAL, also for a time after now. */
 int since_parse(const char *text, time_t now, time_t *out);

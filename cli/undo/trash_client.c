@@ -335,6 +335,10 @@ static int by_volume(const void *a, const void *b)
 
 bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs_all)
 {
+    if (a->o->is_prefix) {
+        a->status = tool_usage(a->tool, "-prefix applies only to an s3:// address");
+        return false;
+    }
     if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
         (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id", argv[a->named.count]);
         a->status = tool_usage(a->tool, a->why);

@@ -308,7 +308,7 @@ int tool_undo(const struct tool_options *o, int argc, char **argv)
     time_t since = 0;
 
     if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
-        return tool_usage("undo", "-since takes a time in the past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d");
+        return tool_usage("undo", SINCE_USAGE);
     if (argc > 0 ? o->collection[0] != '\0' : o->collection[0] == '\0' && since == 0)
         return tool_usage("undo", "name either file ids or a -collection, or a time with -since");
     u.since_ns = (uint64_t)since * NS_PER_S;

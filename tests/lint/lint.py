@@ -125,7 +125,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/admin': set(),
     'cli/journal': {'cli/admin', 'cli/nbd'},
     'cli/nbd': {'cli/admin'},
-    'cli/s3': {'cli/admin', 'cli/nbd'},
+    'cli/s3': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/undo'},
     'cli/undo': {'cli/admin'},
 }
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.

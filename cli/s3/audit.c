@@ -1,0 +1,376 @@
+/* The rows of one body are far apart, so each row leaves a fact about it, and the facts are compared after sorting. */
+#include "cli/s3/audit.h"
+
+#include <stdio.h>
+
+#include "gateway/s3/store/grants.h"
+#include "needle/array.h"
+
+#define APPEND(list, ...) \
+    (ARRAY_RESERVE((list).v, (list).cap, (list).count + 1) ? ((list).v[(list).count++] = (__VA_ARGS__), 0) : DFS_ENOMEM)
+
+enum fact_kind {
+    FACT_REFERENCE,  /* value: the size that the body's rows must add up to; 0 if it needs none */
+    FACT_REFERENCES, /* value: the stored count */
+    FACT_PART_LIST,  /* value: the size */
+    FACT_CHUNKS,     /* value: the size of one part */
+    FACT_UPLOAD,
+    FACT_QUEUED,
+    FACT_KINDS,
+};
+
+#define FACT_VALUE_BITS 56
+
+struct body_fact {
+    uint64_t body, bucket;
+    uint64_t value : FACT_VALUE_BITS;
+    uint64_t kind : 64 - FACT_VALUE_BITS;
+};
+
+bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count)
+{
+    const struct fid *v = inventory->needles.v;
+    size_t low = 0, high = inventory->needles.count;
+    bool has_first = false;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (v[middle].volume_id != first->volume_id ? v[middle].volume_id < first->volume_id : v[middle].key < first->key)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    for (; low < inventory->needles.count && v[low].volume_id == first->volume_id && v[low].key - first->key < count; low++) {
+        inventory->is_known[low] = true;
+        has_first |= v[low].key == first->key && v[low].cookie == first->cookie;
+    }
+    return has_first;
+}
+
+/* ---- buckets ---- */
+
+static size_t bucket_position(const struct audit *a, uint64_t id)
+{
+    size_t low = 0, high = a->buckets.count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (a->buckets.v[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct audit_bucket *audit_find_bucket(const struct audit *a, uint64_t id)
+{
+    size_t at = bucket_position(a, id);
+
+    return at < a->buckets.count && a->buckets.v[at].id == id ? &a->buckets.v[at] : NULL;
+}
+
+/* Adds the bucket if it is new.  NULL: out of memory. */
+static struct audit_bucket *bucket_of(struct audit *a, uint64_t id)
+{
+    struct audit_bucket *found = audit_find_bucket(a, id);
+
+    if (found != NULL || !ARRAY_RESERVE(a->buckets.v, a->buckets.cap, a->buckets.count + 1))
+        return found;
+    size_t at = bucket_position(a, id);
+    memmove(&a->buckets.v[at + 1], &a->buckets.v[at], (a->buckets.count++ - at) * sizeof *found);
+    a->buckets.v[at] = (struct audit_bucket){.id = id, .stored = S3__USAGE__INIT, .counted = S3__USAGE__INIT};
+    return &a->buckets.v[at];
+}
+
+/* ---- rows ---- */
+
+/* The row that is being taken.  The functions that take it fail with DFS_ECORRUPT or DFS_ENOMEM. */
+struct row {
+    struct bytes key, value;
+    struct arena arena;
+};
+
+static void *decode(struct row *r, const ProtobufCMessageDescriptor *type)
+{
+    return arena_unpack(&r->arena, type, r->value);
+}
+
+static int add_fact(struct audit *a, uint64_t bucket, uint64_t body, enum fact_kind kind, uint64_t value)
+{
+    if (value >> FACT_VALUE_BITS != 0)
+        return DFS_ECORRUPT;
+    return APPEND(a->facts, (struct body_fact){.body = body, .bucket = bucket, .value = value, .kind = kind});
+}
+
+static int take_chunk(struct audit *a, const S3__Chunk *chunk, uint64_t body)
+{
+    struct fid fid = {.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
+
+    return needle_inventory_mark(a->inventory, &fid, 1) ? 0 : APPEND(a->unlisted, (struct audit_chunk){fid, body});
+}
+
+S3__Object *audit_decode_object(struct arena *arena, struct bytes row, struct bytes value)
+{
+    struct row_fields fields;
+    char type = row.p[0];
+
+    if ((type != ROW_OBJECT && type != ROW_VERSION && type != ROW_UPLOAD && type != ROW_TRASH) || row_parse(row, &fields) != 0)
+        return NULL;
+    if (type != ROW_TRASH)
+        return arena_unpack(arena, &s3__object__descriptor, value);
+    const S3__Trash *trash = arena_unpack(arena, &s3__trash__descriptor, value);
+    return trash != NULL ? trash->object : NULL;
+}
+
+static void count_object(S3__Usage *usage, char type, uint64_t size)
+{
+    if (type == ROW_OBJECT) {
+        usage->objects++;
+        usage->bytes += size;
+    } else if (type == ROW_VERSION) {
+        usage->old_objects++;
+        usage->old_bytes += size;
+    } else if (type == ROW_UPLOAD) {
+        usage->uploads++;
+        usage->upload_bytes += size;
+    } else {
+        usage->trash_objects++;
+        usage->trash_bytes += size;
+    }
+}
+
+static int take_object(struct audit *a, struct row *r, struct audit_bucket *bucket)
+{
+    const S3__Object *object = audit_decode_object(&r->arena, r->key, r->value);
+
+    if (object == NULL)
+        return DFS_ECORRUPT;
+    count_object(&bucket->counted, r->key.p[0], object->size);
+    if (r->key.p[0] == ROW_UPLOAD)
+        return add_fact(a, bucket->id, object->body, FACT_UPLOAD, 0);
+    if (object->body == 0)
+        return object->size == 0 && object->chunk == NULL ? 0 : DFS_ECORRUPT;
+    int rc = add_fact(a, bucket->id, object->body, FACT_REFERENCE, object->chunk == NULL ? object->size : 0);
+    return rc == 0 && object->chunk != NULL ? take_chunk(a, object->chunk, object->body) : rc;
+}
+
+static int take_body_row(struct audit *a, struct row *r, uint64_t bucket)
+{
+    char type = r->key.p[0];
+    struct part_list list;
+    uint64_t size = 0;
+    int rc = 0;
+
+    if (r->key.n != ROW_HEAD_BYTES + (type == ROW_CHUNKS ? 10 : 8))
+        return DFS_ECORRUPT;
+    uint64_t body = be64_get(r->key.p + ROW_HEAD_BYTES);
+    if (type == ROW_REFERENCES)
+        return r->value.n == 8 ? add_fact(a, bucket, body, FACT_REFERENCES, be64_get(r->value.p)) : DFS_ECORRUPT;
+    if (type == ROW_PART_LIST)
+        return part_list_open(r->value, &list) == 0 ? add_fact(a, bucket, body, FACT_PART_LIST, part_list_offset(list, list.count))
+                                                    : DFS_ECORRUPT;
+    const S3__Part *part = decode(r, &s3__part__descriptor);
+    if (part == NULL)
+        return DFS_ECORRUPT;
+    for (size_t i = 0; i < part->n_chunks && rc == 0; i++) {
+        size += part->chunks[i]->size;
+        rc = take_chunk(a, part->chunks[i], body);
+    }
+    return rc != 0 ? rc : add_fact(a, bucket, body, FACT_CHUNKS, size);
+}
+
+static int take_settings(struct row *r, struct audit_bucket *bucket)
+{
+    const S3__Bucket *settings = decode(r, &s3__bucket__descriptor);
+
+    if (settings == NULL || settings->entry == NULL)
+        return DFS_ECORRUPT;
+    if (!bucket->exists) {
+        snprintf(bucket->name, sizeof bucket->name, "%s", settings->entry->name);
+        bucket->generation = settings->entry->generation;
+    }
+    bucket->exists |= r->key.p[0] == ROW_BUCKET;
+    bucket->is_deleted = !bucket->exists;
+    return 0;
+}
+
+static int take_usage(struct row *r, struct audit_bucket *bucket)
+{
+    const S3__Usage *usage = decode(r, &s3__usage__descriptor);
+
+    if (usage == NULL || usage->base.n_unknown_fields != 0)
+        return DFS_ECORRUPT;
+    bucket->stored = *usage;
+    return 0;
+}
+
+static int take_bucket_row(struct audit *a, struct row *r)
+{
+    if (r->key.n < ROW_HEAD_BYTES)
+        return DFS_ECORRUPT;
+    struct audit_bucket *bucket = bucket_of(a, be64_get(r->key.p + 1));
+    if (bucket == NULL)
+        return DFS_ENOMEM;
+    switch (r->key.p[0]) {
+    case ROW_BUCKET:
+    case ROW_DELETED_BUCKET:
+        return take_settings(r, bucket);
+    case ROW_USAGE:
+        return take_usage(r, bucket);
+    case ROW_OBJECT:
+    case ROW_VERSION:
+    case ROW_UPLOAD:
+    case ROW_TRASH:
+        return take_object(a, r, bucket);
+    default:
+        return take_body_row(a, r, bucket->id);
+    }
+}
+
+static int take_garbage(struct audit *a, struct row *r)
+{
+    const S3__Garbage *garbage = decode(r, &s3__garbage__descriptor);
+
+    if (garbage == NULL)
+        return DFS_ECORRUPT;
+    if (garbage->kind == S3__GARBAGE__KIND__PARTS)
+        return add_fact(a, garbage->bucket, garbage->body, FACT_QUEUED, 0);
+    if (garbage->kind != S3__GARBAGE__KIND__TRASH)
+        return 0;
+    struct audit_bucket *bucket = bucket_of(a, garbage->bucket);
+    if (bucket == NULL)
+        return DFS_ENOMEM;
+    bucket->queued_trash++;
+    return 0;
+}
+
+/* An id that a row has named is no longer the grant's, so its needle is an orphan if that row has lost it. */
+static int take_grant(struct audit *a, struct row *r)
+{
+    const S3__Grant *grant = decode(r, &s3__grant__descriptor);
+
+    if (grant == NULL || !grant_is_valid(grant))
+        return DFS_ECORRUPT;
+    for (uint32_t i = 0; i < grant->count; i++)
+        if (!grant_is_used(grant, i))
+            (void)needle_inventory_mark(a->inventory, &(struct fid){.volume_id = grant->volume, .key = grant->first_key + i}, 1);
+    return 0;
+}
+
+static int take_entry(struct audit *a, struct row *r)
+{
+    const S3__BucketEntry *stored = decode(r, &s3__bucket_entry__descriptor);
+
+    if (stored == NULL)
+        return DFS_ECORRUPT;
+    struct audit_entry entry = {.id = stored->id, .partition = stored->partition, .generation = stored->generation};
+    snprintf(entry.name, sizeof entry.name, "%s", stored->name);
+    return APPEND(a->entries, entry);
+}
+
+static int take_row(struct audit *a, struct row *r)
+{
+    switch ((enum row_type)r->key.p[0]) {
+    case ROW_BUCKET:
+    case ROW_DELETED_BUCKET:
+    case ROW_USAGE:
+    case ROW_OBJECT:
+    case ROW_VERSION:
+    case ROW_UPLOAD:
+    case ROW_TRASH:
+    case ROW_CHUNKS:
+    case ROW_PART_LIST:
+    case ROW_REFERENCES:
+        return take_bucket_row(a, r);
+    case ROW_GARBAGE:
+        return take_garbage(a, r);
+    case ROW_GRANT:
+        return take_grant(a, r);
+    case ROW_ENTRY:
+        return take_entry(a, r);
+    case ROW_CATALOG: /* these name no needle, and are not counted */
+    case ROW_ACCESS_KEY:
+    case ROW_KEY_NAME:
+    case ROW_KEY_NUMBER:
+    case ROW_PERMIT:
+    case ROW_PERMIT_INDEX:
+    case ROW_ENTRY_ID:
+    case ROW_REMOVED_ENTRY:
+    case ROW_NULL_VERSION:
+    case ROW_PART:
+    case ROW_LIFECYCLE:
+        return 0;
+    }
+    return DFS_ECORRUPT;
+}
+
+int audit_row(struct audit *a, struct bytes row, struct bytes value)
+{
+    struct row r = {.key = row, .value = value};
+    int rc = row.n != 0 ? take_row(a, &r) : DFS_ECORRUPT;
+
+    if (r.arena.failed)
+        rc = DFS_ENOMEM;
+    arena_release(&r.arena);
+    a->corrupt_rows += rc == DFS_ECORRUPT;
+    return rc == DFS_ECORRUPT ? 0 : rc;
+}
+
+/* ---- bodies ---- */
+
+static int compare_facts(const void *a, const void *b)
+{
+    const struct body_fact *x = a, *y = b;
+
+    return x->body != y->body ? (x->body < y->body ? -1 : 1) : (x->bucket > y->bucket) - (x->bucket < y->bucket);
+}
+
+static int judge_body(struct audit *a, const struct body_fact *facts, size_t count)
+{
+    uint64_t seen[FACT_KINDS] = {0}, sum[FACT_KINDS] = {0}, size = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        seen[facts[i].kind]++;
+        sum[facts[i].kind] += facts[i].value;
+        size = facts[i].kind == FACT_REFERENCE ? max_u64(size, facts[i].value) : size;
+    }
+    struct audit_body body = {
+        .body = facts->body,
+        .bucket = facts->bucket,
+        .stored = seen[FACT_REFERENCES] != 0 ? sum[FACT_REFERENCES] : 1,
+        .counted = seen[FACT_REFERENCE],
+        .is_incomplete = size != 0 && (sum[FACT_PART_LIST] != size || sum[FACT_CHUNKS] < size),
+    };
+    bool is_dying = seen[FACT_QUEUED] != 0 && seen[FACT_PART_LIST] == 0 && seen[FACT_REFERENCES] == 0;
+    if (body.counted == 0 && (seen[FACT_UPLOAD] != 0 || is_dying))
+        return 0;
+    return body.stored != body.counted || body.is_incomplete ? APPEND(a->faulty, body) : 0;
+}
+
+int audit_finish(struct audit *a)
+{
+    const struct body_fact *facts = a->facts.v;
+    int rc = 0;
+
+    if (a->facts.count > 0)
+        qsort(a->facts.v, a->facts.count, sizeof *facts, compare_facts);
+    for (size_t first = 0, end = 0; first < a->facts.count && rc == 0; first = end) {
+        while (end < a->facts.count && compare_facts(&facts[first], &facts[end]) == 0)
+            end++;
+        rc = judge_body(a, facts + first, end - first);
+    }
+    return rc;
+}
+
+void audit_release(struct audit *a)
+{
+    free(a->buckets.v);
+    free(a->entries.v);
+    free(a->unlisted.v);
+    free(a->faulty.v);
+    free(a->facts.v);
+    *a = (struct audit){0};
+}

@@ -1,0 +1,75 @@
+/* Compares the rows of one checkpoint of a partition with each other, and with a list of needles.  It does no I/O.  Memory grows by
+ * 24 bytes for each version.  One thread. */
+#ifndef DFS_CLI_S3_AUDIT_H
+#define DFS_CLI_S3_AUDIT_H
+
+#include "cli/journal/needles.h"
+#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/gateway.h"
+#include "net/pb/s3.pb-c.h"
+
+/* The needles of the collection, and which of them a partition knows of. */
+struct needle_inventory {
+    struct fid_list needles; /* sorted */
+    bool *is_known;          /* for each needle */
+};
+
+/* Marks those of `count` consecutive ids that are in the inventory.  Returns whether the first is, with the same cookie. */
+bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count);
+
+struct audit_bucket {
+    uint64_t id;
+    char name[S3_BUCKET_NAME_MAX + 1]; /* "" if no row has it */
+    bool exists, is_deleted;
+    uint32_t generation;
+    S3__Usage stored, counted;
+    uint64_t queued_trash; /* its trash rows according to the garbage queue */
+};
+
+/* An entry of the first partition's list of buckets. */
+struct audit_entry {
+    uint64_t id;
+    char name[S3_BUCKET_NAME_MAX + 1];
+    uint32_t partition, generation;
+};
+
+/* A needle that a row names. */
+struct audit_chunk {
+    struct fid fid;
+    uint64_t body;
+};
+
+/* A body whose rows contradict each other. */
+struct audit_body {
+    uint64_t body, bucket;
+    uint64_t stored, counted; /* references; they are equal if only the other fault applies */
+    bool is_incomplete;       /* a version has this body, but its parts do not add up to the version's size */
+};
+
+/* The caller zeroes it and sets `inventory`. */
+struct audit {
+    struct needle_inventory *inventory;
+
+    struct { struct audit_bucket *v; size_t count, cap; } buckets; /* in the order of their ids */
+    struct { struct audit_entry *v; size_t count, cap; } entries;
+    struct { struct audit_chunk *v; size_t count, cap; } unlisted; /* not in the inventory: lost, or written after the listing */
+    struct { struct audit_body *v; size_t count, cap; } faulty;    /* after audit_finish(), in the order of their ids */
+    uint64_t corrupt_rows; /* they cannot be decoded, or have a type that this release does not know */
+
+    /* private */
+    struct { struct body_fact *v; size_t count, cap; } facts;
+};
+
+/* Takes a row; their order does not matter.  DFS_ENOMEM. */
+int audit_row(struct audit *a, struct bytes row, struct bytes value);
+/* Fills in `faulty`, after the last row.  DFS_ENOMEM. */
+int audit_finish(struct audit *a);
+void audit_release(struct audit *a);
+
+/* The bucket with that id, or NULL.  Valid until the next row. */
+struct audit_bucket *audit_find_bucket(const struct audit *a, uint64_t id);
+/* The version in a row of objects, versions or trash, or the upload in a row of uploads.  NULL for any other row, or a corrupt
+ * one. */
+S3__Object *audit_decode_object(struct arena *arena, struct bytes row, struct bytes value);
+
+#endif

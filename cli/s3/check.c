@@ -1,0 +1,459 @@
+/* Lists the needles first, and reads a pinned checkpoint of each partition afterwards.  A listed needle was granted before it was
+ * written, so at that checkpoint it is granted, named, or retired.  A retired one is dead in every later root until it is deleted.
+ * Whatever is none of these, and still exists at the end, is an orphan.  A needle that a row names must exist while the pin
+ * does. */
+#include "cli/s3/check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/s3/audit.h"
+#include "cli/s3/check_report.h"
+#include "cli/s3/holder_call.h"
+#include "cli/s3/pinned_map.h"
+#include "gateway/s3/store/rows.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/text/reporter.h"
+#include "volume/engine/tools/tools.h"
+
+struct check {
+    const struct tool_options *o;
+    struct partition_client client;
+    struct check_report report;
+    struct needle_inventory inventory;
+    struct audit_entry *entries; /* the list of buckets, in the order of their ids */
+    size_t entry_count;
+    bool has_all_rows; /* otherwise no needle can be called an orphan */
+
+    /* The partition that is being checked. */
+    uint32_t partition;
+    struct pinned_map map;
+    struct audit audit;
+};
+
+#define NO_SUBJECT ((struct check_subject){0})
+
+struct needle_name {
+    char text[FID_TEXT_MAX];
+};
+
+static struct needle_name name_of(const struct fid *fid)
+{
+    struct needle_name name;
+
+    fid_format(fid, name.text);
+    return name;
+}
+
+static const char *last_error(const struct check *c)
+{
+    return c->client.admin.error;
+}
+
+static int out_of_memory(struct check *c)
+{
+    return journal_admin_fail(&c->client.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+}
+
+static const char *bucket_name(const struct check *c, uint64_t id)
+{
+    const struct audit_bucket *bucket = audit_find_bucket(&c->audit, id);
+
+    return bucket != NULL ? bucket->name : "";
+}
+
+/* Returns whether a repair was asked for, is safe, and has succeeded. */
+static bool repair(struct check *c, const S3__BucketEntry *bucket, S3__Call *call)
+{
+    struct arena arena = {0};
+
+    if (!c->o->apply || c->audit.corrupt_rows != 0)
+        return false;
+    int rc = holder_call(&c->client, &arena, bucket, call, NULL);
+    arena_release(&arena);
+    if (rc != 0)
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "a repair has failed: %s", last_error(c));
+    return rc == 0;
+}
+
+static S3__BucketEntry entry_here(const struct check *c, uint64_t id)
+{
+    S3__BucketEntry entry = S3__BUCKET_ENTRY__INIT;
+
+    entry.id = id;
+    entry.partition = c->partition;
+    return entry;
+}
+
+/* ---- needles ---- */
+
+static int take_needle(void *list, const struct scanned_needle *needle)
+{
+    return fid_list_add(list, needle->fid, 1);
+}
+
+static int list_needles(struct check *c, const char *collection)
+{
+    struct fid_list *needles = &c->inventory.needles;
+    struct collection_scan scan = {.masters = c->o->server, .collection = collection, .prefix_bytes = 1, .skips_content = true,
+                                   .arg = needles, .take = take_needle};
+    int rc = collection_scan_run(&scan);
+
+    if (rc != 0)
+        return journal_admin_fail(&c->client.admin, rc, "%s", scan.incomplete);
+    if (scan.incomplete[0] != '\0')
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "the list of needles is incomplete: %s", scan.incomplete);
+    fid_list_sort(needles);
+    c->report.needles = needles->count;
+    c->inventory.is_known = calloc(needles->count + 1, sizeof *c->inventory.is_known);
+    return c->inventory.is_known != NULL ? 0 : out_of_memory(c);
+}
+
+/* Asks for each needle, and leaves the sorted lists of those that do not exist and of those that could not be asked for. */
+static int probe(struct check *c, struct fid_list *needles, struct fid_list *absent, struct fid_list *unreadable)
+{
+    fid_list_sort(needles);
+    if (needles_probe(&c->client.admin, needles, absent, unreadable) != 0)
+        return out_of_memory(c);
+    fid_list_sort(absent);
+    fid_list_sort(unreadable);
+    if (unreadable->count != 0)
+        check_report_add(&c->report, FAULT_UNVERIFIED, (struct check_subject){.fid = unreadable->v}, "%s unavailable, such as %s",
+                         phrase_count(unreadable->count, "needle is", "needles are").text, name_of(unreadable->v).text);
+    return 0;
+}
+
+static void report_orphan(struct check *c, const struct fid *fid)
+{
+    struct check_subject subject = {.fid = fid, .is_repaired = c->o->apply};
+
+    if (c->o->apply && needle_discard(&c->client.admin, fid) != 0) {
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot delete an orphan: %s", last_error(c));
+        subject.is_repaired = false;
+    }
+    check_report_add(&c->report, FAULT_ORPHAN, subject, "the needle %s belongs to no object or upload", name_of(fid).text);
+}
+
+static int check_orphans(struct check *c)
+{
+    struct fid_list unknown = {0}, absent = {0}, unreadable = {0};
+    int rc = 0;
+
+    for (size_t i = 0; i < c->inventory.needles.count && rc == 0; i++)
+        if (!c->inventory.is_known[i])
+            rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
+    rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable) : out_of_memory(c);
+    for (size_t i = 0; i < unknown.count && rc == 0; i++)
+        if (!fid_list_has(&absent, &unknown.v[i]) && !fid_list_has(&unreadable, &unknown.v[i]))
+            report_orphan(c, &unknown.v[i]);
+    free(unknown.v);
+    free(absent.v);
+    free(unreadable.v);
+    return rc;
+}
+
+/* ---- names without bytes ---- */
+
+static int compare_chunks(const void *a, const void *b)
+{
+    const struct audit_chunk *x = a, *y = b;
+
+    return (x->body > y->body) - (x->body < y->body);
+}
+
+static int compare_bodies(const void *a, const void *b)
+{
+    const struct audit_body *x = a, *y = b;
+
+    return (x->body > y->body) - (x->body < y->body);
+}
+
+/* Leaves only the chunks that are lost in audit.unlisted, in the order of their bodies. */
+static int find_lost_chunks(struct check *c)
+{
+    struct audit *a = &c->audit;
+    struct fid_list wanted = {0}, absent = {0}, unreadable = {0};
+    size_t kept = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < a->unlisted.count && rc == 0; i++)
+        rc = fid_list_add(&wanted, a->unlisted.v[i].fid, 1);
+    rc = rc == 0 ? probe(c, &wanted, &absent, &unreadable) : out_of_memory(c);
+    for (size_t i = 0; i < a->unlisted.count; i++)
+        if (fid_list_has(&absent, &a->unlisted.v[i].fid))
+            a->unlisted.v[kept++] = a->unlisted.v[i];
+    a->unlisted.count = kept;
+    if (kept > 0)
+        qsort(a->unlisted.v, kept, sizeof *a->unlisted.v, compare_chunks);
+    free(wanted.v);
+    free(absent.v);
+    free(unreadable.v);
+    return rc;
+}
+
+static void report_name(struct check *c, struct arena *arena, struct bytes row, const S3__Object *object)
+{
+    const struct audit *a = &c->audit;
+    const struct audit_chunk chunk = {.body = object->body}, *lost = NULL;
+    const struct audit_body body = {.body = object->body}, *faulty = NULL;
+    struct row_fields fields;
+
+    if (a->unlisted.count > 0)
+        lost = bsearch(&chunk, a->unlisted.v, a->unlisted.count, sizeof chunk, compare_chunks);
+    if (a->faulty.count > 0)
+        faulty = bsearch(&body, a->faulty.v, a->faulty.count, sizeof body, compare_bodies);
+    if ((lost == NULL && (faulty == NULL || !faulty->is_incomplete)) || row_parse(row, &fields) != 0)
+        return;
+    struct check_subject subject = {
+        .bucket = bucket_name(c, fields.bucket), .key = arena_text(arena, fields.key), .fid = lost != NULL ? &lost->fid : NULL};
+    const char *what = row.p[0] == ROW_OBJECT    ? "the object"
+                       : row.p[0] == ROW_VERSION ? "a noncurrent version of"
+                       : row.p[0] == ROW_UPLOAD  ? "an open upload of"
+                                                 : "a deleted version of";
+    check_report_add(&c->report, FAULT_MISSING, subject, "%s s3://%s/%.*s has lost %s%s", what, subject.bucket,
+                     BYTES_SHOWN(fields.key, S3_KEY_MAX), lost != NULL ? "the needle " : "the rows of its parts",
+                     lost != NULL ? name_of(&lost->fid).text : "");
+}
+
+static int take_name(void *check, struct bytes row, struct bytes value)
+{
+    struct arena arena = {0};
+    const S3__Object *object = audit_decode_object(&arena, row, value);
+
+    if (object != NULL)
+        report_name(check, &arena, row, object);
+    int rc = arena.failed ? DFS_ENOMEM : 0;
+    arena_release(&arena);
+    return rc;
+}
+
+/* The names are not kept in memory, so a loss takes a second scan. */
+static int report_missing(struct check *c)
+{
+    bool has_loss = c->audit.unlisted.count != 0;
+
+    for (size_t i = 0; i < c->audit.faulty.count; i++)
+        has_loss |= c->audit.faulty.v[i].is_incomplete;
+    return has_loss ? pinned_map_scan(&c->map, take_name, c) : 0;
+}
+
+/* ---- counters and references ---- */
+
+struct usage_text {
+    char text[320];
+};
+
+static struct usage_text describe(const S3__Usage *u)
+{
+    struct usage_text out;
+
+    snprintf(out.text, sizeof out.text,
+             "objects %" PRIu64 " (%" PRIu64 " B), old versions %" PRIu64 " (%" PRIu64 " B), uploads %" PRIu64 " (%" PRIu64
+             " B), trash %" PRIu64 " (%" PRIu64 " B)",
+             u->objects, u->bytes, u->old_objects, u->old_bytes, u->uploads, u->upload_bytes, u->trash_objects, u->trash_bytes);
+    return out;
+}
+
+static void check_counters(struct check *c, struct audit_bucket *bucket)
+{
+    struct usage_text stored = describe(&bucket->stored), counted = describe(&bucket->counted);
+    struct check_subject subject = {.bucket = bucket->name};
+    S3__BucketEntry entry = entry_here(c, bucket->id);
+    S3__Repair fix = S3__REPAIR__INIT;
+
+    if (bucket->queued_trash != bucket->counted.trash_objects)
+        check_report_add(&c->report, FAULT_ROWS, subject,
+                         "bucket '%s' has %" PRIu64 " versions in its trash, but the sweep knows of %" PRIu64, bucket->name,
+                         bucket->counted.trash_objects, bucket->queued_trash);
+    if (!bucket->exists && bucket->counted.objects + bucket->counted.old_objects != 0)
+        check_report_add(&c->report, FAULT_ROWS, subject, "partition %" PRIu32 " has objects of the bucket with id %" PRIu64
+                         ", but not that bucket", c->partition, bucket->id);
+    if (strcmp(stored.text, counted.text) == 0)
+        return;
+    fix.stored = &bucket->stored;
+    fix.counted = &bucket->counted;
+    subject.is_repaired = repair(c, &entry, S3_CALL(REPAIR, repair, &fix));
+    check_report_add(&c->report, FAULT_COUNTERS, subject, "bucket '%s' has %s, but its counters say %s", bucket->name, counted.text,
+                     stored.text);
+}
+
+static void check_references(struct check *c, const struct audit_body *body)
+{
+    struct check_subject subject = {.bucket = bucket_name(c, body->bucket)};
+    S3__BucketEntry entry = entry_here(c, body->bucket);
+    S3__WrongReferences wrong = S3__WRONG_REFERENCES__INIT;
+    S3__Repair fix = S3__REPAIR__INIT;
+
+    if (body->stored == body->counted)
+        return;
+    wrong.body = body->body;
+    wrong.stored = body->stored;
+    wrong.counted = body->counted;
+    fix.references = &wrong;
+    subject.is_repaired = repair(c, &entry, S3_CALL(REPAIR, repair, &fix));
+    check_report_add(&c->report, FAULT_REFERENCES, subject, "in bucket '%s', %" PRIu64 " versions share the body %016" PRIx64
+                     ", but its reference count is %" PRIu64, subject.bucket, body->counted, body->body, body->stored);
+}
+
+/* ---- the list of buckets ---- */
+
+static int compare_entries(const void *a, const void *b)
+{
+    const struct audit_entry *x = a, *y = b;
+
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+static void keep_entries(struct check *c)
+{
+    c->entries = c->audit.entries.v;
+    c->entry_count = c->audit.entries.count;
+    c->audit.entries.v = NULL;
+    if (c->entry_count > 0)
+        qsort(c->entries, c->entry_count, sizeof *c->entries, compare_entries);
+}
+
+/* A bucket is listed before it is created, and until after it is deleted.  The list was read at another moment than this partition,
+ * so a bucket counts as unlisted only if the same generation of it still exists after the present list has lacked it. */
+static int check_is_listed(struct check *c, const struct audit_bucket *bucket)
+{
+    const struct audit_entry key = {.id = bucket->id};
+    const struct audit_entry *listed =
+        c->entry_count > 0 ? bsearch(&key, c->entries, c->entry_count, sizeof key, compare_entries) : NULL;
+    S3__BucketEntry here = entry_here(c, bucket->id), *entry = NULL;
+    S3__Result *result = NULL;
+    struct arena arena = {0};
+
+    if (listed != NULL && listed->partition == c->partition && strcmp(listed->name, bucket->name) == 0)
+        return 0;
+    int rc = holder_get_entry(&c->client, &arena, bucket->name, &entry);
+    if (rc == S3_NO_SUCH_BUCKET || (rc == 0 && (entry->id != here.id || entry->partition != here.partition)))
+        rc = holder_call(&c->client, &arena, &here, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    if (rc == 0 && result != NULL && result->bucket != NULL && result->bucket->entry != NULL &&
+        result->bucket->entry->generation == bucket->generation)
+        check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = bucket->name},
+                         "partition %" PRIu32 " has the bucket '%s', but the list of buckets does not", c->partition, bucket->name);
+    arena_release(&arena);
+    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
+}
+
+/* An entry without a bucket is no fault: a creation, deletion or undo is under way or was interrupted, and the next one completes
+ * it. */
+static void mention_entries_without_bucket(const struct check *c)
+{
+    for (size_t i = 0; i < c->entry_count && !c->o->json; i++) {
+        const struct audit_bucket *bucket = audit_find_bucket(&c->audit, c->entries[i].id);
+
+        if (c->entries[i].partition == c->partition && (bucket == NULL || !bucket->exists))
+            printf("The bucket '%s' is listed, but its creation or deletion is not complete.\n", c->entries[i].name);
+    }
+}
+
+/* ---- partitions ---- */
+
+static int take_row(void *audit, struct bytes row, struct bytes value)
+{
+    return audit_row(audit, row, value);
+}
+
+/* It also proves that the pin has lasted until now, and so that what was found so far is true. */
+static int mark_dead_needles(struct check *c)
+{
+    struct root_read read;
+    int rc = pinned_map_read_root(&c->map, &read);
+
+    for (uint32_t i = 0; rc == 0 && i < read.root.dead.count; i++)
+        (void)needle_inventory_mark(&c->inventory, &read.root.dead.v[i].first, read.root.dead.v[i].count);
+    root_read_release(&read);
+    return rc;
+}
+
+static int judge_partition(struct check *c)
+{
+    struct audit *a = &c->audit;
+    int rc = report_missing(c);
+
+    if (a->corrupt_rows != 0) {
+        check_report_add(&c->report, FAULT_ROWS, NO_SUBJECT, "partition %" PRIu32 " has %s corrupt or from a newer release",
+                         c->partition, phrase_count(a->corrupt_rows, "row that is", "rows that are").text);
+        c->has_all_rows = false;
+    }
+    if (c->partition == 0)
+        keep_entries(c);
+    for (size_t i = 0; i < a->faulty.count; i++)
+        check_references(c, &a->faulty.v[i]);
+    for (size_t i = 0; i < a->buckets.count && rc == 0; i++) {
+        check_counters(c, &a->buckets.v[i]);
+        c->report.buckets += a->buckets.v[i].exists;
+        c->report.objects += a->buckets.v[i].counted.objects;
+        rc = a->buckets.v[i].exists ? check_is_listed(c, &a->buckets.v[i]) : 0;
+    }
+    mention_entries_without_bucket(c);
+    return rc;
+}
+
+static void check_partition(struct check *c)
+{
+    int rc = pinned_map_open(&c->map, &c->client.admin, c->partition);
+
+    c->audit = (struct audit){.inventory = &c->inventory};
+    if (rc == 0)
+        rc = pinned_map_scan(&c->map, take_row, &c->audit);
+    if (rc == 0)
+        rc = audit_finish(&c->audit) == 0 ? find_lost_chunks(c) : out_of_memory(c);
+    if (rc == 0 && (rc = mark_dead_needles(c)) == 0)
+        rc = judge_partition(c);
+    if (rc != 0) {
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot check partition %" PRIu32 ": %s", c->partition,
+                         last_error(c));
+        c->has_all_rows = false;
+    }
+    if (pinned_map_close(&c->map) != 0)
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT,
+                         "partition %" PRIu32 " frees no space until the next check drops this one's pin: %s", c->partition,
+                         last_error(c));
+    audit_release(&c->audit);
+}
+
+/* Any call that succeeds makes the partitions known. */
+static int find_partitions(struct check *c, struct partitions_view *out)
+{
+    S3__ListBuckets one = S3__LIST_BUCKETS__INIT;
+    struct arena arena = {0};
+
+    one.limit = 1;
+    int rc = holder_call(&c->client, &arena, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &one), NULL);
+    arena_release(&arena);
+    *out = partitions_view(c->client.partitions);
+    return rc;
+}
+
+static int check_all(struct check *c)
+{
+    struct partitions_view view;
+    int rc = find_partitions(c, &view);
+
+    if (rc != 0 || (rc = list_needles(c, view.collections->s3)) != 0)
+        return rc;
+    c->has_all_rows = true;
+    for (c->partition = 0; c->partition < view.count; c->partition++)
+        check_partition(c);
+    return c->has_all_rows ? check_orphans(c) : 0;
+}
+
+int tool_s3_check(const struct tool_options *o)
+{
+    struct check c = {.o = o, .report.options = o};
+
+    if (partition_client_open(&c.client, CHECK_TOOL, o->server, o->timeout_ms) != 0)
+        return tool_complain(CHECK_TOOL, "%s", last_error(&c));
+    if (check_all(&c) != 0)
+        check_report_add(&c.report, FAULT_UNVERIFIED, NO_SUBJECT, "%s", last_error(&c));
+    partition_client_close(&c.client);
+    free(c.inventory.needles.v);
+    free(c.inventory.is_known);
+    free(c.entries);
+    return check_report_end(&c.report);
+}

@@ -1,0 +1,20 @@
+/* The calls of net/pb/s3.proto as blocking functions, for commands.  They return 0, a negative DFS_E* code, or the positive enum
+ * s3_error of the result; after either, c->admin.error has one line.  Results are in the arena.  One thread. */
+#ifndef DFS_CLI_S3_HOLDER_CALL_H
+#define DFS_CLI_S3_HOLDER_CALL_H
+
+#include "cli/s3/partition_client.h"
+#include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/call.h"
+#include "gateway/s3/base/error.h"
+
+/* bucket: the one that is called, or NULL for the first partition.  `out` may be NULL. */
+int holder_call(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket, S3__Call *call, S3__Result **out);
+/* For a call to the first partition whose result is one entry. */
+int holder_call_for_entry(struct partition_client *c, struct arena *arena, S3__Call *call, S3__BucketEntry **out);
+/* S3_NO_SUCH_BUCKET. */
+int holder_get_entry(struct partition_client *c, struct arena *arena, const char *name, S3__BucketEntry **out);
+/* Asks the entry's partition whether it has the bucket.  S3_NO_SUCH_BUCKET. */
+int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket);
+
+#endif

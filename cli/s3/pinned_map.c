@@ -1,0 +1,166 @@
+#include "cli/s3/pinned_map.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+
+#include "cli/journal/needles.h"
+#include "gateway/map/map.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define PIN_PREFIX "check:"
+#define ROOT_TRIES 10u
+#define CACHE_BYTES (16u << 20)
+#define TRANSACTION_BYTES (1u << 20) /* of the rows that one transaction takes */
+
+static volatile sig_atomic_t caught_signal;
+
+static void on_signal(int number)
+{
+    caught_signal = number;
+}
+
+/* The handler is reset when it runs, so a second signal ends the process at once. */
+static void set_signal_handler(void (*handler)(int))
+{
+    const struct sigaction action = {.sa_handler = handler, .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+}
+
+int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, uint32_t partition)
+{
+    struct journal_request request = {.kind = JOURNAL_REQUEST_PIN};
+    char name[JOURNAL_NAME_MAX];
+    struct root_read read = {.name = name};
+
+    *m = (struct pinned_map){.admin = admin};
+    set_signal_handler(on_signal);
+    snprintf(name, sizeof name, "s3/%" PRIu32, partition);
+    int rc = journal_admin_read(admin, &read);
+    for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
+        if (strncmp(read.root.pins.v[i].name, PIN_PREFIX, strlen(PIN_PREFIX)) == 0)
+            rc = journal_admin_unpin(admin, read.reg.id, read.root.pins.v[i].name);
+    m->journal_id = rc == 0 ? read.reg.id : 0;
+    root_read_release(&read);
+    snprintf(m->pin, sizeof m->pin, PIN_PREFIX "%016" PRIx64, rand_u64());
+    memcpy(request.name, m->pin, sizeof request.name);
+    return rc != 0 ? rc : journal_admin_apply(admin, m->journal_id, &request);
+}
+
+/* ---- scanning ---- */
+
+struct scan {
+    struct loop *loop;
+    int (*take)(void *arg, struct bytes row, struct bytes value);
+    void *arg;
+    struct map_call call;
+    bool is_running, has_timed_out;
+    int rc;
+    size_t next_bytes;
+    char next[MAP_KEY_MAX + 1]; /* the lowest key that has not been taken */
+};
+
+/* The checkpoint never changes, so an attempt that follows a missing block goes on where the last one has stopped. */
+static int scan_some(struct map_call *call, struct map_txn *t)
+{
+    struct scan *s = CONTAINER_OF(call, struct scan, call);
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = map_scan(t, bytes_of(s->next, s->next_bytes), BYTES_NONE, &cursor);
+
+    for (size_t bytes = 0; rc == 0 && bytes < TRANSACTION_BYTES && (rc = map_next(cursor, &row, &value)) == 0;) {
+        if (row.n > MAP_KEY_MAX)
+            return DFS_ECORRUPT;
+        memcpy(s->next, row.p, row.n);
+        s->next[row.n] = '\0';
+        s->next_bytes = row.n + 1;
+        bytes += row.n + value.n;
+        rc = s->take(s->arg, row, value);
+    }
+    return rc;
+}
+
+static void on_scanned(struct map_call *call, int rc, struct bytes response)
+{
+    struct scan *s = CONTAINER_OF(call, struct scan, call);
+
+    (void)response;
+    s->rc = rc;
+    s->is_running = false;
+    loop_stop(s->loop);
+}
+
+static void on_timeout(void *arg)
+{
+    struct scan *s = arg;
+
+    s->has_timed_out = true;
+    loop_stop(s->loop);
+}
+
+static int scan_all(struct scan *s, struct map *map, uint32_t timeout_ms)
+{
+    struct loop_timer timer;
+
+    loop_timer_init(&timer, s->loop, on_timeout, s);
+    while (s->rc == 0 && !s->has_timed_out) {
+        s->call = (struct map_call){.run = scan_some, .done = on_scanned};
+        s->rc = caught_signal == 0 ? map_start(map, &s->call) : DFS_ECANCELLED;
+        loop_timer_set(&timer, timeout_ms);
+        for (s->is_running = s->rc == 0; s->is_running && !s->has_timed_out;)
+            loop_run(s->loop);
+    }
+    loop_timer_release(&timer);
+    return s->rc == DFS_ENOTFOUND ? 0 : s->rc != 0 ? s->rc : DFS_ETIMEOUT;
+}
+
+int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)
+{
+    struct journal_admin *a = m->admin;
+    struct root_read read = {.id = m->journal_id, .wants_manifest = true, .pin = m->pin};
+    struct scan scan = {.loop = a->client.objects->loop, .take = take, .arg = arg};
+    struct map_cache *cache = NULL;
+    struct map *map = NULL;
+    int rc = journal_admin_read(a, &read);
+
+    if (rc == 0 && ((rc = map_cache_new(CACHE_BYTES, &cache)) != 0 ||
+                    (rc = map_open_checkpoint(&a->client, read.manifest, cache, &map)) != 0 ||
+                    (rc = scan_all(&scan, map, a->timeout_ms)) != 0))
+        journal_admin_fail(a, rc, "cannot read its rows: %s", dfs_err_text(rc));
+    map_free(map);
+    map_cache_free(cache);
+    root_read_release(&read);
+    return rc;
+}
+
+/* ---- the root ---- */
+
+/* A commit may dissolve a dead list while it is being read. */
+int pinned_map_read_root(struct pinned_map *m, struct root_read *out)
+{
+    int rc = DFS_ENOTFOUND;
+
+    *out = (struct root_read){.id = m->journal_id};
+    for (unsigned i = 0; i < ROOT_TRIES && rc == DFS_ENOTFOUND; i++) {
+        root_read_release(out);
+        if ((rc = journal_admin_read(m->admin, out)) == 0)
+            rc = root_load_dead_lists(m->admin, &out->root);
+    }
+    if (rc == 0 && journal_pins_find(&out->root.pins, m->pin) == NULL)
+        return journal_admin_fail(m->admin, DFS_ESTALE, "another `dfs s3 check` has taken over");
+    return rc;
+}
+
+int pinned_map_close(struct pinned_map *m)
+{
+    int rc = m->journal_id != 0 ? journal_admin_unpin(m->admin, m->journal_id, m->pin) : 0;
+
+    set_signal_handler(SIG_DFL);
+    if (caught_signal != 0)
+        raise(caught_signal);
+    return rc;
+}

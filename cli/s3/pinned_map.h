@@ -1,0 +1,25 @@
+/* Reads all rows of a partition as they were at one moment, while its holder goes on serving.  It pins a checkpoint, which also
+ * keeps the needles that the rows name.  The functions block, and return 0 or a code with one line in the admin's `error`.  One
+ * thread. */
+#ifndef DFS_CLI_S3_PINNED_MAP_H
+#define DFS_CLI_S3_PINNED_MAP_H
+
+#include "cli/nbd/journal_admin.h"
+
+struct pinned_map {
+    struct journal_admin *admin;
+    uint64_t journal_id;
+    char pin[JOURNAL_NAME_MAX];
+};
+
+/* Pins a checkpoint with every change that was acknowledged before the call.  Drops the pins of earlier checks, which were killed
+ * or now fail.  Call pinned_map_close() in any case. */
+int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, uint32_t partition);
+/* Passes each row to take(), in the order of the keys.  take() returns 0, or DFS_ENOMEM, which ends the scan. */
+int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
+/* Reads the present root, with its dead lists.  DFS_ESTALE: the pin is gone.  Release *out in any case. */
+int pinned_map_read_root(struct pinned_map *m, struct root_read *out);
+/* Drops the pin.  A SIGINT or SIGTERM since the opening has stopped the scan, and ends the process now. */
+int pinned_map_close(struct pinned_map *m);
+
+#endif

@@ -1,0 +1,413 @@
+/* Finds the bucket, restores it if it was deleted, and repeats the call to its holder until that returns no position.  Only one
+ * result is in memory at a time. */
+#include "cli/s3/s3_undo.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/s3/holder_call.h"
+#include "cli/undo/since.h"
+#include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/gateway.h"
+#include "needle/err.h"
+#include "needle/label.h"
+#include "net/health/advice.h"
+#include "net/sys/clock.h"
+#include "net/text/reporter.h"
+
+#define SCHEME "s3://"
+
+/* What one argument names. */
+struct target {
+    const char *url;
+    char bucket[S3_BUCKET_NAME_MAX + 1];
+    char key[S3_KEY_MAX + 1];
+    bool is_prefix;
+};
+
+struct command {
+    const char *tool;
+    const struct tool_options *o;
+    struct partition_client client;
+    struct arena arena; /* has the entries of the present target */
+    uint64_t since_s;
+    int status;
+
+    /* Of the present target. */
+    struct target target;
+    uint64_t done, failed, bytes;
+    bool existed;
+};
+
+#define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
+
+/* A key with its control characters escaped. */
+struct shown_key {
+    char text[3 * S3_KEY_MAX + 16];
+};
+
+static struct shown_key shown(const char *key)
+{
+    struct shown_key out;
+
+    label_text(bytes_str(key), out.text, sizeof out.text);
+    return out;
+}
+
+/* ---- arguments ---- */
+
+bool s3_is_named(int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++)
+        if (strncmp(argv[i], SCHEME, strlen(SCHEME)) == 0)
+            return true;
+    return false;
+}
+
+/* Returns why the argument is invalid, or NULL. */
+static const char *parse_target(const char *url, bool has_prefix_option, struct target *out)
+{
+    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0)
+        return "name either file ids or s3:// addresses";
+    const char *bucket = url + strlen(SCHEME), *slash = bucket + strcspn(bucket, "/"), *key = slash + (*slash == '/');
+
+    *out = (struct target){.url = url, .is_prefix = has_prefix_option || key[0] == '\0'};
+    if ((size_t)(slash - bucket) < sizeof out->bucket)
+        memcpy(out->bucket, bucket, (size_t)(slash - bucket));
+    if (!s3_is_bucket_name(out->bucket))
+        return "an address is s3://BUCKET or s3://BUCKET/KEY, with a valid bucket name";
+    if (strlen(key) > S3_KEY_MAX)
+        return "a key has at most 1,024 bytes";
+    memcpy(out->key, key, strlen(key));
+    return NULL;
+}
+
+/* ---- calls ---- */
+
+/* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take(). */
+static int for_each_change(struct command *c, const S3__BucketEntry *bucket, S3__Call *call, S3__Position **position,
+                           bool (*take)(struct command *c, const S3__Change *change))
+{
+    struct arena arenas[2] = {0}; /* the position is in the previous result */
+    bool goes_on = true;
+    int rc = 0;
+
+    for (unsigned turn = 0; goes_on; turn ^= 1) {
+        S3__Result *result = NULL;
+
+        arena_release(&arenas[turn]);
+        if ((rc = holder_call(&c->client, &arenas[turn], bucket, call, &result)) != 0)
+            break;
+        c->existed |= result->existed;
+        for (size_t i = 0; i < result->n_changes && goes_on; i++)
+            goes_on = take(c, result->changes[i]);
+        *position = result->position;
+        goes_on &= *position != NULL;
+    }
+    *position = NULL;
+    arena_release(&arenas[0]);
+    arena_release(&arenas[1]);
+    return rc;
+}
+
+static int call_undo(struct command *c, const S3__BucketEntry *bucket, const struct target *t, uint64_t since_s, bool is_dry,
+                     bool (*take)(struct command *c, const S3__Change *change))
+{
+    S3__Undo undo = S3__UNDO__INIT;
+
+    undo.key = (char *)t->key;
+    undo.is_prefix = t->is_prefix;
+    undo.since_s = since_s;
+    undo.is_dry = is_dry;
+    return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, take);
+}
+
+static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_prefix, bool is_dry,
+                      bool (*take)(struct command *c, const S3__Change *change))
+{
+    S3__Purge purge = S3__PURGE__INIT;
+
+    purge.key = c->target.key;
+    purge.is_prefix = is_prefix;
+    purge.is_dry = is_dry;
+    return for_each_change(c, bucket, S3_CALL(PURGE, purge, &purge), &purge.position, take);
+}
+
+/* For a dry run that only asks whether there is any change. */
+static bool take_first(struct command *c, const S3__Change *change)
+{
+    (void)change;
+    c->done++;
+    return false;
+}
+
+/* Counts a change, and reports it if it has failed.  Returns whether it has succeeded. */
+static bool count_change(struct command *c, const char *verb, const S3__Change *change, const char *if_locked)
+{
+    const char *why = change->error == S3_ACCESS_DENIED    ? if_locked
+                      : change->error == S3_QUOTA_EXCEEDED ? "the bucket's quota would be exceeded; see `dfs s3 bucket`"
+                                                           : s3_error_info(change->error)->text;
+    if (change->error != S3_OK) {
+        FAIL(c, "cannot %s s3://%s/%s: %s", verb, c->target.bucket, shown(change->key).text, why);
+        c->failed++;
+        return false;
+    }
+    c->done++;
+    c->bytes += change->size;
+    return true;
+}
+
+static int list_deleted(struct command *c, S3__Result **out)
+{
+    S3__Name name = S3__NAME__INIT;
+
+    name.name = c->target.bucket;
+    int rc = holder_call(&c->client, &c->arena, NULL, S3_CALL(LIST_DELETED, list_deleted, &name), out);
+    for (size_t i = 0; rc == 0 && i < (*out)->n_deleted_buckets; i++)
+        if ((*out)->deleted_buckets[i]->entry == NULL)
+            rc = journal_admin_fail(&c->client.admin, DFS_EPROTO, "the gateway's response is incomplete");
+    return rc;
+}
+
+/* ---- undo ---- */
+
+/* A partition's bucket follows its entry: a higher generation restores it.  S3_NO_SUCH_BUCKET: it stays deleted. */
+static int create_from_entry(struct command *c, S3__BucketEntry *entry)
+{
+    S3__Bucket bucket = S3__BUCKET__INIT;
+
+    bucket.entry = entry;
+    return holder_call(&c->client, &c->arena, entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), NULL);
+}
+
+/* Finds the bucket that has the name now, or sets *out to NULL.  Completes a deletion or an undo that was interrupted. */
+static int find_present_bucket(struct command *c, S3__BucketEntry **out)
+{
+    S3__BucketEntry *entry = NULL;
+    int rc = holder_get_entry(&c->client, &c->arena, c->target.bucket, &entry);
+
+    *out = rc == 0 ? entry : NULL;
+    if (rc != 0 || c->o->dry_run)
+        return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
+    if ((rc = holder_probe_bucket(&c->client, &c->arena, entry)) != S3_NO_SUCH_BUCKET ||
+        (rc = create_from_entry(c, entry)) != S3_NO_SUCH_BUCKET)
+        return rc;
+    *out = NULL;
+    return holder_call(&c->client, &c->arena, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, entry), NULL);
+}
+
+/* The first that was deleted since the time, or without a time the last. */
+static S3__DeletedBucket *choose_deleted(const struct command *c, const S3__Result *list)
+{
+    S3__DeletedBucket *chosen = NULL;
+
+    for (size_t i = 0; i < list->n_deleted_buckets && (c->since_s != 0 || i == 0); i++)
+        if (list->deleted_buckets[i]->time_ms / 1000 >= c->since_s)
+            chosen = list->deleted_buckets[i];
+    return chosen;
+}
+
+static int restore_bucket(struct command *c, S3__DeletedBucket *deleted, S3__BucketEntry **out)
+{
+    int rc = 0;
+
+    *out = deleted->entry;
+    if (!c->o->dry_run &&
+        (rc = holder_call_for_entry(&c->client, &c->arena, S3_CALL(RESTORE_ENTRY, restore_entry, deleted), out)) == 0)
+        rc = create_from_entry(c, *out);
+    if (rc == 0)
+        printf("Bucket '%s' %s with its settings and rights; it was deleted at %s.\n", c->target.bucket,
+               c->o->dry_run ? "would be restored" : "is restored", phrase_time(deleted->time_ms / 1000).text);
+    return rc;
+}
+
+static bool take_restored(struct command *c, const S3__Change *change)
+{
+    char version[40] = "";
+
+    if (!count_change(c, "restore", change, "the version that it would replace is locked"))
+        return true;
+    if (change->version != 0)
+        snprintf(version, sizeof version, ", version %016" PRIx64 ",", change->version);
+    printf("s3://%s/%s%s %s as written at %s", c->target.bucket, shown(change->key).text, version,
+           c->o->dry_run ? "would be restored" : "is restored", phrase_time(change->written_s).text);
+    if (change->replaced_s != 0)
+        printf(", in place of the version of %s.\n", phrase_time(change->replaced_s).text);
+    else
+        printf("; it was deleted at %s.\n", phrase_time(change->deleted_s).text);
+    return true;
+}
+
+/* With a time, a key that ends with a slash is a directory, and so is one under which no object was ever deleted or replaced. */
+static int undo_objects(struct command *c, const S3__BucketEntry *bucket)
+{
+    struct target t = c->target;
+    size_t length = strlen(t.key);
+
+    t.is_prefix |= c->since_s != 0 && length != 0 && t.key[length - 1] == '/';
+    int rc = call_undo(c, bucket, &t, c->since_s, c->o->dry_run, take_restored);
+    if (rc != 0 || t.is_prefix || c->existed || c->since_s == 0 || length == S3_KEY_MAX)
+        return rc;
+    t.key[length] = '/';
+    t.is_prefix = true;
+    return call_undo(c, bucket, &t, c->since_s, c->o->dry_run, take_restored);
+}
+
+/* Tells what to add to a command that has found nothing under its key. */
+static int explain_nothing(struct command *c, const S3__BucketEntry *bucket)
+{
+    struct target all = c->target;
+    const char *why = c->existed ? "no such earlier version is kept"
+                                 : "no earlier version is kept: the key is wrong, or the version expired, was purged, or was "
+                                   "removed to free space";
+
+    all.is_prefix = true;
+    int rc = call_undo(c, bucket, &all, max_u64(c->since_s, 1), true, take_first);
+    if (rc == 0 && c->done == 0)
+        FAIL(c, "%s: %s", shown(all.url).text, why);
+    else if (rc == 0)
+        FAIL(c, "%s: nothing can be restored under this exact key. For all keys that begin with it, run: %s", shown(all.url).text,
+             advice_command("dfs undo -master %s %s -prefix -since %s", c->o->server, all.url,
+                            c->since_s != 0 ? c->o->since : "1h").text);
+    return rc;
+}
+
+static int undo_target(struct command *c)
+{
+    const struct target *t = &c->target;
+    S3__BucketEntry *bucket;
+    S3__Result *list = NULL;
+    int rc = find_present_bucket(c, &bucket);
+
+    if (rc != 0 || (rc = list_deleted(c, &list)) != 0)
+        return rc;
+    S3__DeletedBucket *deleted = choose_deleted(c, list);
+    bool is_restored = bucket == NULL;
+    if (bucket == NULL && deleted == NULL)
+        return journal_admin_fail(&c->client.admin, S3_NO_SUCH_BUCKET, "there is no such bucket, and none %s",
+                                  list->n_deleted_buckets != 0 ? "was deleted since then" : "that was deleted is kept");
+    if (is_restored && (rc = restore_bucket(c, deleted, &bucket)) != 0)
+        return rc;
+    if (!is_restored && deleted != NULL && (c->since_s != 0 || t->is_prefix) && deleted->entry->id < bucket->id)
+        FAIL(c, "cannot restore the bucket '%s' that was deleted at %s, because a new bucket has its name. Delete that one, and "
+             "run this again with a -since before that time", t->bucket, phrase_time(deleted->time_ms / 1000).text);
+    if (t->is_prefix && c->since_s == 0) {
+        if (is_restored)
+            puts("It is empty. To restore its objects, add -since.");
+        else if (c->status == 0)
+            FAIL(c, "the bucket '%s' exists; for its deleted and replaced objects, add -since", t->bucket);
+        return 0;
+    }
+    if ((rc = undo_objects(c, bucket)) != 0)
+        return rc;
+    if (c->done + c->failed == 0 && !t->is_prefix && (c->since_s == 0 || !c->existed))
+        return explain_nothing(c, bucket);
+    if (c->since_s != 0)
+        printf("%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
+               c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
+    return 0;
+}
+
+/* ---- purge ---- */
+
+static bool take_purged(struct command *c, const S3__Change *change)
+{
+    if (count_change(c, "purge", change, "its retention period or legal hold is still in force") && c->o->dry_run)
+        printf("s3://%s/%s as written at %s would be purged.\n", c->target.bucket, shown(change->key).text,
+               phrase_time(change->written_s).text);
+    return true;
+}
+
+/* A deleted bucket is forgotten only when nothing of it is left, because the next run finds its trash through its entry. */
+static int purge_deleted_bucket(struct command *c, S3__DeletedBucket *deleted)
+{
+    uint64_t failed = c->failed;
+    int rc = call_purge(c, deleted->entry, c->target.is_prefix, c->o->dry_run, take_purged);
+
+    if (rc != 0 || c->target.key[0] != '\0' || c->failed != failed)
+        return rc;
+    if (!c->o->dry_run)
+        rc = holder_call(&c->client, &c->arena, NULL, S3_CALL(PURGE_ENTRY, purge_entry, deleted), NULL);
+    if (rc == 0)
+        printf("The bucket '%s' that was deleted at %s %s.\n", c->target.bucket, phrase_time(deleted->time_ms / 1000).text,
+               c->o->dry_run ? "would be purged" : "is purged");
+    return rc;
+}
+
+static int purge_target(struct command *c)
+{
+    const struct target *t = &c->target;
+    S3__BucketEntry *bucket = NULL;
+    S3__Result *list = NULL;
+    int rc = holder_get_entry(&c->client, &c->arena, t->bucket, &bucket);
+
+    if ((rc != 0 && rc != S3_NO_SUCH_BUCKET) || (rc = list_deleted(c, &list)) != 0)
+        return rc;
+    if (bucket == NULL && list->n_deleted_buckets == 0)
+        return journal_admin_fail(&c->client.admin, S3_NO_SUCH_BUCKET,
+                                  "there is no such bucket, and none that was deleted is kept");
+    if (bucket != NULL)
+        rc = call_purge(c, bucket, t->is_prefix, c->o->dry_run, take_purged);
+    for (size_t i = 0; i < list->n_deleted_buckets && rc == 0; i++)
+        rc = purge_deleted_bucket(c, list->deleted_buckets[i]);
+    if (rc != 0)
+        return rc;
+    printf("%s: %s with %s %s.%s\n", shown(t->url).text, phrase_count(c->done, "past version", "past versions").text,
+           phrase_bytes(c->bytes).text, c->o->dry_run ? "would be purged" : "purged",
+           c->existed ? " The object itself still exists: to remove it, delete all its versions and purge again." : "");
+    if (c->done + c->failed != 0 || t->is_prefix || bucket == NULL)
+        return 0;
+    rc = call_purge(c, bucket, true, true, take_first);
+    if (rc == 0 && c->done != 0)
+        puts("The trash has longer keys that begin with this one. To purge those, add -prefix.");
+    return rc;
+}
+
+/* ---- the commands ---- */
+
+static int run(struct command *c, int argc, char **argv, int (*work)(struct command *c))
+{
+    const struct tool_options *o = c->o;
+
+    if (o->collection[0] != '\0' || o->purge_all)
+        return tool_usage(c->tool, "an s3:// address cannot be combined with -collection or -all");
+    for (int i = 0; i < argc; i++) {
+        const char *why = parse_target(argv[i], o->is_prefix, &c->target);
+
+        if (why == NULL && work == undo_target && o->is_prefix && c->since_s == 0)
+            why = "-prefix needs a time: add -since, such as -since 14:00 or -since 2h";
+        if (why != NULL)
+            return tool_usage(c->tool, why);
+    }
+    if (partition_client_open(&c->client, c->tool, o->server, o->timeout_ms) != 0)
+        return tool_complain(c->tool, "%s", c->client.admin.error);
+    if (c->since_s != 0)
+        printf("Looking for what was deleted or overwritten since %s.\n", phrase_time(c->since_s).text);
+    for (int i = 0; i < argc; i++) {
+        (void)parse_target(argv[i], o->is_prefix, &c->target);
+        c->done = c->failed = c->bytes = 0;
+        c->existed = false;
+        if (work(c) != 0)
+            FAIL(c, "%s: %s", shown(argv[i]).text, c->client.admin.error);
+        arena_release(&c->arena);
+    }
+    partition_client_close(&c->client);
+    return c->status;
+}
+
+int tool_s3_undo(const struct tool_options *o, int argc, char **argv)
+{
+    struct command c = {.tool = "undo", .o = o};
+    time_t since = 0;
+
+    if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
+        return tool_usage(c.tool, SINCE_USAGE);
+    c.since_s = (uint64_t)since;
+    return run(&c, argc, argv, undo_target);
+}
+
+int tool_s3_purge(const struct tool_options *o, int argc, char **argv)
+{
+    return run(&(struct command){.tool = "purge", .o = o}, argc, argv, purge_target);
+}

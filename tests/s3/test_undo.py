@@ -1,0 +1,179 @@
+"""`dfs undo` and `dfs purge` for S3 objects and buckets, and `dfs s3 check`.
+scale: asan
+timers: 10"""
+import concurrent.futures
+import datetime
+import json
+import os
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.client import MIB, PART_MIN, tagging
+from kit.s3.needles import check, stored_needles
+from kit.s3.servers import S3Server
+from kit.wait import eventually, wait_for
+
+o = arguments(__doc__)
+
+
+def next_second():
+    """Waits for a new second, and returns the option that names it."""
+    second = int(time.time()) + 1
+    wait_for('the next second', lambda: time.time() >= second)
+    return datetime.datetime.fromtimestamp(second, datetime.timezone.utc).strftime('-since=%Y-%m-%dT%H:%M:%SZ')
+
+
+def contents(bucket):
+    return {key: s3.get(bucket, key).body for key in s3.keys(bucket)}
+
+
+def undo_restores_deleted_and_replaced_objects(c):
+    b = s3.create_bucket('mistake')
+    before = {'dir/a': b'a', 'dir/b\n': b'b', 'dir/large': bytes(5 * MIB), 'directory': b'd', 'other': b'o'}
+    for key, data in before.items():
+        s3.put(b, key, data, {'x-amz-meta-of': 'before'}).must()
+    modified = s3.head(b, 'dir/a').headers['last-modified']
+    since = next_second()
+    s3.delete_many(b, ['dir/large', 'directory', 'other']).must()
+    for key, data in (('dir/a', b'1'), ('dir/a', b'2'), ('dir/b\n', b'3'), ('dir/new', b'new')):
+        s3.put(b, key, data).must()
+    after, later = contents(b), next_second()
+
+    output = server.must('undo', f's3://{b}', since, '-dry')
+    c.ok('a dry run lists the objects, and escapes their keys', '5 objects' in output and 'dir/b%0a would be' in output.lower(), output)
+    c.equal('and changes nothing', contents(b), after)
+    status, output = server.command('undo', f's3://{b}/dire', since)
+    c.ok('the start of a name needs -prefix, and the error says so', status == 1 and f's3://{b}/dire -prefix -since' in output, output)
+    server.must('undo', f's3://{b}/dir', since)
+    c.equal('a directory does not', contents(b), {'dir/new': b'new', **{k: v for k, v in before.items() if k.startswith('dir/')}})
+    headers = s3.head(b, 'dir/a').headers
+    c.equal('the time and the metadata are the old ones', (headers['last-modified'], headers['x-amz-meta-of']), (modified, 'before'))
+    output = server.must('undo', f's3://{b}/dir', '-prefix', since)
+    c.ok('a further run restores only what is left', '1 object ' in output and s3.get(b, 'directory').body == b'd', output)
+    server.must('undo', f's3://{b}/dir/', later)
+    c.equal('an undo can be undone', (s3.get(b, 'dir/a').body, s3.get(b, 'dir/b\n').body), (b'2', b'3'))
+    server.must('undo', f's3://{b}/other', f's3://{b}/dir/a')
+    c.equal('without a time the last change is reverted', (s3.get(b, 'other').body, s3.get(b, 'dir/a').body), (b'o', b'a'))
+
+
+def wrong_commands_are_rejected(c):
+    b = s3.create_bucket('plain')
+    for want, *words in ((2, 'undo', 's3://'), (2, 'undo', 's3://Bad_Name/a'), (2, 'undo', f's3://{b}/' + 'k' * 1025),
+                         (2, 'undo', f's3://{b}/a', '-prefix'), (2, 'undo', f's3://{b}', '-since=tomorrow'),
+                         (2, 'undo', f's3://{b}/a', '3,01637037d6'), (2, 'undo', '3,01637037d6', '-prefix'),
+                         (2, 'purge', f's3://{b}', '-all'), (2, 'purge', '-all', '-prefix'), (1, 'undo', f's3://{b}'),
+                         (1, 'undo', f's3://{b}/never'), (1, 'undo', 's3://unknown', '-since=1h'), (1, 'purge', 's3://unknown')):
+        status, output = server.command(*words)
+        c.ok(' '.join(words)[:60], status == want and output.strip() != '', f'{status}: {output}')
+
+
+def undo_respects_the_quota(c):
+    b = s3.create_bucket('limited')
+    for key in ('a', 'b'):
+        s3.put(b, key, bytes(700_000)).must()
+        s3.delete(b, key).must()
+    server.must('s3', 'bucket', b, '-quota=1m')
+    status, output = server.command('undo', f's3://{b}', '-since=1h')
+    c.ok('what fits is restored, and the rest is named', (status, s3.keys(b)) == (1, ['a']) and 'quota' in output, output)
+
+
+def a_deleted_bucket_returns(c):
+    b = s3.create_bucket('deleted')
+    reader = s3.with_key(server.new_key('reader', deleted='read'))
+    s3.put(b, '', tagging({'a': '1'}), tagging='').must()
+    s3.put(b, 'key', b'old').must()
+    since = next_second()
+    s3.delete(b, 'key').must()
+    s3.delete(b).must()
+    output = server.must('undo', f's3://{b}', since, '-dry')
+    c.ok('a dry run names the bucket and its object', output.count('would be restored') == 3 and s3.head(b).status == 404, output)
+    s3.create_bucket(b)
+    status, output = server.command('undo', f's3://{b}', since)
+    c.ok('not while another bucket has its name', status == 1 and 'a new bucket has its name' in output and not s3.keys(b), output)
+    s3.delete(b).must()
+    server.must('undo', f's3://{b}', since)
+    c.ok('with its objects and the rights to it', eventually(lambda: reader.get(b, 'key').body == b'old'))
+    c.equal('and with its settings', s3.get(b, tagging='').texts('TagSet/Tag/Key'), ['a'])
+    reader.close()
+    s3.delete(b, 'key').must()
+    s3.delete(b).must()
+    server.must('purge', f's3://{b}')
+    c.equal('but not after a purge', server.command('undo', f's3://{b}', since)[0], 1)
+
+
+def purge_frees_the_needles(c):
+    b = s3.create_bucket('purged')
+    others = stored_needles(server)
+    s3.put(b, 'kept', b'kept').must()
+    s3.copy(b, 'dir/copy', b, 'kept').must()
+    kept = stored_needles(server) - others
+    s3.put(b, 'dir/small', b'small').must()
+    s3.put_multipart(b, 'dir/parts', [bytes(PART_MIN), b'end'])
+    doomed = stored_needles(server) - others - kept
+    s3.delete_many(b, ['dir/copy', 'dir/small', 'dir/parts']).must()
+    output = server.must('purge', f's3://{b}/dir/') + server.must('purge', f's3://{b}', '-dry')
+    c.ok('neither a key that is only a prefix nor a dry run removes anything', 'add -prefix' in output and '3 past versions' in output,
+         output)
+    server.must('purge', f's3://{b}/dir/', '-prefix')
+    c.ok('the needles go', len(doomed) >= 4 and eventually(lambda: not stored_needles(server) & doomed), doomed)
+    c.equal('the source of a purged copy stays', s3.get(b, 'kept').body, b'kept')
+    c.equal('nothing can be restored', server.command('undo', f's3://{b}/dir/small')[0], 1)
+
+
+def the_check_is_right_while_clients_write(c):
+    b, stop = s3.create_bucket('busy'), threading.Event()
+
+    def change(name):
+        with server.client() as own:
+            while not stop.is_set():
+                own.put(b, name, b'data').must()
+                own.copy(b, 'a' + name, b, name).must()
+                own.delete(b, name).must()
+                upload = own.create_upload(b, name)
+                own.put_part(b, name, upload, 1, b'part').must()
+                own.delete(b, name, uploadId=upload).must()
+
+    def purge():
+        while not stop.is_set():
+            server.must('purge', f's3://{b}')
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        running = [pool.submit(change, 'x'), pool.submit(change, 'y'), pool.submit(purge)]
+        try:
+            c.equal('it finds nothing', [check(server)['Findings'] for _ in range(3)], [[]] * 3)
+        finally:
+            stop.set()
+        for future in running:
+            future.result()
+
+
+def the_check_finds_lost_and_stray_needles(c):
+    b = s3.create_bucket('damaged')
+    others = stored_needles(server)
+    s3.put(b, 'large', bytes(5 * MIB)).must()
+    lost = min(stored_needles(server) - others)
+    stray = server.assign('collection=s3')['fid']
+    server.write(stray, b'stray')
+    server.delete(lost)
+    status, output = server.command('s3', 'check', '-json')
+    found = [(x['Kind'], x.get('Bucket'), x.get('Key'), x['Fid']) for x in json.loads(output)['Findings']]
+    c.equal('both are named', (status, found), (1, [('Missing', b, 'large', lost), ('Orphans', None, None, stray)]))
+    c.ok('the orphan is not deleted unasked', stray in stored_needles(server))
+    status, output = server.command('s3', 'check', '-repair')
+    c.ok('-repair deletes it, and still reports the loss', status == 1 and stray not in stored_needles(server) and
+         f's3://{b}/large has lost' in output, output)
+    s3.delete(b, 'large').must()
+    server.must('purge', f's3://{b}')
+    c.equal('after the object is purged, the check passes', server.command('s3', 'check')[0], 0)
+
+
+checks = Checks()
+with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
+    run_cases(checks, [undo_restores_deleted_and_replaced_objects, wrong_commands_are_rejected, undo_respects_the_quota,
+                       a_deleted_bucket_returns, purge_frees_the_needles, the_check_is_right_while_clients_write,
+                       the_check_finds_lost_and_stray_needles])
+    checks.equal('the server exits with 0', server.end(), 0)
+checks.done()

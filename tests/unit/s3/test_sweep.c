@@ -1,0 +1,673 @@
+/* Grants, the garbage queue, lifecycle rules, undo, purge, and the audit of `dfs s3 check`, on a map in memory and with a clock
+ * that the test moves. */
+#include "tests/unit/bench/unit.h"
+
+#include "cli/s3/audit.h"
+#include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/store/expiry.h"
+#include "gateway/s3/store/readers.h"
+#include "tests/support/s3_store_rig.h"
+
+#define HOUR_MS (RIG_DAY_MS / 24)
+
+static uint64_t bucket;
+
+static int set_up(void **state)
+{
+    (void)state;
+    rig_start();
+    bucket = rig_new_bucket("bucket", false);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rig_stop();
+    return 0;
+}
+
+/* The tests tell contents apart by their sizes. */
+static S3__Object *put(const char *key, uint32_t size)
+{
+    S3__Result *result = RIG_CALL(bucket, PUT_OBJECT, rig_put_message(key, rig_part(0, 1, size)));
+
+    assert_int_equal(result->error, S3_OK);
+    return result->object;
+}
+
+static void copy(const char *key, const char *source)
+{
+    S3__PutObject *message = rig_put_message(key, NULL);
+
+    message->source = rig_get(bucket, source, NULL)->object;
+    message->source_key = (char *)source;
+    assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, message)->error, S3_OK);
+}
+
+static void delete_key(const char *key)
+{
+    assert_int_equal(rig_delete(bucket, key, NULL, false)->error, S3_OK);
+}
+
+/* 0: there is no such object. */
+static uint64_t size_of(const char *key)
+{
+    const S3__Result *result = rig_get(bucket, key, NULL);
+
+    return result->error == S3_OK ? result->object->size : 0;
+}
+
+static char *numbered_key(unsigned number)
+{
+    return arena_printf(&rig.arena, "dir/%04u", number);
+}
+
+static size_t retired_ids(void)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < memory_map.retired_count; i++)
+        count += memory_map.retired[i].count;
+    return count;
+}
+
+struct job_run {
+    int (*job)(struct s3_txn *t, struct sweep_step *step);
+    struct sweep_step before, after;
+};
+
+static int run_job(struct s3_txn *t, void *arg)
+{
+    struct job_run *run = arg;
+
+    run->after = run->before;
+    run->after.continues = false;
+    return run->job(t, &run->after);
+}
+
+/* Runs one pass in steps of `limit` rows, of which the first attempts miss a block.  Returns the number of steps. */
+static unsigned run_pass(int (*job)(struct s3_txn *t, struct sweep_step *step), uint32_t limit, uint64_t settles_in_ms)
+{
+    struct job_run run = {.job = job};
+    unsigned steps = 0;
+
+    run.before = (struct sweep_step){.day_s = S3_DAY_S, .settles_in_ms = settles_in_ms, .limit = limit, .wait_ms = SWEEP_NEVER};
+    do {
+        memory_map.miss_at = 1 + steps % 7;
+        assert_int_equal(rig_run(run_job, &run), 0);
+        run.before = run.after;
+        assert_true(++steps < 10000);
+    } while (run.after.continues);
+    memory_map.miss_at = 0;
+    return steps;
+}
+
+/* ---- grants ---- */
+
+static void a_silent_grant_retires_its_unused_ids(void **state)
+{
+    S3__UpdateGrants *update = RIG_NEW(update_grants);
+
+    (void)state;
+    put("used", 1);
+    S3__Part *late = rig_part(0, 1, 1);
+    put("used too", 1);
+    update->renewed = &rig.grant;
+    update->n_renewed = 1;
+    rig.now_ms += SWEEP_SILENCE_MS - 1000;
+    assert_int_equal(RIG_CALL(0, UPDATE_GRANTS, update)->n_closed_grants, 0);
+    rig.now_ms += SWEEP_SILENCE_MS - 1000;
+    run_pass(grants_close_silent, 8, 0);
+    rig.now_ms += 2000;
+    run_pass(grants_close_silent, 8, 1);
+    assert_int_equal(rig_count(ROW_GRANT), 1);
+
+    run_pass(grants_close_silent, 8, 0);
+    assert_int_equal(memory_map.retired_count, 2);
+    assert_int_equal(memory_map.retired[0].first.key, 1);
+    assert_int_equal(memory_map.retired[0].born, 0);
+    assert_int_equal(memory_map.retired[1].first.key, 3);
+    assert_int_equal(retired_ids(), GRANT_IDS_MAX - 2);
+    assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("late", late))->error, S3_SERVICE_UNAVAILABLE);
+    assert_int_equal(RIG_CALL(0, UPDATE_GRANTS, update)->n_closed_grants, 1);
+}
+
+static void a_returned_grant_retires_only_what_was_tried(void **state)
+{
+    S3__UpdateGrants *update = RIG_NEW(update_grants);
+    S3__ReturnedGrant *returned = RIG_NEW(returned_grant);
+    S3__Part *twice = rig_part(0, 1, 1), *outside = rig_part(0, 1, 1);
+
+    (void)state;
+    assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("a", twice))->error, S3_OK);
+    assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("b", twice))->error, S3_INVALID_ARGUMENT);
+    outside->chunks[0]->key = GRANT_IDS_MAX;
+    assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("b", outside))->error, S3_INVALID_ARGUMENT);
+    returned->id = rig.grant;
+    returned->tried = 3;
+    update->returned = &returned;
+    update->n_returned = 1;
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(RIG_CALL(0, UPDATE_GRANTS, update)->error, S3_OK);
+    assert_int_equal(retired_ids(), 2);
+    assert_int_equal(rig_count(ROW_GRANT), 0);
+}
+
+/* ---- the garbage queue ---- */
+
+static void trash_stays_for_its_time(void **state)
+{
+    (void)state;
+    put("a", 1);
+    delete_key("a");
+    rig.now_ms += RIG_DAY_MS - 1;
+    run_pass(garbage_queue_step, 8, 0);
+    rig.now_ms += 1;
+    run_pass(garbage_queue_step, 8, 1); /* a new holder */
+    assert_int_equal(retired_ids(), 0);
+    run_pass(garbage_queue_step, 8, 0);
+    assert_int_equal(retired_ids(), 1);
+
+    rig.options.undo_days = 0;
+    put("a", 1);
+    delete_key("a");
+    rig.now_ms += HOUR_MS - 1;
+    run_pass(garbage_queue_step, 8, 0);
+    assert_int_equal(retired_ids(), 1);
+    rig.now_ms += 1;
+    run_pass(garbage_queue_step, 8, 0);
+    assert_int_equal(retired_ids(), 2);
+    assert_int_equal(rig_count(ROW_USAGE) + rig_count(ROW_GARBAGE), 0);
+}
+
+static void a_full_store_gives_up_its_oldest_trash_gradually(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        RIG_CALL(bucket, PUT_OBJECT, rig_put_message(numbered_key(i), rig_part(0, 128, S3_CHUNK_BYTES)));
+        delete_key(numbered_key(i));
+        rig.now_ms += i < 3 ? HOUR_MS : 0;
+    }
+    memory_map.is_full = true;
+    run_pass(garbage_queue_step, 8, 0);
+    assert_int_equal(rig_count(ROW_TRASH), 2);
+    for (int i = 0; i < 3; i++)
+        run_pass(garbage_queue_step, 8, 0);
+    assert_int_equal(rig_count(ROW_TRASH), 1); /* it is younger than an hour */
+    assert_int_equal(retired_ids(), 3 * 128);
+    assert_int_equal(memory_map.retired[0].first.key, 0);
+    rig_audit(true);
+}
+
+static void a_body_goes_with_its_last_reference(void **state)
+{
+    (void)state;
+    RIG_CALL(bucket, PUT_OBJECT, rig_put_message("a", rig_part(0, 3, 10)));
+    copy("b", "a");
+    delete_key("a");
+    rig.now_ms += RIG_DAY_MS;
+    rig_sweep();
+    assert_int_equal(retired_ids(), 0);
+    delete_key("b");
+    rig.now_ms += RIG_DAY_MS;
+    rig_sweep();
+    assert_int_equal(retired_ids(), 3);
+    assert_int_equal(rig_count(ROW_PART) + rig_count(ROW_PART_LIST) + rig_count(ROW_REFERENCES), 0);
+}
+
+static void a_deleted_bucket_loses_its_uploads_in_several_steps(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 5; i++) {
+        uint64_t upload = rig_create_upload(bucket, numbered_key(i), NULL)->object->body;
+
+        for (uint32_t part = 1; part <= 10; part++)
+            rig_put_part(bucket, numbered_key(i), upload, rig_part(part, 2, 10));
+    }
+    assert_int_equal(RIG_CALL(bucket, DELETE_BUCKET, RIG_NEW(empty))->error, S3_OK);
+    assert_true(run_pass(garbage_queue_step, 3, 1) + run_pass(garbage_queue_step, 3, 1) > 50 / 3);
+    assert_int_equal(retired_ids(), 100);
+    assert_int_equal(rig_count(ROW_UPLOAD) + rig_count(ROW_PART) + rig_count(ROW_GARBAGE) + rig_count(ROW_USAGE), 0);
+}
+
+static void readers_expire_and_never_drop_out(void **state)
+{
+    struct readers r = {0};
+
+    (void)state;
+    assert_false(readers_have(&r, 1, 1));
+    for (uint64_t now = 1; now <= 10000; now++) {
+        readers_add(&r, now, now, now + 100);
+        assert_true(now < 100 || (readers_have(&r, now - 99, now) && !readers_have(&r, now - 100, now)));
+    }
+    assert_true(r.size <= 256);
+    for (uint64_t body = 1; body <= READERS_SLOTS_MAX; body++)
+        readers_add(&r, body, 20000, 30000);
+    assert_int_equal(r.size, READERS_SLOTS_MAX);
+    assert_true(readers_have(&r, READERS_SLOTS_MAX, 29999) && !readers_have(&r, READERS_SLOTS_MAX, 30000));
+    readers_release(&r);
+}
+
+/* ---- lifecycle ---- */
+
+static S3__LifecycleRule *new_rule(const char *prefix)
+{
+    S3__LifecycleRule *rule = RIG_NEW(lifecycle_rule);
+
+    rule->enabled = true;
+    rule->prefix = (char *)prefix;
+    return rule;
+}
+
+static void set_rule(S3__LifecycleRule *rule)
+{
+    S3__Bucket *values = RIG_NEW(bucket);
+
+    values->lifecycle = &rule;
+    values->n_lifecycle = 1;
+    assert_int_equal(rig_set_bucket(bucket, S3__SETTING__LIFECYCLE, values)->error, S3_OK);
+}
+
+static void expire_after_days(unsigned days)
+{
+    rig.now_ms += days * RIG_DAY_MS;
+    run_pass(expiry_step, 3, 0);
+    rig_audit(true);
+}
+
+static void the_earliest_matching_rule_wins(void **state)
+{
+    S3__LifecycleRule *rules[] = {new_rule("a"), new_rule("ab"), new_rule(""), new_rule("")};
+    S3__Bucket *settings = RIG_NEW(bucket);
+    S3__Object *object = RIG_NEW(object);
+    S3__Pair *tag = RIG_NEW(pair);
+
+    (void)state;
+    settings->lifecycle = rules;
+    settings->n_lifecycle = 4;
+    for (uint32_t i = 0; i < 4; i++)
+        rules[i]->expiry_days = 9 - i;
+    tag->name = tag->value = (char *)"x";
+    rules[2]->tags = object->tags = &tag;
+    rules[2]->n_tags = 1;
+    rules[3]->size_above = 5;
+    rules[3]->size_below = 7;
+    object->time_s = 10 * S3_DAY_S + 1;
+    object->size = 5;
+    assert_null(s3_object_expiry(settings, "b", object).rule);
+    assert_int_equal(s3_object_expiry(settings, "a", object).time_s, 20 * S3_DAY_S);
+    assert_ptr_equal(s3_object_expiry(settings, "abc", object).rule, rules[1]);
+    object->n_tags = 1;
+    object->size = 7;
+    assert_ptr_equal(s3_object_expiry(settings, "abc", object).rule, rules[2]);
+    object->size = 6;
+    assert_ptr_equal(s3_object_expiry(settings, "abc", object).rule, rules[3]);
+    rules[3]->enabled = false;
+    assert_ptr_equal(s3_object_expiry(settings, "abc", object).rule, rules[2]);
+}
+
+static void a_pass_expires_objects_and_uploads_once_a_day(void **state)
+{
+    S3__LifecycleRule *rule = new_rule("dir/");
+    struct job_run interrupted = {.job = expiry_step, .before = {.day_s = S3_DAY_S, .limit = 4}};
+
+    (void)state;
+    expire_after_days(0);
+    assert_int_equal(rig_count(ROW_LIFECYCLE), 0);
+    for (unsigned i = 0; i < 10; i++)
+        put(numbered_key(i), 1);
+    put("other", 1);
+    rig_create_upload(bucket, "dir/upload", NULL);
+    rule->expiry_days = 1;
+    rule->upload_days = 2;
+    set_rule(rule);
+    expire_after_days(1);
+    assert_int_equal(rig_count(ROW_OBJECT), 11);
+    rig.now_ms += RIG_DAY_MS;
+    assert_int_equal(rig_run(run_job, &interrupted), 0);
+    assert_int_equal(rig_count(ROW_TRASH), 4);
+    expire_after_days(0); /* by the next holder */
+    assert_int_equal(rig_count(ROW_TRASH), 10);
+    assert_int_equal(size_of("other"), 1);
+    assert_int_equal(rig_count(ROW_UPLOAD), 1);
+    assert_int_equal(run_pass(expiry_step, 3, 0), 1);
+    assert_int_equal(memory_map.writes, 0);
+    expire_after_days(1);
+    assert_int_equal(rig_count(ROW_UPLOAD), 0);
+}
+
+static void set_legal_hold(const char *key, uint64_t version)
+{
+    S3__SetObject *set = RIG_NEW(set_object);
+
+    set->key = (char *)key;
+    set->version = rig_version_id(false, version);
+    set->attribute = S3__ATTRIBUTE__LEGAL_HOLD;
+    set->values = RIG_NEW(object);
+    set->values->has_legal_hold = set->values->legal_hold = true;
+    assert_int_equal(RIG_CALL(bucket, SET_OBJECT, set)->error, S3_OK);
+}
+
+static void old_versions_and_lone_markers_expire_unless_locked(void **state)
+{
+    S3__LifecycleRule *rule = new_rule("");
+    uint64_t versions[12];
+
+    (void)state;
+    bucket = rig_new_bucket("locked", true);
+    for (uint32_t i = 0; i < 12; i++)
+        versions[i] = put("many", i + 1)->version;
+    set_legal_hold("many", versions[1]);
+    put("deleted", 1);
+    put("late", 1);
+    delete_key("deleted");
+    rule->noncurrent_days = 1;
+    rule->noncurrent_kept = 4;
+    rule->expires_markers = true;
+    set_rule(rule);
+    expire_after_days(2);
+    for (uint32_t i = 0; i < 12; i++)
+        assert_int_equal(rig_get(bucket, "many", rig_version_id(false, versions[i]))->error == S3_OK, i == 1 || i >= 7);
+    assert_int_equal(size_of("deleted"), 0); /* its marker is not lone */
+
+    rule->noncurrent_kept = 0;
+    set_rule(rule);
+    put("late", 2); /* its old version counts from now */
+    expire_after_days(1);
+    assert_int_equal(rig_count(ROW_VERSION), 3); /* the held one, the marker, and that one */
+    expire_after_days(1);
+    assert_int_equal(rig_count(ROW_VERSION), 1);
+    assert_int_equal(size_of("many") + size_of("late") + size_of("deleted"), 12 + 2);
+}
+
+/* ---- undo and purge ---- */
+
+struct tally {
+    size_t done, failed, calls;
+    uint32_t error;
+};
+
+static struct tally repeat_call(S3__Call__OpCase op, void *message, S3__Position **position)
+{
+    struct tally tally = {0};
+
+    do {
+        S3__Result *result = NULL;
+
+        memory_map.miss_at = 1 + (uint32_t)tally.calls++ * 5;
+        assert_int_equal(rig_send(rig_encode(bucket, op, message), &result), 0);
+        assert_int_equal(result->error, S3_OK);
+        for (size_t i = 0; i < result->n_changes; i++) {
+            ++*(result->changes[i]->error == S3_OK ? &tally.done : &tally.failed);
+            tally.error |= result->changes[i]->error;
+        }
+        *position = result->position;
+    } while (*position != NULL);
+    memory_map.miss_at = 0;
+    rig_audit(true);
+    return tally;
+}
+
+static struct tally undo(const char *key, uint64_t since_s, bool is_dry)
+{
+    S3__Undo *message = RIG_NEW(undo);
+
+    message->key = (char *)key;
+    message->is_prefix = since_s != 0;
+    message->since_s = since_s;
+    message->is_dry = is_dry;
+    return repeat_call(S3__CALL__OP_UNDO, message, &message->position);
+}
+
+static struct tally purge(const char *key, bool is_prefix)
+{
+    S3__Purge *message = RIG_NEW(purge);
+
+    message->key = (char *)key;
+    message->is_prefix = is_prefix;
+    return repeat_call(S3__CALL__OP_PURGE, message, &message->position);
+}
+
+/* A time after all that has happened so far. */
+static uint64_t next_second(void)
+{
+    rig.now_ms += 1000;
+    return rig.now_ms / 1000;
+}
+
+static void undo_restores_the_state_of_a_time(void **state)
+{
+    (void)state;
+    put("gone before", 1);
+    delete_key("gone before");
+    put("hot", 1);
+    put("hot", 2);
+    for (unsigned i = 0; i < 300; i++)
+        put(numbered_key(i), 3);
+    uint64_t mistake_s = next_second();
+    for (unsigned i = 0; i < 300; i++) {
+        delete_key(numbered_key(i));
+        put("hot", 4 + i);
+    }
+    put("new", 5);
+    uint64_t undo_s = next_second();
+
+    assert_int_equal(undo("", mistake_s, true).done, 301);
+    assert_int_equal(rig_count(ROW_OBJECT), 2);
+    assert_int_equal(undo("dir/000", mistake_s, false).done, 10);
+    struct tally rest = undo("", mistake_s, false);
+    assert_true(rest.done == 291 && rest.calls > 2);
+    assert_true(size_of("hot") == 2 && size_of("dir/0299") == 3 && size_of("new") == 5 && size_of("gone before") == 0);
+    assert_true(rig_get(bucket, "hot", NULL)->object->time_s < mistake_s);
+    assert_int_equal(undo("", mistake_s, false).done, 0);
+    assert_int_equal(undo("", undo_s, false).done, 1);
+    assert_int_equal(size_of("hot"), 303);
+
+    rig.now_ms += RIG_DAY_MS;
+    rig_sweep();
+    rig_audit(true);
+    assert_int_equal(retired_ids(), rig.next_chunk - 302);
+}
+
+static void undo_without_a_time_reverts_the_last_change(void **state)
+{
+    (void)state;
+    for (uint32_t versioning = S3__VERSIONING__OFF; versioning <= S3__VERSIONING__SUSPENDED; versioning++) {
+        const char *key = numbered_key(versioning);
+
+        if (versioning != S3__VERSIONING__OFF)
+            rig_set_versioning(bucket, versioning);
+        put(key, 1);
+        assert_int_equal(undo(key, 0, false).done, 0);
+        put(key, 2);
+        for (uint64_t size = 1; size <= 2; size++) {
+            assert_int_equal(undo(key, 0, false).done, 1);
+            assert_int_equal(size_of(key), size);
+        }
+        delete_key(key);
+        assert_int_equal(undo(key, 0, false).done, 1);
+        assert_int_equal(size_of(key), 2);
+    }
+}
+
+static void undo_in_a_versioned_bucket_loses_no_version(void **state)
+{
+    (void)state;
+    rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
+    uint64_t removed = put("removed", 1)->version;
+    put("hidden", 2);
+    put("hot", 3);
+    put("hidden before", 4);
+    delete_key("hidden before");
+    uint64_t mistake_s = next_second();
+    rig_delete(bucket, "removed", rig_version_id(false, removed), false);
+    delete_key("hidden");
+    for (unsigned i = 0; i < 300; i++)
+        put("hot", 5);
+
+    assert_int_equal(undo("", mistake_s, false).done, 3);
+    assert_int_equal(rig_get(bucket, "removed", NULL)->object->version, removed);
+    assert_true(size_of("hidden") == 2 && size_of("hot") == 3 && size_of("hidden before") == 0);
+    assert_int_equal(rig_count(ROW_VERSION), 2 + 301 + 2);
+    assert_int_equal(undo("", mistake_s, false).done, 0);
+}
+
+static void undo_respects_the_quota(void **state)
+{
+    S3__Bucket *values = RIG_NEW(bucket);
+    uint64_t since_s = next_second();
+
+    (void)state;
+    put("a", 60);
+    put("b", 60);
+    delete_key("a");
+    put("b", 30);
+    values->quota_bytes = 100;
+    rig_set_bucket(bucket, S3__SETTING__QUOTA, values);
+    struct tally tally = undo("", since_s, false);
+    assert_true(tally.done == 1 && tally.failed == 1 && tally.error == S3_QUOTA_EXCEEDED);
+    assert_int_equal(size_of("a") + size_of("b"), 90);
+}
+
+static void purge_removes_trash_unless_it_is_locked(void **state)
+{
+    S3__PutObject *retained = rig_put_message("retained", rig_part(0, 1, 1));
+
+    (void)state;
+    bucket = rig_new_bucket("locked", true);
+    retained->object->lock_mode = S3__LOCK_MODE__GOVERNANCE;
+    retained->object->retain_until_ms = rig.now_ms + HOUR_MS;
+    rig_delete(bucket, "retained", rig_version_id(false, RIG_CALL(bucket, PUT_OBJECT, retained)->object->version), true);
+    for (unsigned i = 0; i < 300; i++)
+        rig_delete(bucket, numbered_key(i), rig_version_id(false, put(numbered_key(i), 1)->version), false);
+    put("live", 1);
+
+    assert_int_equal(purge("dir/000", false).done, 0);
+    assert_int_equal(purge("dir/0001", false).done, 1);
+    struct tally tally = purge("", true);
+    assert_true(tally.done == 299 && tally.failed == 1 && tally.error == S3_ACCESS_DENIED);
+    assert_true(retired_ids() == 300 && rig_count(ROW_GARBAGE) == 1 && size_of("live") == 1);
+}
+
+/* ---- the audit ---- */
+
+static struct needle_inventory inventory;
+static struct audit audit;
+
+/* Audits the rows against the chunks that the rig has made, but the first `lost`, and one stray needle after the grant. */
+static void run_audit(uint32_t lost)
+{
+    struct fid first = {.volume_id = RIG_VOLUME, .cookie = RIG_COOKIE, .key = lost}, stray = first;
+
+    audit_release(&audit);
+    free(inventory.needles.v);
+    inventory = (struct needle_inventory){.is_known = rig_alloc(rig.next_chunk + 1, sizeof(bool))};
+    stray.key = GRANT_IDS_MAX;
+    assert_int_equal(fid_list_add(&inventory.needles, first, (uint32_t)rig.next_chunk - lost), 0);
+    assert_int_equal(fid_list_add(&inventory.needles, stray, 1), 0);
+    audit.inventory = &inventory;
+    for (size_t i = 0; i < memory_map.count; i++)
+        assert_int_equal(audit_row(&audit, memory_map.rows[i]->key, memory_map.rows[i]->value), 0);
+    assert_int_equal(audit_finish(&audit), 0);
+}
+
+static size_t unknown_needles(void)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < inventory.needles.count; i++)
+        count += !inventory.is_known[i];
+    return count;
+}
+
+/* A value without a pointer deletes the row. */
+static void plant(struct bytes key, struct bytes value)
+{
+    free(memory_map_swap(key, value.p != NULL ? memory_row_new(key, value) : NULL));
+}
+
+static uint32_t repair_body(const struct audit_body *body)
+{
+    S3__Repair *repair = RIG_NEW(repair);
+
+    repair->references = RIG_NEW(wrong_references);
+    repair->references->body = body->body;
+    repair->references->stored = body->stored;
+    repair->references->counted = body->counted;
+    return RIG_CALL(bucket, REPAIR, repair)->error;
+}
+
+static void the_audit_finds_planted_faults_and_repair_corrects_them(void **state)
+{
+    S3__Repair *repair = RIG_NEW(repair);
+    struct row_key k;
+
+    (void)state;
+    put("shared", 1);
+    copy("copy", "shared");
+    delete_key("copy");
+    RIG_CALL(bucket, PUT_OBJECT, rig_put_message("large", rig_part(0, 3, 10)));
+    rig_put_part(bucket, "open", rig_create_upload(bucket, "open", NULL)->object->body, rig_part(1, 2, 10));
+    rig_chunk(1); /* it is written, but not committed yet */
+    uint64_t shared = rig_get(bucket, "shared", NULL)->object->body, large = rig_get(bucket, "large", NULL)->object->body;
+    run_audit(0);
+    assert_true(audit.faulty.count == 0 && audit.unlisted.count == 0 && audit.corrupt_rows == 0 && unknown_needles() == 1);
+    assert_memory_equal(&audit.buckets.v[0].stored.objects, &audit.buckets.v[0].counted.objects, 8 * sizeof(uint64_t));
+    run_audit(2);
+    assert_int_equal(audit.unlisted.count, 3); /* the first needle has two names */
+
+    plant(row_of_pair(&k, ROW_REFERENCES, bucket, shared), BYTES_NONE);
+    plant(row_of_key(&k, ROW_OBJECT, bucket, BYTES_LIT("large")), BYTES_NONE);
+    run_audit(0);
+    assert_int_equal(audit.faulty.count, 2);
+    assert_true(audit.faulty.v[0].body == shared && audit.faulty.v[0].stored == 1 && audit.faulty.v[0].counted == 2);
+    assert_true(audit.faulty.v[1].body == large && audit.faulty.v[1].counted == 0);
+    put("meanwhile", 7);
+    repair->stored = &audit.buckets.v[0].stored;
+    repair->counted = &audit.buckets.v[0].counted;
+    assert_int_equal(RIG_CALL(bucket, REPAIR, repair)->error, S3_OK);
+    assert_int_equal(repair_body(&audit.faulty.v[0]), S3_OK);
+    assert_int_equal(repair_body(&audit.faulty.v[0]), S3_OPERATION_ABORTED);
+    assert_int_equal(repair_body(&audit.faulty.v[1]), S3_OK);
+    run_audit(0);
+    assert_int_equal(audit.faulty.count, 0);
+    rig_sweep();
+    assert_int_equal(retired_ids(), 3);
+    rig_audit(true);
+
+    RIG_CALL(bucket, PUT_OBJECT, rig_put_message("large", rig_part(0, 3, 10)));
+    plant(row_of_part(&k, ROW_CHUNKS, bucket, rig_get(bucket, "large", NULL)->object->body, 1), BYTES_NONE);
+    plant(row_of_key(&k, ROW_OBJECT, bucket, BYTES_LIT("corrupt")), BYTES_LIT("\xff"));
+    plant(BYTES_LIT("z of a newer release"), BYTES_LIT(""));
+    run_audit(0);
+    assert_true(audit.faulty.count == 1 && audit.faulty.v[0].is_incomplete && audit.corrupt_rows == 2);
+    audit_release(&audit);
+    free(inventory.needles.v);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_silent_grant_retires_its_unused_ids),
+        TEST(a_returned_grant_retires_only_what_was_tried),
+        TEST(trash_stays_for_its_time),
+        TEST(a_full_store_gives_up_its_oldest_trash_gradually),
+        TEST(a_body_goes_with_its_last_reference),
+        TEST(a_deleted_bucket_loses_its_uploads_in_several_steps),
+        TEST(readers_expire_and_never_drop_out),
+        TEST(the_earliest_matching_rule_wins),
+        TEST(a_pass_expires_objects_and_uploads_once_a_day),
+        TEST(old_versions_and_lone_markers_expire_unless_locked),
+        TEST(undo_restores_the_state_of_a_time),
+        TEST(undo_without_a_time_reverts_the_last_change),
+        TEST(undo_in_a_versioned_bucket_loses_no_version),
+        TEST(undo_respects_the_quota),
+        TEST(purge_removes_trash_unless_it_is_locked),
+        TEST(the_audit_finds_planted_faults_and_repair_corrects_them),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
