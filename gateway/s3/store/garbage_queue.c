@@ -242,7 +242,7 @@ static void note_swept(const struct s3_txn *t, struct sweep_step *step, const st
     uint64_t due_ms = e->stamp.time_ms + retention_ms(t, step);
 
     if (e->outcome == ENTRY_HELD)
-        step->wait_ms = clock_interval_ms(GARBAGE_QUEUE_POLL_MS);
+        step->wait_ms = clock_interval_ms(SWEEP_POLL_MS);
     else if (e->stamp.time_ms != 0 && due_ms > t->now_ms)
         step->early_bytes += max_u64(e->bytes, EARLY_BYTES_MIN);
     else if (e->stamp.time_ms != 0)
@@ -267,7 +267,7 @@ int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
         struct entry e = {.stamp = {be64_get(row.p + 1), be64_get(row.p + ROW_HEAD_BYTES)}};
         uint64_t due_in_ms = wait_ms(t, step, e.stamp.time_ms);
         if (due_in_ms != 0) {
-            step->wait_ms = min_u64(max_u64(due_in_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(GARBAGE_QUEUE_POLL_MS));
+            step->wait_ms = min_u64(max_u64(due_in_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
             break;
         }
         if (visited == step->limit || !has_room(t, TRASH_REMOVAL_BYTES))

@@ -4,8 +4,6 @@
 
 #include "gateway/s3/store/sweep.h"
 
-/* The longest pause between two passes over a queue that is not empty, so that a full store or a changed clock is noticed. */
-#define GARBAGE_QUEUE_POLL_MS 60000u
 /* The most that trash_remove() writes. */
 #define TRASH_REMOVAL_BYTES 4096u
 

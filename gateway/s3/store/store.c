@@ -5,6 +5,8 @@
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/entries.h"
+#include "gateway/s3/store/expiry.h"
+#include "gateway/s3/store/garbage_queue.h"
 #include "gateway/s3/store/grants.h"
 #include "gateway/s3/store/keys.h"
 #include "gateway/s3/store/lists.h"
@@ -60,6 +62,12 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
+};
+
+static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {
+    [SWEEP_GRANTS] = {"close silent grants", grants_close_silent},
+    [SWEEP_GARBAGE] = {"sweep the garbage queue", garbage_queue_step},
+    [SWEEP_LIFECYCLE] = {"apply the lifecycle rules", expiry_step},
 };
 
 /* Whether this release knows the value of every enum in a message, and could decode the message again after storing it: protobuf-c
@@ -162,7 +170,7 @@ static void *held(void *arg, uint32_t index, struct map *map)
     if (h == NULL)
         return NULL;
     *h = (struct s3_holder){.gateway = arg, .index = index, .map = map};
-    if (sweep_start(h) == 0)
+    if (sweep_start(h, sweep_jobs) == 0)
         return h;
     free(h);
     return NULL;

@@ -6,9 +6,6 @@
 #include <stdlib.h>
 
 #include "gateway/s3/base/lifecycle.h"
-#include "gateway/s3/store/expiry.h"
-#include "gateway/s3/store/garbage_queue.h"
-#include "gateway/s3/store/grants.h"
 #include "gateway/s3/store/readers.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -16,17 +13,7 @@
 
 #define STEP_ROWS 512u
 #define BATCH_MS 100u /* garbage that is due at once is collected for this long */
-#define RETRY_MS 60000u
 #define OVERDUE_MS (UINT64_C(3600) * 1000)
-
-static const struct {
-    const char *name;
-    int (*step)(struct s3_txn *t, struct sweep_step *step);
-} JOBS[SWEEP_JOBS] = {
-    [SWEEP_GRANTS] = {"close silent grants", grants_close_silent},
-    [SWEEP_GARBAGE] = {"sweep the garbage queue", garbage_queue_step},
-    [SWEEP_LIFECYCLE] = {"apply the lifecycle rules", expiry_step},
-};
 
 /* Times are those of clock_mono_ms(). */
 struct job {
@@ -37,6 +24,7 @@ struct job {
 
 struct sweep {
     struct s3_holder *holder;
+    const struct sweep_job_type *types;
     struct loop_timer timer;
     uint32_t day_s;
     uint64_t settled_ms;
@@ -80,7 +68,7 @@ void sweep_wake(struct s3_holder *h, enum sweep_job job, uint64_t ms)
 
 void sweep_note_garbage(struct s3_holder *h, uint64_t time_ms)
 {
-    sweep_wake(h, SWEEP_GARBAGE, time_ms == 0 ? BATCH_MS : clock_interval_ms(GARBAGE_QUEUE_POLL_MS));
+    sweep_wake(h, SWEEP_GARBAGE, time_ms == 0 ? BATCH_MS : clock_interval_ms(SWEEP_POLL_MS));
 }
 
 /* ---- steps ---- */
@@ -96,7 +84,7 @@ static int run_step(struct map_call *call, struct map_txn *map)
     s->step.continues = s->step.has_failed_row = false;
     s->step.overdue_ms = s->step.failed_after = 0;
     s3_txn_init(&t, s->holder, map);
-    int rc = JOBS[s->job].step(&t, &s->step);
+    int rc = s->types[s->job].step(&t, &s->step);
     return s3_txn_end(&t, rc > 0 ? DFS_ECORRUPT : rc);
 }
 
@@ -109,10 +97,10 @@ static void skip_corrupt_row(struct sweep *s, struct sweep_step *state)
         return;
     }
     log_error("s3 partition %" PRIu32 ": cannot %s completely, because a row is corrupt; run `dfs s3 check`", s->holder->index,
-              JOBS[s->job].name);
+              s->types[s->job].name);
     state->position = s->step.position;
     row_add_byte(&state->position, 0);
-    state->wait_ms = min_u64(state->wait_ms, clock_interval_ms(RETRY_MS));
+    state->wait_ms = min_u64(state->wait_ms, clock_interval_ms(SWEEP_POLL_MS));
 }
 
 static void on_step_done(struct map_call *call, int rc, struct bytes response)
@@ -131,8 +119,8 @@ static void on_step_done(struct map_call *call, int rc, struct bytes response)
     } else if (rc == DFS_ECORRUPT && s->step.has_failed_row) {
         skip_corrupt_row(s, &job->state);
     } else {
-        log_warning("s3 partition %" PRIu32 ": cannot %s: %s", s->holder->index, JOBS[s->job].name, dfs_err_text(rc));
-        job->state.wait_ms = clock_interval_ms(RETRY_MS);
+        log_warning("s3 partition %" PRIu32 ": cannot %s: %s", s->holder->index, s->types[s->job].name, dfs_err_text(rc));
+        job->state.wait_ms = clock_interval_ms(SWEEP_POLL_MS);
         job->is_in_pass = false;
     }
     if (!job->is_in_pass)
@@ -232,13 +220,14 @@ static uint32_t length_of_day_s(uint32_t partition)
     return (uint32_t)day_s;
 }
 
-int sweep_start(struct s3_holder *h)
+int sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOBS])
 {
     struct sweep *s = calloc(1, sizeof *s);
 
     if (s == NULL)
         return DFS_ENOMEM;
     s->holder = h;
+    s->types = types;
     s->day_s = length_of_day_s(h->index);
     s->settled_ms = clock_mono_ms() + clock_interval_ms(SWEEP_SILENCE_MS);
     h->sweep = s;

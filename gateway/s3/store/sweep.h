@@ -10,12 +10,21 @@
 /* For this long after its last sign of life, a grant stays open and a body that is being read stays.  A new holder has seen no such
  * signs yet, and waits as long.  Pass it through clock_interval_ms(). */
 #define SWEEP_SILENCE_MS (UINT64_C(15) * 60 * 1000)
+/* The longest pause of a job that has failed, or has garbage waiting, so that a full store or a changed clock is noticed. */
+#define SWEEP_POLL_MS 60000u
 #define SWEEP_NEVER UINT64_MAX
 
 enum sweep_job { SWEEP_GRANTS, SWEEP_GARBAGE, SWEEP_LIFECYCLE, SWEEP_JOBS };
 
-/* Sets h->sweep.  DFS_ENOMEM. */
-int sweep_start(struct s3_holder *h);
+struct sweep_step;
+
+struct sweep_job_type {
+    const char *name; /* it follows "cannot" in a message */
+    int (*step)(struct s3_txn *t, struct sweep_step *step);
+};
+
+/* Sets h->sweep.  The types are borrowed.  DFS_ENOMEM. */
+int sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOBS]);
 /* Starts no further transaction. */
 void sweep_stop(struct s3_holder *h);
 /* After all transactions have ended. */
