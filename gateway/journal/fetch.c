@@ -135,6 +135,8 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
     f->started_ms = loop_now_ms(c->loop);
     f->failures = 0;
     f->op.error[0] = '\0';
+    if (f->req.looks_up_again)
+        master_client_forget(c->masters, f->req.fid.volume_id);
     loop_timer_init(&f->timer, c->loop, on_timer, f);
     attempt(f);
 }

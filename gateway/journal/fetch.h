@@ -14,6 +14,8 @@ struct fetch_request {
     bool is_unverified;   /* the server reads only the range */
     bool trusts_absence;  /* one up-to-date replica that lacks the needle is enough for DFS_ENOTFOUND */
     bool fails_if_denied; /* otherwise a missing key is waited out too */
+    /* For a takeover: the server that has failed with the earlier holder may be among the cached locations, and cost a timeout. */
+    bool looks_up_again;
     uint32_t patience_ms; /* then it fails with DFS_EUNAVAILABLE; 0: never */
     /* Once, never inside the start.  DFS_ENOTFOUND, DFS_ECORRUPT: on every replica.  DFS_EDENIED, DFS_EUNAVAILABLE. */
     void (*done)(struct fetch *f, int rc);

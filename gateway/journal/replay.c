@@ -69,7 +69,8 @@ static void ask_next_range(struct search *s)
             continue;
         }
         s->fetch.req = (struct fetch_request){.fid = id_of(range, s->number), .trusts_absence = true, .fails_if_denied = true,
-                                              .patience_ms = gives_up ? LOSS_PATIENCE_MS : 0, .done = on_fetched};
+                                              .looks_up_again = true, .patience_ms = gives_up ? LOSS_PATIENCE_MS : 0,
+                                              .done = on_fetched};
         journal_fetch_start(j->client->objects, &s->fetch);
         return;
     }

@@ -37,9 +37,11 @@ static void describe(struct root_reader *s, const char *why)
 
 static void fetch(struct root_reader *s, const char *what, const struct fid *fid, void (*done)(struct fetch *f, int rc))
 {
+    bool is_holder = s->read->known != NULL;
+
     s->what = what;
-    s->fetch.req = (struct fetch_request){
-        .fid = *fid, .fails_if_denied = true, .patience_ms = s->read->known != NULL ? 0 : s->client->timeout_ms, .done = done};
+    s->fetch.req = (struct fetch_request){.fid = *fid, .fails_if_denied = true, .looks_up_again = is_holder,
+                                          .patience_ms = is_holder ? 0 : s->client->timeout_ms, .done = done};
     describe(s, "its volume is not available");
     journal_fetch_start(s->client, &s->fetch);
 }

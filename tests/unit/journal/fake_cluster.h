@@ -385,6 +385,11 @@ uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const
     return 0;
 }
 
+void master_client_forget(struct master_client *m, uint32_t volume_id)
+{
+    (void)m, (void)volume_id;
+}
+
 void master_client_mark_silent(struct master_client *m, const struct addr *server)
 {
     (void)m, (void)server;
