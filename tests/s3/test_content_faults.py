@@ -32,8 +32,10 @@ def flip(data):
 
 
 def corrupt_on_disk(server, content):
-    (path, record), = [(path, r) for path in server.dats().values() for r in dat.records(path) if r.data == content]
-    dat.flip_bit(path, record)
+    for path in server.dats().values():
+        for record in dat.records(path):
+            if record.data == content:
+                dat.flip_bit(path, record)
 
 
 def corruption_never_reaches_the_client(c):
@@ -43,7 +45,7 @@ def corruption_never_reaches_the_client(c):
         with S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
             s3.create_bucket(B)
             faults = [flip]
-            proxy.request = lambda method, path, headers, body: (method, path, headers, faults.pop()(body) if body == small and faults else body)
+            proxy.request = lambda *q: (*q[:3], faults.pop()(small) if q[3] == small and faults else q[3])
             s3.put(B, 'small', small).must()
             paths = [path for _, path, _, body in proxy.seen if body == small]
             c.equal('a write that was corrupted on its way is repeated under another id', (len(paths), len(set(paths))), (2, 2))
@@ -52,7 +54,7 @@ def corruption_never_reaches_the_client(c):
 
             def corrupt_responses(content, count):
                 left = [flip] * count
-                proxy.response = lambda _, __, status, headers, body: (status, headers, left.pop()(body) if body == content and left else body)
+                proxy.response = lambda *r: (*r[2:4], left.pop()(content) if r[4] == content and left else r[4])
 
             corrupt_responses(small, 1)
             c.equal('a small chunk that was corrupted on its way is read again', outcome_of_get(s3, 'small', small), 'right')

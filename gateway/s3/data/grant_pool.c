@@ -18,7 +18,6 @@
 #define GRANT_BYTES (64u << 20)
 #define FRESH_GRANTS 2u         /* that a supply keeps ahead of use */
 #define SPREAD_BYTES (1u << 20) /* needles from this size on take turns among the grants; smaller ones share flushes */
-#define FIRST_MEAN_BYTES (64u << 10)
 #define USABLE_MS ID_POOL_LIFE_MS /* the masters cannot recall ids when their volume fills up or is drained */
 #define IDLE_MS 300000u
 #define RENEW_MS 60000u
@@ -47,7 +46,8 @@ struct grant_supply {
     TAILQ_HEAD(, open_grant) grants, usable;
     TAILQ_HEAD(, id_claim) claims;
     uint64_t needed_until_ms;
-    uint32_t mean_bytes; /* of the recent needles */
+    uint32_t mean_bytes;   /* of the recent needles */
+    uint64_t recent_bytes; /* of all needles; halved with each tick */
 
     struct open_grant *opening; /* from the assign until the holder has responded */
     struct writer_assign assign;
@@ -207,6 +207,12 @@ static bool has_enough(const struct grant_supply *s)
     return fresh >= FRESH_GRANTS;
 }
 
+/* What a new grant will store soon.  The masters create volumes for it, so a light load must not announce a whole grant. */
+static uint64_t expected_bytes(const struct grant_supply *s)
+{
+    return max_u64(min_u64(min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES), s->recent_bytes / FRESH_GRANTS), 1);
+}
+
 /* Calls no claim's done(). */
 static void replenish(struct grant_supply *s)
 {
@@ -223,7 +229,7 @@ static void replenish(struct grant_supply *s)
     s->assign = (struct writer_assign){
         .is_data = true,
         .count = GRANT_IDS,
-        .data_bytes = min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES),
+        .data_bytes = expected_bytes(s),
         .avoids_reserve = true,
         .done = on_assigned,
     };
@@ -327,6 +333,7 @@ static void on_tick(void *arg)
             free(g);
         }
     }
+    s->recent_bytes /= 2;
     if (!s->is_updating)
         update_grants(s);
     if (!TAILQ_EMPTY(&s->grants))
@@ -345,7 +352,6 @@ static struct grant_supply *supply_in_need(struct grant_pool *p, uint32_t partit
             return NULL;
         s->pool = p;
         s->partition = partition;
-        s->mean_bytes = FIRST_MEAN_BYTES;
         TAILQ_INIT(&s->grants);
         TAILQ_INIT(&s->usable);
         TAILQ_INIT(&s->claims);
@@ -375,6 +381,7 @@ int id_claim_start(struct grant_pool *p, struct id_claim *c)
 
     bool waits = TAILQ_EMPTY(&s->usable);
     s->mean_bytes = (15 * s->mean_bytes + c->bytes + 15) / 16;
+    s->recent_bytes += c->bytes;
     if (waits) {
         c->waits_at = s;
         TAILQ_INSERT_TAIL(&s->claims, c, link);
