@@ -2,7 +2,6 @@
 #include "tests/unit/bench/unit.h"
 
 #include "gateway/s3/base/checksum.h"
-#include "gateway/s3/store/entries.h"
 #include "gateway/s3/store/keys.h"
 #include "gateway/s3/store/versions.h"
 #include "tests/support/s3_store_rig.h"
@@ -107,14 +106,19 @@ static S3__Result *permit(const char *name, uint64_t id, S3__Right right)
     return RIG_CALL(0, SET_PERMIT, call);
 }
 
-static int run_entry_restore(struct s3_txn *t, void *arg)
+/* Restores the entry that was last removed under this one's name. */
+static S3__Result *restore_entry(S3__BucketEntry *entry)
 {
-    S3__BucketEntry **entry = arg, *restored = NULL;
-    int rc = entry_restore(t, (*entry)->name, &restored);
+    S3__DeletedBucket *deleted = RIG_NEW(deleted_bucket);
+    struct row_key k;
+    struct row_fields f;
+    size_t newest = memory_map_find(row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bytes_str(entry->name)));
 
-    if (rc == 0)
-        *entry = rig_decode(&s3__bucket_entry__descriptor, arena_pack(&t->arena, &restored->base));
-    return rc;
+    CHECK(row_parse(memory_map.rows[newest]->key, &f) == 0);
+    deleted->entry = entry;
+    deleted->time_ms = f.stamp.time_ms;
+    deleted->number = f.stamp.number;
+    return RIG_CALL(0, RESTORE_ENTRY, deleted);
 }
 
 static void a_reused_name_inherits_no_rights(void **state)
@@ -188,7 +192,7 @@ static void every_key_may_have_a_right_to_one_bucket(void **state)
     assert_true(strcmp(all->access_keys[77]->name, "k00077") == 0 && all->access_keys[77]->n_permits == 1);
     S3__BucketEntry *entry = RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0];
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, entry));
-    assert_int_equal(rig_run(run_entry_restore, &entry), 0);
+    assert_ok(restore_entry(entry));
     assert_int_equal(rig_count(ROW_PERMIT), S3_KEYS_MAX);
 }
 
@@ -210,14 +214,14 @@ static void a_late_step_revives_no_bucket(void **state)
     uint64_t successor = rig_new_bucket("created", false);
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, created));
     assert_int_equal(RIG_CALL(0, GET_ENTRY, name_of("created"))->entries[0]->id, successor);
-    assert_int_equal(rig_run(run_entry_restore, &created), S3_BUCKET_ALREADY_EXISTS);
+    assert_error(restore_entry(created), S3_BUCKET_ALREADY_EXISTS);
     sweep_everything();
     assert_error(rig_create_bucket(created, false), S3_NO_SUCH_BUCKET);
 }
 
 static void an_undo_restores_settings_and_rights(void **state)
 {
-    S3__BucketEntry *old = RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0], *restored = old;
+    S3__BucketEntry *old = RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0];
 
     (void)state;
     assert_ok(put_key("stays", "S", false));
@@ -234,7 +238,7 @@ static void an_undo_restores_settings_and_rights(void **state)
     assert_ok(RIG_CALL(0, REMOVE_KEY, name_of("goes")));
     assert_ok(put_key("goes", "G", false));
 
-    assert_int_equal(rig_run(run_entry_restore, &restored), 0);
+    S3__BucketEntry *restored = restore_entry(old)->entries[0];
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, old)); /* a delayed second step of the deletion */
     assert_error(rig_create_bucket(old, false), S3_NO_SUCH_BUCKET);
     assert_int_equal(rig_create_bucket(restored, false)->bucket->versioning, S3__VERSIONING__ENABLED);
