@@ -234,6 +234,7 @@ void s3_server_free(struct s3_server *s)
     if (s == NULL)
         return;
     gateway_core_join(&s->core);
+    s3_abort_awaiting(&s->gateway);
     http_server_free(s->http);
     admin_key_free(s->admin_key);
     s3_health_free(s->gateway.health);

@@ -141,6 +141,15 @@ def upgrade(c):
     c.ok('a second disk needs only dfs.ini', first.path('/disk2/dfs.cluster').exists())
 
 
+def the_s3_unit(c):
+    masters = ','.join(f'{node.host}:9333' for node in nodes)
+    first.type(f'printf "[s3]\\nmaster = {masters}\\n" >>{INI}; systemctl start dfs-s3')
+    wait_for('readiness', lambda: ask(f'{first.host}:8333', '/-/ready')[0] == 200)
+    c.equal('the admin key is private', first.type('stat -c "%a %U" /var/lib/dfs-s3/admin.env'), '600 dfs')
+    first.type(f'dfs s3 bucket first -master {masters}; systemctl reload dfs-s3; systemctl stop dfs-s3')
+    c.equal('a clean stop', first.show('Result', 'dfs-s3'), 'success')
+
+
 def s3(c):
     rclone = 'export $(grep ^AWS /etc/dfs/s3.keys); rclone --retries 1 --low-level-retries 1 '
 
@@ -220,5 +229,5 @@ with Hosts() as network:
     packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), version, cwd=ROOT) for version in '12']
     first, *_ = nodes = [Container(network) for _ in range(3)]
     three_nodes()
-    run_cases(c, [reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])
+    run_cases(c, [the_s3_unit, reload, upgrade, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])
 c.done()

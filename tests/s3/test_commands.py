@@ -17,7 +17,8 @@ o = arguments(__doc__)
 
 
 def json_of(*words):
-    return json.loads(server.must('s3', *words, '-json'))
+    output = server.must('s3', *words, '-json')
+    return json.loads(output[output.index('{'):])  # a command that has to wait says so first
 
 
 @contextlib.contextmanager

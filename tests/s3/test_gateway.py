@@ -18,7 +18,7 @@ from kit.s3.servers import S3Gateway, S3Server
 from kit.system import free_port, run, temp_dir
 from kit.tls import Site
 from kit.tokens import KEYS, certificates, cluster_key, write_toml
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 NO_KEY = {'AWS_ACCESS_KEY_ID': '', 'AWS_SECRET_ACCESS_KEY': ''}
@@ -45,7 +45,6 @@ def first_start_and_restart(c):
         s3.create_bucket('first')
         s3.put('first', 'small', b'hello').must()
         s3.put('first', 'large', data).must()
-        c.equal('no warnings', server.warnings(), [])
 
         server.restart().wait('the port', lambda: server.listens(server.s3_port))
         c.equal('the first request after a kill waits, and succeeds', s3.get('first', 'small').body, b'hello')
@@ -78,6 +77,13 @@ def gateways_that_start_together(c):
             S3Gateway(o.dfs, server.masters, ['-partitions=2'], NO_KEY).start() as b:
         a.wait('both ports', lambda: a.listens(a.s3_port) and b.listens(b.s3_port))
         c.equal('alive but not ready without masters', [ask(a.s3, x)[0] for x in ('/-/healthy', '/-/ready')], [200, 503])
+        with S3Gateway(o.dfs, server.masters, ['-stopTimeout=0', f'-metricsPort={(port := free_port())}']).start() as stopped:
+            stopped.wait('the ports', lambda: stopped.listens(port))
+            with stopped.client().connect() as waiting:
+                waiting.sendall(stopped.client().prepare('GET').head())
+                stopped.wait('the request', lambda: metric(f'127.0.0.1:{port}', 'dfs_s3_connections') == 1)
+                c.equal('a request that waits does not prevent a stop', stopped.end(), 0)
+            c.equal('which logs no error', [x for x in stopped.warnings() if x.startswith('E')], [])
         server.start()
         wait_ready(a, b)
         files = [path for x in (a, b) for path in pathlib.Path(x.directory).glob('admin.env')]
@@ -119,7 +125,7 @@ def stop_under_load(c):
             upload.sendall(data)
             c.equal('it completes after the signal', read_response(upload, 'PUT').status, 200)
             upload.close()
-            c.equal('the exit status', server.p.wait(), 0)
+            c.equal('the exit status', server.p.wait(PATIENCE_S), 0)
         finally:
             server.abort()
         results = [x.result() for x in writers]

@@ -2,6 +2,8 @@
 #ifndef DFS_GATEWAY_S3_BASE_GATEWAY_H
 #define DFS_GATEWAY_S3_BASE_GATEWAY_H
 
+#include <sys/queue.h>
+
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/s3/base/s3_options.h"
 
@@ -27,6 +29,7 @@ struct s3_gateway {
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
     struct s3_health *health;   /* gateway/s3/health.h */
+    LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 
 #endif

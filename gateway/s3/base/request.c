@@ -61,7 +61,17 @@ struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http)
 void s3_request_await_response(struct s3_request *r)
 {
     r->waits_for_response = true;
+    LIST_INSERT_HEAD(&r->gateway->awaiting, r, awaiting);
     http_req_hold(r->http);
+}
+
+void s3_abort_awaiting(struct s3_gateway *g)
+{
+    for (struct s3_request *r; (r = LIST_FIRST(&g->awaiting)) != NULL;) {
+        s3_enter(r);
+        http_req_abort(r->http);
+        s3_leave(r);
+    }
 }
 
 void s3_request_release(struct s3_request *r)
@@ -102,6 +112,7 @@ void s3_leave(struct s3_request *r)
 
     if (r->waits_for_response && (http->replied || http->dead)) {
         r->waits_for_response = false;
+        LIST_REMOVE(r, awaiting);
         http_req_drop(http);
     }
     http_req_drop(http);

@@ -88,6 +88,7 @@ struct s3_request {
     struct s3_payload *payload;
     struct s3_slow_response *slow;
     bool waits_for_response; /* it holds the HTTP request, whose body is complete */
+    LIST_ENTRY(s3_request) awaiting;
     enum s3_error error;
 };
 
@@ -95,6 +96,8 @@ struct s3_request {
 struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http);
 /* Keeps the request until it has a response.  The HTTP server needs that once the body is complete. */
 void s3_request_await_response(struct s3_request *r);
+/* Closes the connections of all such requests, so that the HTTP server can be freed.  Also after the loop has ended. */
+void s3_abort_awaiting(struct s3_gateway *g);
 /* Runs the cleanups, and frees the arena. */
 void s3_request_release(struct s3_request *r);
 
