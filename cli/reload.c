@@ -44,6 +44,12 @@ const struct config *reload_current(const struct reload *r)
     return r->latest.given != NULL ? &r->latest : r->started;
 }
 
+/* dfs.ini may also have the options of a gateway that runs as another process. */
+static bool is_of_absent_gateway(const struct config *c, const struct option *o)
+{
+    return (o->scope == IN(NBD) && !config_runs_nbd(c, c->cmd)) || (o->scope == IN(S3) && !config_runs_s3(c, c->cmd));
+}
+
 static void log_changes(struct reload *r, const struct config *c)
 {
     char name[OPTION_NAME_MAX + 1];
@@ -54,7 +60,7 @@ static void log_changes(struct reload *r, const struct config *c)
         bool live = (o->scope & LIVE) != 0;
         size_t n = strlen(r->status);
 
-        if (!differs(live ? reload_current(r) : r->started, c, o))
+        if (is_of_absent_gateway(r->started, o) || !differs(live ? reload_current(r) : r->started, c, o))
             continue;
         option_spelling(o, c->cmd, name, sizeof name);
         if (live) {
