@@ -131,8 +131,8 @@ int journal_write_blob(struct journal *j, struct journal_write *w);
 /* The checkpoint no longer uses this needle of this journal.  It is deleted after the commit, once no pin keeps it and the reads
  * that began before the commit have ended. */
 int journal_retire(struct journal *j, const struct journal_needle *needle);
-/* The same for 1 to 16,384 consecutive ids that the user has written itself.  `born` is what journal_born() returned before the user
- * began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later. */
+/* The same for 1 to 16,384 consecutive ids that the user has written itself.  `born` is what journal_born() returned when the
+ * user began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later. */
 int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born);
 /* Call it after all blobs are done.  The manifest is copied. */
 int journal_checkpoint_finish(struct journal *j, struct bytes manifest);

@@ -45,6 +45,7 @@ struct lsm_parser {
     bool has_failed;
 };
 
+/* Takes bytes, or a big-endian number of `width` bytes. */
 struct bytes lsm_take(struct lsm_parser *p, size_t bytes);
 uint64_t lsm_take_number(struct lsm_parser *p, size_t width);
 

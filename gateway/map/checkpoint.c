@@ -11,6 +11,7 @@
 #define RETIREMENT_WEIGHT 256u   /* a retirement counts as so many bytes of the memtable, which bounds the time to sort them */
 #define PENDING_BYTES_MAX (2u << 20)
 #define RETIRE_MS 5000u          /* between checkpoints that only retirements call for */
+#define RECHECK_MS 1000u
 #define OPEN_MS 1000u            /* a pin waits for the open checkpoint and for the next */
 
 static uint64_t tail_bytes(const struct map *m)
@@ -43,6 +44,8 @@ static bool is_flush_due(struct map *m)
         return false;
     if (is_tail_large(m) || m->log.acked - c->last_record >= TAIL_RECORDS)
         return true;
+    if (tail_bytes(m) >= m->cache->sizes.memtable_bytes / 8) /* the other maps may grow while this one is idle */
+        (void)lsm_time_has_come(m, loop_now_ms(m->loop) + RECHECK_MS);
     /* Only a checkpoint frees the space of retired needles. */
     return m->log.retirement_count > 0 && lsm_time_has_come(m, c->began_ms + clock_interval_ms(RETIRE_MS));
 }

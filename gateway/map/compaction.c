@@ -28,26 +28,42 @@ bool lsm_compaction_lags(const struct map *m)
 
 /* ---- choosing ---- */
 
-struct overlap {
+/* Consecutive tables of a level, taken together. */
+struct group {
     struct lsm_span span;
-    uint64_t bytes, entries;
+    struct bytes first, last;
+    uint64_t bytes, entries, tombstones;
 };
 
-static struct overlap overlap_of(const struct lsm_level *level, struct bytes first, struct bytes last)
+static struct group group_of(const struct lsm_level *level, struct lsm_span span)
 {
-    struct overlap o = {.span.first = lsm_tables_find(level->v, level->count, first)};
+    struct group g = {.span = span};
 
-    for (uint32_t i = o.span.first; i < level->count && lsm_compare(level->v[i]->first, last) <= 0; i++) {
-        o.span.count++;
-        o.bytes += level->v[i]->needle.bytes;
-        o.entries += level->v[i]->entries;
+    for (uint32_t i = 0; i < span.count; i++) {
+        const struct lsm_table *t = level->v[span.first + i];
+
+        g.first = i == 0 || lsm_compare(t->first, g.first) < 0 ? t->first : g.first;
+        g.last = lsm_compare(t->last, g.last) > 0 ? t->last : g.last;
+        g.bytes += t->needle.bytes;
+        g.entries += t->entries;
+        g.tombstones += t->tombstones;
     }
-    return o;
+    return g;
 }
 
-static bool has_dense_tombstones(const struct map *m, const struct lsm_table *t)
+/* The tables of a sorted level that overlap a group of another level. */
+static struct group overlap_of(const struct lsm_level *level, const struct group *other)
 {
-    return t->tombstones >= m->cache->sizes.dense_tombstones && t->tombstones >= t->entries / 4;
+    struct lsm_span span = {lsm_tables_find(level->v, level->count, other->first), 0};
+
+    while (span.first + span.count < level->count && lsm_compare(level->v[span.first + span.count]->first, other->last) <= 0)
+        span.count++;
+    return group_of(level, span);
+}
+
+static bool has_dense_tombstones(const struct map *m, const struct group *g)
+{
+    return g->tombstones >= m->cache->sizes.dense_tombstones && g->tombstones >= g->entries / 4;
 }
 
 static bool may_compact(struct map *m, uint32_t level)
@@ -81,8 +97,8 @@ static uint32_t cheapest_table(const struct lsm_level *level)
     uint32_t cheapest = 0;
 
     for (uint32_t i = 0; i < level->count; i++) {
-        const struct lsm_table *t = level->v[i];
-        uint64_t cost = overlap_of(level + 1, t->first, t->last).bytes * 1024 / t->needle.bytes;
+        struct group g = group_of(level, (struct lsm_span){i, 1});
+        uint64_t cost = overlap_of(level + 1, &g).bytes * 1024 / g.bytes;
 
         if (cost < lowest) {
             lowest = cost;
@@ -92,19 +108,18 @@ static uint32_t cheapest_table(const struct lsm_level *level)
     return cheapest;
 }
 
+/* The tables of level 0 can only be compacted together. */
 static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upper)
 {
-    for (*level = 1; *level + 1 < LSM_LEVELS; ++*level) {
+    for (*level = 0; *level + 1 < LSM_LEVELS; ++*level) {
         const struct lsm_level *l = &m->tree.levels[*level];
 
-        for (uint32_t i = 0; i < l->count; i++) {
-            const struct lsm_table *t = l->v[i];
+        for (*upper = (struct lsm_span){0, *level == 0 ? l->count : 1}; upper->first < l->count; upper->first += upper->count) {
+            struct group g = group_of(l, *upper);
 
-            if (has_dense_tombstones(m, t) && may_compact(m, *level) &&
-                overlap_of(l + 1, t->first, t->last).entries <= (uint64_t)ENTRIES_PER_TOMBSTONE * t->tombstones) {
-                *upper = (struct lsm_span){i, 1};
+            if (has_dense_tombstones(m, &g) && overlap_of(l + 1, &g).entries <= ENTRIES_PER_TOMBSTONE * g.tombstones &&
+                may_compact(m, *level))
                 return true;
-            }
         }
     }
     return false;
@@ -122,21 +137,19 @@ static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
     return may_compact(m, *level);
 }
 
-static void begin(struct map *m, uint32_t level, struct lsm_span upper)
+static void begin(struct map *m, uint32_t level, struct lsm_span span)
 {
     struct lsm_compaction *c = &m->compaction;
-    struct lsm_table *const *inputs = m->tree.levels[level].v + upper.first;
-    struct bytes first = inputs[0]->first, last = inputs[0]->last;
+    struct group upper = group_of(&m->tree.levels[level], span), lower = overlap_of(&m->tree.levels[level + 1], &upper);
+    /* Frequent checkpoints leave small tables.  They are merged within level 0 until they are worth a rewrite of level 1. */
+    bool stays = span.count >= LEVEL0_DUE && upper.bytes < m->cache->sizes.table_bytes && upper.bytes < lower.bytes / 4;
 
-    for (uint32_t i = 1; i < upper.count; i++) {
-        first = lsm_compare(inputs[i]->first, first) < 0 ? inputs[i]->first : first;
-        last = lsm_compare(inputs[i]->last, last) > 0 ? inputs[i]->last : last;
-    }
-    c->upper = upper;
-    c->lower = overlap_of(&m->tree.levels[level + 1], first, last).span;
-    c->is_move = upper.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, inputs[0]);
+    c->level = level;
+    c->upper = span;
+    c->lower = stays ? (struct lsm_span){0} : lower.span;
+    c->is_move = span.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, &upper);
     m->cache->compactions++;
-    lsm_rewrite_start(m, &c->rewrite, level + 1);
+    lsm_rewrite_start(m, &c->rewrite, stays ? 0 : level + 1);
 }
 
 static bool awaits_retry(const struct lsm_compaction *c)
@@ -167,17 +180,6 @@ static void begin_if_due(struct map *m)
 
 /* ---- running ---- */
 
-void lsm_compaction_add_inputs(const struct map *m, struct lsm_merge *merge)
-{
-    const struct lsm_compaction *c = &m->compaction;
-    const struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = lower - 1;
-
-    for (uint32_t i = c->upper.count; i-- > 0;)
-        lsm_merge_add_tables(merge, &upper->v[c->upper.first + i], 1);
-    if (c->lower.count > 0)
-        lsm_merge_add_tables(merge, &lower->v[c->lower.first], c->lower.count);
-}
-
 static void retire(struct map *m, struct lsm_level *level, struct lsm_span span)
 {
     while (span.count-- > 0) {
@@ -198,9 +200,10 @@ static void move_table(struct map *m, struct lsm_level *from, uint32_t at, struc
 static void install(struct map *m)
 {
     struct lsm_compaction *c = &m->compaction;
-    struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = lower - 1, *outputs = &m->tree.levels[LSM_UNFINISHED];
+    struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = &m->tree.levels[c->level];
+    struct lsm_level *outputs = &m->tree.levels[LSM_UNFINISHED];
 
-    c->retry_ms[c->rewrite.level - 1] = 0;
+    c->retry_ms[c->level] = 0;
     if (c->is_move) {
         move_table(m, upper, c->upper.first, lower, c->lower.first);
         return;
@@ -230,8 +233,8 @@ static void proceed(struct map *m)
         install(m);
     } else if (rc == DFS_ECORRUPT) {
         log_error("cannot compact level %u of the map with id %016llx, because a block is corrupt; the map tries again in a minute",
-                  c->rewrite.level - 1, (unsigned long long)journal_id(m->journal));
-        c->retry_ms[c->rewrite.level - 1] = loop_now_ms(m->loop) + clock_interval_ms(RETRY_MS);
+                  c->level, (unsigned long long)journal_id(m->journal));
+        c->retry_ms[c->level] = loop_now_ms(m->loop) + clock_interval_ms(RETRY_MS);
     } else {
         lsm_succeeded(m, rc);
     }

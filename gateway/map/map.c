@@ -7,42 +7,12 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-static void wake_at(struct map *m, uint64_t at_ms)
-{
-    if (loop_timer_pending(&m->timer) && m->wake_ms <= at_ms)
-        return;
-    m->wake_ms = at_ms;
-    loop_timer_set(&m->timer, at_ms - min_u64(at_ms, loop_now_ms(m->loop)));
-}
-
-void lsm_wake(struct map *m)
-{
-    wake_at(m, 0);
-}
-
-bool lsm_time_has_come(struct map *m, uint64_t at_ms)
-{
-    if (loop_now_ms(m->loop) >= at_ms)
-        return true;
-    wake_at(m, at_ms);
-    return false;
-}
-
-bool lsm_succeeded(struct map *m, int rc)
-{
-    if (rc != 0 && m->state != MAP_ENDING) {
-        m->rc = rc;
-        map_abort(m);
-    }
-    return rc == 0;
-}
-
 static void run_steps(void *arg)
 {
     struct map *m = arg;
 
     if (m->state == MAP_OPEN && m->journal != NULL)
-        lsm_sessions_step(m);
+        lsm_expiry_step(m);
     if (m->state == MAP_OPEN || m->state == MAP_DRAINING)
         lsm_txns_step(m);
     if (m->state == MAP_DRAINING && lsm_txns_are_done(m)) {
@@ -230,10 +200,7 @@ void map_close(struct map *m)
 void map_abort(struct map *m)
 {
     CHECK(m->journal != NULL);
-    if (m->state >= MAP_ENDING)
-        return;
-    m->state = MAP_ENDING;
-    journal_abort(m->journal);
+    lsm_succeeded(m, DFS_ECANCELLED);
 }
 
 void map_free(struct map *m)

@@ -57,7 +57,8 @@ uint64_t map_unique(struct map_txn *t);
 uint64_t map_born(const struct map_txn *t);
 /* After this transaction no row names these `count` consecutive ids.  They are deleted once no pin keeps a checkpoint that does.
  * `born` is 0 for ids that no row has ever named; a write to them may still arrive, so they are deleted again a day later.  The
- * ids are dead in the root of the checkpoint that covers the transaction, which follows within seconds.  Errors as for map_put(). */
+ * ids are dead in the root of the checkpoint that covers the transaction, which follows within seconds.
+ * Errors as for map_put(). */
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born);
 
 /* The pins of the map's journal.  While there are any, retired needles may still exist. */
@@ -79,8 +80,8 @@ struct map_ticket {
 
 /* The caller owns it, zeroes it, and keeps it until done(). */
 struct map_call {
-    /* 0 commits the writes and the response.  Any other code discards them, and is passed to done() unless it is DFS_EAGAIN.  It may
-     * run several times, so it has no effect outside the transaction. */
+    /* 0 commits the writes and the response.  Any other code discards them, and is passed to done() unless it is DFS_EAGAIN.  It
+     * may run several times, so it has no effect outside the transaction. */
     int (*run)(struct map_call *call, struct map_txn *t);
     /* Called once, and never inside map_start(): when all that the transaction has read and written is durable, and the lease is
      * valid after that.  A repeated ticket gets the first response, without run().  The response is valid during the call.

@@ -40,7 +40,7 @@ struct lsm_merge {
     struct source sources[];
 };
 
-void lsm_bound_set(struct lsm_bound *b, struct bytes key)
+static void set_bound(struct lsm_bound *b, struct bytes key)
 {
     b->n = min_u64(key.n, sizeof b->p);
     if (b->n > 0)
@@ -50,7 +50,7 @@ void lsm_bound_set(struct lsm_bound *b, struct bytes key)
 void lsm_bound_set_after(struct lsm_bound *b, struct bytes key)
 {
     CHECK(key.n <= MAP_KEY_MAX);
-    lsm_bound_set(b, key);
+    set_bound(b, key);
     b->p[b->n++] = '\0';
 }
 
@@ -210,8 +210,8 @@ struct lsm_merge *lsm_merge_new(struct lsm_holds *holds, uint32_t sources, struc
     m->holds = holds;
     m->streams = streams;
     m->is_seeking = true;
-    lsm_bound_set(&m->target, from);
-    lsm_bound_set(&m->to, to);
+    set_bound(&m->target, from);
+    set_bound(&m->to, to);
     m->order = (struct source **)(m->sources + sources);
     m->cap = sources;
     m->count = m->order_count = 0;
@@ -309,7 +309,7 @@ void lsm_merge_seek(struct lsm_merge *m, struct bytes key, bool repeats)
         m->group_bytes = lsm_shared_bytes(m->last, key);
         m->since_seek = 0;
     }
-    lsm_bound_set(&m->target, key);
+    set_bound(&m->target, key);
     m->is_seeking = true;
 }
 

@@ -15,8 +15,7 @@ struct lsm_bound {
     char p[MAP_KEY_MAX + 1];
 };
 
-/* Sets the bound to `key`, or to the first possible key after it. */
-void lsm_bound_set(struct lsm_bound *b, struct bytes key);
+/* Sets the bound to the first possible key after `key`. */
 void lsm_bound_set_after(struct lsm_bound *b, struct bytes key);
 
 static inline struct bytes lsm_bound_get(const struct lsm_bound *b)
@@ -26,8 +25,8 @@ static inline struct bytes lsm_bound_get(const struct lsm_bound *b)
 
 struct lsm_merge;
 
-/* A merge of at most `sources` sources from `from` up to and excluding `to`; an empty `to` is no limit.  With `streams`, it reads far
- * ahead, and the blocks that it has passed leave the cache.  The caller frees it with free().  NULL: out of memory. */
+/* A merge of at most `sources` sources from `from` up to and excluding `to`; an empty `to` is no limit.  With `streams`, it reads
+ * far ahead, and the blocks that it has passed leave the cache.  The caller frees it.  NULL: out of memory. */
 struct lsm_merge *lsm_merge_new(struct lsm_holds *holds, uint32_t sources, struct bytes from, struct bytes to, bool streams);
 /* Adds a source, which is older than those added before.  The tables are sorted and disjoint, and the array is borrowed. */
 void lsm_merge_add_memtable(struct lsm_merge *m, struct lsm_memtable *memtable);

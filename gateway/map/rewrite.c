@@ -1,4 +1,4 @@
-/* Writes the entries of a merge as new tables.  It keeps one table in memory, and of its inputs only the blocks that it reads ahead.
+/* Writes a merge as new tables.  It keeps one table in memory, and of its inputs only the blocks that it reads ahead.
  * Each step begins a new merge at the key where the last one stopped. */
 #include "gateway/map/state.h"
 
@@ -8,6 +8,11 @@
 #include "net/sys/clock.h"
 
 #define ENTRIES_PER_CLOCK_READING 64u
+
+static bool is_flush(const struct lsm_rewrite *w)
+{
+    return w == &w->map->checkpoint.flush;
+}
 
 void lsm_rewrite_start(struct map *m, struct lsm_rewrite *w, uint32_t level)
 {
@@ -30,7 +35,7 @@ static void on_stored(struct journal_write *write)
 {
     struct lsm_rewrite *w = write->arg;
     struct map *m = w->map;
-    struct lsm_level *level = &m->tree.levels[w->level == 0 ? 0 : LSM_UNFINISHED];
+    struct lsm_level *level = &m->tree.levels[is_flush(w) ? 0 : LSM_UNFINISHED];
 
     w->table->needle = write->needle;
     if (!lsm_succeeded(m, lsm_level_insert(level, level->count, w->table)))
@@ -60,7 +65,7 @@ static bool may_be_below(const struct lsm_rewrite *w, struct bytes key)
 {
     const struct lsm_level *levels = w->map->tree.levels;
 
-    if (w->level == 0 && levels[0].count > 0)
+    if (is_flush(w) && levels[0].count > 0)
         return true;
     for (uint32_t level = w->level + 1; level < LSM_LEVELS; level++)
         if (lsm_level_find(&levels[level], key) != NULL)
@@ -113,21 +118,32 @@ static int fill_table(struct lsm_rewrite *w, struct lsm_merge *merge, uint64_t e
     return rc;
 }
 
+static void add_compaction_inputs(const struct map *m, struct lsm_merge *merge)
+{
+    const struct lsm_compaction *c = &m->compaction;
+    const struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = &m->tree.levels[c->level];
+
+    for (uint32_t i = c->upper.count; i-- > 0;)
+        lsm_merge_add_tables(merge, &upper->v[c->upper.first + i], 1);
+    if (c->lower.count > 0)
+        lsm_merge_add_tables(merge, &lower->v[c->lower.first], c->lower.count);
+}
+
 static int merge_some(struct lsm_rewrite *w, uint64_t budget_ns)
 {
     struct map *m = w->map;
     struct lsm_holds earlier = w->holds;
-    uint32_t sources = w->level == 0 ? 1 : m->compaction.upper.count + 1;
+    uint32_t sources = is_flush(w) ? 1 : m->compaction.upper.count + 1;
     struct lsm_merge *merge = lsm_merge_new(&w->holds, sources, lsm_bound_get(&w->position), BYTES_NONE, true);
 
     if (merge == NULL)
         return DFS_ENOMEM;
     w->holds = (struct lsm_holds){0};
     lsm_holds_begin(&w->holds, &m->fetcher, UINT64_MAX);
-    if (w->level == 0)
+    if (is_flush(w))
         lsm_merge_add_memtable(merge, m->frozen);
     else
-        lsm_compaction_add_inputs(m, merge);
+        add_compaction_inputs(m, merge);
     int rc = fill_table(w, merge, clock_mono_ns() + budget_ns);
     free(merge);
     lsm_holds_release(&earlier);

@@ -6,14 +6,11 @@
 
 #include <stdlib.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
 #define IDLE_S 3600u
 #define TOUCH_S 300u /* the stored time of a session's last use may be older by this much */
-#define EXPIRY_INTERVAL_MS 600000u
 #define SESSIONS_PER_EXPIRY 16u
 
 enum { SESSION_KEY_BYTES = 10, SLOT_KEY_BYTES = 12, OUTCOME_HEADER_BYTES = 12 };
@@ -150,7 +147,7 @@ static int delete_slots(struct map_txn *t, uint64_t session)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int expire(struct map_call *call, struct map_txn *t)
+int lsm_sessions_expire(struct map_txn *t, bool *has_more)
 {
     struct map_cursor *c;
     struct bytes key, row;
@@ -164,31 +161,6 @@ static int expire(struct map_call *call, struct map_txn *t)
         rc = delete_slots(t, be64_get(key.p + 2));
         count++;
     }
-    CONTAINER_OF(call, struct lsm_expiry, call)->has_more = rc == 0;
+    *has_more = rc == 0;
     return rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
-static void on_expired(struct map_call *call, int rc, struct bytes response)
-{
-    struct map *m = CONTAINER_OF(call, struct map, expiry.call);
-
-    (void)response;
-    m->expiry.is_running = false;
-    if (rc == 0 && m->expiry.has_more)
-        m->expiry.next_ms = loop_now_ms(m->loop);
-    lsm_wake(m);
-}
-
-void lsm_sessions_step(struct map *m)
-{
-    struct lsm_expiry *e = &m->expiry;
-    uint64_t later_ms = loop_now_ms(m->loop) + clock_interval_ms(EXPIRY_INTERVAL_MS);
-
-    if (e->next_ms == 0)
-        e->next_ms = later_ms;
-    if (e->is_running || !lsm_time_has_come(m, e->next_ms))
-        return;
-    e->next_ms = later_ms;
-    e->call = (struct map_call){.run = expire, .done = on_expired};
-    e->is_running = map_start(m, &e->call) == 0;
 }

@@ -90,7 +90,8 @@ struct lsm_span {
 
 struct lsm_compaction {
     struct lsm_rewrite rewrite;
-    struct lsm_span upper, lower;  /* its inputs, in the level above rewrite.level and in that level */
+    uint32_t level;                /* that it compacts.  rewrite.level is the next one, or also 0 */
+    struct lsm_span upper, lower;  /* its inputs, in `level` and in the next one */
     bool is_move;                  /* the only input becomes the output as it is */
     bool may_be_due;               /* the tables have changed since the last search found nothing to do */
     uint64_t retry_ms[LSM_LEVELS]; /* not 0: the last compaction of this level met a corrupt block */
@@ -137,7 +138,7 @@ struct map {
     struct lsm_expiry expiry;
 };
 
-/* ---- map.c ---- */
+/* ---- state.c ---- */
 
 /* Runs the steps as soon as the loop is free. */
 void lsm_wake(struct map *m);
@@ -146,8 +147,9 @@ bool lsm_time_has_come(struct map *m, uint64_t at_ms);
 /* Returns whether rc is 0.  Otherwise it aborts the map with that code, which is as safe as a crash. */
 bool lsm_succeeded(struct map *m, int rc);
 
-/* ---- access.c: like the functions of map.h, but also for the map's own keys, and without a limit on sizes ---- */
+/* ---- access.c ---- */
 
+/* Like the functions of map.h, but also for the map's own keys, and without a limit on sizes. */
 int lsm_get(struct map_txn *t, struct bytes key, struct bytes *value);
 int lsm_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_cursor **out);
 void lsm_put(struct map_txn *t, struct bytes key, struct bytes value);
@@ -166,10 +168,13 @@ bool lsm_txns_are_done(const struct map *m);
 /* Ends all transactions with DFS_ESTALE. */
 void lsm_txns_stop(struct map *m);
 
-/* Runs one attempt of a transaction under its ticket.  An outcome other than DFS_EAGAIN leaves the writes that must be committed. */
+/* Runs one attempt of a transaction under its ticket.  Unless it returns DFS_EAGAIN, its writes must be committed. */
 int lsm_sessions_run(struct map_txn *t, int (*run)(struct map_call *call, struct map_txn *t));
-/* Ends idle sessions. */
-void lsm_sessions_step(struct map *m);
+/* A transaction that ends some idle sessions. */
+int lsm_sessions_expire(struct map_txn *t, bool *has_more);
+
+/* Starts that transaction when it is time. */
+void lsm_expiry_step(struct map *m);
 
 /* Adds the changes of the running attempt to a record, and returns its number.  0: the map has aborted for lack of memory. */
 uint64_t lsm_log_add(struct map *m);
@@ -197,10 +202,8 @@ bool lsm_compaction_lags(const struct map *m);
 void lsm_compaction_step(struct map *m);
 /* Abandons the running compaction, if there is one. */
 void lsm_compaction_stop(struct map *m);
-/* Adds the inputs of the running compaction to a merge; there are at most upper.count + 1 sources. */
-void lsm_compaction_add_inputs(const struct map *m, struct lsm_merge *merge);
 
-/* Starts to write tables for that level.  Those for level 0 go there at once, and others to the level LSM_UNFINISHED. */
+/* Starts to write tables for that level.  Those of the flush go there at once, and others to the level LSM_UNFINISHED. */
 void lsm_rewrite_start(struct map *m, struct lsm_rewrite *w, uint32_t level);
 /* Continues for about that time, in an open checkpoint.  0: all tables are stored.  DFS_EAGAIN: the map is woken when there is more
  * to do.  DFS_ECORRUPT, DFS_ENOMEM. */

@@ -54,14 +54,12 @@ static void wait_for_pages(struct map_txn *t)
 
     t->holds = *latest;
     *latest = earlier;
-    if (!lsm_holds_are_ready(&t->holds)) {
-        TAILQ_INSERT_TAIL(&txns->fetching, t, link);
-    } else if (txns->large == NULL) {
+    if (t->holds.is_at_limit && txns->large == NULL)
         txns->large = t;
-        TAILQ_INSERT_TAIL(&txns->runnable, t, link);
-    } else {
-        TAILQ_INSERT_TAIL(&txns->oversized, t, link);
-    }
+    if (!lsm_holds_are_ready(&t->holds))
+        TAILQ_INSERT_TAIL(&txns->fetching, t, link);
+    else
+        TAILQ_INSERT_TAIL(txns->large == t ? &txns->runnable : &txns->oversized, t, link);
 }
 
 static void end_attempts(struct map_txn *t, struct lsm_txn_list *next)
@@ -99,6 +97,7 @@ static void attempt(struct map_txn *t)
 {
     struct map *m = t->map;
     struct lsm_attempt *a = &m->attempt;
+    bool is_throttled = lsm_checkpoint_throttles(m); /* before its own writes count */
 
     *a = (struct lsm_attempt){a->holds, .changes = {a->changes.p, .cap = a->changes.cap}};
     lsm_holds_begin(&a->holds, &m->fetcher, hold_limit(t));
@@ -108,7 +107,7 @@ static void attempt(struct map_txn *t)
     bool writes = a->changes.n > 0 || a->has_unique;
     if (t->rc == DFS_EAGAIN) {
         wait_for_pages(t);
-    } else if (writes && lsm_checkpoint_throttles(m)) {
+    } else if (writes && is_throttled) {
         lsm_discard(t);
         end_attempts(t, &m->txns.throttled);
     } else {
@@ -201,7 +200,8 @@ bool lsm_txns_are_done(const struct map *m)
 void lsm_txns_stop(struct map *m)
 {
     struct lsm_txns *txns = &m->txns;
-    struct lsm_txn_list *lists[] = {&txns->ended, &txns->throttled, &txns->oversized, &txns->fetching, &txns->runnable, &txns->late};
+    struct lsm_txn_list *lists[] = {&txns->ended,    &txns->throttled, &txns->oversized,
+                                    &txns->fetching, &txns->runnable, &txns->late};
 
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
         for (struct map_txn *t = TAILQ_FIRST(lists[i]), *next; t != NULL; t = next) {
