@@ -8,6 +8,7 @@
 #include "cli/journal/cleanup.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
+#include "gateway/map/map.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/err.h"
 #include "needle/label.h"
@@ -67,7 +68,7 @@ static void on_closed(void *arg, int rc, const char *error)
     loop_stop(l->admin->client.objects->loop);
 }
 
-static int list_checkpoint(struct journal_admin *a, struct bytes manifest, struct fid_list *out)
+static int list_disk(struct journal_admin *a, struct bytes manifest, struct fid_list *out)
 {
     struct listing l = {.admin = a, .needles = out};
     struct vdisk_options options = {
@@ -83,6 +84,20 @@ static int list_checkpoint(struct journal_admin *a, struct bytes manifest, struc
     return l.rc;
 }
 
+static int add_table(void *arg, const struct journal_needle *needle)
+{
+    return fid_list_add(arg, needle->fid, 1);
+}
+
+/* Of a map it lists the tables, but not the needles that its rows name. */
+static int list_checkpoint(struct journal_admin *a, const struct root_read *read, struct fid_list *out)
+{
+    if (read->root.kind != JOURNAL_KIND_MAP)
+        return list_disk(a, read->manifest, out);
+    int rc = map_manifest_needles(read->manifest, add_table, out);
+    return rc != 0 ? journal_admin_fail(a, rc, "cannot decode its manifest: %s", dfs_err_text(rc)) : 0;
+}
+
 /* Each needle of a pin is either used by the current checkpoint, or dead and kept by that pin, or inherited and so kept by a pin
  * in the parent. */
 static int list_version(struct journal_admin *a, struct root_read *read, struct fid_list *out)
@@ -94,7 +109,7 @@ static int list_version(struct journal_admin *a, struct root_read *read, struct 
         journal_admin_fail(a, rc, "a list of its old needles is missing, so its snapshots cannot be verified");
     if (rc == 0 && root_list_pinned(root, &root->pins, out) != 0)
         rc = journal_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    return rc != 0 || !read->wants_manifest ? rc : list_checkpoint(a, read->manifest, out);
+    return rc != 0 || !read->wants_manifest ? rc : list_checkpoint(a, read, out);
 }
 
 /* A holder may delete a checkpoint while it is read, so a failure counts only if the register has not changed since.  *out is
@@ -170,7 +185,8 @@ static int verify(struct journal_admin *a, const struct journal_register *reg)
     else
         status = report_needles(label.text, &missing, "missing") | report_needles(label.text, &unreadable, "unavailable");
     if (status == 0 && reg->name[0] != '\0')
-        printf("Disk '%s' is complete, with %s.\n", reg->name, phrase_count(count, "needle", "needles").text);
+        printf("%s '%s' is complete, with %s.\n", reg->kind == JOURNAL_KIND_MAP ? "Partition" : "Disk", reg->name,
+               phrase_count(count, "needle", "needles").text);
     free(needed.v);
     free(missing.v);
     free(unreadable.v);
@@ -184,7 +200,7 @@ int journal_check_volumes(struct journal_admin *a, uint64_t id, const char *pin)
     int rc = journal_admin_read(a, &read);
 
     if (rc == 0)
-        rc = list_checkpoint(a, read.manifest, &needed);
+        rc = list_checkpoint(a, &read, &needed);
     fid_list_sort(&needed);
     for (size_t i = 0; i < needed.count && rc == 0; i++)
         if (i + 1 == needed.count || needed.v[i + 1].volume_id != needed.v[i].volume_id)
