@@ -30,8 +30,9 @@ struct fake_event {
     bool has_run;
     int rc, status;
     enum object_kind object_kind;
-    struct fake_needle needle;
-    bool uses_reserve;
+    struct fake_needle needle; /* after a read, only the data that it asked for */
+    uint64_t offset, length;
+    bool uses_reserve, is_unverified;
     struct register_call *call; /* a copy */
 };
 
@@ -47,10 +48,12 @@ static struct {
     struct journal_report report;   /* of the last renewal */
     uint32_t stored[JOURNAL_PROBE + 1]; /* needles of each kind; [0]: of all kinds */
     uint64_t deletes, root_bytes;   /* requests so far; the size of the last root */
+    uint64_t reads, read_bytes, written_bytes;
 
     /* Faults. */
     uint32_t failure_percent;
     bool is_full, is_silent, lacks_key, holds_reads, holds_renewals, lease_is_over;
+    bool damages_unverified; /* as if the first replica of each needle were corrupt */
     uint32_t offline_volume;
     enum journal_needle_kind rejected_kind; /* writes of this kind fail; 0: none */
     uint64_t rejections;
@@ -121,6 +124,7 @@ static inline void fake_run_object(struct fake_event *e)
         fake.rejections++;
     } else if (e->object_kind == OBJECT_OVERWRITE) {
         n->bytes = e->needle.bytes;
+        fake.written_bytes += n->bytes;
         fake_set(n, e->needle.data);
         e->needle.data = NULL;
         fake.root_bytes = fake_kind_of(n) == JOURNAL_ROOT ? n->bytes : fake.root_bytes;
@@ -130,7 +134,13 @@ static inline void fake_run_object(struct fake_event *e)
     } else if (e->object_kind == OBJECT_DELETE) {
         free(fake_set(n, NULL));
     } else {
-        e->needle.data = memcpy(malloc(n->bytes), n->data, n->bytes);
+        assert_true(e->offset + e->length <= n->bytes);
+        e->length = e->length != 0 ? e->length : n->bytes;
+        e->needle.data = memcpy(malloc(e->length), n->data + e->offset, e->length);
+        fake.reads++;
+        fake.read_bytes += e->length;
+        if (e->is_unverified && fake.damages_unverified)
+            e->needle.data[e->length / 2] ^= 1;
         e->needle.bytes = n->bytes;
     }
 }
@@ -141,10 +151,9 @@ static inline void fake_respond_object(struct fake_event *e)
 
     if (e->rc == 0 && op->req.kind == OBJECT_READ) {
         op->size_bytes = e->needle.bytes;
-        assert_true(op->req.offset + op->req.length <= op->size_bytes);
         if (op->req.head != NULL)
             assert_int_equal(op->req.head(op, NULL), 0);
-        op->req.take(op, 0, bytes_of(e->needle.data + op->req.offset, op->req.length != 0 ? op->req.length : op->size_bytes));
+        op->req.take(op, 0, bytes_of(e->needle.data, e->length));
     }
     op->rc = e->rc;
     op->status = e->status;
@@ -328,6 +337,9 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->state = OBJECT_CALLING;
     op->fid = op->req.fid;
     op->started_ms = loop_now_ms(c->loop);
+    e.offset = op->req.offset;
+    e.length = op->req.length;
+    e.is_unverified = bytes_eq(op->req.query, BYTES_LIT("?verify=false"));
     fake.deletes += op->req.kind == OBJECT_DELETE;
     if (op->req.kind == OBJECT_OVERWRITE) {
         struct fake_needle *n = calloc(1, sizeof *n), **bucket = &fake.needles[op->fid.key % FAKE_BUCKETS];

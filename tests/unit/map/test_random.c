@@ -7,7 +7,6 @@
 #include "tests/unit/map/rig.h"
 
 #include <leveldb/c.h>
-#include <unistd.h>
 
 #include "needle/crc.h"
 
@@ -202,8 +201,7 @@ static void drive(struct client *c, struct holder *h)
     start(h->map, &c->call);
 }
 
-/* A new holder follows in each of the ways that the last one can end.  A holder that is replaced while it runs has lost its lease,
- * which the fake masters cannot express, so it is aborted too. */
+/* Ends the holder now and then, in each possible way and in any state, and starts the next. */
 static bool advance(struct holder *h)
 {
     static uint64_t holder_id;
@@ -214,8 +212,6 @@ static bool advance(struct holder *h)
         (fake_below(3) == 0 ? map_close : fake_below(2) == 0 ? map_abort : map_free)(h->map);
     for (struct client *c = clients; c < clients + CLIENTS; c++)
         drive(c, h);
-    if (fake.event_count == 0) /* over the pause before a retry */
-        skipped_ms += 50;
     return ended == BATCH && h->is_open && h->map->state == MAP_OPEN;
 }
 
