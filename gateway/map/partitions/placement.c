@@ -19,6 +19,7 @@
 #define OFFER_PAUSE_MS 100u
 #define OFFER_RETRY_MS 1000u
 #define OFFER_VALID_MS 5000u
+#define UNREACHABLE_MS (MEMBER_EXPIRY_MS + 2 * HEARTBEAT_MS)
 #define DECLINE_MS 60000u /* after a partition could not be taken */
 
 static bool member_holds(const struct member *m, uint32_t index)
@@ -113,23 +114,36 @@ static void plan_offer(struct partitions *p, uint64_t delay_ms)
         loop_timer_set(&s->offer_timer, delay_ms);
 }
 
+/* A gateway that has ended stays in the list for a few seconds, so only a longer series of failures is worth a warning. */
+static void note_unreachable(struct partitions *p, int rc)
+{
+    struct placement *s = &p->placement;
+    uint64_t now_ms = loop_now_ms(p->loop), suppressed;
+    char why[TROUBLE_MAX];
+
+    if (s->unreachable_ms == 0 || now_ms >= s->unreachable_ms + UNREACHABLE_MS)
+        s->unreachable_since_ms = now_ms;
+    s->unreachable_ms = now_ms;
+    if (now_ms < s->unreachable_since_ms + UNREACHABLE_MS || !log_every(&s->offer_gate, TROUBLE_LOG_MS, &suppressed))
+        return;
+    peer_call_explain(&s->offer, rc, s->offered_to.address, why);
+    log_warning("cannot hand over a partition: %s", why);
+}
+
 static void on_offer_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
 {
     struct partitions *p = CONTAINER_OF(c, struct partitions, placement.offer);
     struct placement *s = &p->placement;
     struct known_member *receiver = find_member(s, s->offered_to.id);
     bool has_arrived = rc == 0 && count == 1 && c->response.header.sender == s->offered_to.id;
-    char why[TROUBLE_MAX];
-    uint64_t suppressed;
 
     s->was_declined = !has_arrived || entries[0].kind != PEER_RESULT || entries[0].rc != 0;
     if (!s->was_declined) {
         holder_give_up(p->all[s->offered_index]);
         if (receiver != NULL)
             member_add(&receiver->member, s->offered_index);
-    } else if (!has_arrived && rc != DFS_EAGAIN && log_every(&s->offer_gate, TROUBLE_LOG_MS, &suppressed)) {
-        peer_call_explain(c, rc, s->offered_to.address, why);
-        log_warning("cannot hand over a partition: %s", why);
+    } else if (!has_arrived) {
+        note_unreachable(p, rc);
     }
     peer_call_release(c);
     plan_offer(p, has_arrived ? OFFER_PAUSE_MS : OFFER_RETRY_MS);

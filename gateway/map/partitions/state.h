@@ -102,6 +102,7 @@ struct placement {
     bool was_declined;
     uint64_t settled_ms;  /* this gateway offers nothing before then */
     uint64_t declines_ms; /* and it accepts nothing before then */
+    uint64_t unreachable_since_ms, unreachable_ms; /* the first and last of a series of offers that have not arrived */
     struct log_gate offer_gate;
 };
 
