@@ -122,6 +122,18 @@ def checksums_are_combined(c):
                                                     uploads='').outcome, (400, 'InvalidRequest'))
 
 
+def a_completion_checks_a_customer_key_if_it_has_one(c):
+    def key(byte):
+        name = 'x-amz-server-side-encryption-customer-'
+        return {name + 'algorithm': 'AES256', name + 'key': base64.b64encode(byte * 32).decode(),
+                name + 'key-md5': checksum_of('md5', byte * 32)}
+
+    upload = s3.create_upload(B, 'secret', key(b'a'))
+    etag = s3.put_part(B, 'secret', upload, 1, b'x', key(b'a')).must().headers['etag']
+    c.equal('a wrong key, and none', [s3.complete(B, 'secret', upload, [etag], h).status for h in (key(b'b'), {})], [400, 200])
+    c.equal('the object', s3.get(B, 'secret', key(b'a')).body, b'x')
+
+
 def the_quota_counts_parts_and_old_versions(c):
     bucket, full, half = s3.create_bucket('quota'), (403, 'QuotaExceeded'), bytes(MIB // 2)
     server.must('s3', 'bucket', bucket, '-quota=1m')
@@ -146,6 +158,7 @@ checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     s3.create_bucket(B)
     run_cases(checks, [parts_in_any_order_make_one_object, a_rejected_completion_leaves_the_upload_open, an_aborted_upload_is_gone,
-                       an_empty_part_makes_an_empty_object, checksums_are_combined, the_quota_counts_parts_and_old_versions])
+                       an_empty_part_makes_an_empty_object, checksums_are_combined,
+                       a_completion_checks_a_customer_key_if_it_has_one, the_quota_counts_parts_and_old_versions])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

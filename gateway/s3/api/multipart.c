@@ -306,15 +306,28 @@ static void complete(struct s3_request *r)
     s3_call(r, r->bucket, S3_CALL(COMPLETE_UPLOAD, complete_upload, r->state), on_completed);
 }
 
-/* An error is left to the next call: the upload is gone if this request repeats one that has completed it. */
-static void check_checksum_type(struct s3_request *r, S3__Result *result)
+/* Many clients send no customer key with this request, and AWS lets them.  A key that is sent must be the right one. */
+static bool has_customer_key(const struct s3_request *r)
+{
+    return s3_header(r, "x-amz-server-side-encryption-customer-key").p != NULL;
+}
+
+static bool headers_match_upload(struct s3_request *r, const S3__Object *upload)
+{
+    struct bytes type = s3_header(r, TYPE_HEADER);
+    struct s3_body_key *key;
+
+    if (type.n != 0 && !bytes_ieq(type, bytes_str(s3_checksum_type_name(upload->checksum))))
+        return s3_failf(r, S3_INVALID_REQUEST, "The upload was created with another checksum type.");
+    return !has_customer_key(r) || s3_open_body_key(r, upload, false, &key);
+}
+
+/* The upload is gone if this request repeats one that has completed it. */
+static void check_upload(struct s3_request *r, S3__Result *result)
 {
     if (result->error != S3_OK && result->error != S3_NO_SUCH_UPLOAD)
-        s3_fail(r, result->error);
-    else if (result->error == S3_OK &&
-             !bytes_ieq(s3_header(r, TYPE_HEADER), bytes_str(s3_checksum_type_name(result->object->checksum))))
-        s3_failf(r, S3_INVALID_REQUEST, "The upload was created with another checksum type.");
-    else
+        s3_fail_with(r, result);
+    else if (result->error == S3_NO_SUCH_UPLOAD || headers_match_upload(r, result->object))
         complete(r);
 }
 
@@ -328,8 +341,8 @@ void s3_complete_upload(struct s3_request *r)
         return;
     c->key = r->key;
     c->upload = upload.id;
-    if (s3_header(r, TYPE_HEADER).n != 0)
-        s3_try_call(r, r->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), check_checksum_type);
+    if (s3_header(r, TYPE_HEADER).n != 0 || has_customer_key(r))
+        s3_try_call(r, r->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), check_upload);
     else
         complete(r);
 }
