@@ -1,4 +1,5 @@
-/* The arguments of operations on objects: tags, ACLs, stored headers, ETags and version ids.  Each parser gets the whole input. */
+/* The arguments of operations on objects: tags, ACLs, stored headers, ETags and version ids; and the result of a list.
+ * Each parser gets the whole input. */
 #include "gateway/s3/api/acl.h"
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/metadata.h"
@@ -64,6 +65,17 @@ static void fuzz_ids(const char *text)
         CHECK(bytes_ieq(bytes_str(s3_id_format(version.number, id)), bytes_str(text)));
 }
 
+static void fuzz_page(struct arena *a, struct bytes in)
+{
+    struct list_page page;
+    struct list_item e;
+
+    list_page_parse(a, in, &page);
+    for (size_t i = 0; page.result != NULL && i < page.count; i++)
+        if (list_item_decode(page.items[i], &e))
+            CHECK(strlen(e.item.key) <= page.items[i].n);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct http_req http = {.dead = true}; /* so errors send no response */
@@ -73,6 +85,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     fuzz_tags(&r, in);
     fuzz_headers(&r, in);
+    fuzz_page(&r.arena, in);
     if (text != NULL)
         fuzz_ids(text);
     arena_release(&r.arena);

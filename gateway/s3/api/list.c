@@ -8,6 +8,7 @@ struct list {
     S3__List call;
     bool encodes; /* encoding-type=url */
     bool is_v2, shows_owner;
+    struct list_item last;
 };
 
 /* ---- what the lists share ---- */
@@ -39,14 +40,14 @@ static struct list *new_list(struct s3_request *r, S3__Listing listing, const ch
 }
 
 /* As in AWS, a page of no entries is not truncated. */
-static void call_holder(struct s3_request *r, struct list *l, s3_result_step *next)
+static void call_holder(struct s3_request *r, struct list *l, s3_page_step *next)
 {
     S3__Result empty = S3__RESULT__INIT;
 
     if (l->call.limit == 0)
-        next(r, &empty);
+        next(r, &(struct list_page){.result = &empty});
     else
-        s3_call(r, r->bucket, S3_CALL(LIST, list, &l->call), next);
+        s3_call_list(r, &l->call, next);
 }
 
 static void write_encoded(struct xml_writer *w, const char *name, const char *text, const char *kept)
@@ -65,9 +66,9 @@ static void write_key(struct xml_writer *w, const struct list *l, const char *na
 }
 
 /* Returns the entry after which the next page begins, or NULL if there is no next page. */
-static const S3__Item *begin_page(struct s3_request *r, struct xml_writer *w, const char *root, const S3__Result *result)
+static const S3__Item *begin_page(struct s3_request *r, struct xml_writer *w, const char *root, const struct list_page *page)
 {
-    const struct list *l = r->state;
+    struct list *l = r->state;
     bool is_uploads = l->call.listing == S3__LISTING__UPLOADS;
 
     s3_begin(r, 200);
@@ -83,27 +84,37 @@ static const S3__Item *begin_page(struct s3_request *r, struct xml_writer *w, co
     xml_number(w, is_uploads ? "MaxUploads" : "MaxKeys", l->call.limit);
     if (l->encodes)
         xml_text(w, "EncodingType", "url");
-    xml_bool(w, "IsTruncated", result->is_truncated);
-    return result->is_truncated && result->n_items != 0 ? result->items[result->n_items - 1] : NULL;
+    xml_bool(w, "IsTruncated", page->result->is_truncated);
+    bool has_next = page->result->is_truncated && page->count != 0 && list_item_decode(page->items[page->count - 1], &l->last);
+    return has_next ? &l->last.item : NULL;
 }
 
 typedef void entry_writer(struct xml_writer *w, const struct list *l, const S3__Item *item);
 
-static void end_page(struct s3_request *r, struct xml_writer *w, const S3__Result *result, entry_writer *write_entry)
+/* The common prefixes follow all other entries. */
+static void end_page(struct s3_request *r, struct xml_writer *w, const struct list_page *page, entry_writer *write_entry)
 {
     const struct list *l = r->state;
+    struct xml_writer prefixes = {0};
+    struct list_item e;
+    size_t done = 0;
 
-    for (size_t i = 0; i < result->n_items; i++)
-        if (result->items[i]->object != NULL)
-            write_entry(w, l, result->items[i]);
-    for (size_t i = 0; i < result->n_items; i++) {
-        if (result->items[i]->object != NULL)
-            continue;
-        xml_open(w, "CommonPrefixes");
-        write_key(w, l, "Prefix", result->items[i]->key);
-        xml_close(w, "CommonPrefixes");
+    for (; done < page->count && list_item_decode(page->items[done], &e); done++) {
+        if (e.item.object != NULL) {
+            write_entry(w, l, &e.item);
+        } else {
+            xml_open(&prefixes, "CommonPrefixes");
+            write_key(&prefixes, l, "Prefix", e.key);
+            xml_close(&prefixes, "CommonPrefixes");
+        }
     }
-    xml_send(r, w);
+    text_append(&w->text, bytes_of(prefixes.text.data, prefixes.text.len));
+    if (done < page->count || prefixes.text.failed)
+        s3_fail(r, done < page->count ? S3_INTERNAL_ERROR : S3_SLOW_DOWN);
+    else
+        xml_send(r, w);
+    text_release(&w->text);
+    text_release(&prefixes.text);
 }
 
 static void write_content(struct xml_writer *w, const S3__Object *object)
@@ -155,15 +166,15 @@ static bool parse_token(struct s3_request *r, const char *token, char **key)
     return true;
 }
 
-static void send_objects(struct s3_request *r, S3__Result *result)
+static void send_objects(struct s3_request *r, const struct list_page *page)
 {
     const struct list *l = r->state;
     const char *token = s3_param(r, "continuation-token"), *start = s3_param(r, "start-after");
     struct xml_writer w;
-    const S3__Item *last = begin_page(r, &w, "ListBucketResult", result);
+    const S3__Item *last = begin_page(r, &w, "ListBucketResult", page);
 
     if (l->is_v2) {
-        xml_number(&w, "KeyCount", result->n_items);
+        xml_number(&w, "KeyCount", page->count);
         if (start != NULL)
             write_key(&w, l, "StartAfter", start);
         if (token != NULL)
@@ -175,7 +186,7 @@ static void send_objects(struct s3_request *r, S3__Result *result)
         if (last != NULL)
             write_key(&w, l, "NextMarker", last->key);
     }
-    end_page(r, &w, result, write_object);
+    end_page(r, &w, page, write_object);
 }
 
 void s3_list_objects(struct s3_request *r)
@@ -209,12 +220,12 @@ static void write_version(struct xml_writer *w, const struct list *l, const S3__
     xml_close(w, element);
 }
 
-static void send_versions(struct s3_request *r, S3__Result *result)
+static void send_versions(struct s3_request *r, const struct list_page *page)
 {
     const struct list *l = r->state;
     char id[S3_ID_TEXT_BYTES + 1];
     struct xml_writer w;
-    const S3__Item *last = begin_page(r, &w, "ListVersionsResult", result);
+    const S3__Item *last = begin_page(r, &w, "ListVersionsResult", page);
 
     write_key(&w, l, "KeyMarker", l->call.after_key);
     xml_text(&w, "VersionIdMarker", param_or_empty(r, "version-id-marker"));
@@ -223,8 +234,8 @@ static void send_versions(struct s3_request *r, S3__Result *result)
     /* Among other versions, the null version is named by its number, which keeps its place even if the client deletes it. */
     if (last != NULL && last->object != NULL)
         xml_text(&w, "NextVersionIdMarker",
-                 result->versioning == S3__VERSIONING__OFF ? "null" : s3_id_format(last->object->version, id));
-    end_page(r, &w, result, write_version);
+                 page->result->versioning == S3__VERSIONING__OFF ? "null" : s3_id_format(last->object->version, id));
+    end_page(r, &w, page, write_version);
 }
 
 void s3_list_versions(struct s3_request *r)
@@ -257,18 +268,18 @@ static void write_upload(struct xml_writer *w, const struct list *l, const S3__I
     xml_close(w, "Upload");
 }
 
-static void send_uploads(struct s3_request *r, S3__Result *result)
+static void send_uploads(struct s3_request *r, const struct list_page *page)
 {
     const struct list *l = r->state;
     char id[S3_ID_TEXT_BYTES + 1];
     struct xml_writer w;
-    const S3__Item *last = begin_page(r, &w, "ListMultipartUploadsResult", result);
+    const S3__Item *last = begin_page(r, &w, "ListMultipartUploadsResult", page);
 
     write_key(&w, l, "KeyMarker", l->call.after_key);
     xml_text(&w, "UploadIdMarker", param_or_empty(r, "upload-id-marker"));
     write_key(&w, l, "NextKeyMarker", last != NULL ? last->key : "");
     xml_text(&w, "NextUploadIdMarker", last != NULL && last->object != NULL ? s3_id_format(last->object->body, id) : "");
-    end_page(r, &w, result, write_upload);
+    end_page(r, &w, page, write_upload);
 }
 
 void s3_list_uploads(struct s3_request *r)

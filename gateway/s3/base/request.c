@@ -125,6 +125,7 @@ struct request_call {
     struct s3_cleanup cleanup;
     struct s3_request *request;
     s3_result_step *next;
+    s3_page_step *next_page; /* instead of `next` */
     bool wants_errors;
 };
 
@@ -148,8 +149,13 @@ static void on_call_done(struct partition_call *call, int rc, struct bytes respo
 {
     struct request_call *c = CONTAINER_OF(call, struct request_call, call);
     struct s3_request *r = c->request;
-    S3__Result *result = rc == 0 ? arena_unpack(&r->arena, &s3__result__descriptor, response) : NULL;
+    struct list_page page = {0};
 
+    if (rc == 0 && c->next_page != NULL)
+        list_page_parse(&r->arena, response, &page);
+    else if (rc == 0)
+        page.result = arena_unpack(&r->arena, &s3__result__descriptor, response);
+    S3__Result *result = page.result;
     s3_enter(r);
     if (rc != 0)
         fail_call(c, rc, call->error);
@@ -157,19 +163,23 @@ static void on_call_done(struct partition_call *call, int rc, struct bytes respo
         fail_call(c, r->arena.failed ? DFS_ENOMEM : DFS_EPROTO, NULL);
     else if (result->error != S3_OK && !c->wants_errors)
         s3_fail_with(r, result);
+    else if (!s3_has_ended(r) && c->next_page != NULL)
+        c->next_page(r, &page);
     else if (!s3_has_ended(r))
         c->next(r, result);
     s3_leave(r);
 }
 
-static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next, bool wants_errors)
+static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, struct request_call how)
 {
     struct request_call *c = s3_alloc(r, sizeof *c);
 
     if (c == NULL)
         return;
     call->bucket = bucket != NULL ? bucket->entry->id : 0;
-    *c = (struct request_call){.cleanup.run = cancel_call, .request = r, .next = next, .wants_errors = wants_errors};
+    *c = how;
+    c->cleanup.run = cancel_call;
+    c->request = r;
     c->call = (struct partition_call){
         .index = bucket != NULL ? bucket->entry->partition : 0,
         .request = arena_pack(&r->arena, &call->base),
@@ -186,10 +196,15 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
 
 void s3_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next)
 {
-    start_call(r, bucket, call, next, false);
+    start_call(r, bucket, call, (struct request_call){.next = next});
 }
 
 void s3_try_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next)
 {
-    start_call(r, bucket, call, next, true);
+    start_call(r, bucket, call, (struct request_call){.next = next, .wants_errors = true});
+}
+
+void s3_call_list(struct s3_request *r, S3__List *list, s3_page_step *next)
+{
+    start_call(r, r->bucket, S3_CALL(LIST, list, list), (struct request_call){.next_page = next});
 }

@@ -11,6 +11,7 @@
 #include "gateway/s3/base/arena.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/base/gateway.h"
+#include "gateway/s3/base/list_page.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
 #include "net/pb/s3.pb-c.h"
@@ -131,6 +132,9 @@ typedef void s3_result_step(struct s3_request *r, S3__Result *result);
 void s3_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next);
 /* The same, but `next` also gets a result with an error. */
 void s3_try_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, s3_result_step *next);
+/* The same as s3_call() for a list of the request's bucket.  The page is valid only during `next`. */
+typedef void s3_page_step(struct s3_request *r, const struct list_page *page);
+void s3_call_list(struct s3_request *r, S3__List *list, s3_page_step *next);
 
 /* ---- responses ---- */
 

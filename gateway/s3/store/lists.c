@@ -2,11 +2,8 @@
  * rows: it copies the encoded fields that an Item needs into the response. */
 #include "gateway/s3/store/lists.h"
 
+#include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/versions.h"
-
-/* The field numbers of net/pb/s3.proto, and protobuf's wire types. */
-enum { OBJECT_BODY = 9, OBJECT_CHECKSUM = 12, ITEM_KEY = 1, ITEM_OBJECT = 2, ITEM_IS_LATEST = 3, RESULT_ITEMS = 15 };
-enum { WIRE_VARINT = 0, WIRE_64_BITS = 1, WIRE_LENGTH = 2, WIRE_32_BITS = 5 };
 
 /* The rows of one type, and the first of them that is not listed yet. */
 struct source {
@@ -35,49 +32,6 @@ struct listing {
 
 /* ---- the wire format ---- */
 
-static bool take_varint(struct bytes *in, uint64_t *out)
-{
-    *out = 0;
-    for (unsigned shift = 0; shift < 64 && in->n != 0; shift += 7) {
-        uint8_t byte = (uint8_t)*in->p++;
-
-        in->n--;
-        *out |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80)
-            return true;
-    }
-    return false;
-}
-
-/* Skips one field, and returns its number, or 0 if it is malformed. */
-static uint64_t take_field(struct bytes *in)
-{
-    uint64_t tag, length;
-
-    if (!take_varint(in, &tag))
-        return 0;
-    switch (tag & 7) {
-    case WIRE_VARINT:
-        return take_varint(in, &length) ? tag >> 3 : 0;
-    case WIRE_64_BITS:
-        length = 8;
-        break;
-    case WIRE_32_BITS:
-        length = 4;
-        break;
-    case WIRE_LENGTH:
-        if (!take_varint(in, &length))
-            return 0;
-        break;
-    default:
-        return 0;
-    }
-    if (length > in->n)
-        return 0;
-    *in = bytes_of(in->p + length, in->n - length);
-    return tag >> 3;
-}
-
 /* Rows are encoded in the order of their field numbers, so the fields up to OBJECT_BODY are one range. */
 static int pick_fields(struct bytes value, struct item *item)
 {
@@ -85,13 +39,13 @@ static int pick_fields(struct bytes value, struct item *item)
     item->leading = bytes_of(value.p, 0);
     for (struct bytes rest = value; rest.n != 0;) {
         const char *start = rest.p;
-        uint64_t field = take_field(&rest);
+        struct wire_field f;
 
-        if (field == 0 || (field <= OBJECT_BODY && start != value.p + item->leading.n))
+        if (!wire_take(&rest, &f) || (f.number <= OBJECT_BODY && start != value.p + item->leading.n))
             return DFS_ECORRUPT;
-        if (field <= OBJECT_BODY)
+        if (f.number <= OBJECT_BODY)
             item->leading.n = (size_t)(rest.p - value.p);
-        else if (field == OBJECT_CHECKSUM)
+        else if (f.number == OBJECT_CHECKSUM)
             item->checksum = bytes_of(start, (size_t)(rest.p - start));
     }
     return item->leading.n != 0 ? 0 : DFS_ECORRUPT;
