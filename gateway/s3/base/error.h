@@ -72,7 +72,6 @@
     X(S3_INVALID_ENCRYPTION_ALGORITHM, "InvalidEncryptionAlgorithmError", 400, "The only supported algorithm is AES256.") \
     X(S3_PRECONDITION_FAILED, "PreconditionFailed", 412, "A condition of the request does not hold.") \
     X(S3_INVALID_RANGE, "InvalidRange", 416, "The range is outside the object.") \
-    X(S3_INVALID_PART_NUMBER, "InvalidPartNumber", 416, "The object has no such part.") \
     X(S3_INVALID_PART, "InvalidPart", 400, "A part is missing, or its ETag or checksum does not match.") \
     X(S3_INVALID_PART_ORDER, "InvalidPartOrder", 400, "The parts are not in ascending order.") \
     X(S3_QUOTA_EXCEEDED, "QuotaExceeded", 403, "The bucket's quota would be exceeded.") \
