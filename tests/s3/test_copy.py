@@ -6,6 +6,7 @@ import http.client
 import os
 import pathlib
 import random
+import select
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -13,11 +14,13 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.s3.client import MIB, PART_MIN, Response, checksum_of, etag_of, multipart_etag_of
+from kit.s3.needles import stored_needles
 from kit.s3.servers import S3Gateway, S3Server
 
 o = arguments(__doc__)
 B, OTHER = 'copies', 'other'
 DATA = random.Random(1).randbytes(PART_MIN + 100)
+DECLARATION = b'<?xml version="1.0" encoding="UTF-8"?>\n'
 REPLACE = {'x-amz-metadata-directive': 'REPLACE'}
 
 
@@ -86,15 +89,15 @@ def a_copy_outlasts_its_source(c):
     parts = [DATA, b'end']
     s3.put_multipart(B, 'shared/parts', parts)
     s3.put(B, 'shared/chunk', DATA[:MIB]).must()
-    before = stored_bytes()
+    before = stored_needles(server)
     c.equal('a copy inside the bucket keeps the ETag', s3.copy(B, 'parts', B, 'shared/parts').text('ETag'), multipart_etag_of(parts))
     s3.copy(B, 'chunk', B, 'shared/chunk').must()
-    c.equal('it stores no bytes', stored_bytes(), before)
+    c.equal('it stores no needle', stored_needles(server), before)
     c.equal('a copy to another bucket has one part', s3.copy(OTHER, 'parts', B, 'shared/parts').text('ETag'), etag_of(DATA + b'end'))
     s3.put(B, 'shared/unshared', DATA).must()
     before = stored_bytes()
     s3.delete_many(B, ['shared/parts', 'shared/chunk', 'shared/unshared']).must()
-    server.must('purge', f's3://{B}/shared/', '-prefix', '-apply')
+    server.must('purge', f's3://{B}/shared/', '-prefix')
 
     def has_shrunk():
         vacuum(server.master)
@@ -110,14 +113,21 @@ def a_long_copy_keeps_its_connection_alive(c):
         client = gateway.client()
         client.put(client.create_bucket(B), 'source', DATA).must()
         client.create_bucket(OTHER)
-        s.volume_nodes[0].freeze()
-        with client.connect() as connection, http.client.HTTPResponse(connection) as response:
-            connection.sendall(client.prepare('PUT', OTHER, 'copy', headers={'x-amz-copy-source': f'{B}/source'}).head())
-            response.begin()
-            start = response.readline() + response.read(2)
-            s.volume_nodes[0].thaw()
-            r = Response(response.status, response.getheaders(), start + response.read())
-        c.equal('the response begins before the copy has ended', (r.status, start), (200, b'<?xml version="1.0" encoding="UTF-8"?>\n  '))
+
+        def slow_copy():
+            """None if the lookup of the source had to wait too, behind a write that the gateway had begun by itself."""
+            s.volume_nodes[0].freeze()
+            with client.connect() as connection, http.client.HTTPResponse(connection) as response:
+                connection.sendall(client.prepare('PUT', OTHER, 'copy', headers={'x-amz-copy-source': f'{B}/source'}).head())
+                has_begun = select.select([connection], [], [], 5)[0]
+                if has_begun:
+                    response.begin()
+                    start = response.readline() + response.read(2)
+                s.volume_nodes[0].thaw()
+                return Response(response.status, response.getheaders(), start + response.read()) if has_begun else None
+
+        r = s.wait('a response while the volume server is frozen', slow_copy)
+        c.ok('it is 200, the declaration and spaces', r.status == 200 and r.body.startswith(DECLARATION + b'  '), r)
         c.equal('its document follows', r.text('ETag'), etag_of(DATA))
         c.ok('the copy is whole', client.get(OTHER, 'copy').body == DATA)
 
