@@ -204,7 +204,8 @@ static int scan_rows(struct scan *s, enum row_type type)
         return 0;
     s->has_rules = true;
     prefix = row_of_key(&first, type, s->t->bucket_id, prefix);
-    if (from.n < prefix.n || memcmp(from.p, prefix.p, prefix.n) != 0) /* the scan begins, or the rules have changed */
+    /* The scan starts over if it has no position, or if the rules have changed. */
+    if (from.p == NULL || from.n < prefix.n || memcmp(from.p, prefix.p, prefix.n) != 0)
         from = prefix;
     else if (type == ROW_VERSION)
         rc = resume_versions(s, &from);

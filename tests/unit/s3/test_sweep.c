@@ -396,7 +396,7 @@ static struct tally repeat_call(S3__Call__OpCase op, void *message, S3__Position
         S3__Result *result = NULL;
 
         memory_map.miss_at = 1 + (uint32_t)tally.calls++ * 5;
-        assert_int_equal(rig_send(rig_encode(bucket, op, message), &result), 0);
+        CHECK(rig_send(rig_encode(bucket, op, message), &result) == 0);
         assert_int_equal(result->error, S3_OK);
         for (size_t i = 0; i < result->n_changes; i++) {
             ++*(result->changes[i]->error == S3_OK ? &tally.done : &tally.failed);
