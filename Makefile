@@ -262,7 +262,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-disks soak-deploy soak-array
+SOAKS += soak-disks soak-s3 soak-deploy soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (seven hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -297,8 +297,8 @@ soak-shell: dfs
 soak-copies: dfs
 	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS)
 
-soak-disks: dfs
-	@python3 tests/nemesis/soak_disks.py
+soak-disks soak-s3: soak-%: dfs
+	@python3 tests/nemesis/soak_gateways.py $*
 
 soak-copies-weed: dfs
 	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --weed

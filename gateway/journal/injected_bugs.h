@@ -1,5 +1,5 @@
-/* Known journal bugs that the tests inject, to show that their checker detects each one.  Nothing in `dfs` enables one: only a test
- * build does, before main(). */
+/* Known bugs of a journal and its users, which the tests inject to show that their checkers detect each one.  Nothing in `dfs`
+ * enables one: only a test build does, before main(). */
 #ifndef DFS_GATEWAY_JOURNAL_INJECTED_BUGS_H
 #define DFS_GATEWAY_JOURNAL_INJECTED_BUGS_H
 
@@ -10,6 +10,8 @@ enum journal_bug_kind {
     JOURNAL_BUG_SKIP_LAST_RECORD,     /* a takeover does not replay the last record of the tail */
     JOURNAL_BUG_NO_FSYNC,             /* needles are written without fsync=true */
     JOURNAL_BUG_ERROR_IS_ABSENT,      /* a takeover treats a record that it cannot read as absent */
+    JOURNAL_BUG_READS_UNACKNOWLEDGED, /* a map responds to a read before the records that it has seen are acknowledged */
+    JOURNAL_BUG_NO_CONDITIONS,        /* the holder of an S3 partition ignores the conditions of a write */
 };
 
 extern enum journal_bug_kind journal_bug;

@@ -25,6 +25,8 @@ __attribute__((constructor)) static void choose_mistake(void)
         [JOURNAL_BUG_SKIP_LAST_RECORD] = "skip_last_record",
         [JOURNAL_BUG_ERROR_IS_ABSENT] = "error_is_absent",
         [JOURNAL_BUG_NO_FSYNC] = "no_fsync",
+        [JOURNAL_BUG_READS_UNACKNOWLEDGED] = "reads_unacknowledged",
+        [JOURNAL_BUG_NO_CONDITIONS] = "no_conditions",
     };
     const char *name = getenv("MISTAKE");
 

@@ -99,11 +99,12 @@ class S3Gateway(S3Endpoint, Process):
     def __init__(self, dfs, masters, options=(), env=None, name='gateway', host='127.0.0.1', directory=None):
         super().__init__(None, directory or temp_dir(), name, {**ADMIN_ENVIRONMENT, **(env or {})})
         self.dfs, self.masters, self.options, self.host, self.wrap = dfs, masters, list(options), host, []
+        self.data = self.mdir = self.directory
         self.choose_s3_ports()
 
     def start(self, *options):
         """Does not wait.  The options apply to this start only."""
-        self.spawn([*self.wrap, self.dfs, 's3', '-master=' + self.masters, f'-dir={self.directory}', f'-ip={self.host}',
+        self.spawn([*self.wrap, self.dfs, 's3', '-master=' + self.masters, f'-dir={self.data}', f'-ip={self.host}',
                     f'-ip.bind={self.host}', f'-port={self.s3_port}', f'-port.peer={self.peer_port}', *self.options, *options])
         return self
 

@@ -3,74 +3,42 @@ import concurrent.futures
 import contextlib
 import math
 import os
-import shutil
 import tempfile
 import time
 
-from kit.cluster import ReplicaCluster
-from kit.machines import Machines
+from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.nbd import Disks, Gateway
-from kit.nemesis import Nemesis, fault, may_overlap, say
+from kit.nemesis import fault, say
 from kit.vdisk.checker import DiskChecker
 from kit.vdisk.writer import Load, read_snapshot
 from kit.wait import eventually
 
 DISK, DISK_BYTES = 'vm', 16 << 20
-SERVER_DISK_MB = 768
-LEASE_S = 2
-MASTER_OPTIONS = ['-volumeSizeLimitMB=16', '-vacuumIntervalSeconds=5', '-repairDelay=10s']
-SERVER_OPTIONS = ['-max=200', '-asideHours=0.001', '-durability=none']  # the gateway must ask for every flush that it needs
 SNAPSHOTS_KEPT, SNAPSHOT_SHARE = 3, 0.25
 FLOOD_BYTES = 72 << 20  # more than the tail at which a checkpoint begins
 RUSH_S = 0.15
 
 
-class Rig(contextlib.ExitStack):
-    """A running cluster on machines that can fail, two gateways, an empty disk, and its checker."""
+class Rig(GatewayRig):
+    """Two gateways and an empty disk."""
 
     def __init__(self, dfs, network, replication, masters=3, servers=3, size_bytes=DISK_BYTES, gateway_dfs=None, gateway_env=None):
-        super().__init__()
-        with contextlib.ExitStack() as stack:
-            self.network, self.machines = network, stack.enter_context(Machines(network))
-            self.s = s = stack.enter_context(ReplicaCluster(dfs, 0, 0, MASTER_OPTIONS, SERVER_OPTIONS))
-            self.machines.populate(s, masters, ['r1'] * servers, SERVER_DISK_MB)
-            self.gateways = [Gateway(gateway_dfs or dfs, s.masters, [f'-lease={LEASE_S}s', f'-cacheMB={cache_mb}'], gateway_env, name,
-                                     unix=True, host=network.new_host()) for name, cache_mb in (('g1', 0), ('g2', 8))]
-            s.extras += self.gateways
-            s.up(2 if servers > 1 else 0)
-            self.disks, self.checker = Disks(dfs, s.masters), DiskChecker(size_bytes)
+        super().__init__(dfs, network, masters, servers)
+        with self.closed_on_error():
+            self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters, [f'-lease={LEASE_S}s', f'-cacheMB={cache_mb}'], gateway_env, name,
+                                      unix=True, host=network.new_host()) for name, cache_mb in (('g1', 0), ('g2', 8)))
+            self.disks, self.checker = Disks(dfs, self.s.masters), DiskChecker(size_bytes)
             self.disks.create(DISK, size_bytes, replication)
-            for gateway in self.gateways:
-                network.connect(gateway)
-                gateway.start()
-            self.push(stack.pop_all())
-
-    def isolate(self, node, others):
-        for other in others:
-            self.network.cut(node, other)
-            self.network.cut(other, node)
-
-    def keep_evidence(self, directory):
-        """The logs, the disks and all requests."""
-        directory.mkdir(parents=True, exist_ok=True)
-        for node in self.s.everybody():
-            with contextlib.suppress(shutil.Error):  # files come and go
-                shutil.copytree(node.data, directory / node.name, ignore=shutil.ignore_patterns('*ballast'), dirs_exist_ok=True)
-        for node in self.s.everybody() + self.gateways:
-            (directory / f'{node}.log').write_text(node.log_text())
-        (directory / 'requests').write_text(''.join(f'{r}\n' for r in sorted(self.checker.requests, key=lambda r: r.began)))
-        say(f'the evidence is in {directory}')
 
 
-class DiskNemesis(Nemesis):
+class DiskNemesis(GatewayNemesis):
     """`load` is the newest writer.  A fault of a gateway may start its successor, and `deposed` is then the writer before it.  No fault
     destroys a disk, so any of them may overlap."""
 
     def __init__(self, rig, seed):
-        super().__init__(rig.s, rig.network, seed)
-        self.rig, self.s, self.checker, self.seed = rig, rig.s, rig.checker, seed
+        super().__init__(rig, seed)
         self.load, self.deposed = Load(rig.gateways[0], DISK, rig.checker, seed), None
-        self.afterwards, self.snapshots, self.rounds = [], [], 0
+        self.afterwards, self.snapshots = [], []
         self.tools = concurrent.futures.ThreadPoolExecutor(1)
 
     def wait(self, what, test):
@@ -174,74 +142,6 @@ class DiskNemesis(Nemesis):
         self.move_to(self.standby())
         self.afterwards += [lambda: self.rig.isolate(gateway, others), self.finish_takeover, self.network.heal]
 
-    # ---- volume servers and masters ----
-
-    def any_server(self):
-        return self.pick(self.s.volume_nodes)
-
-    def any_master(self):
-        return self.pick(self.s.nodes + [self.leader] * 3)
-
-    def any_node(self):
-        master = self.any_master()
-        return [master, self.pick([self.s.volume_nodes[self.s.nodes.index(master)]])]
-
-    def killed(self, nodes):
-        for node in nodes:
-            node.kill()
-        yield
-        for node in nodes:
-            node.start()
-
-    def frozen(self, node):
-        node.freeze()
-        yield
-        node.thaw()
-
-    def without_power(self, nodes):
-        self.counts['(disks that lost unflushed bytes)'] += self.rig.machines.cut_power(nodes)
-        yield
-        for node in self.rng.sample(nodes, len(nodes)):
-            node.start()
-            time.sleep(self.rng.uniform(0, 0.3))
-
-    def cut_off(self, node):
-        everybody = self.s.everybody() + self.rig.gateways
-        self.partition(node, self.rng.choice([everybody, everybody, self.s.nodes, self.s.volume_nodes, self.rig.gateways]),
-                       self.rng.choice([1, 2, 2]))
-
-    @fault('server')
-    def kill_server(self):
-        yield from self.killed([self.any_server()])
-
-    @fault('server')
-    def freeze_server(self):
-        yield from self.frozen(self.any_server())
-
-    @fault('server')
-    def cut_off_server(self):
-        self.cut_off(self.any_server())
-
-    @fault('server')
-    def cut_power_of_servers(self):
-        yield from self.without_power([self.any_server() for _ in range(self.rng.choice([1, 1, 2]))])
-
-    @fault('master')
-    def kill_masters(self):
-        yield from self.killed([self.any_master() for _ in range(self.rng.choice([1, 1, 2]))])
-
-    @fault('master')
-    def freeze_master(self):
-        yield from self.frozen(self.any_master())
-
-    @fault('master')
-    def cut_off_master(self):
-        self.cut_off(self.any_master())
-
-    @fault('server', 'master')
-    def cut_power_of_node(self):
-        yield from self.without_power(self.any_node())
-
     @fault('all')
     def cut_all_power(self):
         for node in [self.load.gateway, *self.s.everybody()]:
@@ -334,22 +234,6 @@ class DiskNemesis(Nemesis):
         say(f'round {self.rounds}: {f.__name__} {self.struck[taken:]}; the leader was {self.leader}; writer {self.load.log.writer}')
         time.sleep(self.plan.choice([0, 0.3, LEASE_S]) * self.plan.random())
 
-    def hold(self):
-        time.sleep(self.plan.choice([0.3, 1.5, 3, 4.5]))  # less and more than a lease, and than it takes a replica to become stale
-
-    def run_rounds(self, faults, rounds):
-        """Each fault leads a round in turn, and most have a second one beside them.  Goes on until every fault has been injected, and
-        stops at the first violation."""
-        queue = []
-        self.recover()
-        while (self.rounds < rounds or not all(self.counts[f.__name__] for f in faults)) and not self.checker.check():
-            queue = queue or self.plan.sample(faults, len(faults))
-            first = queue.pop()
-            others = [f for f in faults if may_overlap(first, f)]
-            second = self.plan.choices(others, [1 + (f in queue) * 9 for f in others]) if others and self.plan.random() < 0.8 else []
-            queue = [f for f in queue if f not in second]
-            self.strike(self.plan.sample([first, *second], 1 + len(second)))
-
     def finish(self):
         """Reads everything once more, through a gateway that has nothing in memory."""
         self.kill_gateway()
@@ -358,25 +242,10 @@ class DiskNemesis(Nemesis):
         for snapshot in self.snapshots:
             self.check_snapshot(*snapshot)
 
+    def stop_load(self):
+        self.load.stopping = True
+
 
 def run_disk_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):
-    """Prints the counts of events.  After a failure, the directory `evidence` has the logs, disks and requests."""
     with Rig(dfs, network, replication) as rig:
-        say(', '.join(f'{n} is {n.host}' for n in rig.s.everybody() + rig.gateways) + f'; replication {replication}')
-        if len(rig.machines.images) < len(rig.s.everybody()):
-            say('without root and loop devices a power cut is only a kill')
-        nemesis, began, passed = DiskNemesis(rig, seed), time.monotonic(), False
-        try:
-            nemesis.run_rounds(faults or DiskNemesis.faults(), rounds)
-            if not rig.checker.check():
-                nemesis.finish()
-            rig.checker.verdict(c)
-            passed = not rig.checker.findings
-        finally:
-            nemesis.load.stopping = True
-            print(f'# {nemesis.rounds} rounds in {time.monotonic() - began:.0f} s')
-            for what, count in sorted({**nemesis.counts, **{f'({what})': n for what, n in rig.checker.counts.items()}}.items()):
-                print(f'# {count:9,} {what}')
-            if evidence and not passed:
-                rig.checker.check()
-                rig.keep_evidence(evidence)
+        DiskNemesis(rig, seed).report(c, faults, rounds, evidence)

@@ -1,0 +1,23 @@
+#!/usr/bin/env python3
+"""Every kind of fault at least once against three busy S3 gateways and their cluster (kit/s3/faults.py).
+scale: full
+it waits"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.network import make_network
+from kit.s3.faults import run_s3_nemesis
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+def nemesis(c):
+    run_s3_nemesis(c, o.dfs, network, seed_of('nemesis'), 0, '002')
+
+
+with make_network() as network:
+    run_cases(checks, [nemesis])
+checks.done()
