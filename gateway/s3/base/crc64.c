@@ -99,12 +99,13 @@ __attribute__((target("pclmul"))) static inline __m128i fold(__m128i block, __m1
 /* in.n is a multiple of STRIDE_BYTES, and not 0. */
 __attribute__((target("pclmul"))) static uint64_t crc_of_strides(uint64_t crc, struct bytes in)
 {
+    const uint64_t remainder[2] = {~crc, 0};
     __m128i blocks[STRIDE_BLOCKS];
 
     pthread_once(&once, compute_constants);
     for (unsigned i = 0; i < STRIDE_BLOCKS; i++)
         blocks[i] = load_block(in.p + i * BLOCK_BYTES);
-    blocks[0] ^= _mm_cvtsi64_si128((long long)~crc);
+    blocks[0] ^= load_block(remainder);
     for (size_t at = STRIDE_BYTES; at < in.n; at += STRIDE_BYTES) {
 #pragma GCC unroll 8
         for (unsigned i = 0; i < STRIDE_BLOCKS; i++)

@@ -323,22 +323,24 @@ static void update_grants(struct grant_supply *s)
 static void on_tick(void *arg)
 {
     struct grant_supply *s = arg;
+    struct open_grant *g, *next;
 
-    for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
-        next = TAILQ_NEXT(g, link);
+    TAILQ_FOREACH(g, &s->grants, link)
         if (!is_needed(s) && (is_stopping(s) || is_old(g)))
             retire(g);
+    s->recent_bytes /= 2;
+    if (!s->is_updating)
+        update_grants(s);
+    replenish(s);
+    for (g = TAILQ_FIRST(&s->grants); g != NULL; g = next) {
+        next = TAILQ_NEXT(g, link);
         if (g->is_closed && g->holds == 0) {
             TAILQ_REMOVE(&s->grants, g, link);
             free(g);
         }
     }
-    s->recent_bytes /= 2;
-    if (!s->is_updating)
-        update_grants(s);
     if (!TAILQ_EMPTY(&s->grants))
         loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
-    replenish(s);
 }
 
 /* ---- the pool ---- */

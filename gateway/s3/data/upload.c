@@ -21,6 +21,8 @@
 #define HASH_BYTES_MIN (256u << 10)  /* that are worth a job while more is arriving */
 #define SLOW_CHUNK_BYTES (512u << 10)
 #define SHORT_CHUNKS_MAX 512u /* limits the size of the part's row */
+#define FIRST_FILL_MS 250u    /* for which an upload may fill a buffer while others wait; its bytes add to that */
+#define FILL_BYTES_PER_MS 1024u
 #define FILL_MS 2000u
 #define LAST_FILL_MS 60000u /* when no further chunk may be short */
 
@@ -215,6 +217,14 @@ static void on_preempted(struct memory_lease *l)
     s3_leave(r);
 }
 
+/* A client that sends a byte and stalls is preempted soon.  One that is known to be slow gets time for a chunk of some size. */
+static uint32_t patience_ms(const struct slot *s)
+{
+    if (s->upload->short_chunks >= SHORT_CHUNKS_MAX)
+        return LAST_FILL_MS;
+    return s->upload->is_slow ? FILL_MS : (uint32_t)min_u64(FIRST_FILL_MS + s->filled / FILL_BYTES_PER_MS, FILL_MS);
+}
+
 static void begin_chunk(struct slot *s)
 {
     struct upload *u = s->upload;
@@ -229,7 +239,7 @@ static void begin_chunk(struct slot *s)
         .bytes = needle_bytes(u, s->capacity),
         .granted = on_buffer_granted,
         .preempted = on_preempted,
-        .patience_ms = may_be_short ? FILL_MS : LAST_FILL_MS,
+        .patience_ms = patience_ms(s),
     };
     int rc = memory_lease_start(memory, &s->lease);
     s->state = rc == DFS_EAGAIN ? SLOT_WAITING : SLOT_FILLING;
@@ -247,6 +257,7 @@ static void add_to_chunk(struct slot *s, uint32_t n)
         s->put.crc = crc32c(s->put.crc, s->lease.buffer + s->filled, n);
     s->filled += n;
     u->bytes += n;
+    s->lease.patience_ms = patience_ms(s);
     if (s->filled == s->capacity && u->bytes < u->bytes_max) {
         u->is_slow = false;
         close_chunk(s);
