@@ -295,6 +295,17 @@ static void start_queue_locally(struct partition *part, struct exchange_queue *q
 
 /* ---- batches ---- */
 
+/* The partition to whose holder the calls are sent, or NULL.  A tool cannot create or take a partition, so it calls the holder of
+ * partition 0, which then does. */
+static const struct partition *route_of(struct partition *part)
+{
+    struct partition *first = part->set->all[0];
+
+    if (part->holder != 0)
+        return part;
+    return !is_gateway(part->set) && part->vacant_since_ms != 0 && first->holder != 0 ? first : NULL;
+}
+
 static void unlink_batch(struct batch *b)
 {
     TAILQ_REMOVE(&b->part->calls.batches, b, link);
@@ -318,7 +329,7 @@ static void pause_sending(struct partition *part)
 
 static void fail_batch(struct batch *b, int rc, bool may_have_run)
 {
-    const struct partition *route = holder_route(b->part);
+    const struct partition *route = route_of(b->part);
 
     if (route != NULL)
         peer_call_explain(&b->peer, rc, route->address, b->part->trouble);
@@ -405,7 +416,7 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
 /* Reads have batches of their own, so that they do not wait for the flush of a change. */
 static void send_batches(struct partition *part)
 {
-    const struct partition *route = holder_route(part);
+    const struct partition *route = route_of(part);
 
     for (bool has_sent = route != NULL; has_sent;) {
         has_sent = send_batch(part, &part->calls.changes, route);
@@ -496,21 +507,6 @@ int calls_start(struct partition *part, struct partition_call *call, enum peer_e
     else
         enqueue(x);
     return 0;
-}
-
-int partition_start(struct partitions *p, struct partition_call *call)
-{
-    if (call->index >= PARTITIONS_MAX)
-        return DFS_EINVAL;
-    if (call->request.n > PARTITION_REQUEST_MAX)
-        return DFS_ETOOBIG;
-    if (p->is_freeing)
-        return DFS_ECANCELLED;
-    if (p->count == 0)
-        label_want(p);
-    struct partition *part = partition_get(p, call->index);
-
-    return part != NULL ? calls_start(part, call, PEER_CALL) : DFS_ENOMEM;
 }
 
 void calls_init(struct partition *part)

@@ -39,16 +39,6 @@ static void set_route(struct partition *part, uint64_t holder, const char *addre
     calls_redirect(part);
 }
 
-/* A tool cannot create or take a partition, so it sends its call to the holder of partition 0, which then does. */
-const struct partition *holder_route(struct partition *part)
-{
-    struct partition *first = part->set->all[0];
-
-    if (part->holder != 0)
-        return part;
-    return !is_gateway(part->set) && part->vacant_since_ms != 0 && first->holder != 0 ? first : NULL;
-}
-
 /* ---- creating ---- */
 
 static void end_creation(struct partition *part)
@@ -233,7 +223,7 @@ static void note_vacancy(struct partition *part)
     if (is_gateway(p))
         return;
     partition_set_trouble(part, "no gateway is running: start `dfs %s` or `dfs server -%s`", p->name, p->name);
-    if (part != first) { /* for holder_route() */
+    if (part != first) { /* its holder then gets the calls */
         first->wanted_ms = now_ms + backoff_ms(UINT32_MAX);
         partition_wake(first, 0);
     }

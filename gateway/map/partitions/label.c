@@ -41,22 +41,6 @@ static int adopt(struct partitions *p, const struct root_read *r)
     return 0;
 }
 
-static void start_partitions(struct partitions *p)
-{
-    p->all[0]->exists = true;
-    p->all[0]->trouble[0] = '\0';
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        struct partition *part = i < p->count && is_gateway(p) ? partition_get(p, i) : p->all[i];
-
-        if (part != NULL) {
-            part->may_be_own = is_gateway(p);
-            partition_wake(part, 0);
-        }
-    }
-    if (is_gateway(p) && !p->is_stopping)
-        placement_start(p);
-}
-
 static void fail_tool(struct partitions *p, int rc)
 {
     if (rc == DFS_ENOTFOUND)
@@ -89,7 +73,7 @@ static void on_read(struct root_read *r, int rc)
         partition_set_trouble(first, "%s", r->error);
     root_read_release(r);
     if (rc == 0) {
-        start_partitions(p);
+        p->label_known(p);
     } else if (!is_gateway(p)) {
         fail_tool(p, rc);
     } else if (!p->is_stopping) {
@@ -121,8 +105,9 @@ void label_want(struct partitions *p)
         loop_timer_set(&p->label_timer, 0);
 }
 
-void label_init(struct partitions *p)
+void label_init(struct partitions *p, void (*known)(struct partitions *p))
 {
+    p->label_known = known;
     loop_timer_init(&p->label_timer, p->loop, read_label, p);
 }
 

@@ -2,7 +2,6 @@
 #include "gateway/map/partitions/partitions.h"
 
 #include <sodium.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,7 +18,8 @@ static void run_steps(void *arg)
     holder_step(part);
 }
 
-struct partition *partition_get(struct partitions *p, uint32_t index)
+/* NULL: out of memory. */
+static struct partition *partition_get(struct partitions *p, uint32_t index)
 {
     struct partition *part = p->all[index];
 
@@ -34,34 +34,19 @@ struct partition *partition_get(struct partitions *p, uint32_t index)
     return part;
 }
 
-void partition_wake(struct partition *part, uint64_t at_ms)
+int partition_start(struct partitions *p, struct partition_call *call)
 {
-    if (loop_timer_pending(&part->timer) && part->due_ms <= at_ms)
-        return;
-    part->due_ms = at_ms;
-    loop_timer_set(&part->timer, at_ms - min_u64(at_ms, partition_now_ms(part)));
-}
+    if (call->index >= PARTITIONS_MAX)
+        return DFS_EINVAL;
+    if (call->request.n > PARTITION_REQUEST_MAX)
+        return DFS_ETOOBIG;
+    if (p->is_freeing)
+        return DFS_ECANCELLED;
+    if (p->count == 0)
+        label_want(p);
+    struct partition *part = partition_get(p, call->index);
 
-bool partition_time_has_come(struct partition *part, uint64_t at_ms)
-{
-    if (partition_now_ms(part) >= at_ms)
-        return true;
-    partition_wake(part, at_ms);
-    return false;
-}
-
-void partition_set_trouble(struct partition *part, const char *fmt, ...)
-{
-    va_list ap;
-
-    va_start(ap, fmt);
-    vsnprintf(part->trouble, sizeof part->trouble, fmt, ap);
-    va_end(ap);
-}
-
-void partitions_note_company(struct partitions *p)
-{
-    p->company_ms = loop_now_ms(p->loop) + COMPANY_MS;
+    return part != NULL ? calls_start(part, call, PEER_CALL) : DFS_ENOMEM;
 }
 
 struct partitions_view partitions_view(const struct partitions *p)
@@ -138,6 +123,22 @@ void partitions_free(struct partitions *p)
 
 /* ---- starting ---- */
 
+static void start_partitions(struct partitions *p)
+{
+    p->all[0]->exists = true;
+    p->all[0]->trouble[0] = '\0';
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        struct partition *part = i < p->count && is_gateway(p) ? partition_get(p, i) : p->all[i];
+
+        if (part != NULL) {
+            part->may_be_own = is_gateway(p);
+            partition_wake(part, 0);
+        }
+    }
+    if (is_gateway(p) && !p->is_stopping)
+        placement_start(p);
+}
+
 static int check_options(const struct partitions_options *o)
 {
     const char *address = o->client->address;
@@ -171,7 +172,7 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         p->loop = p->objects->loop;
         snprintf(p->name, sizeof p->name, "%s", o->name);
         loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
-        label_init(p);
+        label_init(p, start_partitions);
         placement_init(p);
     }
     if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 ||

@@ -191,7 +191,7 @@ static void on_end(struct http_req *r)
     if (rc == 0 && q->reader.header.partition >= p->count)
         rc = DFS_EPROTO;
     if (rc == 0) {
-        q->part = partition_get(p, q->reader.header.partition);
+        q->part = p->all[q->reader.header.partition];
         q->calls = http_req_alloc(r, count * sizeof *q->calls);
     }
     if (q->part == NULL || q->calls == NULL) {

@@ -286,7 +286,7 @@ static void find_unclaimed(struct partitions *p)
     const struct placement *s = &p->placement;
 
     for (uint32_t i = 1; i < p->count; i++) {
-        struct partition *part = partition_get(p, i);
+        struct partition *part = p->all[i];
         bool is_claimed = false;
 
         if (part == NULL || part->tenure != TENURE_NONE)

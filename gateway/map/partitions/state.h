@@ -119,8 +119,9 @@ struct partitions {
     struct root_read label_read;
     struct loop_timer label_timer;
     uint64_t label_wanted_ms;
+    void (*label_known)(struct partitions *p);
 
-    struct partition *all[PARTITIONS_MAX]; /* allocated on first use */
+    struct partition *all[PARTITIONS_MAX]; /* allocated on first use, or when a gateway has read the label */
     struct exchange_list spare_exchanges;
     uint32_t spare_count;
     struct map_cache *cache;
@@ -156,10 +157,8 @@ static inline uint64_t backoff_ms(uint32_t attempts)
     return min_u64(UINT64_C(5) << min_u64(attempts, 8), 200);
 }
 
-/* ---- partitions.c ---- */
+/* ---- state.c ---- */
 
-/* NULL: out of memory. */
-struct partition *partition_get(struct partitions *p, uint32_t index);
 /* Runs the partition's steps at that loop time, or earlier.  0: as soon as possible. */
 void partition_wake(struct partition *part, uint64_t at_ms);
 /* Wakes the partition then, unless the time has come. */
@@ -174,11 +173,13 @@ void partitions_note_company(struct partitions *p);
 void label_want(struct partitions *p);
 /* The first manifest of a partition.  Before the label is known it gets a new one.  The caller frees *out.  DFS_ENOMEM. */
 int label_first_manifest(const struct partitions *p, char **out, size_t *bytes);
-void label_init(struct partitions *p);
+/* known() is called once, when the label has been read. */
+void label_init(struct partitions *p, void (*known)(struct partitions *p));
 void label_release(struct partitions *p);
 
 /* ---- holder.c ---- */
 
+/* Reads the register if there is a reason, and acts on what it says. */
 void holder_step(struct partition *part);
 /* Creates the journal of a partition whose tenure is TENURE_NONE. */
 void holder_create(struct partition *part);
@@ -186,12 +187,12 @@ void holder_create(struct partition *part);
 void holder_give_up(struct partition *part);
 /* Ends the lookup, the creation and the map, as in a crash. */
 void holder_abort(struct partition *part);
-/* The gateway to which calls are sent, or NULL. */
-const struct partition *holder_route(struct partition *part);
 
 /* ---- calls.c ---- */
 
+/* For a zeroed partition. */
 void calls_init(struct partition *part);
+/* Ends the calls that have timed out, and sends those that wait. */
 void calls_step(struct partition *part);
 /* Like partition_start(), for any kind of request. */
 int calls_start(struct partition *part, struct partition_call *call, enum peer_entry_kind kind);
@@ -224,6 +225,7 @@ int peer_server_init(struct partitions *p);
 
 /* ---- placement.c ---- */
 
+/* For a zeroed placement. */
 void placement_init(struct partitions *p);
 /* Begins the heartbeats, once the label is known. */
 void placement_start(struct partitions *p);
