@@ -413,6 +413,11 @@ void loop_timer_set(struct loop_timer *t, uint64_t ms)
     t->armed = true;
 }
 
+bool loop_timer_pending(const struct loop_timer *t)
+{
+    return t->armed;
+}
+
 void loop_timer_release(struct loop_timer *t)
 {
     for (uint32_t i = 0; i < ARRAY_LEN(timers); i++)
