@@ -26,6 +26,7 @@ struct check {
     struct audit_entry *entries; /* the list of buckets, in the order of their ids */
     size_t entry_count;
     bool has_all_rows; /* otherwise no needle can be called an orphan */
+    char unknown_bucket[S3_BUCKET_NAME_MAX + 1]; /* one that is listed, but of which its partition has no trace */
 
     /* The partition that is being checked. */
     uint32_t partition;
@@ -125,11 +126,22 @@ static int probe(struct check *c, struct fid_list *needles, struct fid_list *abs
     return 0;
 }
 
-static void report_orphan(struct check *c, const struct fid *fid)
+/* A partition that was lost looks like one that was never used, and its needles like orphans.  Only the list of buckets shows
+ * it. */
+static bool may_delete_orphans(struct check *c)
 {
-    struct check_subject subject = {.fid = fid, .is_repaired = c->o->apply};
+    if (c->o->apply && c->unknown_bucket[0] != '\0')
+        check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = c->unknown_bucket},
+                         "no orphan is deleted, because the listed bucket '%s' does not exist, and its names may have been lost. "
+                         "If it had no objects, delete it and run this again", c->unknown_bucket);
+    return c->o->apply && c->unknown_bucket[0] == '\0';
+}
 
-    if (c->o->apply && needle_discard(&c->client.admin, fid) != 0) {
+static void report_orphan(struct check *c, const struct fid *fid, bool deletes)
+{
+    struct check_subject subject = {.fid = fid, .is_repaired = deletes};
+
+    if (deletes && needle_discard(&c->client.admin, fid) != 0) {
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot delete an orphan: %s", last_error(c));
         subject.is_repaired = false;
     }
@@ -145,9 +157,10 @@ static int check_orphans(struct check *c)
         if (!c->inventory.is_known[i])
             rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
     rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable) : out_of_memory(c);
+    bool deletes = rc == 0 && unknown.count > absent.count + unreadable.count && may_delete_orphans(c);
     for (size_t i = 0; i < unknown.count && rc == 0; i++)
         if (!fid_list_has(&absent, &unknown.v[i]) && !fid_list_has(&unreadable, &unknown.v[i]))
-            report_orphan(c, &unknown.v[i]);
+            report_orphan(c, &unknown.v[i], deletes);
     free(unknown.v);
     free(absent.v);
     free(unreadable.v);
@@ -341,12 +354,16 @@ static int check_is_listed(struct check *c, const struct audit_bucket *bucket)
 
 /* An entry without a bucket is no fault: a creation, deletion or undo is under way or was interrupted, and the next one completes
  * it. */
-static void mention_entries_without_bucket(const struct check *c)
+static void mention_entries_without_bucket(struct check *c)
 {
-    for (size_t i = 0; i < c->entry_count && !c->o->json; i++) {
+    for (size_t i = 0; i < c->entry_count; i++) {
         const struct audit_bucket *bucket = audit_find_bucket(&c->audit, c->entries[i].id);
 
-        if (c->entries[i].partition == c->partition && (bucket == NULL || !bucket->exists))
+        if (c->entries[i].partition != c->partition || (bucket != NULL && bucket->exists))
+            continue;
+        if (bucket == NULL || !bucket->is_deleted)
+            memcpy(c->unknown_bucket, c->entries[i].name, sizeof c->unknown_bucket);
+        if (!c->o->json)
             printf("The bucket '%s' is listed, but its creation or deletion is not complete.\n", c->entries[i].name);
     }
 }
@@ -368,6 +385,15 @@ static int mark_dead_needles(struct check *c)
         (void)needle_inventory_mark(&c->inventory, &read.root.dead.v[i].first, read.root.dead.v[i].count);
     root_read_release(&read);
     return rc;
+}
+
+static int read_partition(struct check *c)
+{
+    int rc = pinned_map_scan(&c->map, take_row, &c->audit);
+
+    if (rc == 0)
+        rc = audit_finish(&c->audit) == 0 ? find_lost_chunks(c) : out_of_memory(c);
+    return rc != 0 ? rc : mark_dead_needles(c);
 }
 
 static int judge_partition(struct check *c)
@@ -399,11 +425,9 @@ static void check_partition(struct check *c)
     int rc = pinned_map_open(&c->map, &c->client.admin, c->partition);
 
     c->audit = (struct audit){.inventory = &c->inventory};
+    if (rc == 0 && !c->map.is_unused)
+        rc = read_partition(c);
     if (rc == 0)
-        rc = pinned_map_scan(&c->map, take_row, &c->audit);
-    if (rc == 0)
-        rc = audit_finish(&c->audit) == 0 ? find_lost_chunks(c) : out_of_memory(c);
-    if (rc == 0 && (rc = mark_dead_needles(c)) == 0)
         rc = judge_partition(c);
     if (rc != 0) {
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot check partition %" PRIu32 ": %s", c->partition,

@@ -41,6 +41,7 @@ int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, uint32_t 
     set_signal_handler(on_signal);
     snprintf(name, sizeof name, "s3/%" PRIu32, partition);
     int rc = journal_admin_read(admin, &read);
+    m->is_unused = rc == DFS_ENOTFOUND && read.reg.id == 0;
     for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
         if (strncmp(read.root.pins.v[i].name, PIN_PREFIX, strlen(PIN_PREFIX)) == 0)
             rc = journal_admin_unpin(admin, read.reg.id, read.root.pins.v[i].name);
@@ -48,6 +49,8 @@ int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, uint32_t 
     root_read_release(&read);
     snprintf(m->pin, sizeof m->pin, PIN_PREFIX "%016" PRIx64, rand_u64());
     memcpy(request.name, m->pin, sizeof request.name);
+    if (m->is_unused)
+        return 0;
     return rc != 0 ? rc : journal_admin_apply(admin, m->journal_id, &request);
 }
 

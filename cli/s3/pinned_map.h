@@ -8,6 +8,7 @@
 
 struct pinned_map {
     struct journal_admin *admin;
+    bool is_unused; /* the partition has not been created yet, so there is nothing to scan and no root */
     uint64_t journal_id;
     char pin[JOURNAL_NAME_MAX];
 };

@@ -172,6 +172,7 @@ def the_check_finds_lost_and_stray_needles(c):
 
 checks = Checks()
 with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
+    checks.equal('partitions that were never used count as empty', check(server)['Clean'], True)
     run_cases(checks, [undo_restores_deleted_and_replaced_objects, wrong_commands_are_rejected, undo_respects_the_quota,
                        a_deleted_bucket_returns, purge_frees_the_needles, the_check_is_right_while_clients_write,
                        the_check_finds_lost_and_stray_needles])
