@@ -2,8 +2,7 @@
  * Each step begins a new merge at the key where the last one stopped. */
 #include "gateway/map/state.h"
 
-#include <stdlib.h>
-
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -90,10 +89,15 @@ static bool must_end_before(const struct lsm_rewrite *w, struct bytes key)
 
 static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e)
 {
-    const struct lsm_level *next = w->builder.entries == 0 ? next_level(w) : NULL;
+    const struct lsm_sizes *sizes = &w->map->cache->sizes;
+    const struct lsm_level *next = next_level(w);
+    struct lsm_buffer *blob = &w->builder.data.out;
 
-    if (next != NULL)
-        w->overlapped_end = lsm_tables_find(next->v, next->count, e->key) + 2 * w->map->cache->sizes.level_ratio;
+    /* One allocation, with room for the index and the filter, spares the copies and the holes in the heap that growing leaves. */
+    if (!ARRAY_RESERVE(blob->p, blob->cap, sizes->table_bytes + sizes->table_bytes / 8))
+        return DFS_ENOMEM;
+    if (w->builder.entries == 0 && next != NULL)
+        w->overlapped_end = lsm_tables_find(next->v, next->count, e->key) + 2 * sizes->level_ratio;
     return lsm_builder_add(&w->builder, e);
 }
 

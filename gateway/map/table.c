@@ -120,7 +120,7 @@ int lsm_builder_finish(struct lsm_builder *b, struct lsm_table **out)
     table.filter = part_from(blob, (size_t)table.index.offset + table.index.bytes);
     table.needle.bytes = (uint32_t)blob->n;
     table.first = bytes_of(blob->p + 2, b->first_bytes);
-    table.last = last_key(b);
+    table.last = bytes_of(blob->p + b->last_at, b->last_bytes);
     *out = lsm_table_copy(&table);
     return *out != NULL ? 0 : DFS_ENOMEM;
 }
