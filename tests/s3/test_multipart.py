@@ -62,6 +62,8 @@ def a_rejected_completion_leaves_the_upload_open(c):
                               ('a malformed ETag', [(2, '<>')], 'InvalidPart'), ('a missing part', [(3, last)], 'InvalidPart'),
                               ('no ETag', [(2, None)], 'MalformedXML'), ('a huge number', [((1 << 32) + 2, last)], 'InvalidArgument')):
         c.equal(what, complete('bad', upload, [{'PartNumber': n, 'ETag': etag} for n, etag in parts]).outcome, (400, code))
+    c.equal('a list of 10,000 parts is judged, and one of 10,001 is not',
+            [s3.complete(B, 'bad', upload, [last] * n).code for n in (10000, 10001)], ['InvalidPart', 'MalformedXML'])
     c.equal('a wrong size', s3.complete(B, 'bad', upload, {2: last}, {'x-amz-mp-object-size': 5}).status, 400)
     c.equal('a condition', s3.complete(B, 'bad', upload, {2: last}, {'if-none-match': '*'}).outcome, (412, 'PreconditionFailed'))
     c.equal('another key', s3.complete(B, 'other', upload, {2: last}).outcome, NO_UPLOAD)
