@@ -37,13 +37,13 @@ UNIT_SRC := $(wildcard tests/unit/*/test_*.c)
 UNIT_BIN := $(UNIT_SRC:%.c=$(B)/%)
 FAULT_SRC := $(wildcard tests/fault/test_*.c)
 FAULT_BIN := $(FAULT_SRC:%.c=$(B)/%)
-FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c)
+FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c tests/fuzz/*/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 LIBSUPPORT := $(B)/libsupport.a
 MODEL_BIN := $(addprefix $(B)/tests/model/,bootstrap alone replicas lease journal pins clones tickets)
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
-C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c)
+C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c tests/fuzz/*/*.c)
 
 ASAN_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DDFS_DEBUG
 TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
@@ -319,11 +319,11 @@ build/raft-assertions/libraft.a: | deps-soak
 
 FUZZ_SECONDS ?= 60
 fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
-	@for t in $(FUZZ_SRC:tests/fuzz/fuzz_%.c=%); do echo "  $$t"; \
+	@for source in $(FUZZ_SRC); do t=$$(basename $${source#*fuzz_} .c); echo "  $$t"; \
 		$(MAKE) --no-print-directory CC=clang B=build/fuzz OPT="-O1 -g" HARDEN=-fPIE \
 			SAN="-fsanitize=fuzzer-no-link,address,undefined" build/fuzz/libdfs.a && \
 		clang -std=gnu11 -D_GNU_SOURCE -I. -Ibuild/fuzz/gen $(PKG_CFLAGS) -O1 -g -fsanitize=fuzzer,address,undefined \
-			-o build/fuzz/fuzz_$$t tests/fuzz/fuzz_$$t.c build/fuzz/libdfs.a $(LIBS) && \
+			-o build/fuzz/fuzz_$$t $$source build/fuzz/libdfs.a $(LIBS) && \
 		mkdir -p build/fuzz/corpus/$$t && \
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \
 			tests/fuzz/corpus/$$t || exit 1; done

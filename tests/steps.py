@@ -51,10 +51,10 @@ def binary_steps(root, build, prefix, env, folder):
 def fuzz_steps(root, build, prefix, env):
     """One pass over each kept corpus."""
     out = []
-    for src in sorted(glob.glob(os.path.join(root, 'tests/fuzz/fuzz_*.c'))):
+    for src in sorted(glob.glob(os.path.join(root, 'tests/fuzz/**/fuzz_*.c'), recursive=True)):
         name = os.path.basename(src)[len('fuzz_'):-2]
         corpus = os.path.join(root, 'tests/fuzz/corpus', name)
-        out.append(Step(f'{prefix}fuzz/{name}', [os.path.join(root, build, 'tests/fuzz', 'fuzz_' + name), corpus], env))
+        out.append(Step(f'{prefix}fuzz/{name}', [os.path.join(root, build, os.path.relpath(src, root)[:-2]), corpus], env))
     return out
 
 

@@ -122,7 +122,8 @@ def first_pages(s3):
 
 def cold_start(o, server, keys):
     """Stops the server's own gateway, and times another from its start to its first list and GET.  That one is then killed."""
-    master, master_grpc = (next(x.split('=')[1] for x in server.process.argv if x.startswith(f'-master.{name}=')) for name in ('port', 'port.grpc'))
+    master, master_grpc = (next(x.split('=')[1] for x in server.process.argv if x.startswith(f'-master.{name}='))
+                           for name in ('port', 'port.grpc'))
     server.process.end()
     server.process.spawn([x for x in server.process.argv if not x.startswith('-s3')])
     with S3Gateway(o.dfs, f'{servers.IP}:{master}.{master_grpc}', env=s3_servers.ENVIRONMENT) as gateway:

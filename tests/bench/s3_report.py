@@ -12,7 +12,8 @@ is the median of the rounds' ratios to the other server that is best in that res
 
 OTHERS = 'SeaweedFS', 'MinIO', 'Garage'
 # (description, test, target for the rate, target for the CPU time)
-LOADS = (('PUT 4 KiB', 'put-4k', 3, 0.2), ('GET 4 KiB', 'get-4k', 4, 0.15), ('PUT 4 MiB', 'put-4m', 1.2, 0.7), ('GET 4 MiB', 'get-4m', 1.2, 0.3),
+LOADS = (('PUT 4 KiB', 'put-4k', 3, 0.2), ('GET 4 KiB', 'get-4k', 4, 0.15), ('PUT 4 MiB', 'put-4m', 1.2, 0.7),
+         ('GET 4 MiB', 'get-4m', 1.2, 0.3),
          ('list of 1,000', 'list', None, 0.2))
 
 
@@ -58,8 +59,10 @@ def worst(r, test, name):
 
 def own_rows(r):
     objects = cell(r.figure('fill', 'dfs', 'objects'), 0)
+    failures = sum(x for _, x in r.values('outage', 'dfs', 'figures', 'failures'))
     return [
-        Row('memory of the whole `dfs server -s3` under the small loads, in the worst round', 64, worst(r, 'memory', 'mib'), unit=' MiB', digits=0),
+        Row('memory of the whole `dfs server -s3` under the small loads, in the worst round', 64, worst(r, 'memory', 'mib'), unit=' MiB',
+            digits=0),
         Row('memory that one PUT of 5 GiB adds', 32, r.figure('upload', 'dfs', 'mib'), unit=' MiB', digits=0,
             detail=f"at {cell(r.figure('upload', 'dfs', 'mib_per_s'), 0)} MiB/s"),
         Row(f'PUT 4 KiB into a bucket of {objects} objects, against an empty one: rate', 0.7,
@@ -71,9 +74,10 @@ def own_rows(r):
         Row('its first 1,000 keys after the tenth before them was deleted, against the same: time', 2,
             r.figure('list-after-deletes', 'dfs', 'ratio'), unit=' x',
             detail=f"the first such list took {cell(r.figure('list-after-deletes', 'dfs', 'first_ms'), 0)} ms"),
-        Row('from the restart of a killed gateway to a GET and a list in that bucket, in the worst round', 3, worst(r, 'cold', 'seconds'), unit=' s'),
+        Row('from the restart of a killed gateway to a GET and a list in that bucket, in the worst round', 3, worst(r, 'cold', 'seconds'),
+            unit=' s'),
         Row('the longest pause in any of 16 buckets when each of three nodes is killed in turn', 8, worst(r, 'outage', 'seconds'), unit=' s',
-            detail=f"{sum(x for _, x in r.values('outage', 'dfs', 'figures', 'failures'))} requests to the other nodes failed, without retries"),
+            detail=f"{failures} requests to the other nodes failed, without retries"),
     ]
 
 

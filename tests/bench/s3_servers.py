@@ -40,13 +40,15 @@ def ports(*names):
 
 def start_dfs(dfs, directory, port):
     return Process([dfs, 'server', '-dir=data', f'-ip={IP}', f'-ip.bind={IP}', '-volume.max=100', '-s3', f'-s3.port={port}',
-                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port.peer')], directory, 'dfs', ENVIRONMENT)
+                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port.peer')], directory, 'dfs',
+                    ENVIRONMENT)
 
 
 def start_weed(_dfs, directory, port):
     return Process([weed_binary(), '-logdir=.', 'server', '-dir=.', f'-ip={IP}', f'-ip.bind={IP}', '-volume.max=100', '-master.telemetry=false',
                     '-s3', f'-s3.port={port}', '-s3.port.iceberg=0', '-s3.port.lance=0',
-                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 'filer.port', 'filer.port.grpc', 's3.port.grpc')],
+                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 'filer.port', 'filer.port.grpc',
+                           's3.port.grpc')],
                    directory, 'weed', ENVIRONMENT)
 
 

@@ -16,8 +16,8 @@ c = Checks()
 def benchmark(server, *words, endpoint=None, **environment):
     """Returns the exit status, the output, and the phases of the report by name."""
     path = os.path.join(server.directory, 'report.json')
-    status, output = run([o.dfs, 'benchmark', 's3', f'-endpoint={endpoint or "http://" + server.s3}', '-runtime=300ms', '-size=100', f'-json={path}',
-                          *words], env={**os.environ, **ADMIN_ENVIRONMENT, **environment})
+    status, output = run([o.dfs, 'benchmark', 's3', f'-endpoint={endpoint or "http://" + server.s3}', '-runtime=300ms', '-size=100',
+                          f'-json={path}', *words], env={**os.environ, **ADMIN_ENVIRONMENT, **environment})
     if not os.path.exists(path) or not os.path.getsize(path):
         return status, output, {}
     with open(path) as f:
@@ -30,7 +30,8 @@ def all_phases(server, s3):
     chart = os.path.join(server.directory, 'chart.svg')
     status, output, phases = benchmark(server, '-n=1100', '-mix=1:1:1', f'-svg={chart}')
     c.ok('a whole run succeeds', status == 0, output)
-    c.equal('its phases', [name.split()[0] for name in phases if name not in ('mix read', 'mix delete')], ['put', 'get', 'list', 'mix', 'delete'])
+    c.equal('its phases', [name.split()[0] for name in phases if name not in ('mix read', 'mix delete')],
+            ['put', 'get', 'list', 'mix', 'delete'])
     c.equal('it writes -n objects', phases['put']['completed'], 1100)
     c.ok('every phase completes requests', all(p['completed'] and not p['failed'] for p in phases.values()), phases)
     c.ok('it prints percentiles, and draws a chart', '99.9%' in output and os.path.getsize(chart) > 1000, output)

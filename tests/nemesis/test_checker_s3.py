@@ -38,7 +38,8 @@ def has_order(left, state):
     if all(r.ended == math.inf for r in left):
         return True
     first_end = min(r.ended for r in left)
-    return any(has_order(left - {r}, {**state, **r.writes}) for r in left if r.began < first_end and all(r.accepts(k, state.get(k)) for k in KEYS))
+    return any(has_order(left - {r}, {**state, **r.writes}) for r in left
+               if r.began < first_end and all(r.accepts(k, state.get(k)) for k in KEYS))
 
 
 def is_possible(requests):

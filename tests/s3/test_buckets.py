@@ -53,7 +53,8 @@ def unknown_subresources(c):
     s3.put('kept', 'key', b'content').must()
     s3.create_bucket('empty')
     for query in ({'torrent': ''}, {'website': ''}, {'restore': '1'}, {'tagging': '', 'acl': ''}, {'Tagging': ''}):
-        outcomes = {s3.request(method, *target, query=query).code for method in ('PUT', 'DELETE', 'POST') for target in (['kept', 'key'], ['empty'])}
+        outcomes = {s3.request(method, *target, query=query).code for method in ('PUT', 'DELETE', 'POST')
+                    for target in (['kept', 'key'], ['empty'])}
         c.equal(f'changes with {query}', outcomes, {'NotImplemented'})
     c.equal('a read with one', s3.get('kept', 'key', torrent='').code, 'NotImplemented')
     c.equal('a part without its upload', s3.put('kept', 'key', b'other', partNumber=1).code, 'InvalidArgument')
@@ -67,9 +68,11 @@ def unknown_subresources(c):
 def unset_settings(c):
     s3.create_bucket('plain')
     for name, code in {'tagging': 'NoSuchTagSet', 'cors': 'NoSuchCORSConfiguration', 'lifecycle': 'NoSuchLifecycleConfiguration',
-                       'policy': 'NoSuchBucketPolicy', 'website': 'NoSuchWebsiteConfiguration', 'replication': 'ReplicationConfigurationNotFoundError',
+                       'policy': 'NoSuchBucketPolicy', 'website': 'NoSuchWebsiteConfiguration',
+                       'replication': 'ReplicationConfigurationNotFoundError',
                        'object-lock': 'ObjectLockConfigurationNotFoundError', 'encryption': 'ServerSideEncryptionConfigurationNotFoundError',
-                       'ownershipControls': 'OwnershipControlsNotFoundError', 'publicAccessBlock': 'NoSuchPublicAccessBlockConfiguration'}.items():
+                       'ownershipControls': 'OwnershipControlsNotFoundError',
+                       'publicAccessBlock': 'NoSuchPublicAccessBlockConfiguration'}.items():
         response = s3.get('plain', **{name: ''})
         c.equal(name, (response.status, response.code), (404, code))
     for name in ('versioning', 'accelerate', 'logging', 'notification', 'location'):
@@ -92,7 +95,8 @@ def cors(c):
         return s3.with_key(None).request('OPTIONS', 'shared', 'key', query={'uploads': ''}, headers={
             'origin': origin, 'access-control-request-method': method, 'access-control-request-headers': headers})
     c.equal('a preflight needs no signature', preflight().headers.get('access-control-allow-headers'), 'X-Amz-Date, x-amz-acl')
-    for change in ({'origin': 'https://app.example.org'}, {'origin': 'https://example'}, {'method': 'DELETE'}, {'headers': 'x-amz-date, range'}):
+    for change in ({'origin': 'https://app.example.org'}, {'origin': 'https://example'}, {'method': 'DELETE'},
+                   {'headers': 'x-amz-date, range'}):
         response = preflight(**change)
         c.equal(f'{change} is rejected', (response.status, response.headers.get('access-control-allow-origin')), (403, None))
     for who, status in ((s3, 200), (s3.with_key(type(s3.key)(s3.key.id, 'wrong')), 403)):
@@ -101,15 +105,18 @@ def cors(c):
             'allow-origin', 'expose-headers'))], [status, 'https://app.example', 'ETag'])
     c.ok('caches learn that the origin matters', 'Origin' in s3.get('shared', 'key').headers.get('vary', ''))
     for change in ({'ExposeHeader': 'a\nb: c'}, {'AllowedMethod': 'PATCH'}, {'AllowedOrigin': '*.*'}, {'AllowedOrigin': None}):
-        c.equal(f'{change} is not stored', s3.put('shared', body=document('CORSConfiguration', {'CORSRule': {**rule, **change}}), cors='').status, 400)
+        c.equal(f'{change} is not stored',
+                s3.put('shared', body=document('CORSConfiguration', {'CORSRule': {**rule, **change}}), cors='').status, 400)
     s3.delete('shared', cors='').must()
     c.equal('without rules nothing is allowed', preflight().status, 403)
 
 
 def lifecycle(c):
     s3.create_bucket('aging')
-    rule = {'ID': '<a&b>', 'Filter': {'And': {'Prefix': 'logs/', 'Tag': [{'Key': 'a', 'Value': 'b'}], 'ObjectSizeLessThan': 9}}, 'Status': 'Enabled',
-            'Expiration': {'Date': '2099-01-01T00:00:00.000Z'}, 'NoncurrentVersionExpiration': {'NoncurrentDays': 2, 'NewerNoncurrentVersions': 3}}
+    rule = {'ID': '<a&b>', 'Filter': {'And': {'Prefix': 'logs/', 'Tag': [{'Key': 'a', 'Value': 'b'}], 'ObjectSizeLessThan': 9}},
+            'Status': 'Enabled',
+            'Expiration': {'Date': '2099-01-01T00:00:00.000Z'},
+            'NoncurrentVersionExpiration': {'NoncurrentDays': 2, 'NewerNoncurrentVersions': 3}}
 
     def put(**change):
         return s3.put('aging', body=document('LifecycleConfiguration', {'Rule': {**rule, **change}}), lifecycle='')

@@ -138,7 +138,8 @@ static bool read_prefix(struct s3_request *r, const struct xml_node *parent, S3_
     if (prefix == NULL)
         return true;
     rule->prefix = prefix->text;
-    return (prefix->child == NULL && strlen(prefix->text) <= S3_KEY_MAX) || s3_failf(r, S3_INVALID_ARGUMENT, "A prefix is invalid.");
+    return (prefix->child == NULL && strlen(prefix->text) <= S3_KEY_MAX) ||
+           s3_failf(r, S3_INVALID_ARGUMENT, "A prefix is invalid.");
 }
 
 static bool read_tags(struct s3_request *r, const struct xml_node *filter, S3__LifecycleRule *rule)
@@ -185,7 +186,8 @@ static bool read_expiration(struct s3_request *r, const struct xml_node *node, S
     const char *date = xml_child_text(node, "Date"), *markers = xml_child_text(node, "ExpiredObjectDeleteMarker");
     uint64_t date_ms = 0;
 
-    if (!HAS_ONLY(r, node, "Days", "Date", "ExpiredObjectDeleteMarker") || !read_count(r, node, "Days", INT32_MAX, &rule->expiry_days))
+    if (!HAS_ONLY(r, node, "Days", "Date", "ExpiredObjectDeleteMarker") ||
+        !read_count(r, node, "Days", INT32_MAX, &rule->expiry_days))
         return false;
     if (date != NULL && (iso_time_parse(bytes_str(date), &date_ms) != 0 || date_ms == 0 || date_ms % DAY_MS != 0))
         return s3_failf(r, S3_INVALID_ARGUMENT, "Date must be a midnight in UTC, in the form of ISO 8601.");
@@ -205,7 +207,8 @@ static bool read_actions(struct s3_request *r, const struct xml_node *node, S3__
         !HAS_ONLY(r, noncurrent, "NoncurrentDays", "NewerNoncurrentVersions") ||
         !read_count(r, noncurrent, "NoncurrentDays", INT32_MAX, &rule->noncurrent_days) ||
         !read_count(r, noncurrent, "NewerNoncurrentVersions", KEPT_VERSIONS_MAX, &rule->noncurrent_kept) ||
-        !HAS_ONLY(r, uploads, "DaysAfterInitiation") || !read_count(r, uploads, "DaysAfterInitiation", INT32_MAX, &rule->upload_days))
+        !HAS_ONLY(r, uploads, "DaysAfterInitiation") ||
+        !read_count(r, uploads, "DaysAfterInitiation", INT32_MAX, &rule->upload_days))
         return false;
     if (rule->noncurrent_kept != 0 && rule->noncurrent_days == 0)
         return s3_failf(r, S3_MALFORMED_XML, "NewerNoncurrentVersions needs NoncurrentDays.");

@@ -18,7 +18,8 @@ static bool matches(const char *pattern, struct bytes text)
     if (star == NULL)
         return bytes_ieq(bytes_str(pattern), text);
     struct bytes head = bytes_of(pattern, (size_t)(star - pattern)), tail = bytes_str(star + 1);
-    return text.n >= head.n + tail.n && bytes_has_iprefix(text, head) && bytes_ieq(bytes_of(text.p + text.n - tail.n, tail.n), tail);
+    return text.n >= head.n + tail.n && bytes_has_iprefix(text, head) &&
+           bytes_ieq(bytes_of(text.p + text.n - tail.n, tail.n), tail);
 }
 
 static const char *first_match(char *const *patterns, size_t count, struct bytes text)

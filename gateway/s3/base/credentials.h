@@ -11,6 +11,7 @@ struct s3_credentials {
     char id[S3_ID_CHARS + 1], secret[S3_SECRET_CHARS + 1];
 };
 
+/* Generates a random id and secret. */
 void s3_credentials_generate(struct s3_credentials *out);
 
 #endif

@@ -140,8 +140,8 @@ void s3_call_list(struct s3_request *r, S3__List *list, s3_page_step *next);
 
 /* Whether the response is complete, or the client has gone.  Unlike http->replied, it is false during s3_keep_alive(). */
 bool s3_has_ended(const struct s3_request *r);
-/* Starts a response, with its CORS headers.  The handler adds headers with http_reply_header(), and ends it with http_reply_bytes(),
- * http_reply_source() or xml_send(). */
+/* Starts a response, with its CORS headers.  The handler adds headers with http_reply_header(), and ends it with
+ * http_reply_bytes(), http_reply_source() or xml_send(). */
 void s3_begin(struct s3_request *r, int status);
 /* A whole response without a body. */
 void s3_respond(struct s3_request *r, int status);

@@ -72,7 +72,8 @@ def successors(request, state, used, unknown):
     """The (state, used) after the request."""
     results, left = [(dict(state), used)], [u for u in unknown if u not in used]
     for key in request.sees:
-        results = [({**values, key: value}, spent | more) for values, spent in results for value, more in ways_to(request, key, values.get(key), left)]
+        results = [({**values, key: value}, spent | more) for values, spent in results
+                   for value, more in ways_to(request, key, values.get(key), left)]
     return [(frozenset((k, v) for k, v in {**values, **request.writes}.items() if v is not None), spent) for values, spent in results]
 
 

@@ -53,7 +53,8 @@ class Actor:
             if response.headers['etag'] not in (etag_of(response.body), multipart_etag_of([response.body])):
                 self.checker.violate(WHOLE, f'{request}: {len(response.body)} bytes that begin with {response.body[:40]}')
         request = Request(group, key)
-        return self.run(request, 'gets', lambda: self.s3.get(group[0], group[1] + key), {200: found, 404: lambda _: self.see(request, {key: None})})
+        return self.run(request, 'gets', lambda: self.s3.get(group[0], group[1] + key),
+                        {200: found, 404: lambda _: self.see(request, {key: None})})
 
     def head(self, group, key):
         request = Request(group, key)
@@ -75,7 +76,8 @@ class Actor:
         """`condition` has the values that the key must have.  `rejections` maps a status to the values that explain it."""
         def rejected(response):
             request.sees, request.writes = {key: rejections[response.status]}, {}
-        request = Request(group, f'{key} {etag}' + (f' if {condition}' if condition else ''), {key: condition} if condition else {}, {key: etag})
+        request = Request(group, f'{key} {etag}' + (f' if {condition}' if condition else ''), {key: condition} if condition else {},
+                          {key: etag})
         return self.run(request, kind, send, {204 if etag is None else 200: lambda _: self.etags.update({(group, key): etag}),
                                               **dict.fromkeys(rejections or (), rejected)})
 
@@ -87,7 +89,8 @@ class Actor:
         """On the condition that the key is as this client last saw it."""
         body, old = self.content(), self.etags.get((group, key))
         headers, rejections = ({'if-match': old}, {412: Other(old), 404: {None}}) if old else ({'if-none-match': '*'}, {412: Other()})
-        return self.write(group, key, 'conditional puts', etag_of(body), lambda: self.s3.put(group[0], group[1] + key, body, headers), {old}, rejections)
+        return self.write(group, key, 'conditional puts', etag_of(body), lambda: self.s3.put(group[0], group[1] + key, body, headers), {old},
+                          rejections)
 
     def delete(self, group, key):
         return self.write(group, key, 'deletes', None, lambda: self.s3.delete(group[0], group[1] + key))
