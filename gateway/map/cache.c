@@ -26,7 +26,7 @@ int map_cache_new(uint64_t bytes, struct map_cache **out)
     if (cache == NULL)
         return DFS_ENOMEM;
     cache->capacity = bytes;
-    cache->sizes = (struct lsm_sizes){.block_bytes = 16u << 10, .table_bytes = 4u << 20, .memtable_bytes = 4u << 20,
+    cache->sizes = (struct lsm_sizes){.block_bytes = 16u << 10, .table_bytes = 2u << 20, .memtable_bytes = 3u << 20,
                                       .level1_bytes = 16u << 20, .level_ratio = 10, .gap_tombstones = 32, .dense_tombstones = 2048};
     TAILQ_INIT(&cache->idle_data.pages);
     TAILQ_INIT(&cache->idle_metadata.pages);
