@@ -10,7 +10,6 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define PIN_PREFIX "check:"
 #define ROOT_TRIES 10u
 #define CACHE_BYTES (16u << 20)
 #define TRANSACTION_BYTES (1u << 20) /* of the rows that one transaction takes */
@@ -43,11 +42,11 @@ int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, uint32_t 
     int rc = journal_admin_read(admin, &read);
     m->is_unused = rc == DFS_ENOTFOUND && read.reg.id == 0;
     for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
-        if (strncmp(read.root.pins.v[i].name, PIN_PREFIX, strlen(PIN_PREFIX)) == 0)
+        if (strncmp(read.root.pins.v[i].name, MAP_CHECK_PIN_PREFIX, strlen(MAP_CHECK_PIN_PREFIX)) == 0)
             rc = journal_admin_unpin(admin, read.reg.id, read.root.pins.v[i].name);
     m->journal_id = rc == 0 ? read.reg.id : 0;
     root_read_release(&read);
-    snprintf(m->pin, sizeof m->pin, PIN_PREFIX "%016" PRIx64, rand_u64());
+    snprintf(m->pin, sizeof m->pin, MAP_CHECK_PIN_PREFIX "%016" PRIx64, rand_u64());
     memcpy(request.name, m->pin, sizeof request.name);
     if (m->is_unused)
         return 0;

@@ -103,6 +103,8 @@ bool journal_is_full(const struct journal *j);
 uint64_t journal_born(const struct journal *j);
 /* The pins in the committed root. */
 uint32_t journal_pin_count(const struct journal *j);
+/* Drops the pins whose names begin with `prefix` and that are at least this old. */
+void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s);
 /* Handles a request as if a tool had sent it.  journal_close() waits for its effect. */
 void journal_apply_request(struct journal *j, const struct journal_request *request);
 

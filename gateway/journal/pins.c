@@ -7,6 +7,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 
@@ -57,6 +58,22 @@ void pins_request(struct journal *j, const struct journal_request *request)
     memmove(queue->v + at + 1, queue->v + at, (queue->count++ - at) * sizeof *queue->v);
     queue->v[at] = (struct pin_request){*request, j->appends.acked};
     journal_wake(j);
+}
+
+void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s)
+{
+    uint64_t now_s = clock_wall_s();
+
+    for (uint32_t i = 0; i < j->root.pins.count; i++) {
+        const struct journal_pin *pin = &j->root.pins.v[i];
+        struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
+
+        if (strncmp(pin->name, prefix, strlen(prefix)) != 0 || now_s - min_u64(now_s, pin->created_s) < age_s)
+            continue;
+        log_info("journal '%s': dropping the expired pin '%s'", j->root.name, pin->name);
+        memcpy(request.name, pin->name, sizeof request.name);
+        pins_request(j, &request);
+    }
 }
 
 /* A repeated request for a pin that exists, or is being committed, needs no checkpoint. */

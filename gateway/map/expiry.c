@@ -1,10 +1,11 @@
-/* Runs the transaction that ends idle sessions, from time to time. */
+/* Ends idle sessions and drops the pins of abandoned checks, from time to time. */
 #include "gateway/map/state.h"
 
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
 #define EXPIRY_INTERVAL_MS 600000u
+#define CHECK_PIN_S 86400u
 
 static int expire(struct map_call *call, struct map_txn *t)
 {
@@ -32,6 +33,7 @@ void lsm_expiry_step(struct map *m)
     if (e->is_running || !lsm_time_has_come(m, e->next_ms))
         return;
     e->next_ms = later_ms;
+    journal_expire_pins(m->journal, MAP_CHECK_PIN_PREFIX, CHECK_PIN_S);
     e->call = (struct map_call){.run = expire, .done = on_expired};
     e->is_running = map_start(m, &e->call) == 0;
 }

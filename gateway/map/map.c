@@ -6,6 +6,9 @@
 #include "gateway/map/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define UNIQUE_PER_MS 16384u /* far more numbers than a holder can give out */
 
 static void run_steps(void *arg)
 {
@@ -40,6 +43,7 @@ static void on_load(void *arg, struct bytes manifest)
     struct map *m = arg;
     int rc = lsm_manifest_decode(manifest, &m->tree);
 
+    m->tree.unique = max_u64(m->tree.unique, clock_wall_ns() / NS_PER_MS * UNIQUE_PER_MS);
     m->compaction.may_be_due = true;
     journal_loaded(m->journal, rc, rc == DFS_ECORRUPT ? "its manifest is not that of a map" : NULL);
 }
@@ -183,6 +187,11 @@ int map_open_checkpoint(const struct journal_client *client, struct bytes manife
 uint64_t map_epoch(const struct map *m)
 {
     return journal_epoch(m->journal);
+}
+
+struct journal *map_journal(const struct map *m)
+{
+    return m->journal;
 }
 
 void map_close(struct map *m)

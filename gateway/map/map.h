@@ -21,6 +21,8 @@
 #define MAP_RESPONSE_MAX (16u << 20)
 #define MAP_SESSION_SLOTS 256u
 #define MAP_LABEL_MAX 256u
+/* The holder drops a pin whose name begins like this after a day, so that a command that was killed does not keep space forever. */
+#define MAP_CHECK_PIN_PREFIX "check:"
 
 struct map;
 struct map_txn;
@@ -51,7 +53,8 @@ void map_discard(struct map_txn *t);
 /* The bytes that the transaction may still write. */
 uint32_t map_room(const struct map_txn *t);
 
-/* A number above 0 that is greater than any that a transaction of this map has been given and has committed. */
+/* A number above 0 that is greater than any that a transaction of this map has been given and has committed.  It is also
+ * greater than those of transactions that a restore or an accepted loss has dropped, if the clock is correct. */
 uint64_t map_unique(struct map_txn *t);
 /* A row that begins to name a needle stores this number with it, for map_retire(). */
 uint64_t map_born(const struct map_txn *t);
@@ -128,6 +131,8 @@ void map_abort(struct map *m);
 void map_free(struct map *m);
 /* The epoch of an open map's journal.  It rises with each holder. */
 uint64_t map_epoch(const struct map *m);
+/* The journal of an open map, for journal_apply_request(). */
+struct journal *map_journal(const struct map *m);
 
 /* Opens the checkpoint with this manifest, which a pin keeps, for reading.  Transactions may start at once, and one that writes
  * fails with DFS_EREADONLY.  Only map_free() ends this map.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM. */

@@ -367,6 +367,27 @@ static void change_pin(enum journal_request_kind kind)
     RUN_UNTIL((transact(holder.map, has_pin, NULL) == 0) == (kind == JOURNAL_REQUEST_PIN));
 }
 
+static void the_pin_of_a_check_expires_after_a_day(void **state)
+{
+    const struct journal *j = holder.map->journal;
+    uint64_t began_ms = skipped_ms;
+
+    (void)state;
+    change_pin(JOURNAL_REQUEST_PIN);
+    journal_apply_request(holder.map->journal, &(struct journal_request){JOURNAL_REQUEST_PIN, .name = MAP_CHECK_PIN_PREFIX "1"});
+    RUN_UNTIL(journal_pin_count(j) == 2);
+    for (int hours = 23; hours <= 26; hours++) {
+        RUN_UNTIL(!holder.map->expiry.is_running);
+        skipped_ms = began_ms + hours * 3600000ull;
+        change_rows(0, 1, false);
+        if (hours == 23) { /* the commit of this pin would carry out a request that came too early */
+            journal_apply_request(holder.map->journal, &(struct journal_request){JOURNAL_REQUEST_PIN, .name = "snapshot"});
+            RUN_UNTIL(journal_pin_count(j) == 3);
+        }
+    }
+    RUN_UNTIL(journal_pin_count(j) == 2);
+}
+
 static void on_root(struct root_read *r, int rc)
 {
     assert_int_equal(rc, 0);
@@ -622,6 +643,7 @@ int main(void)
         TEST(a_read_needs_the_lease),
         TEST(waiting_transactions_share_a_record),
         TEST(unique_numbers_rise_across_holders),
+        TEST(the_pin_of_a_check_expires_after_a_day),
         TEST(the_limits_hold_exactly),
         TEST(a_ticket_takes_effect_once),
         TEST(an_idle_session_ends),
