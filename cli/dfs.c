@@ -108,7 +108,7 @@ static int run_command(struct config *c, enum command_id cmd, int argc, char **a
     case CMD_JOURNAL_CHECK:
         return tool_journal_check(&c->tool, argc, argv);
     case CMD_JOURNAL_REBUILD:
-        return tool_journal_rebuild(&c->tool);
+        return tool_journal_rebuild(&c->tool, s3_check_after_restore);
     case CMD_JOURNAL_ACCEPT:
         return tool_journal_accept(&c->tool, argc, argv);
     case CMD_JOURNAL_UNPIN:

@@ -21,6 +21,9 @@
 #define ID_CHARS        8u /* a pin is named backup:ID:RUN */
 #define READ_TRIES      5u
 #define TIMEOUT_MS      60000u
+#define JOURNALS        "the virtual disks and S3 buckets"
+#define FIRST_PARTITION "s3/0"
+#define PARTITION_RUNS_MAX (4u << 20) /* dead runs of all partitions together; they fill less than half of the file */
 
 struct journal_backup {
     const char *masters;
@@ -31,6 +34,7 @@ struct journal_backup {
     char pin[JOURNAL_NAME_MAX]; /* of this run */
     struct journal_collections collections;
     struct saved_journals previous, next;
+    uint32_t partition_runs; /* in `next` */
 };
 
 /* The id of the backup directory that owns the pin; not NUL-terminated.  NULL for other pins. */
@@ -121,8 +125,8 @@ int saved_journals_for_restore(const char *dir, struct restore_needle *out)
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return 0;
     return tool_complain("restore",
-                         "cannot read '%s': %s. If you move that file away, the restore goes on, but virtual disks that were in "
-                         "use during the backup may be damaged",
+                         "cannot read '%s': %s. If you move that file away, the restore goes on, but virtual disks and S3 "
+                         "buckets that were in use during the backup may be damaged",
                          path, dfs_err_text(rc));
 }
 
@@ -157,6 +161,10 @@ static int save_root(struct journal_backup *b, struct journal_root *root)
     if (pin == NULL && !root->is_removed)
         return journal_admin_fail(&b->admin, DFS_ESTALE, "its pin is missing");
     root_roll_back(root, pin);
+    if (root->kind == JOURNAL_KIND_MAP) { /* each deleted object may be a run; `dfs s3 check` finds those that are left out */
+        root->dead.count = (uint32_t)min_u64(root->dead.count, PARTITION_RUNS_MAX - b->partition_runs);
+        b->partition_runs += root->dead.count;
+    }
     return saved_journals_add(&b->next, root);
 }
 
@@ -180,6 +188,18 @@ static int pin_and_save(struct journal_backup *b, const struct journal_register 
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* The first partition has the list of buckets and their rights.  Pinned last, it knows every bucket of the others. */
+static void move_first_partition_to_end(struct journal_register *regs, uint32_t count)
+{
+    for (uint32_t i = 0; i + 1 < count; i++) {
+        if (strcmp(regs[i].name, FIRST_PARTITION) != 0)
+            continue;
+        struct journal_register first = regs[i];
+        regs[i] = regs[count - 1];
+        regs[count - 1] = first;
+    }
+}
+
 /* A journal that fails keeps its state of the last run.  Returns the exit status; *is_usable is false if `next` lacks journals. */
 static int pin_all(struct journal_backup *b, bool *is_usable)
 {
@@ -190,7 +210,8 @@ static int pin_all(struct journal_backup *b, bool *is_usable)
     rand_bytes(&run, sizeof run);
     snprintf(b->pin, sizeof b->pin, PIN_PREFIX "%s:%08" PRIx32, b->id, run);
     if (journal_admin_list(&b->admin, &regs, &count) != 0)
-        return tool_complain("backup", "cannot list the virtual disks: %s", b->admin.error);
+        return tool_complain("backup", "cannot list the journals: %s", b->admin.error);
+    move_first_partition_to_end(regs, count);
     *is_usable = true;
     for (uint32_t i = 0; i < count; i++) {
         struct journal_root *previous = saved_journals_find(&b->previous, regs[i].id);
@@ -242,11 +263,11 @@ static int on_begin(void *arg, const char *dir, const char *id, bool masters_hav
     if (rc == DFS_ENOTFOUND && !masters_have_journals)
         return 0;
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT)
-        return tool_complain("backup", "the virtual disks are not up to date: cannot read '%s': %s", b->path, dfs_err_text(rc));
+        return tool_complain("backup", JOURNALS " are not up to date: cannot read '%s': %s", b->path, dfs_err_text(rc));
     if (find_collections(b) != 0)
-        return tool_complain("backup", "the virtual disks are not up to date: %s", b->admin.error);
+        return tool_complain("backup", JOURNALS " are not up to date: %s", b->admin.error);
     if (b->collections.log[0] == '\0' && b->previous.count > 0)
-        return tool_complain("backup", "the masters know none of the virtual disks in this backup: see `dfs journal rebuild`");
+        return tool_complain("backup", "the masters know none of the journals in this backup: see `dfs journal rebuild`");
     if (b->collections.log[0] == '\0')
         return 0;
     if (rc == DFS_ECORRUPT)
@@ -261,8 +282,12 @@ static int on_begin(void *arg, const char *dir, const char *id, bool masters_hav
 static bool on_needs(void *arg, const char *collection)
 {
     const struct journal_backup *b = arg;
+    bool has_partitions = false;
 
-    return strcmp(collection, b->collections.log) == 0 || strcmp(collection, b->collections.data) == 0;
+    for (uint32_t i = 0; i < b->next.count; i++)
+        has_partitions |= b->next.roots[i].kind == JOURNAL_KIND_MAP;
+    return strcmp(collection, b->collections.log) == 0 || strcmp(collection, b->collections.data) == 0 ||
+           (has_partitions && strcmp(collection, b->collections.s3) == 0);
 }
 
 /* ---- after the volumes are copied ---- */
@@ -303,20 +328,21 @@ static int report_orphans(const struct saved_journals *s)
 static int on_end(void *arg, bool is_copied)
 {
     struct journal_backup *b = arg;
-    uint32_t disks = 0;
+    uint32_t disks = 0, partitions = 0;
     int status = !is_copied;
 
     for (uint32_t i = 0; i < b->next.count && status == 0; i++) {
         status = verify_pins(b, &b->next.roots[i]);
-        disks += !b->next.roots[i].is_removed;
+        disks += b->next.roots[i].kind != JOURNAL_KIND_MAP && !b->next.roots[i].is_removed;
+        partitions += b->next.roots[i].kind == JOURNAL_KIND_MAP;
     }
     if (status == 0)
         status = write_saved(b, &b->next);
     if (status != 0)
-        tool_complain("backup", "the backup keeps the virtual disks as the last run has saved them");
-    else if (disks > 0)
+        tool_complain("backup", "the backup keeps " JOURNALS " as the last run has saved them");
+    else if (disks + partitions > 0)
         printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
-               phrase_count(disks, "virtual disk", "virtual disks").text, b->id);
+               journal_phrase(disks, partitions).text, b->id);
     status |= report_orphans(&b->next);
     return status | unpin_unsaved(b);
 }
@@ -352,6 +378,9 @@ static int list_pins(struct journal_admin *a)
         for (uint32_t p = 0; p < read.root.pins.count; p++) {
             const struct journal_pin *pin = &read.root.pins.v[p];
 
+            if (strncmp(pin->name, MAP_CHECK_PIN_PREFIX, strlen(MAP_CHECK_PIN_PREFIX)) == 0)
+                printf("`dfs s3 check` has pinned %s since %s. The next check drops that pin, or a gateway does after a day.\n",
+                       journal_label(regs[i].name, regs[i].id).text, phrase_time(pin->created_s).text);
             if (owner_of(pin) == NULL)
                 continue;
             printf("Backup %.*s has pinned %s since %s.\n", (int)ID_CHARS, owner_of(pin),
@@ -361,7 +390,7 @@ static int list_pins(struct journal_admin *a)
         root_read_release(&read);
     }
     if (listed == 0 && status == 0)
-        puts("No backup has pinned a disk.");
+        puts("No backup has pinned a disk or a partition.");
     free(regs);
     return status;
 }

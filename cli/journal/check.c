@@ -106,7 +106,7 @@ static int list_version(struct journal_admin *a, struct root_read *read, struct 
     int rc = journal_admin_read(a, read);
 
     if (rc == 0 && (rc = root_load_dead_lists(a, root)) == DFS_ENOTFOUND)
-        journal_admin_fail(a, rc, "a list of its old needles is missing, so its snapshots cannot be verified");
+        journal_admin_fail(a, rc, "a list of its old needles is missing, so its pins cannot be verified");
     if (rc == 0 && root_list_pinned(root, &root->pins, out) != 0)
         rc = journal_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
     return rc != 0 || !read->wants_manifest ? rc : list_checkpoint(a, read, out);
@@ -214,14 +214,20 @@ static int check_all(struct journal_admin *a, const struct tool_options *o)
 {
     struct journal_register *regs;
     uint32_t count;
+    bool has_partitions = false;
     int status = 0;
 
     if (journal_collections_get(a, &(struct journal_collections){0}) != 0 || journal_admin_list(a, &regs, &count) != 0)
         return tool_complain(TOOL, "%s", a->error);
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
         status |= verify(a, &regs[i]);
+        has_partitions |= regs[i].kind == JOURNAL_KIND_MAP;
+    }
     if (count == 0)
-        puts("The cluster has no disks.");
+        puts("The cluster has no disks and no S3 partitions.");
+    if (has_partitions)
+        printf("The partitions hold the names of S3 objects. To verify their content too, run: %s\n",
+               advice_command("dfs s3 check -master %s", o->server).text);
     free(regs);
     return status | journal_cleanup(a, TOOL, o->server, o->force);
 }
@@ -235,16 +241,16 @@ int tool_journal_check(const struct tool_options *o, int argc, char **argv)
         return tool_complain(TOOL, "%s", a.error);
     for (int i = 0; i < argc; i++) {
         struct register_call call;
-        char shown[2 * JOURNAL_NAME_MAX];
+        char shown[JOURNAL_NAME_MAX];
         int rc = journal_admin_get(&a, 0, argv[i], &call);
 
         label_text(bytes_str(argv[i]), shown, sizeof shown);
         if (rc == 0)
             status |= verify(&a, &call.reg);
         else if (rc == DFS_ENOTFOUND)
-            status = tool_complain(TOOL, "there is no disk '%s'", shown);
+            status = tool_complain(TOOL, "there is no %s", journal_label(shown, 0).text);
         else
-            status = tool_complain(TOOL, "cannot verify disk '%s': %s", shown, a.error);
+            status = tool_complain(TOOL, "cannot verify %s: %s", journal_label(shown, 0).text, a.error);
     }
     if (argc == 0)
         status = check_all(&a, o);
@@ -254,27 +260,39 @@ int tool_journal_check(const struct tool_options *o, int argc, char **argv)
 
 /* ---- dfs journal accept ---- */
 
+static bool is_journal_name(const char *text)
+{
+    struct disk_name name;
+
+    if (strncmp(text, "s3/", 3) == 0)
+        return text[3] != '\0' && strlen(text) <= 6 && text[3 + strspn(text + 3, "0123456789")] == '\0';
+    return disk_name_parse(text, &name) && name.snapshot[0] == '\0';
+}
+
 int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
 {
     struct journal_admin a;
-    struct disk_name name;
     int status = 0;
 
-    if (argc != 1 || !disk_name_parse(argv[0], &name) || name.snapshot[0] != '\0')
-        return tool_usage("journal accept", "name one disk");
+    if (argc != 1 || !is_journal_name(argv[0]))
+        return tool_usage("journal accept", "name one disk, or one partition such as s3/0");
     if (journal_admin_open(&a, "journal accept", o->server, o->timeout_ms) != 0)
         return tool_complain("journal accept", "%s", a.error);
-    struct journal_open_options options = {.name = name.disk, .force = o->force, .accept_loss = true};
+    struct journal_open_options options = {.name = argv[0], .force = o->force, .accept_loss = true};
     int rc = journal_admin_hold(&a, &options, NULL, 0);
     if (rc == DFS_ENOTFOUND)
-        status = tool_complain("journal accept", "there is no disk '%s'", name.disk);
+        status = tool_complain("journal accept", "there is no %s", journal_label(argv[0], 0).text);
     else if (rc != 0)
-        status = tool_complain("journal accept", "cannot take disk '%s': %s%s", name.disk, a.error,
+        status = tool_complain("journal accept", "cannot take %s: %s%s", journal_label(argv[0], 0).text, a.error,
                                rc == DFS_EBUSY && !o->force ? ". Stop that gateway, or add -force" : "");
+    else if (journal_is_partition(argv[0]))
+        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify its objects and the "
+               "list of buckets, start a gateway and run: %s\n",
+               argv[0], advice_command("dfs s3 check -master %s", o->server).text);
     else
         printf("Disk '%s' continues with the writes before the first one that is unavailable. Check its file system before you use "
                "it. To verify its older data, run: %s\n",
-               name.disk, advice_command("dfs journal check -master %s %s", o->server, name.disk).text);
+               argv[0], advice_command("dfs journal check -master %s %s", o->server, argv[0]).text);
     journal_admin_close(&a);
     return status;
 }

@@ -4,8 +4,8 @@
 
 #include "cli/nbd/journal_admin.h"
 
-/* Reads the block map of a disk's pin, and asks each volume of its blocks for one needle.  This finds a lost volume, but not every
- * lost needle.  After a failure a->error has one line. */
+/* Reads the checkpoint of a pin, and asks each volume of its blocks or tables for one needle.  This finds a lost volume, but not
+ * every lost needle.  After a failure a->error has one line. */
 int journal_check_volumes(struct journal_admin *a, uint64_t id, const char *pin);
 
 #endif

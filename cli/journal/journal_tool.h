@@ -8,11 +8,13 @@
 #include "conf/tool_options.h"
 #include "volume/engine/tools/tools.h"
 
-/* argv: the names of disks; none means all. */
+/* argv: the names of disks or partitions; none means all. */
 int tool_journal_check(const struct tool_options *o, int argc, char **argv);
+/* Verifies the partitions that a rebuild has registered from a backup.  Returns the exit status. */
+typedef int restored_partitions_fn(const struct tool_options *o);
 /* Registers the journals that the volumes contain. */
-int tool_journal_rebuild(const struct tool_options *o);
-/* argv: the name of a disk. */
+int tool_journal_rebuild(const struct tool_options *o, restored_partitions_fn *check_partitions);
+/* argv: the name of a disk or partition. */
 int tool_journal_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: the id of a backup directory; without one, the command lists them. */
 int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);

@@ -9,16 +9,33 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/text/reporter.h"
 
 #define NEEDLE_BYTES_MAX (512u << 20)
 #define PROBES_AT_ONCE   16u
+
+bool journal_is_partition(const char *name)
+{
+    return strchr(name, '/') != NULL;
+}
+
+struct journal_label journal_phrase(uint32_t disks, uint32_t partitions)
+{
+    struct journal_label label;
+
+    snprintf(label.text, sizeof label.text, "%s%s%s",
+             disks > 0 || partitions == 0 ? phrase_count(disks, "virtual disk", "virtual disks").text : "",
+             disks > 0 && partitions > 0 ? " and " : "",
+             partitions > 0 ? phrase_count(partitions, "S3 partition", "S3 partitions").text : "");
+    return label;
+}
 
 struct journal_label journal_label(const char *name, uint64_t id)
 {
     struct journal_label label;
 
     if (name[0] != '\0')
-        snprintf(label.text, sizeof label.text, "disk '%s'", name);
+        snprintf(label.text, sizeof label.text, "%s '%s'", journal_is_partition(name) ? "partition" : "disk", name);
     else
         snprintf(label.text, sizeof label.text, "the disk with id %016" PRIx64, id);
     return label;

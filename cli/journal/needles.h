@@ -11,9 +11,13 @@ struct journal_label {
     char text[JOURNAL_NAME_MAX + 32];
 };
 
-/* Names a journal in a message: "disk 'vm1'", or by its id if the name is "". */
+/* Whether the name is that of a partition, such as "s3/0".  No disk has a slash in its name. */
+bool journal_is_partition(const char *name);
+/* Counts journals in a message: "2 disks and 1 S3 partition". */
+struct journal_label journal_phrase(uint32_t disks, uint32_t partitions);
+/* Names a journal in a message: "disk 'vm1'", "partition 's3/0'", or by its id if the name is "". */
 struct journal_label journal_label(const char *name, uint64_t id);
-/* Asks the masters for the two collections, which are "" until the first disk is created.  DFS_ELOADING: a rebuild is needed
+/* Asks the masters for the two collections, which are "" until the first journal is created.  DFS_ELOADING: a rebuild is needed
  * or unfinished. */
 int journal_collections_get(struct journal_admin *a, struct journal_collections *out);
 

@@ -20,6 +20,7 @@
 
 struct rebuild {
     const struct tool_options *options;
+    restored_partitions_fn *check_partitions;
     struct journal_admin admin;
     struct journal_collections collections;
     struct journal_register *old; /* as the masters had them at the beginning */
@@ -42,8 +43,9 @@ static int reject_gap(struct rebuild *r)
     if (!r->has_gap || r->options->force)
         return 0;
     return journal_admin_fail(&r->admin, DFS_EUNAVAILABLE,
-                              "nothing is rebuilt, because disks or their latest writes could be lost. Start all volume servers "
-                              "and see `dfs status`. If those volumes are lost permanently or hold no disks, add -force");
+                              "nothing is rebuilt, because disks, S3 buckets or their latest writes could be lost. Start all "
+                              "volume servers and see `dfs status`. If those volumes are lost permanently or hold neither, add "
+                              "-force");
 }
 
 /* ---- stopping the holders ---- */
@@ -60,7 +62,8 @@ static int reject_if_in_use(struct rebuild *r)
     for (uint32_t i = 0; i < count && rc == 0; i++) {
         struct register_call call;
 
-        if (journal_admin_get(&r->admin, regs[i].id, NULL, &call) == 0 && call.lease_left_ms != 0 && call.report.clients != 0)
+        if (journal_admin_get(&r->admin, regs[i].id, NULL, &call) == 0 && call.lease_left_ms != 0 &&
+            (call.report.clients != 0 || call.reg.kind == JOURNAL_KIND_MAP))
             rc = journal_admin_fail(&r->admin, DFS_EBUSY,
                                     "the masters do not need a rebuild, and it would disconnect %s from the gateway %s. Stop the "
                                     "gateways first, or add -force",
@@ -164,7 +167,7 @@ static int load_saved(struct rebuild *r)
 
         rc = needle_fetch(&r->admin, &r->scan.saved.v[i], &content);
         if (rc == 0 && (rc = saved_journals_decode(content, &r->chosen)) != 0)
-            journal_admin_fail(&r->admin, rc, "cannot decode the disks that the backup has saved: %s", dfs_err_text(rc));
+            journal_admin_fail(&r->admin, rc, "cannot decode the journals that the backup has saved: %s", dfs_err_text(rc));
         needle_bytes_free(&content);
     }
     r->is_restore = rc == 0 && !has_newer_disks(r);
@@ -251,7 +254,7 @@ static void make_name_unique(const struct rebuild *r, struct journal_root *root)
         if (other == root || other->is_removed || strcmp(other->name, root->name) != 0 || other->version < root->version)
             continue;
         snprintf(root->name, sizeof root->name, "%.80s-%016" PRIx64, other->name, root->id);
-        printf("Two disks are named '%s'. The one with fewer commits is now named '%s'.\n", other->name, root->name);
+        printf("Two journals are named '%s'. The one with fewer commits is now named '%s'.\n", other->name, root->name);
     }
 }
 
@@ -400,24 +403,33 @@ static int look_before_stopping(struct rebuild *r)
 
 static int report(struct rebuild *r)
 {
-    uint32_t disks = 0;
+    uint32_t disks = 0, partitions = 0;
 
     for (uint32_t i = 0; i < r->chosen.count; i++) {
         if (r->chosen.roots[i].is_removed)
             continue;
-        printf("Found disk '%s'.\n", r->chosen.roots[i].name);
-        disks++;
+        printf("Found %s.\n", journal_label(r->chosen.roots[i].name, 0).text);
+        if (r->chosen.roots[i].kind == JOURNAL_KIND_MAP)
+            partitions++;
+        else
+            disks++;
     }
-    printf("%s registered%s.\n", phrase_count(disks, "disk is", "disks are").text, r->is_restore ? " from the backup" : "");
+    printf("%s %s registered%s.\n", journal_phrase(disks, partitions).text, disks + partitions == 1 ? "is" : "are",
+           r->is_restore ? " from the backup" : "");
     if (disks > 0)
-        printf("Restart the gateways that were running. To verify the disks, run: %s\n",
+        printf("Restart the NBD gateways that were running. To verify the disks, run: %s\n",
                advice_command("dfs journal check -master %s", r->options->server).text);
-    return r->chosen.count > 0 && !r->has_gap ? journal_cleanup(&r->admin, TOOL, r->options->server, false) : 0;
+    if (partitions > 0 && !r->is_restore)
+        printf("S3 gateways continue by themselves. To verify the objects, run: %s\n",
+               advice_command("dfs s3 check -master %s", r->options->server).text);
+    fflush(stdout);
+    int status = partitions > 0 && r->is_restore ? r->check_partitions(r->options) : 0;
+    return r->chosen.count > 0 && !r->has_gap ? status | journal_cleanup(&r->admin, TOOL, r->options->server, false) : status;
 }
 
-int tool_journal_rebuild(const struct tool_options *o)
+int tool_journal_rebuild(const struct tool_options *o, restored_partitions_fn *check_partitions)
 {
-    struct rebuild r = {.options = o};
+    struct rebuild r = {.options = o, .check_partitions = check_partitions};
     int status;
 
     if (journal_admin_open(&r.admin, TOOL, o->server, o->timeout_ms) != 0)
@@ -427,7 +439,7 @@ int tool_journal_rebuild(const struct tool_options *o)
         status = tool_complain(TOOL, "%s", r.admin.error);
     } else if (replace_registers(&r) != 0) {
         tool_complain(TOOL, "%s", r.admin.error);
-        status = tool_complain(TOOL, "the disks stay unavailable until this command has succeeded");
+        status = tool_complain(TOOL, "disks and S3 buckets stay unavailable until this command has succeeded");
     } else {
         status = report(&r);
     }

@@ -24,6 +24,7 @@
 #define RESEND_MS 1000u
 #define SILENT_MS 3000u /* since the last renewal */
 #define LISTED_MAX 65536u
+#define MAP_CACHE_BYTES (16u << 20)
 #define FOREVER UINT64_MAX
 
 /* The result of an operation on the loop. */
@@ -33,12 +34,14 @@ struct outcome {
     int rc;
 };
 
-/* A journal that this process opens, with its disk or without. */
+/* A journal that this process opens, with its disk, with its map, or with neither. */
 struct hold {
     struct outcome step; /* the opening, and then the closing */
     uint64_t id;
     struct vdisk *disk;
-    struct journal *journal; /* if there is no disk */
+    struct map *map;
+    struct map_cache *cache; /* of the map */
+    struct journal *journal; /* if there is neither */
     bool is_closed;
     char error[JOURNAL_ERROR_MAX];
 };
@@ -158,7 +161,7 @@ static int stalled(struct journal_admin *a, const struct journal_register *reg, 
 {
     if (report->waiting[0] != '\0')
         return journal_admin_fail(a, DFS_ETIMEOUT, "timed out: %s", report->waiting);
-    return journal_admin_fail(a, DFS_ETIMEOUT, "timed out while %s held the disk; see `dfs status`, or raise -timeout",
+    return journal_admin_fail(a, DFS_ETIMEOUT, "timed out while %s held the journal; see `dfs status`, or raise -timeout",
                               reg->holder != 0 ? reg->address : "nobody");
 }
 
@@ -340,6 +343,7 @@ static void on_closed(void *arg, int rc, const char *error)
     struct hold *h = arg;
 
     h->is_closed = true;
+    map_cache_free(h->cache);
     snprintf(h->error, sizeof h->error, "%s", error != NULL ? error : "");
     finish(&h->step, rc);
 }
@@ -353,6 +357,8 @@ static int await_step(struct hold *h)
         return result(h->step.admin, h->step.rc, h->error);
     if (h->disk != NULL)
         vdisk_abort(h->disk);
+    else if (h->map != NULL)
+        map_abort(h->map);
     else
         journal_abort(h->journal);
     while (!h->is_closed)
@@ -360,7 +366,17 @@ static int await_step(struct hold *h)
     return rc;
 }
 
-static int take_disk(struct journal_admin *a, const struct journal_open_options *options, struct hold *h)
+static int open_map(struct journal_admin *a, const struct journal_open_options *options, struct hold *h)
+{
+    static const struct map_events events = {.opened = on_opened, .closed = on_closed};
+    int rc = map_cache_new(MAP_CACHE_BYTES, &h->cache);
+
+    if (rc == 0 && (rc = map_open(&a->client, options, h->cache, &events, h, &h->map)) != 0)
+        map_cache_free(h->cache);
+    return rc;
+}
+
+static int take_with_user(struct journal_admin *a, const struct journal_open_options *options, struct hold *h)
 {
     struct vdisk_options disk = {.client = &a->client, .journal = *options, .arg = h, .opened = on_opened, .closed = on_closed};
     struct register_call found;
@@ -369,31 +385,54 @@ static int take_disk(struct journal_admin *a, const struct journal_open_options 
     *h = (struct hold){.step.admin = a, .id = found.reg.id};
     disk.journal.id = h->id;
     if (rc == 0)
-        rc = result(a, vdisk_open(&disk, &h->disk), "");
+        rc = result(a, found.reg.kind == JOURNAL_KIND_MAP ? open_map(a, &disk.journal, h) : vdisk_open(&disk, &h->disk), "");
     return rc != 0 ? rc : await_step(h);
+}
+
+static int release_held(struct hold *h)
+{
+    if (!h->is_closed) {
+        h->step.is_done = false;
+        if (h->map != NULL)
+            map_close(h->map);
+        else
+            vdisk_close(h->disk);
+    }
+    return await_step(h);
 }
 
 static void apply_to_held(struct hold *h, const struct journal_request *request)
 {
-    if (!h->is_closed && vdisk_journal(h->disk) != NULL)
-        journal_apply_request(vdisk_journal(h->disk), request);
+    if (h->is_closed)
+        return;
+    struct journal *journal = h->map != NULL ? map_journal(h->map) : vdisk_journal(h->disk);
+    if (journal != NULL)
+        journal_apply_request(journal, request);
 }
 
 int journal_admin_hold(struct journal_admin *a, const struct journal_open_options *options, const struct journal_request *requests,
                        uint32_t count)
 {
     struct hold h;
-    int rc = take_disk(a, options, &h);
+    int rc = take_with_user(a, options, &h);
 
     if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < count; i++)
         apply_to_held(&h, &requests[i]);
-    if (!h.is_closed) {
-        h.step.is_done = false;
-        vdisk_close(h.disk);
-    }
-    return await_step(&h);
+    return release_held(&h);
+}
+
+int journal_admin_transact(struct journal_admin *a, uint64_t id, struct map_call *call)
+{
+    struct hold h;
+    int rc = take_with_user(a, &(struct journal_open_options){.id = id}, &h);
+
+    if (rc != 0)
+        return rc;
+    int start_rc = h.map != NULL && !h.is_closed ? map_start(h.map, call) : DFS_EINVAL;
+    rc = release_held(&h);
+    return rc != 0 ? rc : result(a, start_rc, "");
 }
 
 static void close_when_opened(void *arg)
@@ -501,7 +540,7 @@ int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journ
 
     if (request->kind == JOURNAL_REQUEST_RESIZE)
         return resize(a, id, request);
-    while ((rc = change_pin(a, id, request)) == DFS_EAGAIN) { /* the pin must cover a tail, which only the disk can replay */
+    while ((rc = change_pin(a, id, request)) == DFS_EAGAIN) { /* the pin must cover a tail, which only its user can replay */
         rc = journal_admin_hold(a, &(struct journal_open_options){.id = id}, request, 1);
         if (rc != 0 && !lost_race(rc))
             break;

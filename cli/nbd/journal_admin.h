@@ -1,4 +1,4 @@
-/* Blocking operations on the journals of virtual disks, for the `dfs nbd` and `dfs journal` commands and for backups.
+/* Blocking operations on the journals of virtual disks and partitions, for commands and for backups.
  *
  * An operation on a journal that a gateway holds is sent to that gateway through the masters.  Otherwise this process takes the
  * journal for a moment.  Every function returns 0, or a code with one line in `error`.  It waits out outages and the lease of a
@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "gateway/journal/root_ops.h"
+#include "gateway/map/map.h"
 #include "net/client/sync_client.h"
 
 #define JOURNAL_ADMIN_ERROR_MAX 1024u
@@ -52,9 +53,11 @@ int journal_admin_create(struct journal_admin *a, struct journal_create *create)
 int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journal_request *request);
 /* The same for JOURNAL_REQUEST_UNPIN. */
 int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin);
-/* Takes and recovers the disk, applies the requests, and releases it.  The errors are those of journal_ops.closed(). */
+/* Takes and recovers the disk or map, applies the requests, and releases it.  The errors are those of journal_ops.closed(). */
 int journal_admin_hold(struct journal_admin *a, const struct journal_open_options *options, const struct journal_request *requests,
                        uint32_t count);
+/* The same for a map and one transaction, which has had its done() if the result is 0. */
+int journal_admin_transact(struct journal_admin *a, uint64_t id, struct map_call *call);
 /* Ends when nobody holds the disk.  DFS_EBUSY: it has clients, and `force` is not set. */
 int journal_admin_release(struct journal_admin *a, uint64_t id, bool force);
 /* Removes a disk.  DFS_EBUSY: it has clients.  DFS_EEXIST: it has snapshots, and with_snapshots is not set. */

@@ -9,17 +9,20 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/audit.h"
+#include "cli/s3/bucket_repair.h"
 #include "cli/s3/check_report.h"
 #include "cli/s3/holder_call.h"
 #include "cli/s3/pinned_map.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/tools.h"
 
 struct check {
     const struct tool_options *o;
+    bool is_restore;
     struct partition_client client;
     struct check_report report;
     struct needle_inventory inventory;
@@ -157,8 +160,13 @@ static int check_orphans(struct check *c)
         if (!c->inventory.is_known[i])
             rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
     rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable) : out_of_memory(c);
-    bool deletes = rc == 0 && unknown.count > absent.count + unreadable.count && may_delete_orphans(c);
-    for (size_t i = 0; i < unknown.count && rc == 0; i++)
+    size_t orphans = rc == 0 ? unknown.count - absent.count - unreadable.count : 0;
+    bool deletes = orphans > 0 && may_delete_orphans(c);
+    if (orphans > 0 && c->is_restore)
+        printf("%s to no restored object, as is usual if clients were writing during the backup. To free that space, start a "
+               "gateway and run: %s\n", phrase_count(orphans, "needle belongs", "needles belong").text,
+               advice_command("dfs s3 check -master %s -repair", c->o->server).text);
+    for (size_t i = 0; i < unknown.count && rc == 0 && !c->is_restore; i++)
         if (!fid_list_has(&absent, &unknown.v[i]) && !fid_list_has(&unreadable, &unknown.v[i]))
             report_orphan(c, &unknown.v[i], deletes);
     free(unknown.v);
@@ -183,7 +191,8 @@ static int compare_bodies(const void *a, const void *b)
     return (x->body > y->body) - (x->body < y->body);
 }
 
-/* Leaves only the chunks that are lost in audit.unlisted, in the order of their bodies. */
+/* Leaves only the chunks that are lost in audit.unlisted, in the order of their bodies.  A rebuild has required all
+ * volumes to be up, so after a restore a volume that does not respond is one that the backup lacks. */
 static int find_lost_chunks(struct check *c)
 {
     struct audit *a = &c->audit;
@@ -195,7 +204,7 @@ static int find_lost_chunks(struct check *c)
         rc = fid_list_add(&wanted, a->unlisted.v[i].fid, 1);
     rc = rc == 0 ? probe(c, &wanted, &absent, &unreadable) : out_of_memory(c);
     for (size_t i = 0; i < a->unlisted.count; i++)
-        if (fid_list_has(&absent, &a->unlisted.v[i].fid))
+        if (fid_list_has(&absent, &a->unlisted.v[i].fid) || (c->is_restore && fid_list_has(&unreadable, &a->unlisted.v[i].fid)))
             a->unlisted.v[kept++] = a->unlisted.v[i];
     a->unlisted.count = kept;
     if (kept > 0)
@@ -328,6 +337,29 @@ static void keep_entries(struct check *c)
         qsort(c->entries, c->entry_count, sizeof *c->entries, compare_entries);
 }
 
+static void report_unlisted(struct check *c, struct arena *arena, const struct audit_bucket *bucket, S3__BucketEntry *own)
+{
+    struct check_subject subject = {.bucket = bucket->name, .is_repaired = c->o->apply || c->is_restore};
+    S3__BucketEntry *listed = NULL;
+
+    if (subject.is_repaired && bucket_relist(&c->client, arena, own, &listed) != 0) {
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot list the bucket '%s': %s", bucket->name, last_error(c));
+        subject.is_repaired = false;
+    }
+    if (subject.is_repaired && strcmp(listed->name, bucket->name) != 0)
+        check_report_add(&c->report, FAULT_BUCKET_LIST, subject,
+                         "two buckets were named '%s'. The unlisted one is now named '%s', is private, and has no policy",
+                         bucket->name, listed->name);
+    else
+        check_report_add(&c->report, FAULT_BUCKET_LIST, subject,
+                         "partition %" PRIu32 " has the bucket '%s', but the list of buckets does not", c->partition, bucket->name);
+}
+
+static bool is_entry_of(const S3__BucketEntry *entry, const struct audit_bucket *bucket, uint32_t partition)
+{
+    return entry != NULL && entry->id == bucket->id && entry->partition == partition && entry->generation == bucket->generation;
+}
+
 /* A bucket is listed before it is created, and until after it is deleted.  The list was read at another moment than this partition,
  * so a bucket counts as unlisted only if the same generation of it still exists after the present list has lacked it. */
 static int check_is_listed(struct check *c, const struct audit_bucket *bucket)
@@ -339,21 +371,34 @@ static int check_is_listed(struct check *c, const struct audit_bucket *bucket)
     S3__Result *result = NULL;
     struct arena arena = {0};
 
-    if (listed != NULL && listed->partition == c->partition && strcmp(listed->name, bucket->name) == 0)
+    if (listed != NULL && listed->partition == c->partition && listed->generation == bucket->generation &&
+        strcmp(listed->name, bucket->name) == 0)
         return 0;
     int rc = holder_get_entry(&c->client, &arena, bucket->name, &entry);
-    if (rc == S3_NO_SUCH_BUCKET || (rc == 0 && (entry->id != here.id || entry->partition != here.partition)))
+    if (rc == S3_NO_SUCH_BUCKET || (rc == 0 && !is_entry_of(entry, bucket, c->partition)))
         rc = holder_call(&c->client, &arena, &here, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
-    if (rc == 0 && result != NULL && result->bucket != NULL && result->bucket->entry != NULL &&
-        result->bucket->entry->generation == bucket->generation)
-        check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = bucket->name},
-                         "partition %" PRIu32 " has the bucket '%s', but the list of buckets does not", c->partition, bucket->name);
+    if (rc == 0 && result != NULL && result->bucket != NULL && is_entry_of(result->bucket->entry, bucket, c->partition))
+        report_unlisted(c, &arena, bucket, result->bucket->entry);
     arena_release(&arena);
     return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }
 
+static void complete_entry(struct check *c, const struct audit_entry *entry)
+{
+    enum bucket_completion done;
+    struct arena arena = {0};
+
+    if (bucket_complete(&c->client, &arena, entry->name, entry->id, &done) != 0)
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot restore bucket '%s': %s", entry->name, last_error(c));
+    else if (done == BUCKET_CREATED)
+        printf("The bucket '%s' is empty, because the backup has only its name. Check its settings.\n", entry->name);
+    else if (done == BUCKET_REMOVED)
+        printf("The bucket '%s' is not restored, because it had been deleted.\n", entry->name);
+    arena_release(&arena);
+}
+
 /* An entry without a bucket is no fault: a creation, deletion or undo is under way or was interrupted, and the next one completes
- * it. */
+ * it.  After a restore no client will repeat that request. */
 static void mention_entries_without_bucket(struct check *c)
 {
     for (size_t i = 0; i < c->entry_count; i++) {
@@ -361,6 +406,10 @@ static void mention_entries_without_bucket(struct check *c)
 
         if (c->entries[i].partition != c->partition || (bucket != NULL && bucket->exists))
             continue;
+        if (c->is_restore) {
+            complete_entry(c, &c->entries[i]);
+            continue;
+        }
         if (bucket == NULL || !bucket->is_deleted)
             memcpy(c->unknown_bucket, c->entries[i].name, sizeof c->unknown_bucket);
         if (!c->o->json)
@@ -441,8 +490,8 @@ static void check_partition(struct check *c)
     audit_release(&c->audit);
 }
 
-/* Any call that succeeds makes the partitions known. */
-static int find_partitions(struct check *c, struct partitions_view *out)
+/* A call fails early if no gateway is running. */
+static int reach_gateway(struct check *c)
 {
     S3__ListBuckets one = S3__LIST_BUCKETS__INIT;
     struct arena arena = {0};
@@ -450,29 +499,31 @@ static int find_partitions(struct check *c, struct partitions_view *out)
     one.limit = 1;
     int rc = holder_call(&c->client, &arena, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &one), NULL);
     arena_release(&arena);
-    *out = partitions_view(c->client.partitions);
     return rc;
 }
 
 static int check_all(struct check *c)
 {
-    struct partitions_view view;
-    int rc = find_partitions(c, &view);
+    struct journal_collections collections;
+    uint32_t count = 0;
+    int rc = c->is_restore ? 0 : reach_gateway(c);
 
-    if (rc != 0 || (rc = list_needles(c, view.collections->s3)) != 0)
+    if (rc != 0 || (rc = partition_client_read_label(&c->client, &count, &collections)) != 0 ||
+        (rc = list_needles(c, collections.s3)) != 0)
         return rc;
     c->has_all_rows = true;
-    for (c->partition = 0; c->partition < view.count; c->partition++)
+    for (c->partition = 0; c->partition < count; c->partition++)
         check_partition(c);
     return c->has_all_rows ? check_orphans(c) : 0;
 }
 
-int tool_s3_check(const struct tool_options *o)
+static int run_check(const struct tool_options *o, bool is_restore)
 {
-    struct check c = {.o = o, .report.options = o};
+    struct check c = {.o = o, .is_restore = is_restore, .report = {.options = o, .ignores_orphans = is_restore}};
 
     if (partition_client_open(&c.client, CHECK_TOOL, o->server, o->timeout_ms) != 0)
         return tool_complain(CHECK_TOOL, "%s", last_error(&c));
+    c.client.takes_vacant = is_restore;
     if (check_all(&c) != 0)
         check_report_add(&c.report, FAULT_UNVERIFIED, NO_SUBJECT, "%s", last_error(&c));
     partition_client_close(&c.client);
@@ -480,4 +531,14 @@ int tool_s3_check(const struct tool_options *o)
     free(c.inventory.is_known);
     free(c.entries);
     return check_report_end(&c.report);
+}
+
+int tool_s3_check(const struct tool_options *o)
+{
+    return run_check(o, false);
+}
+
+int s3_check_after_restore(const struct tool_options *o)
+{
+    return run_check(&(struct tool_options){.server = o->server, .timeout_ms = o->timeout_ms}, true);
 }

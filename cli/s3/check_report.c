@@ -87,11 +87,11 @@ int check_report_end(struct check_report *r)
     printf("Checked %s with %s, and %s: ", phrase_count(r->buckets, "bucket", "buckets").text,
            phrase_count(r->objects, "object", "objects").text, phrase_count(r->needles, "needle", "needles").text);
     if (found == 0)
-        puts("nothing is missing, and there is no orphan.");
+        puts(r->ignores_orphans ? "nothing is missing." : "nothing is missing, and there is no orphan.");
     else
         printf("%s, %s repaired.\n", phrase_count(found, "finding", "findings").text, phrase_number(repaired).text);
     if (repairable != 0 && !r->options->apply)
-        printf("To delete the orphans and correct the counters, run: %s\n",
+        printf("To delete the orphans and correct the counters and the list of buckets, run: %s\n",
                advice_command("dfs s3 check -master %s -repair", r->options->server).text);
     return found != repaired;
 }

@@ -17,7 +17,7 @@
     X(FAULT_ORPHAN, "Orphans", true)         /* a needle that nothing knows of */ \
     X(FAULT_COUNTERS, "Counters", true) \
     X(FAULT_REFERENCES, "References", true) \
-    X(FAULT_BUCKET_LIST, "BucketList", false) \
+    X(FAULT_BUCKET_LIST, "BucketList", true) \
     X(FAULT_ROWS, "Rows", false)             /* corrupt or contradictory in another way */ \
     X(FAULT_UNVERIFIED, "Unverified", false) /* a part of the check could not be done */
 
@@ -38,6 +38,7 @@ struct check_subject {
 /* The caller zeroes it, sets `options`, and adds to the totals. */
 struct check_report {
     const struct tool_options *options;
+    bool ignores_orphans;
     uint64_t buckets, objects, needles;
     uint64_t found[CHECK_FAULT_KINDS], repaired[CHECK_FAULT_KINDS];
 

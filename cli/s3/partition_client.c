@@ -1,9 +1,13 @@
 /* Runs one call to a partition at a time, and turns the client's loop while it waits. */
 #include "cli/s3/partition_client.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/s3/store/store.h"
+#include "gateway/s3/store/txn.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -72,7 +76,7 @@ static int reach_masters(struct partition_client *c)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
+static int call_holder(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
 {
     struct blocking_call b = {
         .call = {.index = index, .request = request, .changes = changes, .timeout_ms = c->admin.timeout_ms, .done = on_done},
@@ -89,4 +93,84 @@ int partition_client_call(struct partition_client *c, uint32_t index, struct byt
     while (!b.is_done)
         loop_run(c->admin.client.objects->loop);
     return b.rc;
+}
+
+/* ---- without a gateway ---- */
+
+struct own_call {
+    struct map_call call;
+    struct partition_client *client;
+    struct s3_holder holder; /* it has no sweep */
+    struct bytes request, *response;
+    int rc;
+};
+
+static int run_own(struct map_call *call, struct map_txn *t)
+{
+    struct own_call *own = CONTAINER_OF(call, struct own_call, call);
+
+    return s3_store_service.serve(&own->holder, t, own->request);
+}
+
+static void on_own_done(struct map_call *call, int rc, struct bytes response)
+{
+    struct own_call *own = CONTAINER_OF(call, struct own_call, call);
+    struct partition_client *c = own->client;
+
+    own->rc = rc == 0 ? keep_response(c, response, own->response) : journal_admin_fail(&c->admin, rc, "%s", dfs_err_text(rc));
+}
+
+int partition_client_read_label(struct partition_client *c, uint32_t *count, struct journal_collections *collections)
+{
+    struct root_read read = {.name = "s3/0", .wants_manifest = true};
+    int rc = journal_admin_read(&c->admin, &read);
+
+    if (rc == 0 && (rc = partitions_read_label(read.manifest, count, NULL)) != 0)
+        journal_admin_fail(&c->admin, rc, "cannot read the label of 's3/0': %s", dfs_err_text(rc));
+    *collections = read.collections;
+    root_read_release(&read);
+    return rc;
+}
+
+/* All partitions have the label of the first. */
+static int create_partition(struct partition_client *c, const char *name)
+{
+    struct root_read first = {.name = "s3/0", .wants_manifest = true};
+    struct journal_create create = {.name = name, .kind = JOURNAL_KIND_MAP};
+    struct bytes label;
+    char *manifest = NULL;
+    int rc = journal_admin_read(&c->admin, &first);
+
+    if (rc == 0 && ((rc = map_manifest_label(first.manifest, &label)) != 0 ||
+                    (rc = map_first_manifest(label, &manifest, &create.manifest.n)) != 0))
+        journal_admin_fail(&c->admin, rc, "cannot create '%s': %s", name, dfs_err_text(rc));
+    create.manifest.p = manifest;
+    if (rc == 0)
+        rc = journal_admin_create(&c->admin, &create);
+    free(manifest);
+    root_read_release(&first);
+    return rc == DFS_EEXIST ? 0 : rc;
+}
+
+/* DFS_EBUSY or DFS_ESTALE: the partition has another holder. */
+static int call_vacant(struct partition_client *c, uint32_t index, struct bytes request, struct bytes *response)
+{
+    struct own_call own = {{.run = run_own, .done = on_own_done}, c, {.index = index}, request, response, 0};
+    struct register_call found;
+    char name[JOURNAL_NAME_MAX];
+
+    snprintf(name, sizeof name, "s3/%" PRIu32, index);
+    int rc = journal_admin_get(&c->admin, 0, name, &found);
+    if (rc == DFS_ENOTFOUND && (rc = create_partition(c, name)) == 0)
+        rc = journal_admin_get(&c->admin, 0, name, &found);
+    if (rc == 0)
+        rc = found.lease_left_ms != 0 ? DFS_EBUSY : journal_admin_transact(&c->admin, found.reg.id, &own.call);
+    return rc != 0 ? rc : own.rc;
+}
+
+int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
+{
+    int rc = c->takes_vacant ? call_vacant(c, index, request, response) : DFS_EBUSY;
+
+    return rc == DFS_EBUSY || rc == DFS_ESTALE ? call_holder(c, index, request, changes, response) : rc;
 }

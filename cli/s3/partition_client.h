@@ -1,5 +1,5 @@
-/* Blocking calls to the partitions of the S3 service, for commands.  A gateway must be running, because the holder of a partition
- * runs every request.  A function returns 0, or a code with one line in `admin.error`.  One thread. */
+/* Blocking calls to the partitions of the S3 service, for commands.  The holder of a partition runs every request, so a gateway
+ * must be running unless `takes_vacant` is set.  A function returns 0, or a code with one line in `admin.error`.  One thread. */
 #ifndef DFS_CLI_S3_PARTITION_CLIENT_H
 #define DFS_CLI_S3_PARTITION_CLIENT_H
 
@@ -9,6 +9,9 @@
 struct partition_client {
     struct journal_admin admin;    /* also for other work on the cluster; admin.sync reads and deletes needles */
     struct partitions *partitions; /* partitions_view() is complete after the first call that succeeds */
+    /* The caller may set it.  This process then takes or creates a partition that has no holder, for one call at a time.  Such a
+     * call has no ticket, so it must be safe to repeat. */
+    bool takes_vacant;
 
     /* private */
     char *response;
@@ -19,6 +22,8 @@ struct partition_client {
 int partition_client_open(struct partition_client *c, const char *tool, const char *masters, uint32_t timeout_ms);
 void partition_client_close(struct partition_client *c);
 
+/* Reads the number of partitions and the collections, without a gateway. */
+int partition_client_read_label(struct partition_client *c, uint32_t *count, struct journal_collections *collections);
 /* Runs a request at the holder of a partition; see struct partition_call for `changes` and the errors.  The response is valid
  * until the next call or the close. */
 int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response);

@@ -24,10 +24,10 @@ int label_first_manifest(const struct partitions *p, char **out, size_t *bytes)
     return map_first_manifest(bytes_of(label, sizeof label), out, bytes);
 }
 
-static int adopt(struct partitions *p, const struct root_read *r)
+int partitions_read_label(struct bytes manifest, uint32_t *count, uint8_t *secret)
 {
     struct bytes label;
-    int rc = r->reg.kind == JOURNAL_KIND_MAP ? map_manifest_label(r->manifest, &label) : DFS_ECORRUPT;
+    int rc = map_manifest_label(manifest, &label);
 
     if (rc != 0)
         return rc;
@@ -35,10 +35,19 @@ static int adopt(struct partitions *p, const struct root_read *r)
         return DFS_EVERSION;
     if (label.n != LABEL_BYTES || be16_get(label.p + 2) == 0 || be16_get(label.p + 2) > PARTITIONS_MAX)
         return DFS_ECORRUPT;
-    p->count = be16_get(label.p + 2);
-    memcpy(p->secret, label.p + 4, PEER_SECRET_BYTES);
-    p->collections = r->collections;
+    *count = be16_get(label.p + 2);
+    if (secret != NULL)
+        memcpy(secret, label.p + 4, PEER_SECRET_BYTES);
     return 0;
+}
+
+static int adopt(struct partitions *p, const struct root_read *r)
+{
+    int rc = r->reg.kind == JOURNAL_KIND_MAP ? partitions_read_label(r->manifest, &p->count, p->secret) : DFS_ECORRUPT;
+
+    if (rc == 0)
+        p->collections = r->collections;
+    return rc;
 }
 
 static void fail_tool(struct partitions *p, int rc)

@@ -83,4 +83,8 @@ int partition_start(struct partitions *p, struct partition_call *call);
 /* Ends the call without done(); it may still take effect.  Does nothing if the call is not running. */
 void partition_cancel(struct partition_call *call);
 
+/* Reads the number of partitions from a manifest of any of them, and the peer port's secret unless that is NULL.  DFS_ECORRUPT,
+ * DFS_EVERSION. */
+int partitions_read_label(struct bytes manifest, uint32_t *count, uint8_t *secret);
+
 #endif

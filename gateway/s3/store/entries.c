@@ -1,5 +1,7 @@
 #include "gateway/s3/store/entries.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/s3/base/bucket_name.h"
@@ -198,6 +200,27 @@ int s3_serve_purge_entry(struct s3_txn *t, const S3__Call *call)
     return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }
 
+/* Does nothing if the key has been removed. */
+static int restore_right(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right)
+{
+    struct row_key k;
+    struct bytes id;
+    int rc = map_get(t->map, row_of_number(&k, ROW_KEY_NUMBER, key), &id);
+
+    if (rc == 0)
+        permit_set(t, key, bucket, right);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int restore_rights(struct s3_txn *t, const S3__RemovedEntry *removed)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < removed->n_rights && rc == 0; i++)
+        rc = restore_right(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right);
+    return rc;
+}
+
 int s3_serve_restore_entry(struct s3_txn *t, const S3__Call *call)
 {
     S3__BucketEntry *present = NULL;
@@ -209,21 +232,73 @@ int s3_serve_restore_entry(struct s3_txn *t, const S3__Call *call)
         rc = S3_BUCKET_ALREADY_EXISTS;
     if (rc == 0)
         rc = catalog_load(t, &catalog);
+    if (rc == 0)
+        rc = restore_rights(t, removed);
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < removed->n_rights; i++) {
-        struct row_key k;
-        struct bytes id;
-
-        rc = map_get(t->map, row_of_number(&k, ROW_KEY_NUMBER, removed->rights[i]->key), &id);
-        if (rc == 0)
-            permit_set(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right);
-        else if (rc != DFS_ENOTFOUND)
-            return rc;
-    }
     removed->entry->generation++;
     rc = link_entry(t, catalog, removed->entry);
     return rc == 0 ? respond(t, removed->entry) : rc;
+}
+
+/* Restores the rights from the bucket's removed entry, and deletes that row, so that no undo lists the bucket a second time.
+ * Without such a row, only the creator's right is known. */
+static int recover_rights(struct s3_txn *t, const S3__BucketEntry *entry)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bytes_str(entry->name)), &cursor);
+
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        S3__RemovedEntry *removed = NULL;
+        struct row_fields fields;
+
+        if ((rc = row_parse(row, &fields)) != 0 || (rc = decode_removed(t, value, &removed)) != 0)
+            return rc;
+        if (removed->entry->id != entry->id)
+            continue;
+        map_delete(t->map, row);
+        map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
+        return restore_rights(t, removed);
+    }
+    return rc == DFS_ENOTFOUND ? restore_right(t, entry->creator, entry->id, S3__RIGHT__OWN) : rc;
+}
+
+/* *out becomes NULL if the bucket has no entry. */
+static int find_entry_by_id(struct s3_txn *t, uint64_t id, S3__BucketEntry **out)
+{
+    struct row_key k;
+    struct bytes name;
+    int rc = map_get(t->map, row_of_number(&k, ROW_ENTRY_ID, id), &name);
+
+    *out = NULL;
+    if (rc != 0 || name.n > S3_BUCKET_NAME_MAX)
+        return rc == DFS_ENOTFOUND ? 0 : rc != 0 ? rc : DFS_ECORRUPT;
+    return s3_txn_get(t, row_of_text(&k, ROW_ENTRY, name), &s3__bucket_entry__descriptor, out);
+}
+
+int s3_serve_relist_entry(struct s3_txn *t, const S3__Call *call)
+{
+    S3__BucketEntry *entry = call->relist_entry, *present = NULL;
+    S3__Catalog *catalog = NULL;
+    char name[S3_BUCKET_NAME_MAX + 1];
+
+    if (entry->id == 0 || entry->partition >= PARTITIONS_MAX || !s3_is_bucket_name(entry->name))
+        return S3_INVALID_ARGUMENT;
+    int rc = find_entry_by_id(t, entry->id, &present);
+    if (rc != 0 || present != NULL)
+        return rc != 0 ? rc : respond(t, present);
+    if ((rc = recover_rights(t, entry)) == 0 && (rc = find_entry(t, entry->name, &present)) == 0 && present != NULL) {
+        snprintf(name, sizeof name, "restored-%016" PRIx64, entry->id);
+        entry->name = arena_text(&t->arena, bytes_str(name));
+        rc = entry->name != NULL ? find_entry(t, name, &present) : DFS_ENOMEM;
+    }
+    if (rc == 0)
+        rc = present != NULL ? S3_BUCKET_ALREADY_EXISTS : catalog_load(t, &catalog);
+    if (rc == 0)
+        rc = link_entry(t, catalog, entry);
+    return rc == 0 ? respond(t, entry) : rc;
 }
 
 static int compare_permit(const void *bucket, const void *element)

@@ -42,10 +42,32 @@ static int repair_references(struct s3_txn *t, const S3__WrongReferences *wrong)
     return wrong->counted == 0 ? garbage_queue_add_body(t, wrong->body) : 0;
 }
 
+/* A policy names its bucket, so it cannot apply under another name.  The bucket then becomes private, because the policy may have
+ * restricted its public access. */
+static int repair_entry(struct s3_txn *t, S3__BucketEntry *listed)
+{
+    S3__Bucket *b = t->bucket, defaults = S3__BUCKET__INIT;
+    struct row_key k;
+
+    if (b == NULL)
+        return S3_NO_SUCH_BUCKET;
+    if (listed->id != t->bucket_id || listed->partition != t->holder->index)
+        return S3_INVALID_ARGUMENT;
+    if (b->entry == NULL || strcmp(b->entry->name, listed->name) != 0) {
+        b->policy = defaults.policy;
+        b->acl = defaults.acl;
+        b->public_get = false;
+    }
+    b->entry = listed;
+    return s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &b->base);
+}
+
 int s3_serve_repair(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Repair *repair = call->repair;
     int rc = repair->stored != NULL && repair->counted != NULL ? repair_usage(t, repair->stored, repair->counted) : 0;
 
+    if (rc == 0 && repair->listed != NULL)
+        rc = repair_entry(t, repair->listed);
     return rc == 0 && repair->references != NULL ? repair_references(t, repair->references) : rc;
 }

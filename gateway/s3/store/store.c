@@ -42,6 +42,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_LIST_DELETED] = {s3_serve_list_deleted, FIRST_PARTITION, false},
     [S3__CALL__OP_RESTORE_ENTRY] = {s3_serve_restore_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_PURGE_ENTRY] = {s3_serve_purge_entry, FIRST_PARTITION, false},
+    [S3__CALL__OP_RELIST_ENTRY] = {s3_serve_relist_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},

@@ -221,8 +221,8 @@ static int populate_store(struct restore *r, master_seed_fn *seed, const char *m
         console_say(&r->console, "Fix the errors and run this command again before you start a server there: after that, the "
                                  "restore cannot be resumed.");
     if (r->added.collection != NULL)
-        console_say(&r->console, "The backup includes virtual disks. When the restored cluster is up and has all its replicas, run "
-                                 "`dfs journal rebuild -now` to make them available.");
+        console_say(&r->console, "The backup includes virtual disks or S3 buckets. When the restored cluster is up and has all its "
+                                 "replicas, run `dfs journal rebuild -now` to make them available.");
     if (master_dir[0] != '\0') /* this machine's dfs.ini would select the ports and peers of the original cluster */
         console_say(&r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
                     advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
