@@ -1,19 +1,16 @@
 /* Writes the common parts of the web page. */
 #include "net/page/frame.h"
 
-#include <sodium.h>
 #include <string.h>
 
 #include "net/page/charts.h"
+#include "net/page/embed.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
 #include "net/version.h"
 
-/* A file as a string.  The Makefile names these files too, because the compiler does not list them as needed. */
-#define EMBED(name, path) __asm__(".pushsection .rodata\n" #name ": .incbin \"" path "\"\n.byte 0\n.popsection")
-EMBED(page_css, "net/page/page.css");
-EMBED(page_js, "net/page/page.js");
-extern const char page_css[] __attribute__((visibility("hidden"))), page_js[] __attribute__((visibility("hidden")));
+EMBED(page_css, EMBEDDED("net/page/page.css"));
+EMBED(page_js, EMBEDDED("net/page/page.js"));
 
 static const char *const verdicts[] = {
     [SEVERITY_FINE] = "All is well",
@@ -24,14 +21,10 @@ static const char *const verdicts[] = {
 /* A second defence after the escaping: the browser runs no other script and contacts no other server. */
 static void write_policy(struct text_buffer *out)
 {
-    unsigned char hash[crypto_hash_sha256_BYTES];
-    char text[2 * sizeof hash];
-
-    crypto_hash_sha256(hash, (const unsigned char *)page_js, strlen(page_js));
     text_printf(out,
                 "<meta http-equiv='Content-Security-Policy' content=\"default-src 'none'; script-src 'sha256-%s'; "
                 "style-src 'unsafe-inline'; img-src data:; connect-src 'self'; form-action 'self'; base-uri 'none'\">",
-                sodium_bin2base64(text, sizeof text, hash, sizeof hash, sodium_base64_VARIANT_ORIGINAL));
+                embedded_hash(page_js).text);
 }
 
 static void write_head(const struct frame *f, struct text_buffer *out)
