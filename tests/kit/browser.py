@@ -17,6 +17,14 @@ FLAGS = ['--headless', '--remote-debugging-pipe', '--disable-gpu', '--disable-qu
          '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
 KEYS = {'Tab': {'windowsVirtualKeyCode': 9}, 'Enter': {'windowsVirtualKeyCode': 13, 'text': '\r'}}
 DESK, PHONE = 1280, 360
+# The least contrast between any text and what is behind it, and the brightness of the ground, as WCAG counts them.
+COLOURS = r'''(() => {
+    const linear = v => v <= 10 ? v / 3295 : ((v / 255 + .055) / 1.055) ** 2.4;
+    const light = colour => [.2126, .7152, .0722].reduce((sum, w, i) => sum + w * linear(colour.match(/\d+/g)[i]), .05);
+    const ground = (e, colour = getComputedStyle(e).backgroundColor) => colour.startsWith('rgba') ? ground(e.parentElement) : light(colour);
+    const ratios = [...document.querySelectorAll('body *')].filter(e => e.innerText).map(e => light(getComputedStyle(e).color) / ground(e));
+    return [Math.min(...ratios.map(r => Math.max(r, 1 / r))), ground(document.body)];
+})()'''
 
 
 class Browser:
@@ -125,3 +133,12 @@ class Browser:
     def screenshot(self, path):
         whole = {**self.call('Page.getLayoutMetrics')['cssContentSize'], 'scale': 1}
         pathlib.Path(path).write_bytes(base64.b64decode(self.call('Page.captureScreenshot', captureBeyondViewport=True, clip=whole)['data']))
+
+    def look(self, c, name):
+        """Checks contrast and width on a dark phone and a light desktop.  PICTURES in the environment names a directory for screenshots."""
+        for width, scheme in ((PHONE, 'dark'), (DESK, 'light')):
+            contrast, ground = self.screen(width, scheme).value(COLOURS)
+            c.ok(f'{name} is {scheme}, and can be read', contrast >= 4.5 and (ground < 0.5) == (scheme == 'dark'), (contrast, ground))
+            c.equal(f'{name} fits into {width} pixels', self.value('document.documentElement.scrollWidth'), width)
+            if os.environ.get('PICTURES'):
+                self.screenshot(pathlib.Path(os.environ['PICTURES'], f'{name}-{width}.png'))

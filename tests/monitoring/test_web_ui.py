@@ -15,7 +15,7 @@ import urllib.parse
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
-from kit.browser import DESK, PHONE, Browser
+from kit.browser import Browser
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -24,14 +24,6 @@ from kit.system import preload, small_disk, temp_dir
 o = arguments(__doc__)
 MARKUP = '''<i x='"&amp;>'''
 IDS, SEARCH = '#volumes td:first-child', '#volumes [type=search]'
-# The least contrast between any text and what is behind it, and the brightness of the ground, as WCAG counts them.
-COLOURS = r'''(() => {
-    const linear = v => v <= 10 ? v / 3295 : ((v / 255 + .055) / 1.055) ** 2.4;
-    const light = colour => [.2126, .7152, .0722].reduce((sum, w, i) => sum + w * linear(colour.match(/\d+/g)[i]), .05);
-    const ground = (e, colour = getComputedStyle(e).backgroundColor) => colour.startsWith('rgba') ? ground(e.parentElement) : light(colour);
-    const ratios = [...document.querySelectorAll('body *')].filter(e => e.innerText).map(e => light(getComputedStyle(e).color) / ground(e));
-    return [Math.min(...ratios.map(r => Math.max(r, 1 / r))), ground(document.body)];
-})()'''
 
 
 def visit(addr, scripts=True, **choices):
@@ -46,15 +38,6 @@ def expect(c, selector, *words):
     c.ok(f'{selector} shows {words}', b.shows(selector, *words), b.text(selector))
 
 
-def look(c, name):
-    for width, scheme in ((PHONE, 'dark'), (DESK, 'light')):
-        contrast, ground = b.screen(width, scheme).value(COLOURS)
-        c.ok(f'{name} is {scheme}, and can be read', contrast >= 4.5 and (ground < 0.5) == (scheme == 'dark'), (contrast, ground))
-        c.equal(f'{name} fits into {width} pixels', b.value('document.documentElement.scrollWidth'), width)
-        if os.environ.get('PICTURES'):
-            b.screenshot(pathlib.Path(os.environ['PICTURES'], f'{name}-{width}.png'))
-
-
 def healthy_then_a_server_down(c):
     with ReplicaCluster(o.dfs, 1, 2, ['-repairDelay=1h']).up() as s:
         victim = s.servers()[0]
@@ -64,7 +47,7 @@ def healthy_then_a_server_down(c):
         visit(s[0].master)
         expect(c, 'main > :first-child', 'All is well', '5 have 2 verified replicas')
         expect(c, '#capacity', 'are free')
-        look(c, 'healthy')
+        b.look(c, 'healthy')
         b.tab_to(link := f'#servers a[href*="{victim.volume}"]')
         victim.kill()
         expect(c, '#health', 'Some data cannot be read', f'{victim.volume} is down', 'since 20', 'Start it again')
@@ -73,15 +56,15 @@ def healthy_then_a_server_down(c):
         expect(c, '#volumes .risk', 'under-replicated')
         expect(c, 'code', 'dfs cluster repair -now')
         c.ok('the focus has stayed on its link', b.has_focus(link))
-        look(c, 'server-down')
+        b.look(c, 'server-down')
         victim.start()
         s.wait('its return', lambda: 'All is well' in source(victim.volume))
         b.enter()
         expect(c, '#health', 'All is well', 'This server has 6 files')
-        look(c, 'healthy-volume')
+        b.look(c, 'healthy-volume')
         victim.kill()
         expect(c, '#lost', 'does not respond')
-        look(c, 'no-answer')
+        b.look(c, 'no-answer')
 
 
 def a_disk_is_full(c):
@@ -98,7 +81,7 @@ def a_disk_is_full(c):
             expect(c, '#health', 'At risk', f"'{server.data}' on {server.volume} is full", 'Free some space')
             expect(c, table + ' .risk', 'full')
             c.equal('paths and choices are text', (b.each('i, [x]'), b.each(SEARCH, 'value')), ([], [MARKUP]))
-            look(c, name)
+            b.look(c, name)
             for query in ('rows=0', 'rows=-1', 'rows=' + '9' * 30, 'sort=-', 'find=%', 'find=%ff,+,', 'find=' + 'a+' * 1000):
                 c.ok(f'?{query:.20}', source(addr, query).endswith('</html>\n'))
 
@@ -119,7 +102,7 @@ def a_thousand_volumes(c):
             c.ok('the page is small', len(source(addr)) < 50_000)
             c.equal('all, when asked for', re.findall(r"'Volume'>(\d+)", source(addr, 'rows=99999&sort=-volume')), ids[::-1])
             c.equal('the first', visit(addr, False).each(IDS), ids[:20])
-            look(c, name)
+            b.look(c, name)
         c.equal('a search without scripts', b.tab_to(SEARCH).type('MAIL writ').enter().each(IDS), mail[:20])
         by_size = [used, *(x for x in mail if x != used)]
         c.equal('an order keeps the search', b.tab_to('#volumes a[href*=Size]').enter().each(IDS), by_size[:20])
