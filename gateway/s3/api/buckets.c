@@ -4,8 +4,10 @@
  * is added first and removed last.  A request that finds an entry without a bucket takes the missing step. */
 #include "gateway/s3/api/acl.h"
 #include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/api/fields.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/xml.h"
 #include "net/text/ascii.h"
@@ -21,11 +23,31 @@ static const char *region_of(const struct s3_request *r)
     return region[0] != '\0' ? region : DEFAULT_REGION;
 }
 
-void s3_head_bucket(struct s3_request *r)
+/* The result is NULL unless the request has asked for the usage. */
+static void send_head(struct s3_request *r, S3__Result *result)
 {
     s3_begin(r, 200);
     http_reply_header(r->http, "x-amz-bucket-region", bytes_str(region_of(r)));
+    if (result != NULL && result->bucket != NULL && result->usage != NULL) {
+        const S3__Usage *u = result->usage;
+
+        s3_put_number(r, "x-dfs-objects", u->objects);
+        s3_put_number(r, "x-dfs-bytes", u->bytes);
+        s3_put_number(r, "x-dfs-used-bytes", u->bytes + u->old_bytes + u->upload_bytes);
+        s3_put_number(r, "x-dfs-quota-bytes", result->bucket->quota_bytes);
+        s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
+        s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
+    }
     http_reply_bytes(r->http, BYTES_NONE);
+}
+
+/* Some clients send HeadBucket before every operation, so only a request that asks for the usage costs a call. */
+void s3_head_bucket(struct s3_request *r)
+{
+    if (r->signer != NULL && bytes_ieq(s3_header(r, "x-dfs-usage"), BYTES_LIT("true")))
+        s3_call(r, r->bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), send_head);
+    else
+        send_head(r, NULL);
 }
 
 void s3_get_location(struct s3_request *r)
