@@ -103,6 +103,7 @@ $(B)/%.o: %.c
 	$(Q)$(CC) $(CFLAGS_ALL) -c -o $@ $<
 
 $(B)/net/page/frame.o: net/page/page.css net/page/page.js
+$(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/*.,css html js))
 
 # Any file may include the generated protobuf headers, so they are built first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check

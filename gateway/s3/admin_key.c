@@ -12,6 +12,7 @@
 #include "gateway/s3/base/background_call.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/error.h"
+#include "gateway/s3/ui/ui.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
@@ -76,6 +77,7 @@ static void finish(struct admin_key *a)
     } else {
         log_info("serving S3 at %s with the keys of the cluster; `dfs s3 key new NAME` creates another", a->url);
     }
+    log_info("the web UI for S3 is at %s" S3_UI_PATH, a->url);
     sodium_memzero(&a->generated, sizeof a->generated);
     a->done(a->arg);
 }

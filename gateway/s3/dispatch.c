@@ -11,6 +11,7 @@
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/health.h"
 #include "gateway/s3/s3_metrics.h"
+#include "gateway/s3/ui/ui.h"
 #include "needle/err.h"
 #include "net/text/ascii.h"
 
@@ -116,7 +117,7 @@ static void begin(struct s3_request *r)
 
 static void on_request(struct http_req *http)
 {
-    if (bucket_of_host(http).n == 0 && s3_serve_health(http))
+    if (bucket_of_host(http).n == 0 && (s3_serve_health(http) || s3_serve_ui(http)))
         return;
     struct s3_request *r = s3_request_new(http->server_arg, http);
     if (r == NULL) {

@@ -1,0 +1,123 @@
+// An S3 client with Signature Version 4, for the gateway that has served the page.
+const ALGORITHM = 'AWS4-HMAC-SHA256', UNSIGNED = 'UNSIGNED-PAYLOAD';
+const LINK_LIFETIME_S = 900;
+
+// Texts for the errors whose own text does not tell this page's user what to do.
+const ERROR_TEXTS = {
+  AccessDenied: 'Your key does not have the right to do that.',
+  InvalidAccessKeyId: 'No access key has this id.',
+  SignatureDoesNotMatch: 'The secret is wrong, or a proxy has changed the host or path of the request.',
+  BucketNotEmpty: 'It still has objects or old versions.',
+};
+
+// The status is 0 if there was no response.  The code is undefined if the response has no error document, as after HEAD.
+class S3Error extends Error {
+  constructor(status, xml) {
+    const code = xml && textOf(xml, 'Code');
+    const plain = {0: 'The gateway does not respond.', 403: ERROR_TEXTS.AccessDenied, 404: 'It does not exist.'};
+    super(ERROR_TEXTS[code] ?? (xml && textOf(xml, 'Message')) ?? plain[status] ?? `The response has the HTTP status ${status}.`);
+    Object.assign(this, {status, code});
+  }
+}
+
+const encode = text => encodeURIComponent(text).replace(/[!'()*]/g, x => '%' + hex(utf8(x)).toUpperCase());
+const textOf = (node, name) => node.querySelector(name)?.textContent;
+
+// A browser removes the segments "." and ".." from a path, even if their dots are escaped.  With its slashes escaped the path is a
+// single segment, and the gateway decodes it to the same bucket and key.
+function pathOf(bucket, key = '') {
+  if (bucket === undefined)
+    return '/';
+  if (!/^[a-z0-9][a-z0-9.-]{2,62}$/.test(bucket)) // with a slash it would name an object
+    throw new Error("A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, with a letter or digit at both ends.");
+  const segments = key === '' ? [bucket] : [bucket, ...key.split('/')];
+  return '/' + segments.map(encode).join(segments.some(x => x === '.' || x === '..') ? '%2F' : '/');
+}
+
+function queryOf(params) {
+  const names = Object.keys(params).filter(name => params[name] !== undefined).sort();
+  return names.map(name => `${name}=${encode(params[name])}`).join('&');
+}
+
+// A response may repeat a key with characters that XML forbids.  The page reads keys only from lists, where they are URL-encoded.
+function parseXml(text) {
+  return new DOMParser().parseFromString(text.replace(/&#x[01][0-9A-F];|[\ufffe\uffff]/g, ' '), 'application/xml').documentElement;
+}
+
+// Resolves when the exchange has ended in any way.  Unlike fetch(), XMLHttpRequest reports the progress of an upload.
+function exchange(method, url, headers, {body, signal, onProgress}) {
+  return new Promise(resolve => {
+    const xhr = new XMLHttpRequest(), abort = () => xhr.abort();
+    xhr.open(method, url);
+    for (const [name, value] of Object.entries(headers))
+      xhr.setRequestHeader(name, value);
+    if (onProgress)
+      xhr.upload.onprogress = event => onProgress(event.loaded);
+    signal?.addEventListener('abort', abort);
+    xhr.onloadend = () => {
+      signal?.removeEventListener('abort', abort);
+      resolve(xhr);
+    };
+    xhr.send(body);
+  });
+}
+
+class Client {
+  #id;
+  #secret;
+  #clockOffsetMs = 0; // the gateway's clock minus the browser's
+
+  constructor(id, secret) {
+    this.#id = id;
+    this.#secret = secret;
+  }
+
+  // The gateway accepts any region.
+  #stamp() {
+    const date = new Date(Date.now() + this.#clockOffsetMs).toISOString().replace(/[-:]|\.\d+/g, '');
+    return {date, scope: `${date.slice(0, 8)}/us-east-1/s3/aws4_request`};
+  }
+
+  // `headers` is sorted by name.
+  #sign({date, scope}, method, path, query, headers, payload) {
+    const lines = Object.entries(headers).map(([name, value]) => `${name}:${value}`);
+    const canonical = [method, path, query, ...lines, '', Object.keys(headers).join(';'), payload].join('\n');
+    const key = scope.split('/').reduce(hmac, utf8('AWS4' + this.#secret));
+    return hex(hmac(key, [ALGORITHM, date, scope, hex(sha256(utf8(canonical)))].join('\n')));
+  }
+
+  async #send(method, path, query, options) {
+    const stamp = this.#stamp(), payload = options.body instanceof Blob ? UNSIGNED : hex(sha256(utf8(options.body ?? '')));
+    const own = {'x-amz-content-sha256': payload, 'x-amz-date': stamp.date}, signed = {host: location.host, ...own};
+    const authorization = `${ALGORITHM} Credential=${this.#id}/${stamp.scope}, SignedHeaders=${Object.keys(signed).join(';')}, ` +
+                          `Signature=${this.#sign(stamp, method, path, query, signed, payload)}`;
+    options.signal?.throwIfAborted();
+    const headers = {...options.headers, ...own, authorization, 'cache-control': 'no-cache'};
+    const xhr = await exchange(method, location.origin + path + (query && '?' + query), headers, options);
+    const header = name => xhr.getResponseHeader(name), gatewayMs = Date.parse(header('date'));
+    if (gatewayMs)
+      this.#clockOffsetMs = gatewayMs - Date.now();
+    const xml = xhr.responseText.startsWith('<?xml') ? parseXml(xhr.responseText) : undefined;
+    if (xhr.status < 200 || xhr.status > 299 || xml?.localName === 'Error') // a slow operation sends its error after status 200
+      throw new S3Error(xhr.status, xml);
+    return {xml, header};
+  }
+
+  // Resolves to {xml, header(name)}, or rejects with an S3Error.  The options are headers, body, signal and onProgress(bytes).
+  async request(method, {bucket, key, query = {}, ...options}) {
+    const send = () => this.#send(method, pathOf(bucket, key), queryOf(query), options);
+    return send().catch(error => error.code === 'RequestTimeTooSkewed' ? send() : Promise.reject(error));
+  }
+
+  // A presigned URL that a browser saves and never displays.
+  downloadLink(bucket, key, filename) {
+    const stamp = this.#stamp(), path = pathOf(bucket, key);
+    const query = queryOf({
+      'X-Amz-Algorithm': ALGORITHM, 'X-Amz-Credential': `${this.#id}/${stamp.scope}`, 'X-Amz-Date': stamp.date,
+      'X-Amz-Expires': LINK_LIFETIME_S, 'X-Amz-SignedHeaders': 'host', 'response-content-type': 'application/octet-stream',
+      'response-content-disposition': `attachment; filename*=UTF-8''${encode(filename)}`,
+    });
+    return `${location.origin}${path}?${query}&X-Amz-Signature=${this.#sign(stamp, 'GET', path, query, {host: location.host}, UNSIGNED)}`;
+  }
+}
+

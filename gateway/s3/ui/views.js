@@ -1,0 +1,269 @@
+// Signing in, and the lists of buckets and objects.  The URL's fragment says which list is shown: #bucket=B&prefix=P&page=TOKEN.
+const PAGE_ROWS = 100;
+const uploads = new Uploads(() => showList());
+const previousPages = new Map(); // by the link of a page; S3 lists only forwards
+let client; // undefined until the user has signed in
+let listing = new AbortController(); // of the requests for the list that is shown
+
+// `directory` is the prefix up to its last slash.
+function currentPlace() {
+  const params = new URLSearchParams(location.hash.slice(1)), prefix = params.get('prefix') ?? '';
+  const directory = prefix.slice(0, prefix.lastIndexOf('/') + 1);
+  return {bucket: params.get('bucket') || undefined, prefix, directory, page: params.get('page') ?? undefined};
+}
+
+const linkTo = ({bucket, prefix, page}) => '#' + queryOf({bucket, prefix: prefix || undefined, page});
+const placeElement = (name, place) => element('a', {href: linkTo(place)}, nameElement(name));
+
+// ---- messages ----
+
+function clearMessages() {
+  $('#error').replaceChildren();
+  $('#done').replaceChildren();
+}
+
+// Runs an action, and shows its error after the words of `failure`.
+async function attempt(failure, action) {
+  try {
+    await action();
+  } catch (error) {
+    $('#error').replaceChildren(...failure, '. ', error.message);
+  }
+}
+
+// ---- actions ----
+
+// Asks whether to delete an object, or without a key the bucket.
+function remove(bucket, key) {
+  const subject = () => key === undefined ? ['the bucket ', nameElement(bucket)] : [nameElement(key)];
+  const command = 'dfs undo ' + shellWord(key === undefined ? `s3://${bucket}` : `s3://${bucket}/${key}`);
+  clearMessages();
+  $('#question').replaceChildren('Delete ', ...subject(), '?');
+  $('#undo').textContent = command;
+  $('dialog').showModal();
+  $('#delete').onclick = () => attempt(['Cannot delete ', ...subject()], async () => {
+    $('dialog').close();
+    await client.request('DELETE', {bucket, key});
+    await showList();
+    $('#done').replaceChildren('Deleted ', ...subject(), '. To restore it: ', element('code', {className: 'name'}, command));
+    $('#path').focus();
+  });
+}
+
+// HEAD comes first, because the page does not learn why a download has failed.
+function download(bucket, key) {
+  clearMessages();
+  return attempt(['Cannot download ', nameElement(key)], async () => {
+    await client.request('HEAD', {bucket, key});
+    element('a', {href: client.downloadLink(bucket, key, key.split('/').pop() || 'download'), download: ''}).click();
+  });
+}
+
+function createBucket(field) {
+  const name = field.value.trim();
+  clearMessages();
+  return attempt(['Cannot create the bucket ', nameElement(name)], async () => {
+    await client.request('PUT', {bucket: name});
+    field.value = '';
+    location.hash = linkTo({bucket: name});
+  });
+}
+
+// ---- lists: each resolves to {columns, rows, next, empty, hint}, where a row is the contents of its cells ----
+
+async function fillUsage(bucket, [objects, size, quota, trash], signal) {
+  try {
+    const {header} = await client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal});
+    const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
+    objects.append(countText(number('objects')));
+    size.append(sizeText(number('bytes')));
+    if (other > 0)
+      size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
+    trash.append(number('trash-objects') > 0 ? `${countText(number('trash-objects'))} (${sizeText(number('trash-bytes'))})` : 'empty');
+    if (number('quota-bytes') === 0) {
+      quota.append('none');
+      return;
+    }
+    const percent = Math.floor(100 * number('used-bytes') / number('quota-bytes')), bar = element('span');
+    bar.style.width = `${Math.min(percent, 100)}%`;
+    quota.append(`${percent}% of ${sizeText(number('quota-bytes'))}`, element('span', {className: 'bar'}, bar));
+    quota.parentElement?.classList.toggle('risk', percent >= 90);
+  } catch (error) {
+    objects.append(element('span', {title: error.message}, 'not known'));
+  }
+}
+
+async function listBuckets({page}, signal) {
+  const {xml} = await client.request('GET', {query: {'max-buckets': PAGE_ROWS, 'continuation-token': page}, signal});
+  const rows = Array.from(xml.querySelectorAll('Bucket > Name'), ({textContent: bucket}) => {
+    const usage = Array.from({length: 4}, () => element('span'));
+    fillUsage(bucket, usage, signal);
+    return [[placeElement(bucket, {bucket})], ...usage.map(x => [x]), [button('Delete', bucket, () => remove(bucket))]];
+  });
+  return {
+    columns: ['Name', 'Objects', 'Size', 'Quota', 'Trash', ''], rows, next: textOf(xml, 'ContinuationToken'),
+    empty: 'This key has no buckets. Create one, or ask an operator for the right to one.',
+  };
+}
+
+async function listObjects({bucket, prefix, directory, page}, signal) {
+  const query = {'list-type': 2, 'encoding-type': 'url', 'max-keys': PAGE_ROWS, 'continuation-token': page, delimiter: '/', prefix};
+  const {xml} = await client.request('GET', {bucket, query, signal});
+  const directories = Array.from(xml.querySelectorAll('CommonPrefixes > Prefix'), node => {
+    const path = decodeURIComponent(node.textContent);
+    return [[placeElement(path.slice(directory.length), {bucket, prefix: path})], [], [], []];
+  });
+  const objects = Array.from(xml.querySelectorAll('Contents'), node => {
+    const key = decodeURIComponent(textOf(node, 'Key'));
+    const name = key.slice(directory.length);
+    return [
+      [name ? nameElement(name) : element('span', {className: 'note'}, "The object that has this directory's name")],
+      [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
+      [button('Download', key, () => download(bucket, key)), button('Delete', key, () => remove(bucket, key))],
+    ];
+  });
+  return {
+    columns: ['Name', 'Size', 'Modified', ''], rows: [...directories, ...objects], next: textOf(xml, 'NextContinuationToken'),
+    empty: prefix !== directory ? 'No name begins with that.' : `This ${directory ? 'directory' : 'bucket'} is empty.`,
+    hint: 'Drop files or directories on this page to upload them here.',
+  };
+}
+
+function showPath({bucket, directory}) {
+  const steps = [placeElement('Buckets', {})];
+  let prefix = '';
+  if (bucket)
+    steps.push(placeElement(bucket, {bucket}));
+  for (const name of directory.match(/[^/]*\//g) ?? [])
+    steps.push(placeElement(name, {bucket, prefix: prefix += name}));
+  steps.push(steps.pop().firstChild); // the last step is no link
+  $('#path').replaceChildren(...steps);
+  document.title = `${bucket ?? 'Buckets'} \u00b7 dfs S3 ${location.host}`;
+}
+
+function showTable(place, {columns = [], rows = [], next, empty = '', hint = ''}) {
+  const cell = (tag, i, ...children) => {
+    const node = element(tag, {className: i > 0 ? 'amount' : ''}, ...children);
+    node.dataset.title = columns[i];
+    return node;
+  };
+  $('thead').replaceChildren(element('tr', {}, ...columns.map((title, i) => cell('th', i, title))));
+  $('tbody').replaceChildren(...rows.map(row => element('tr', {}, ...row.map((children, i) => cell('td', i, ...children)))));
+  $('table').hidden = rows.length === 0;
+  $('#empty').textContent = rows.length > 0 ? '' : place.page && empty ? 'There is nothing more.' : empty;
+  $('#hint').textContent = hint;
+  Object.assign($('#next'), {hidden: !next, href: linkTo({...place, page: next})});
+  if (next)
+    previousPages.set(linkTo({...place, page: next}), linkTo(place));
+  const previous = previousPages.get(linkTo(place));
+  Object.assign($('#previous'), {
+    hidden: !place.page, href: previous ?? linkTo({...place, page: undefined}), textContent: previous ? 'Previous page' : 'First page',
+  });
+}
+
+async function showList() {
+  listing.abort();
+  const place = currentPlace(), {signal} = listing = new AbortController();
+  $('#browser').ariaBusy = true;
+  const list = await (place.bucket ? listObjects : listBuckets)(place, signal).catch(error => ({error}));
+  if (signal.aborted)
+    return;
+  showTable(place, list);
+  if (list.error)
+    $('#error').replaceChildren(`Cannot list the ${place.bucket ? 'objects' : 'buckets'}. ${list.error.message}`);
+  $('#browser').ariaBusy = false;
+}
+
+function showPlace() {
+  const place = currentPlace();
+  clearMessages();
+  $('dialog').close();
+  $('#create').hidden = Boolean(place.bucket);
+  $('#find').hidden = !place.bucket;
+  $('#find input').value = place.prefix.slice(place.directory.length);
+  showPath(place);
+  showTable({}, {empty: 'Loading\u2026'});
+  if (!$('#find').contains(document.activeElement))
+    $('#path').focus();
+  showList();
+}
+
+// ---- signing in ----
+
+function signIn() {
+  const id = $('#key-id').value.trim(), candidate = new Client(id, $('#secret').value.trim());
+  clearMessages();
+  return attempt(['Cannot sign in'], async () => {
+    if (/[^!-~]/.test(id)) // it could not be sent in a header
+      throw new Error(ERROR_TEXTS.InvalidAccessKeyId);
+    const {xml} = await candidate.request('GET', {query: {'max-buckets': 1}});
+    client = candidate;
+    $('#sign-in').remove();
+    $('#signer').textContent = `Signed in as ${textOf(xml, 'Owner > ID')}`;
+    $('#account').hidden = $('#browser').hidden = false;
+    showPlace();
+  });
+}
+
+// ---- events ----
+
+function onSubmit(selector, action) {
+  $(selector).onsubmit = event => {
+    event.preventDefault();
+    action($(selector + ' input'));
+  };
+}
+
+const takesFiles = event => client && currentPlace().bucket && event.dataTransfer.types.includes('Files');
+
+// Without preventDefault() the browser would open a dropped file in place of this page.
+function onDrag(event) {
+  const isTarget = Boolean(takesFiles(event));
+  if (!event.dataTransfer.types.includes('Files'))
+    return;
+  event.preventDefault();
+  event.dataTransfer.dropEffect = isTarget ? 'copy' : 'none';
+  $('#browser').classList.toggle('target', isTarget && event.type === 'dragover');
+}
+
+function onDrop(event) {
+  onDrag(event);
+  if (!takesFiles(event))
+    return;
+  const {bucket, directory} = currentPlace(), entries = Array.from(event.dataTransfer.items, item => item.webkitGetAsEntry());
+  attempt(['Nothing was uploaded, because a dropped file cannot be read'], async () => {
+    const files = [];
+    for (const entry of entries.filter(Boolean))
+      for await (const found of filesOf(entry))
+        files.push(found);
+    for (const [path, file] of files)
+      uploads.add(client, bucket, directory + path, file);
+  });
+}
+
+onSubmit('#sign-in form', signIn);
+onSubmit('#create', createBucket);
+onSubmit('#find', field => {
+  const {bucket, directory} = currentPlace(), link = linkTo({bucket, prefix: directory + field.value});
+  if (link === location.hash)
+    showPlace();
+  location.hash = link;
+});
+$('#files').onchange = ({target}) => {
+  const {bucket, directory} = currentPlace();
+  for (const file of target.files)
+    uploads.add(client, bucket, directory + file.name, file);
+  target.value = '';
+};
+$('#choose').onclick = () => $('#files').click();
+$('#keep').onclick = () => $('dialog').close();
+$('#sign-out').onclick = () => location.replace(location.pathname);
+addEventListener('dragover', onDrag);
+addEventListener('dragleave', onDrag);
+addEventListener('drop', onDrop);
+addEventListener('hashchange', () => client && showPlace());
+addEventListener('beforeunload', event => uploads.remaining > 0 && event.preventDefault());
+addEventListener('pageshow', event => event.persisted && location.reload()); // the Back button must not restore a session
+$('#host').textContent = location.host;
+$('#sign-in').hidden = false;
+$('#key-id').focus();

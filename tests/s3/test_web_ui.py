@@ -1,0 +1,290 @@
+#!/usr/bin/env python3
+"""Tests the S3 gateway's web UI in Chromium, over plain HTTP under a host name, where the browser offers no crypto.subtle.
+PICTURES=DIRECTORY keeps a screenshot of each state.
+scale: full"""
+import json
+import os
+import pathlib
+import random
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.browser import Browser
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.client import MIB, Key, multipart_etag_of, quote
+from kit.s3.servers import S3Server
+from kit.system import run, temp_dir
+
+o = arguments(__doc__)
+ADMIN = Key('admin-of-the-page', 'longer than a block of SHA-256, so that HMAC hashes it first: é' + '.' * 10)
+HOST = 's3.test'  # Chromium maps it to 127.0.0.1
+MARKUP = '''<img src=x onerror="document.title='&amp;'">'''
+NAMES, LOADED = 'tbody td:first-child', '#browser[aria-busy=false]'
+PART = 16 * MIB
+
+
+def expect(c, selector, *words):
+    c.ok(f'{selector} shows {words!a:.100}', b.shows(selector, *words), b.text('body'))
+
+
+def enter(selector, text=''):
+    b.tab_to(selector).type(text).press('Enter')
+
+
+def click(label):
+    """Presses the button with that accessible name."""
+    b.value(f'[...document.querySelectorAll("button")].find(e => e.ariaLabel === {json.dumps(label)}).focus()')
+    b.press('Enter')
+
+
+def open_page(host=HOST):
+    b.open('about:blank').open(f'http://{host}:{server.s3_port}/')
+
+
+def submit_key(key):
+    b.value('document.forms[0].reset()')
+    b.tab_to('#key-id').type(key.id)
+    enter('#secret', key.secret)
+
+
+def wait_for_list(action):
+    """Does what leads to another list, and returns the names in that list."""
+    b.value('document.querySelector("#browser").ariaBusy = null')
+    action()
+    server.wait('the list', lambda: b.each(LOADED, 'id'))
+    return b.each(NAMES, 'textContent')
+
+
+def sign_in(key=ADMIN):
+    open_page()
+    return wait_for_list(lambda: submit_key(key))
+
+
+def go(bucket, prefix=''):
+    b.value('history.replaceState(null, "", "#elsewhere")')
+    return wait_for_list(lambda: b.value(f'location.hash = "bucket={bucket}&prefix={quote(prefix)}"'))
+
+
+def delete(label):
+    """Returns the command that the confirmation has shown."""
+    click('Delete ' + label)
+    command = b.each('dialog[open] code', 'textContent')[0]
+    enter('#delete')
+    return command
+
+
+def download(key):
+    """Returns the name that the browser has proposed, and the content."""
+    before = len(b.reported('Page.downloadWillBegin'))
+    click('Download ' + key)
+    began, = server.wait('a download', lambda: b.value('true') and b.reported('Page.downloadWillBegin')[before:])
+    path = pathlib.Path(downloads, began['guid'])
+    server.wait('its end', lambda: b.value('true') and any(
+        x['guid'] == began['guid'] and x['state'] == 'completed' for x in b.reported('Page.downloadProgress')))
+    return began['suggestedFilename'], path.read_bytes()
+
+
+def local_files(contents):
+    directory = pathlib.Path(temp_dir())
+    for name, content in contents.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(content)
+    return sorted(map(str, directory.iterdir()))
+
+
+def choose(contents):
+    field = b.call('Runtime.evaluate', expression='document.querySelector("#files")')['result']['objectId']
+    b.call('DOM.setFileInputFiles', objectId=field, files=local_files(contents))
+
+
+def drop(contents):
+    data = {'items': [], 'files': local_files(contents), 'dragOperationsMask': 1}
+    for kind in ('dragEnter', 'dragOver', 'drop'):
+        b.call('Input.dispatchDragEvent', type=kind, x=300, y=100, data=data)
+
+
+def limit_upload(bytes_per_s):
+    b.call('Network.emulateNetworkConditions', offline=False, latency=0, downloadThroughput=-1, uploadThroughput=bytes_per_s)
+
+
+def routes(c):
+    html, anonymous = {'accept': 'text/html,*/*'}, s3.with_key(None)
+    for path in ('/', '/-/ui'):
+        response = s3.follow('GET', path, headers=html)
+        c.equal(f'a browser at {path} is redirected', (response.status, response.headers.get('location')), (302, '/-/ui/'))
+    c.equal('another client is not', s3.follow('GET', '/').outcome, (403, 'AccessDenied'))
+    c.equal('nor a signed request', (s3.get('', '', html).status, s3.follow('GET', s3.link('GET', ''), headers=html).status), (200, 200))
+    c.equal("a bucket's host has no page", s3.follow('GET', '/-/ui/', headers={'host': f'absent.{HOST}'}).code, 'NoSuchBucket')
+    s3.create_bucket('open', {'x-amz-acl': 'public-read'})
+    asking = {'x-dfs-usage': 'true'}
+    heads = [s3.head('open', '', asking), s3.head('open'), anonymous.head('open', '', asking)]
+    c.equal('only a key that asks gets the usage', [x.must().headers.get('x-dfs-objects') for x in heads], ['0', None, None])
+    s3.delete('open').must()
+
+
+def signing_in(c):
+    open_page()
+    c.equal('the browser offers no cryptography', b.value('typeof crypto.subtle'), 'undefined')
+    for key, text in ((Key('ABSENT', 'x'), 'No access key has this id'), (Key(ADMIN.id, 'x' * 100), 'The secret is wrong')):
+        submit_key(key)
+        expect(c, '#error', text)
+    b.look(c, 's3-sign-in')
+    b.value('{ const now = Date.now; Date.now = () => now() + 86400e3; }')
+    submit_key(ADMIN)
+    expect(c, 'body', 'Signed in as admin', 'This key has no buckets')
+    kept = b.value('[localStorage.length, sessionStorage.length, document.cookie, document.querySelector("#secret")]')
+    c.equal('a wrong clock does no harm, and the secret is in no storage or field', kept, [0, 0, '', None])
+    b.tab_to('#sign-out').enter()
+    expect(c, 'h2', 'Sign in')
+
+
+def buckets(c):
+    sign_in()
+    enter('#create input', 'photos/a')
+    expect(c, '#error', 'Cannot create the bucket photos/a', '3 to 63')
+    b.value('document.querySelector("#create").reset()')
+    enter('#create input', 'photos')
+    expect(c, '#browser', 'This bucket is empty')
+    server.must('s3', 'bucket', 'photos', '-quota=10k')
+    for key, size in (('a', 2048), ('b', 1024), ('b', 3072)):
+        s3.put('photos', key, bytes(size)).must()
+    s3.put_part('photos', 'c', s3.create_upload('photos', 'c'), 1, bytes(4096)).must()
+    s3.create_bucket('spare')
+    enter('#path a')
+    expect(c, 'tbody tr', 'photos\t2\t5.0 KiB', '+ 4.0 KiB', '90% of 10.0 KiB', '1 (1.0 KiB)', 'spare\t0\t0 B\tnone\tempty')
+    b.look(c, 's3-buckets')
+    delete('photos')
+    expect(c, '#error', 'Cannot delete the bucket photos', 'still has objects')
+    click('Delete spare')
+    b.look(c, 's3-confirmation')
+    b.press('Enter')
+    c.equal('the default is to keep it', (b.each('dialog[open]'), s3.head('spare').status), ([], 200))
+    c.equal('the confirmation has the command', delete('spare'), 'dfs undo s3://spare')
+    expect(c, '#done', 'Deleted the bucket spare')
+    c.equal('it is gone', (b.each(NAMES), s3.head('spare').status), (['photos'], 404))
+    go('spare')
+    expect(c, '#error', 'The bucket does not exist')
+
+    go('photos')
+    choose({'large': bytes(2048)})
+    expect(c, '#uploads', 'quota would be exceeded', '1 not uploaded')
+    c.equal('a reader sees its bucket', sign_in(server.new_key('reader', photos='read')), ['photos'])
+    go('photos')
+    delete('a')
+    expect(c, '#error', 'Cannot delete a', 'does not have the right')
+    s3.delete('photos', 'b').must()
+    click('Download b')
+    expect(c, '#error', 'Cannot download b', 'does not exist')
+
+
+def names(c):
+    """`shown` has the text of each key in its directory.  The keys in `kept` are what a normalised path would name."""
+    shown = {MARKUP: MARKUP, 'a//b': 'b', '../a': 'a', 'x/../a': 'a', './a': 'a', '/a': 'a', '..': '..', '.': '.', '%2e%2e/a': 'a',
+             'x\\..\\a': 'x\\..\\a', '1+1 =?#&%41é😀': '1+1 =?#&%41é😀', 'é' * 512: 'é' * 512, MARKUP + '/\n/a': 'a',
+             " it's\x01\r\n\u202e\uffff": "U+0020it'sU+0001U+000DU+000AU+202EU+FFFF", 'x/': "The object that has this directory's name"}
+    kept = ['a', 'a/b']
+    s3.create_bucket('names')
+    for key in [*shown, *kept]:
+        s3.put('names', key, key.encode(), {'content-type': 'text/html', 'content-disposition': 'inline'}).must()
+    sign_in()
+    c.equal('the directories', go('names')[:7], ['%2e%2e/', '../', './', '/', MARKUP + '/', 'a/', 'x/'])
+    b.look(c, 's3-names')
+    c.equal('a link to a directory', wait_for_list(lambda: enter('tbody a[href*=img]')), ['U+000A/'])
+    commands = []
+    for key, text in shown.items():
+        c.ok(f'{key!a:.40} is listed', text in go('names', key[:key.rfind('/') + 1]), b.text(NAMES))
+        c.equal('and downloaded', download(key)[1], key.encode())
+        commands.append(delete(key))
+        expect(c, '#done', 'Deleted')
+        c.equal('and deleted, and none of it has become an element', (key in s3.keys('names'), b.each('img')), (False, []))
+    c.equal('no other object was deleted', s3.keys('names'), kept)
+    status, output = run(['bash', '-ec', '\n'.join([f'dfs() {{ "$0" "$@" -master={server.masters}; }}', *commands]), o.dfs])
+    c.ok('the commands that were shown restore them all', status == 0 and set(s3.keys('names')) == {*shown, *kept}, output)
+
+
+def pages(c):
+    keys = [f'{n:03}' for n in range(205)]
+    s3.create_bucket('pages')
+    for key in keys:
+        s3.put('pages', key).must()
+    sign_in()
+    seen = [go('pages'), *(wait_for_list(lambda: b.value('document.querySelector("#next").click()')) for _ in range(2))]
+    c.equal('three pages', (seen, b.each('#next', 'hidden')), ([keys[:100], keys[100:200], keys[200:]], [True]))
+    c.equal('and back', wait_for_list(lambda: enter('#previous')), keys[100:200])
+    c.equal('the start of a name', wait_for_list(lambda: enter('#find input', '20')), keys[200:])
+    enter('#find input', 'x')
+    expect(c, '#empty', 'No name begins with that')
+
+
+def uploads(c):
+    large, directory = random.Random(1).randbytes(PART + 1000), '../\x01/'
+    files = {MARKUP + '.html': b'<p>', 'empty': b'', 'large é.bin': large}
+    s3.create_bucket('uploads')
+    sign_in()
+    go('uploads', directory)
+    choose(files)
+    expect(c, 'tbody', *files)
+    for name, content in files.items():
+        c.ok(f'{name!a} is stored', s3.get('uploads', directory + name).body == content)
+    c.equal('with its type', s3.head('uploads', directory + MARKUP + '.html').headers['content-type'], 'text/html')
+    c.equal('in parts', s3.head('uploads', directory + 'large é.bin').headers['etag'], multipart_etag_of([large[:PART], large[PART:]]))
+    c.ok('a download has its name and content', download(directory + 'large é.bin') == ('large é.bin', large))
+
+    drop({'empty': b'new', 'tree/a': b'1', 'tree/below/b': b'2'})
+    expect(c, 'main', 'an object has this name', '1 not uploaded')
+    c.equal('a dropped directory', s3.keys('uploads', directory + 'tree'), [directory + 'tree/a', directory + 'tree/below/b'])
+    c.equal('nothing is replaced without consent', s3.get('uploads', directory + 'empty').body, b'')
+    limit_upload(50_000)
+    choose({'slow': large})
+    server.wait('progress', lambda: any(b.each('progress', 'value')))
+    expect(c, '#uploads .active', ' of 16.0 MiB')
+    b.look(c, 's3-uploads')
+    click(f'Cancel {directory}slow')
+    expect(c, '#uploads', 'Cancelled')
+    limit_upload(-1)
+    c.equal('a cancelled upload leaves nothing', (s3.get('uploads', uploads='', **{'encoding-type': 'url'}).texts('Upload/UploadId'),
+                                                  s3.head('uploads', directory + 'slow').status), ([], 404))
+    click(f'Replace {directory}empty')
+    expect(c, 'tbody', 'empty\t3 B')
+
+
+def a_stored_page(c):
+    """Browsers apply the opener policy only over HTTPS and on loopback addresses."""
+    s3.create_bucket('site')
+    s3.put('site', 'page', b'<iframe src="/-/ui/"></iframe>', {'content-type': 'text/html', 'x-amz-acl': 'public-read'}).must()
+    s3.put('site', 'script', b'document.title = "ran"', {'content-type': 'text/javascript', 'x-amz-acl': 'public-read'}).must()
+    open_page('127.0.0.1')
+    b.value('document.body.append(Object.assign(document.createElement("script"), '
+            '{src: "/site/script", onerror: () => document.title = "blocked"}))')
+    c.equal('the page runs no stored script', server.wait('a title', lambda: b.value('document.title.match(/^(ran|blocked)$/)?.[0]')), 'blocked')
+    b.open(f'http://{server.s3}/site/page')
+    c.equal('a stored page cannot frame it', b.each('iframe', 'contentDocument'), [None])
+    b.call('Runtime.evaluate', expression='void (opened = open("/-/ui/"))', userGesture=True)
+    state = server.wait('the window', lambda: b.value('try { opened.closed ? "separate" : opened.document.querySelector("#secret")?.id } '
+                                                      'catch { "separate" }'))
+    c.equal('and loses a window that it opens', state, 'separate')
+
+
+def the_gateway_is_down(c):
+    sign_in()
+    server.kill()
+    b.value('location.hash = "bucket=photos"')
+    expect(c, '#error', 'The gateway does not respond')
+
+
+checks, downloads = Checks(), temp_dir()
+RESOLVER = f'--host-resolver-rules=MAP {HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
+server = S3Server(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret})
+with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
+    server.wait('the address of the page', lambda: f'http://{server.s3}/-/ui/' in server.log_text())
+    b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
+    run_cases(checks, [routes, signing_in, buckets, names, pages, uploads])
+    complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
+    checks.equal('the page breaks none of its own rules', complaints, [])
+    run_cases(checks, [a_stored_page, the_gateway_is_down])
+    requests = [x['request'] for x in b.reported('Network.requestWillBeSent')]
+    own = (f'http://{HOST}:{server.s3_port}/', f'http://{server.s3}/', 'data:', 'about:')
+    checks.equal('no other server was asked', [x['url'] for x in requests if not x['url'].startswith(own)], [])
+    checks.ok('no request has the secret', ADMIN.secret not in str(requests))
+    checks.equal('the script has thrown nothing', b.reported('Runtime.exceptionThrown'), [])
+checks.done()
