@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """docs/deployment.md, typed into three containers with systemd: the package is installed, reloaded, upgraded under load and purged.
-With DFS_TEST_WHOLE=1 also docs/s3.md, the watchdog, and the way from the units of the last release.
+With DFS_TEST_WHOLE=1 also the filer of docs/seaweedfs.md, the watchdog, and the way from the units of the last release.
 scale: full
 it waits"""
 import concurrent.futures
@@ -156,8 +156,8 @@ def s3(c):
     def has_objects():
         return first.attempt(rclone + 'cat dfs:first/by-s3cmd | cmp - sample')[0] == 0
     shutil.copy(WEED, first.path('/usr/local/bin/weed'))
-    first.type(commands('docs/s3.md', 'Set up the gateway'))
-    first.type(commands('docs/s3.md', 'Use S3 clients'))
+    first.type(commands('docs/seaweedfs.md', 'Set up the filer and its gateway'))
+    first.type(commands('docs/seaweedfs.md', 'Use S3 clients with the filer'))
     c.equal('the list', first.type(rclone + 'lsf dfs:first').split(), ['by-rclone', 'by-s3cmd'])
     c.equal('nothing without a key', ask(f'{first.host}:8333', '/first/by-s3cmd')[0], 403)
     c.equal('the filer is not reached from outside', ask(f'{first.host}:8888', '/', timeout=2)[0], 0)
@@ -165,10 +165,10 @@ def s3(c):
     c.equal('the bucket has two replicas', {replicas.count(name) for name in replicas}, {2})
     first.type('systemctl kill -s KILL dfs-filer; systemctl restart dfs-filer dfs-weed-s3')
     wait_for('the names after a kill', has_objects, 180)
-    first.type(commands('docs/s3.md', 'Back up the names'))
+    first.type(commands('docs/seaweedfs.md', 'Back up the names'))
     first.type('systemctl stop dfs-weed-s3 dfs-filer; rm -r /var/lib/dfs-filer; systemctl start dfs-weed-s3')
     wait_for('an empty gateway', lambda: first.attempt(rclone + 'lsf dfs:') == (0, ''), 180)
-    first.type(commands('docs/s3.md', 'Restore the names'))
+    first.type(commands('docs/seaweedfs.md', 'Restore the names'))
     wait_for('the names from their backup', has_objects, 180)
 
 
