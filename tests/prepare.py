@@ -6,6 +6,7 @@ import os
 import subprocess
 
 from kit.release import BEFORE_SETS, COMMIT, released_program
+from kit.s3.programs import boto3_directory
 from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
 
@@ -22,5 +23,6 @@ for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
 if tier != 'quick':
     for commit in COMMIT, BEFORE_SETS, '184e384':
         released_program(commit)
+    boto3_directory()
     if IS_POSSIBLE:
         guest_files()

@@ -119,11 +119,11 @@ def small_disk(size='64m', extra=''):
         shutil.rmtree(d, ignore_errors=True)
 
 
-def venv_with(directory, package, version):
-    """The directory below build/ of a Python environment that has that one package, made when it is not there; an error when that
-    fails: the suite needs what it names."""
+def venv_with(directory, package, version, *others):
+    """The directory below build/ of a Python environment that has that package, made when it is not there; an error when that
+    fails: the suite needs what it names.  `others` are further packages, each as NAME==VERSION."""
     venv = os.path.join(ROOT, 'build', directory)
-    stamp = os.path.join(venv, f'{package}-{version}')
+    stamp = os.path.join(venv, ','.join([f'{package}-{version}', *others]))
     os.makedirs(os.path.dirname(venv), exist_ok=True)
     with open(venv + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # scripts that run side by side want the same
@@ -131,7 +131,7 @@ def venv_with(directory, package, version):
             shutil.rmtree(venv, ignore_errors=True)
             subprocess.run([sys.executable, '-m', 'venv', venv], check=True)
             subprocess.run([os.path.join(venv, 'bin', 'pip'), 'install', '-q', '--disable-pip-version-check',
-                            f'{package}=={version}'], check=True, timeout=600)
+                            f'{package}=={version}', *others], check=True, timeout=600)
             open(stamp, 'w').close()
     return venv
 

@@ -1,4 +1,5 @@
 """A TCP proxy between two programs that can break the connection, or drop its bytes, after a given number of bytes."""
+import contextlib
 import socket
 import struct
 import threading
@@ -26,13 +27,16 @@ class TcpProxy:
         with self.lock:
             self.left = self.up = self.silent = None
 
+    def connect(self):
+        return socket.create_connection(self.to)
+
     def _accept(self):
         while True:
             a, _ = self.listener.accept()
             with self.lock:
                 cut = self.left == 0 and not self.silent
             try:
-                b = None if cut else socket.create_connection(self.to)
+                b = None if cut else self.connect()
             except OSError:
                 b = None
             if b is None:
@@ -72,6 +76,17 @@ class TcpProxy:
             pass
         if not lost.is_set():
             _shut(y, socket.SHUT_WR)
+
+
+class Balancer(TcpProxy):
+    """A load balancer without health checks.  `to` is a list, and a connection goes to the next address that accepts it."""
+
+    def connect(self):
+        for _ in range(len(self.to)):
+            self.to = [*self.to[1:], self.to[0]]
+            with contextlib.suppress(OSError):
+                return socket.create_connection(self.to[0])
+        return None
 
 
 def _shut(s, how):

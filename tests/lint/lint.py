@@ -13,6 +13,7 @@ import fnmatch
 import functools
 import glob
 import os
+import pathlib
 import re
 import shutil
 import statistics
@@ -474,6 +475,15 @@ def check_manual(t):
     pages = ['README.md', *glob.glob('docs/*.md', root_dir=ROOT)]
     yield from examples.wrong_captions(ROOT, pages)
     yield from examples.unknown_words(ROOT, pages + options.pages(), t.dfs())
+
+
+def check_s3_calls(t):
+    """the table of calls in docs/s3.md names exactly the operations of the S3 gateway"""
+    served = set(re.findall(r'\{"(\w+)", HTTP_', t.text['gateway/s3/api/operations.c']))
+    table = pathlib.Path(ROOT, 'docs/s3.md').read_text().partition('## Supported calls\n\n')[2].partition('\n\n')[0]
+    listed = set(re.findall(r'`(\w+)`', table))
+    yield from (f'docs/s3.md: the table of calls lacks {name}' for name in sorted(served - listed))
+    yield from (f'docs/s3.md: the gateway has no operation {name}' for name in sorted(listed - served))
 
 
 def check_python(t):

@@ -1,0 +1,49 @@
+#!/usr/bin/env python3
+"""The commands of the README's section about S3, and those of docs/s3.md before its clients, as a reader types them.  Needs root."""
+import os
+import shlex
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.manual import commands, shell
+from kit.s3 import programs
+from kit.system import temp_dir
+
+o = arguments(__doc__)
+STOP = 'kill $(jobs -p); wait\n'
+
+
+def follow(c, script):
+    """The output of a script that starts in an empty directory.  Every command must succeed."""
+    directory = temp_dir()
+    os.symlink(o.dfs, directory + '/dfs')
+    script = f'PATH=$PWD:$PATH\n{script}\n{STOP}echo "the script has ended"'
+    text = shell(shlex.join([*programs.isolated(programs.boto3_directory(), directory), 'bash', '-ec', script]), directory)
+    c.ok('every command succeeds', 'the script has ended' in text, text)
+    return text
+
+
+def the_readme_leads_to_an_object(c):
+    lines = commands('README.md', 'Use S3')
+    c.equal('it takes five lines', lines.count('\n'), 5)
+    text = follow(c, lines + 'curl -s $(aws s3 presign s3://photos/h.txt)')
+    c.ok('the object is stored', 'hello\n' in text, text)
+
+
+def the_manual_administers_a_bucket(c):
+    ready = 'until curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
+    text = follow(c, commands('docs/s3.md', 'First steps') + commands('docs/s3.md', 'Keys and rights') +
+                  '(. ./app.env; aws s3 rm s3://photos/h.txt)\n' +
+                  commands('docs/s3.md', 'Undo and purge') + commands('docs/s3.md', 'Quotas and checks') + STOP +
+                  commands('docs/s3.md', 'Encryption') + ready +
+                  'aws s3api put-object --bucket photos --key secret --body h.txt --server-side-encryption AES256\n' + STOP +
+                  commands('docs/s3.md', 'TLS') + ready.replace('http:', '--cacert $CA https:') +
+                  'AWS_CA_BUNDLE=$CA aws --endpoint-url https://127.0.0.1:8333 s3 cp s3://photos/h.txt -')
+    c.ok('an object is encrypted', '"ServerSideEncryption": "AES256"' in text, text)
+    c.ok('the deleted object is back, and is read over TLS', 'hello\n' in text, text)
+
+
+checks = Checks()
+run_cases(checks, [the_readme_leads_to_an_object, the_manual_administers_a_bucket])
+checks.done()
