@@ -29,7 +29,7 @@ function pathOf(bucket, key = '') {
   if (bucket === undefined)
     return '/';
   if (!/^[a-z0-9][a-z0-9.-]{2,62}$/.test(bucket)) // with a slash it would name an object
-    throw new Error("A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, with a letter or digit at both ends.");
+    throw new Error("A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, and a letter or digit at each end.");
   const segments = key === '' ? [bucket] : [bucket, ...key.split('/')];
   return '/' + segments.map(encode).join(segments.some(x => x === '.' || x === '..') ? '%2F' : '/');
 }
@@ -117,7 +117,8 @@ class Client {
       'X-Amz-Expires': LINK_LIFETIME_S, 'X-Amz-SignedHeaders': 'host', 'response-content-type': 'application/octet-stream',
       'response-content-disposition': `attachment; filename*=UTF-8''${encode(filename)}`,
     });
-    return `${location.origin}${path}?${query}&X-Amz-Signature=${this.#sign(stamp, 'GET', path, query, {host: location.host}, UNSIGNED)}`;
+    const signature = this.#sign(stamp, 'GET', path, query, {host: location.host}, UNSIGNED);
+    return `${location.origin}${path}?${query}&X-Amz-Signature=${signature}`;
   }
 }
 

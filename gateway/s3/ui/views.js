@@ -79,7 +79,8 @@ async function fillUsage(bucket, [objects, size, quota, trash], signal) {
     size.append(sizeText(number('bytes')));
     if (other > 0)
       size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
-    trash.append(number('trash-objects') > 0 ? `${countText(number('trash-objects'))} (${sizeText(number('trash-bytes'))})` : 'empty');
+    const deleted = number('trash-objects');
+    trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
     if (number('quota-bytes') === 0) {
       quota.append('none');
       return;
@@ -157,7 +158,8 @@ function showTable(place, {columns = [], rows = [], next, empty = '', hint = ''}
     previousPages.set(linkTo({...place, page: next}), linkTo(place));
   const previous = previousPages.get(linkTo(place));
   Object.assign($('#previous'), {
-    hidden: !place.page, href: previous ?? linkTo({...place, page: undefined}), textContent: previous ? 'Previous page' : 'First page',
+    hidden: !place.page, href: previous ?? linkTo({...place, page: undefined}),
+    textContent: previous ? 'Previous page' : 'First page',
   });
 }
 
