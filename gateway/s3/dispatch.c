@@ -36,7 +36,7 @@ static struct bytes bucket_of_host(const struct http_req *http)
 static bool decode_target(struct s3_request *r)
 {
     struct bytes raw = r->http->head.raw_path, host = bucket_of_host(r->http);
-    char *path = s3_alloc(r, raw.n + 1 + host.n + 1);
+    char *path = s3_alloc(r, raw.n + 1);
     size_t n;
 
     if (path == NULL)
@@ -47,10 +47,12 @@ static bool decode_target(struct s3_request *r)
     path[n] = '\0';
     r->is_host_style = host.n != 0;
     if (r->is_host_style) {
+        char *name = arena_lower(&r->arena, host);
+
+        if (name == NULL)
+            return s3_fail(r, S3_SLOW_DOWN);
         r->key = path;
-        r->bucket_name = path + raw.n + 1;
-        for (size_t i = 0; i < host.n; i++)
-            r->bucket_name[i] = ascii_lower(host.p[i]);
+        r->bucket_name = name;
         return true;
     }
     r->bucket_name = path;

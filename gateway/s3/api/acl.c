@@ -2,6 +2,7 @@
 #include "gateway/s3/api/acl.h"
 
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
 #include "net/text/ascii.h"
 
@@ -53,21 +54,16 @@ static bool reduce_grants(struct s3_request *r, const struct grants *g, S3__Acl 
     return true;
 }
 
-static bool is_named(struct bytes name, const char *a, const char *b, const char *c)
-{
-    return bytes_eq(name, bytes_str(a)) || bytes_eq(name, bytes_str(b)) || bytes_eq(name, bytes_str(c));
-}
-
 static bool parse_canned(struct s3_request *r, struct bytes name, S3__Acl *acl)
 {
     /* A bucket's owner always has every right to its objects. */
-    if (is_named(name, "private", "bucket-owner-read", "bucket-owner-full-control"))
+    if (is_one_of(name, NAMES("private", "bucket-owner-read", "bucket-owner-full-control")))
         *acl = S3__ACL__PRIVATE;
     else if (bytes_eq(name, BYTES_LIT("public-read")))
         *acl = S3__ACL__PUBLIC_READ;
     else if (bytes_eq(name, BYTES_LIT("public-read-write")))
         *acl = S3__ACL__PUBLIC_READ_WRITE;
-    else if (is_named(name, "authenticated-read", "aws-exec-read", "log-delivery-write"))
+    else if (is_one_of(name, NAMES("authenticated-read", "aws-exec-read", "log-delivery-write")))
         return fail_unsupported(r);
     else
         return s3_failf(r, S3_INVALID_ARGUMENT, "The canned ACL is unknown.");

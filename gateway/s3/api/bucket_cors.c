@@ -1,8 +1,8 @@
 /* Stores and returns the CORS rules of a bucket, and responds to preflights. */
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/base/cors.h"
+#include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
-#include "needle/check.h"
 #include "net/text/ascii.h"
 
 #define RULES_MAX 100u
@@ -55,12 +55,7 @@ void s3_get_cors(struct s3_request *r)
 
 static bool is_method(const char *text)
 {
-    static const char *const methods[] = {"GET", "HEAD", "PUT", "POST", "DELETE"};
-
-    for (size_t i = 0; i < ARRAY_LEN(methods); i++)
-        if (strcmp(text, methods[i]) == 0)
-            return true;
-    return false;
+    return is_one_of(bytes_str(text), NAMES("GET", "HEAD", "PUT", "POST", "DELETE"));
 }
 
 static bool is_pattern(const char *text)

@@ -3,6 +3,7 @@
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
@@ -29,13 +30,10 @@ void s3_change_setting(struct s3_request *r, S3__Setting setting, S3__Bucket *va
 {
     S3__Bucket defaults = S3__BUCKET__INIT;
     S3__SetBucket set = S3__SET_BUCKET__INIT;
-    S3__Call call = S3__CALL__INIT;
 
     set.setting = setting;
     set.values = values != NULL ? values : &defaults;
-    call.op_case = S3__CALL__OP_SET_BUCKET;
-    call.set_bucket = &set;
-    s3_call(r, r->bucket, &call, on_changed);
+    s3_call(r, r->bucket, S3_CALL(SET_BUCKET, set_bucket, &set), on_changed);
 }
 
 static bool is_text(const char *text, const char *wanted)

@@ -88,7 +88,6 @@ static void on_buckets(struct s3_request *r, S3__Result *result)
 void s3_list_buckets(struct s3_request *r)
 {
     S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
-    S3__Call call = S3__CALL__INIT;
     uint64_t limit;
 
     if (http_params_u64(&r->params, "max-buckets", S3_BUCKETS_MAX, &limit) != 0 || limit == 0 || limit > S3_BUCKETS_MAX) {
@@ -99,9 +98,7 @@ void s3_list_buckets(struct s3_request *r)
     list.prefix = (char *)s3_param(r, "prefix");
     list.after = (char *)s3_param(r, "continuation-token");
     list.limit = (uint32_t)limit;
-    call.op_case = S3__CALL__OP_LIST_BUCKETS;
-    call.list_buckets = &list;
-    s3_call(r, NULL, &call, on_buckets);
+    s3_call(r, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), on_buckets);
 }
 
 /* ---- the steps that creating and deleting share ---- */
@@ -136,21 +133,14 @@ static bool take_entry(struct s3_request *r, const S3__Result *result)
 /* NoSuchBucket means that the bucket has been deleted. */
 static void create_rows(struct s3_request *r, S3__Bucket *settings, s3_result_step *next)
 {
-    S3__Call call = S3__CALL__INIT;
-
-    call.op_case = S3__CALL__OP_CREATE_BUCKET;
-    call.create_bucket = settings;
-    s3_try_call(r, settings, &call, next);
+    s3_try_call(r, settings, S3_CALL(CREATE_BUCKET, create_bucket, settings), next);
 }
 
 static void remove_entry(struct s3_request *r, s3_result_step *next)
 {
     const struct bucket_change *c = r->state;
-    S3__Call call = S3__CALL__INIT;
 
-    call.op_case = S3__CALL__OP_REMOVE_ENTRY;
-    call.remove_entry = c->plain.entry;
-    s3_call(r, NULL, &call, next);
+    s3_call(r, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, c->plain.entry), next);
 }
 
 /* ---- creating ---- */
@@ -204,7 +194,6 @@ static void add_entry(struct s3_request *r, S3__Result *previous)
 {
     struct bucket_change *c = r->state;
     S3__AddEntry add = S3__ADD_ENTRY__INIT;
-    S3__Call call = S3__CALL__INIT;
 
     (void)previous;
     if (c->attempts++ == CREATE_ATTEMPTS) {
@@ -214,9 +203,7 @@ static void add_entry(struct s3_request *r, S3__Result *previous)
     add.name = r->bucket_name;
     add.key_id = r->signer->id;
     add.partitions = partitions_view(r->gateway->partitions).count;
-    call.op_case = S3__CALL__OP_ADD_ENTRY;
-    call.add_entry = &add;
-    s3_call(r, NULL, &call, on_entry_added);
+    s3_call(r, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), on_entry_added);
 }
 
 static bool read_location(struct s3_request *r, S3__Bucket *wanted)
@@ -294,11 +281,8 @@ static void on_rows_deleted(struct s3_request *r, S3__Result *result)
 static void delete_rows(struct s3_request *r)
 {
     S3__Empty nothing = S3__EMPTY__INIT;
-    S3__Call call = S3__CALL__INIT;
 
-    call.op_case = S3__CALL__OP_DELETE_BUCKET;
-    call.delete_bucket = &nothing;
-    s3_try_call(r, r->bucket, &call, on_rows_deleted);
+    s3_try_call(r, r->bucket, S3_CALL(DELETE_BUCKET, delete_bucket, &nothing), on_rows_deleted);
 }
 
 static void on_creation_completed(struct s3_request *r, S3__Result *result)
@@ -323,7 +307,6 @@ void s3_delete_bucket(struct s3_request *r)
 {
     struct bucket_change *c = begin_change(r);
     S3__Name name = S3__NAME__INIT;
-    S3__Call call = S3__CALL__INIT;
 
     if (c == NULL)
         return;
@@ -333,9 +316,7 @@ void s3_delete_bucket(struct s3_request *r)
             delete_rows(r);
     } else if (s3_is_bucket_name(r->bucket_name)) {
         name.name = r->bucket_name;
-        call.op_case = S3__CALL__OP_GET_ENTRY;
-        call.get_entry = &name;
-        s3_call(r, NULL, &call, on_lone_entry);
+        s3_call(r, NULL, S3_CALL(GET_ENTRY, get_entry, &name), on_lone_entry);
     } else {
         s3_fail(r, S3_NO_SUCH_BUCKET);
     }

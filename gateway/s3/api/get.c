@@ -160,24 +160,19 @@ struct attribute_query {
 static bool parse_attribute_query(struct s3_request *r, struct attribute_query *q)
 {
     static const char *const names[ATTRIBUTES] = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"};
-    const struct http_header *h;
-    bool has_any = false;
+    struct bytes rest = s3_header(r, "x-amz-object-attributes"), name;
 
     *q = (struct attribute_query){0};
-    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;) {
-        if (!bytes_ieq(h->name, BYTES_LIT("x-amz-object-attributes")))
-            continue;
-        for (struct bytes rest = h->value, name; bytes_split(&rest, ',', &name); has_any = true) {
-            enum attribute a = ETAG;
-            while (a < ATTRIBUTES && !bytes_eq(bytes_trim(name), bytes_str(names[a])))
-                a++;
-            if (a == ATTRIBUTES)
-                return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-object-attributes names an unknown attribute.");
-            q->wants[a] = true;
-        }
-    }
-    if (!has_any)
+    if (rest.n == 0)
         return s3_failf(r, S3_INVALID_REQUEST, "The request needs the header x-amz-object-attributes.");
+    while (bytes_split(&rest, ',', &name)) {
+        enum attribute a = ETAG;
+        while (a < ATTRIBUTES && !bytes_eq(bytes_trim(name), bytes_str(names[a])))
+            a++;
+        if (a == ATTRIBUTES)
+            return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-object-attributes names an unknown attribute.");
+        q->wants[a] = true;
+    }
     return s3_page_argument(r, "x-amz-max-parts", s3_header(r, "x-amz-max-parts"), &q->parts_limit) &&
            s3_number_argument(r, "x-amz-part-number-marker", s3_header(r, "x-amz-part-number-marker"), &q->parts_after);
 }

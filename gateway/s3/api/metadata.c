@@ -81,6 +81,7 @@ static void remove_aws_chunked(char *value)
     *w = '\0';
 }
 
+/* No name comes twice: authentication has joined repeated headers, and rejected repeated parameters and fields. */
 static bool add_header(struct s3_request *r, S3__Object *object, const struct http_header *h)
 {
     char *value = s3_new_text(r, h->value);
@@ -92,18 +93,9 @@ static bool add_header(struct s3_request *r, S3__Object *object, const struct ht
         if (value[0] == '\0')
             return true;
     }
-    S3__Pair *pair = find_header(object, h->name);
-    if (pair != NULL) {
-        /* A client may send as a header what its link also has in the query. */
-        if (strcmp(pair->value, value) != 0)
-            pair->value = arena_printf(&r->arena, "%s,%s", pair->value, value);
-        return pair->value != NULL || s3_fail(r, S3_SLOW_DOWN);
-    }
-    pair = s3_new_message(r, &s3__pair__descriptor);
-    if (pair == NULL || (pair->name = s3_new_text(r, h->name)) == NULL)
-        return false;
-    for (char *c = pair->name; *c != '\0'; c++)
-        *c = ascii_lower(*c);
+    S3__Pair *pair = arena_message(&r->arena, &s3__pair__descriptor);
+    if (pair == NULL || (pair->name = arena_lower(&r->arena, h->name)) == NULL)
+        return s3_fail(r, S3_SLOW_DOWN);
     pair->value = value;
     object->headers[object->n_headers++] = pair;
     return true;

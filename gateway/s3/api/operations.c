@@ -2,6 +2,7 @@
 
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/api/handlers.h"
+#include "gateway/s3/base/names.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
@@ -100,7 +101,7 @@ const size_t s3_operation_count = ARRAY_LEN(s3_operations);
 static const char *const arguments[] = {
     "AWSAccessKeyId", "Expires", "Signature", "bucket-region", "cache-control", "continuation-token", "delimiter", "encoding-type",
     "fetch-owner", "key-marker", "list-type", "marker", "partNumber", "part-number-marker", "prefix", "start-after",
-    "upload-id-marker", "version-id-marker", "versionId",
+    "upload-id-marker", "version-id-marker", "versionId", NULL,
 };
 static const char *const argument_prefixes[] = {"x-", "max-", "response-", "content-"};
 
@@ -109,10 +110,7 @@ static bool is_argument(struct bytes name)
     for (size_t i = 0; i < ARRAY_LEN(argument_prefixes); i++)
         if (bytes_has_iprefix(name, bytes_str(argument_prefixes[i])))
             return true;
-    for (size_t i = 0; i < ARRAY_LEN(arguments); i++)
-        if (strcmp(name.p, arguments[i]) == 0)
-            return true;
-    return name.n == 0;
+    return name.n == 0 || is_one_of(name, arguments);
 }
 
 static bool is_subresource(struct bytes name)

@@ -46,11 +46,9 @@ static int begin_field(struct form *f, struct bytes name)
     /* Otherwise the policy could be checked against one of the values, and the other be used. */
     if (form_field(f, name).p != NULL)
         return stop(f, REJECTED(S3_INVALID_ARGUMENT, "A field of the form is given twice."));
-    char *lower = arena_text(f->arena, name);
+    const char *lower = arena_lower(f->arena, name);
     if (lower == NULL)
         return DFS_ENOMEM;
-    for (size_t i = 0; i < name.n; i++)
-        lower[i] = ascii_lower(lower[i]);
     f->fields[f->field_count++] = (struct http_header){bytes_of(lower, name.n), BYTES_LIT("")};
     return 0;
 }

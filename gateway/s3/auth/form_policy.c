@@ -3,6 +3,7 @@
 #include <jansson.h>
 #include <sodium.h>
 
+#include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
@@ -36,11 +37,8 @@ struct verdict form_signature(const struct form *f, struct signature *s)
 /* Whether a field has no effect on the upload. */
 static bool is_passive(struct bytes name)
 {
-    static const char *const names[] = {"awsaccesskeyid", "policy", "signature", "x-amz-signature"};
-    for (size_t i = 0; i < ARRAY_LEN(names); i++)
-        if (bytes_eq(name, bytes_str(names[i])))
-            return true;
-    return bytes_has_iprefix(name, BYTES_LIT("x-ignore-"));
+    return is_one_of(name, NAMES("awsaccesskeyid", "policy", "signature", "x-amz-signature")) ||
+           bytes_has_iprefix(name, BYTES_LIT("x-ignore-"));
 }
 
 /* ---- the policy ---- */

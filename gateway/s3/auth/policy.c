@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "gateway/s3/base/arena.h"
+#include "gateway/s3/base/names.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
@@ -182,17 +183,13 @@ static bool parse_strings(struct parser *p, json_t *value, const char *name, str
     return true;
 }
 
-static bool has_only(struct parser *p, json_t *object, const char *const *names, size_t count)
+static bool has_only(struct parser *p, json_t *object, const char *const *names)
 {
     const char *name;
     json_t *value;
-    json_object_foreach(object, name, value) {
-        size_t i = 0;
-        while (i < count && strcmp(name, names[i]) != 0)
-            i++;
-        if (i == count)
+    json_object_foreach(object, name, value)
+        if (!is_one_of(bytes_str(name), names))
             return reject(p, "The element \"%.100s\" is not supported.", name);
-    }
     return true;
 }
 
@@ -333,12 +330,11 @@ static bool is_text(const json_t *value, const char *text)
 
 static bool parse_statement(struct parser *p, json_t *object, struct statement *s)
 {
-    static const char *const names[] = {"Sid", "Effect", "Principal", "Action", "Resource", "Condition"};
     const json_t *effect = json_object_get(object, "Effect");
     s->denies = is_text(effect, "Deny");
     if (!s->denies && !is_text(effect, "Allow"))
         return reject(p, "A statement must be an object whose Effect is Allow or Deny.");
-    return has_only(p, object, names, ARRAY_LEN(names)) &&
+    return has_only(p, object, NAMES("Sid", "Effect", "Principal", "Action", "Resource", "Condition")) &&
            parse_principals(p, json_object_get(object, "Principal"), &s->principals) &&
            parse_actions(p, json_object_get(object, "Action"), &s->actions) &&
            parse_resources(p, json_object_get(object, "Resource"), &s->resources) &&
@@ -347,9 +343,8 @@ static bool parse_statement(struct parser *p, json_t *object, struct statement *
 
 static bool parse_document(struct parser *p, json_t *root, struct policy *policy)
 {
-    static const char *const names[] = {"Version", "Id", "Statement"};
     json_t *version = json_object_get(root, "Version"), *statements = json_object_get(root, "Statement");
-    if (!has_only(p, root, names, ARRAY_LEN(names)))
+    if (!has_only(p, root, NAMES("Version", "Id", "Statement")))
         return false;
     if (version != NULL && !is_text(version, "2012-10-17") && !is_text(version, "2008-10-17"))
         return reject(p, "Version must be 2012-10-17 or 2008-10-17.");

@@ -3,16 +3,10 @@
 
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/cache.h"
+#include "gateway/s3/base/names.h"
 #include "needle/check.h"
 
-#define IS_ONE_OF(action, ...) is_one_of((action), (const char *const[]){__VA_ARGS__, NULL})
-
-static bool is_one_of(const char *action, const char *const *actions)
-{
-    while (*actions != NULL && strcmp(action, *actions) != 0)
-        actions++;
-    return *actions != NULL;
-}
+#define IS_ONE_OF(action, ...) is_one_of(bytes_str(action), NAMES(__VA_ARGS__))
 
 static bool lists(const char *action)
 {

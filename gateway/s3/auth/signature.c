@@ -4,6 +4,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "gateway/s3/base/names.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
@@ -11,14 +12,6 @@
 #define SCOPE_SUFFIX BYTES_LIT("/s3/aws4_request")
 #define CONTENT_SHA256 "x-amz-content-sha256"
 #define REPEATED_PARAMETER REJECTED(S3_INVALID_ARGUMENT, "A query parameter is given twice.")
-
-static bool is_one_of(struct bytes name, const char *const *names, size_t count, bool (*equal)(struct bytes, struct bytes))
-{
-    for (size_t i = 0; i < count; i++)
-        if (equal(name, bytes_str(names[i])))
-            return true;
-    return false;
-}
 
 /* Returns `count` if there is no such header. */
 static uint32_t index_of(const struct http_header *headers, uint32_t count, struct bytes name)
@@ -80,12 +73,12 @@ struct verdict signature_join_headers(struct arena *a, struct http_head *head)
 static bool acts_as_header(struct bytes name, const struct http_head *head, bool is_v2)
 {
     static const char *const of_signature[] = {
-        "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-Signature", "X-Amz-SignedHeaders",
+        "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-Signature", "X-Amz-SignedHeaders", NULL,
     };
-    static const char *const of_v2[] = {"content-md5", "content-type"};
     if (bytes_has_iprefix(name, AMZ_PREFIX))
-        return !is_one_of(name, of_signature, ARRAY_LEN(of_signature), bytes_eq);
-    return is_v2 && is_one_of(name, of_v2, ARRAY_LEN(of_v2), bytes_ieq) && http_header_get(head, name.p).p == NULL;
+        return !is_one_of(name, of_signature);
+    return is_v2 && (bytes_ieq(name, BYTES_LIT("content-md5")) || bytes_ieq(name, BYTES_LIT("content-type"))) &&
+           http_header_get(head, name.p).p == NULL;
 }
 
 struct verdict signature_query_headers(struct arena *a, const struct http_head *head, const struct http_params *params,
@@ -109,11 +102,9 @@ struct verdict signature_query_headers(struct arena *a, const struct http_head *
             return REJECTED(S3_ACCESS_DENIED, "A header contradicts the query parameter of the same name.");
         if (sent.p != NULL)
             continue;
-        char *lower = arena_text(a, name);
+        const char *lower = arena_lower(a, name);
         if (lower == NULL || (found == NULL && (found = arena_array(a, params->count - i, sizeof *found)) == NULL))
             return OUT_OF_MEMORY;
-        for (size_t k = 0; k < name.n; k++)
-            lower[k] = ascii_lower(lower[k]);
         found[n++] = (struct http_header){bytes_of(lower, name.n), value};
     }
     *headers = found;
@@ -371,10 +362,9 @@ static bool is_v2_subresource(const struct signed_request *q, struct bytes name)
         "notification", "object-lock", "partNumber", "policy", "replication", "requestPayment", "response-cache-control",
         "response-content-disposition", "response-content-encoding", "response-content-language", "response-content-type",
         "response-expires", "restore", "select", "select-type", "tagging", "torrent", "uploadId", "uploads", "versionId",
-        "versioning", "versions", "website",
+        "versioning", "versions", "website", NULL,
     };
-    return is_one_of(name, names, ARRAY_LEN(names), bytes_eq) ||
-           (q->subresource != NULL && bytes_eq(name, bytes_str(q->subresource)));
+    return is_one_of(name, names) || (q->subresource != NULL && bytes_eq(name, bytes_str(q->subresource)));
 }
 
 /* Values are signed without escapes, so "partNumber=1&uploadId=2" could also be a single parameter. */

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "net/text/ascii.h"
+
 #define FIRST_BLOCK_BYTES 1000u /* with its header, the most that glibc serves from its per-thread cache */
 #define BLOCK_BYTES_MAX (64u << 10)
 
@@ -61,6 +63,15 @@ char *arena_text(struct arena *a, struct bytes text)
     if (text.n != 0)
         memcpy(p, text.p, text.n);
     p[text.n] = '\0';
+    return p;
+}
+
+char *arena_lower(struct arena *a, struct bytes text)
+{
+    char *p = arena_text(a, text);
+
+    for (size_t i = 0; p != NULL && i < text.n; i++)
+        p[i] = ascii_lower(p[i]);
     return p;
 }
 

@@ -24,6 +24,8 @@ void *arena_alloc(struct arena *a, size_t bytes);
 void *arena_array(struct arena *a, size_t count, size_t size);
 /* A copy with a NUL after it, or NULL. */
 char *arena_text(struct arena *a, struct bytes text);
+/* The same in lower case. */
+char *arena_lower(struct arena *a, struct bytes text);
 /* A formatted text, or NULL. */
 char *arena_printf(struct arena *a, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* An initialised protobuf message, or NULL: S3__Object *o = arena_message(a, &s3__object__descriptor). */
