@@ -3,7 +3,10 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/base/object_key.h"
+#include "net/sys/clock.h"
 #include "net/text/ascii.h"
+
+#define SLICE_MS 2u /* for which a batch may hold the loop while its keys are authorized */
 
 /* Sets the conditions of a deletion, if it has any.  Returns an error, and does not respond. */
 static enum s3_error parse_conditions(struct arena *a, struct bytes etag, struct bytes size, struct bytes time, S3__Deletion *d)
@@ -79,6 +82,7 @@ struct entry {
 
 struct batch {
     bool is_quiet;
+    const struct xml_node *unparsed; /* the next <Object> */
     struct entry *entries;
     size_t count;
     S3__Deletion **accepted;
@@ -122,16 +126,7 @@ static bool parse_batch(struct s3_request *r, struct batch *b)
         (b->accepted = s3_alloc(r, count * sizeof(S3__Deletion *))) == NULL ||
         (b->outcomes = s3_alloc(r, count * sizeof(S3__Item *))) == NULL)
         return false;
-    for (const struct xml_node *node = xml_child(root, "Object"); node != NULL; node = xml_next(node)) {
-        struct entry *e = &b->entries[b->count++];
-        s3__deletion__init(&e->deletion);
-        e->deletion.key = xml_child_text(node, "Key");
-        if (e->deletion.key == NULL || e->deletion.key[0] == '\0')
-            return s3_failf(r, S3_MALFORMED_XML, "Every object needs a key.");
-        e->error = parse_entry(r, node, e);
-        if (e->error == S3_OK)
-            b->accepted[b->accepted_count++] = &e->deletion;
-    }
+    b->unparsed = xml_child(root, "Object");
     return true;
 }
 
@@ -193,10 +188,34 @@ static void on_some_deleted(struct s3_request *r, S3__Result *result)
     delete_rest(r, b);
 }
 
+/* Matching a long key against a policy may take most of a millisecond. */
+static void parse_entries(struct s3_request *r)
+{
+    struct batch *b = r->state;
+
+    for (uint64_t until_ms = clock_mono_ms() + SLICE_MS; b->unparsed != NULL; b->unparsed = xml_next(b->unparsed)) {
+        if (clock_mono_ms() > until_ms) {
+            s3_wait(r, 0, parse_entries);
+            return;
+        }
+        struct entry *e = &b->entries[b->count++];
+        s3__deletion__init(&e->deletion);
+        e->deletion.key = xml_child_text(b->unparsed, "Key");
+        if (e->deletion.key == NULL || e->deletion.key[0] == '\0') {
+            s3_failf(r, S3_MALFORMED_XML, "Every object needs a key.");
+            return;
+        }
+        e->error = parse_entry(r, b->unparsed, e);
+        if (e->error == S3_OK)
+            b->accepted[b->accepted_count++] = &e->deletion;
+    }
+    delete_rest(r, b);
+}
+
 void s3_delete_objects(struct s3_request *r)
 {
     struct batch *b = s3_new_state(r, sizeof *b);
 
     if (b != NULL && parse_batch(r, b))
-        delete_rest(r, b);
+        parse_entries(r);
 }

@@ -16,8 +16,7 @@
 #define RESOURCE_PREFIX "arn:aws:s3:::"
 #define PRINCIPAL_PREFIX "arn:aws:iam::"
 #define RESOURCE_MAX 2048u /* more than a bucket's name, a slash and a key */
-/* Of all patterns together.  Each such byte may be compared with every byte of a key, on the gateway's loop, and a batch delete has
- * 1,000 keys. */
+/* Of all patterns together.  Each such byte may be compared with every byte of a key, on the gateway's loop. */
 #define BETWEEN_STARS_MAX 512u
 
 struct strings {

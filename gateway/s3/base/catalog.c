@@ -344,14 +344,6 @@ void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct 
 
 /* ---- changes ---- */
 
-struct settling {
-    struct s3_cleanup cleanup;
-    struct loop_timer timer;
-    struct s3_request *request;
-    s3_step *next;
-    uint64_t until_ms;
-};
-
 static void invalidate(struct s3_catalog *c, enum kind kind, const char *name)
 {
     struct entry *e = find_entry(c, kind, name);
@@ -362,28 +354,6 @@ static void invalidate(struct s3_catalog *c, enum kind kind, const char *name)
     }
 }
 
-/* A timer counts from the start of the loop's step, so it may fire early. */
-static void on_settled(void *arg)
-{
-    struct settling *s = arg;
-    struct s3_request *r = s->request;
-    uint64_t now_ms = clock_mono_ms();
-
-    if (now_ms < s->until_ms) {
-        loop_timer_set(&s->timer, s->until_ms - now_ms);
-        return;
-    }
-    s3_enter(r);
-    if (!s3_has_ended(r))
-        s->next(r);
-    s3_leave(r);
-}
-
-static void end_settling(struct s3_cleanup *cleanup)
-{
-    loop_timer_release(&CONTAINER_OF(cleanup, struct settling, cleanup)->timer);
-}
-
 void s3_catalog_changed(struct s3_request *r, s3_step *next)
 {
     struct s3_gateway *g = r->gateway;
@@ -391,19 +361,10 @@ void s3_catalog_changed(struct s3_request *r, s3_step *next)
     invalidate(g->catalog, BUCKET, r->bucket_name);
     if (r->signer != NULL)
         invalidate(g->catalog, KEY, r->signer->id);
-    if (partitions_view(g->partitions).gateways == 1) {
+    if (partitions_view(g->partitions).gateways == 1)
         next(r);
-        return;
-    }
-    struct settling *s = s3_alloc(r, sizeof *s);
-    if (s == NULL)
-        return;
-    *s = (struct settling){
-        .cleanup.run = end_settling, .request = r, .next = next, .until_ms = clock_mono_ms() + S3_CATALOG_SETTLE_MS,
-    };
-    loop_timer_init(&s->timer, g->loop, on_settled, s);
-    loop_timer_set(&s->timer, S3_CATALOG_SETTLE_MS);
-    s3_add_cleanup(r, &s->cleanup);
+    else
+        s3_wait(r, S3_CATALOG_SETTLE_MS, next);
 }
 
 /* ---- the catalog ---- */

@@ -122,6 +122,8 @@ void s3_add_cleanup(struct s3_request *r, struct s3_cleanup *c);
 /* Bracket code that continues a request from a callback.  The request stays valid between them, and may be freed by s3_leave(). */
 void s3_enter(struct s3_request *r);
 void s3_leave(struct s3_request *r);
+/* Continues with `next` after at least that long, and not before the loop has served its other connections. */
+void s3_wait(struct s3_request *r, uint32_t ms, s3_step *next);
 
 /* ---- calls ---- */
 
