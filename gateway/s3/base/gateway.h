@@ -29,6 +29,7 @@ struct s3_gateway {
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
     struct s3_health *health;   /* gateway/s3/health.h */
+    size_t document_bytes[2];   /* that gateway/s3/data/document.c counts for anonymous and for signed requests */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

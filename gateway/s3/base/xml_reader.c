@@ -99,7 +99,8 @@ int xml_parse(struct arena *a, struct bytes document, struct xml_node **root)
 {
     struct reader x = {.arena = a};
 
-    if (document.n == 0 || document.n > S3_DOCUMENT_MAX || has_long_tag(document))
+    /* Only UTF-16 has zero bytes, and has_long_tag() cannot read that. */
+    if (document.n == 0 || document.n > S3_DOCUMENT_MAX || memchr(document.p, 0, document.n) != NULL || has_long_tag(document))
         return DFS_EINVAL;
     x.parser = XML_ParserCreate(NULL);
     if (x.parser == NULL)
