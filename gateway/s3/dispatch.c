@@ -26,7 +26,11 @@ static struct bytes bucket_of_host(const struct http_req *http)
     if (domain.n == 0)
         return BYTES_NONE;
     rest = http_header_get(&http->head, "host");
-    if (!bytes_split(&rest, ':', &host) || host.n < domain.n + 2)
+    if (!bytes_split(&rest, ':', &host))
+        return BYTES_NONE;
+    if (host.n != 0 && host.p[host.n - 1] == '.') /* the same name in DNS */
+        host.n--;
+    if (host.n < domain.n + 2)
         return BYTES_NONE;
     size_t n = host.n - domain.n - 1;
     return host.p[n] == '.' && bytes_ieq(bytes_of(host.p + n + 1, domain.n), domain) ? bytes_of(host.p, n) : BYTES_NONE;
@@ -64,22 +68,58 @@ static bool decode_target(struct s3_request *r)
 
 /* ---- the steps, from the last to the first ---- */
 
-static void on_bucket(struct s3_request *r, const S3__Bucket *bucket)
+static bool is_admitted(struct s3_request *r, const S3__Bucket *bucket)
 {
     const struct s3_operation *op = r->operation;
     struct bytes expected = s3_header(r, "x-amz-expected-bucket-owner");
 
     r->bucket = bucket;
-    if (bucket == NULL && op->target != S3_ON_SERVICE && !(op->flags & S3_MAY_LACK_BUCKET)) {
-        s3_fail(r, S3_NO_SUCH_BUCKET);
-    } else if (bucket != NULL && expected.p != NULL && !bytes_eq(expected, bytes_str(bucket->entry->owner))) {
-        s3_failf(r, S3_ACCESS_DENIED, "The bucket does not have the expected owner.");
-    } else if ((op->flags & S3_SELF_AUTHORIZED) || s3_authorize(r, NULL)) {
-        if (op->flags & S3_TAKES_DOCUMENT)
-            s3_receive_document(r, op->run);
-        else
-            op->run(r);
+    if (bucket == NULL && op->target != S3_ON_SERVICE && !(op->flags & S3_MAY_LACK_BUCKET))
+        return s3_fail(r, S3_NO_SUCH_BUCKET);
+    /* A message of its own would let anybody guess the owner's name. */
+    if (bucket != NULL && expected.p != NULL && !bytes_eq(expected, bytes_str(bucket->entry->owner)))
+        return s3_fail(r, S3_ACCESS_DENIED);
+    return (op->flags & S3_SELF_AUTHORIZED) || s3_authorize(r, NULL);
+}
+
+static void find_bucket(struct s3_request *r, void (*next)(struct s3_request *r, const S3__Bucket *bucket))
+{
+    if (s3_is_bucket_name(r->bucket_name))
+        s3_find_bucket(r, r->bucket_name, next);
+    else
+        next(r, NULL);
+}
+
+static void run(struct s3_request *r, const S3__Bucket *bucket)
+{
+    if (is_admitted(r, bucket))
+        r->operation->run(r);
+}
+
+static void on_current_key(struct s3_request *r, const S3__AccessKey *key)
+{
+    if (key == NULL || strcmp(key->secret, r->signer->secret) != 0) {
+        s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
+        return;
     }
+    r->signer = key;
+    find_bucket(r, run);
+}
+
+/* A document may take any time, so the request is authorized again.  Otherwise a client could keep a request open, and use it to
+ * delete objects or to store a policy long after it has lost its rights. */
+static void on_document(struct s3_request *r)
+{
+    if (r->signer != NULL)
+        s3_find_key(r, r->signer->id, on_current_key);
+    else
+        find_bucket(r, run);
+}
+
+static void receive_document(struct s3_request *r, const S3__Bucket *bucket)
+{
+    if (is_admitted(r, bucket))
+        s3_receive_document(r, on_document);
 }
 
 /* A form has its key only from here on. */
@@ -89,10 +129,8 @@ static void on_sender(struct s3_request *r)
 
     if (error != S3_OK)
         s3_fail(r, error);
-    else if (s3_is_bucket_name(r->bucket_name))
-        s3_find_bucket(r, r->bucket_name, on_bucket);
     else
-        on_bucket(r, NULL);
+        find_bucket(r, r->operation->flags & S3_TAKES_DOCUMENT ? receive_document : run);
 }
 
 /* A page of another origin can read an error only with the CORS headers, so the bucket is needed before the signature. */
@@ -109,8 +147,8 @@ static void begin(struct s3_request *r)
 {
     if (!decode_target(r) || !s3_choose_operation(r))
         return;
-    if (http_header_get(&r->http->head, "origin").n != 0 && s3_is_bucket_name(r->bucket_name))
-        s3_find_bucket(r, r->bucket_name, on_cors_rules);
+    if (http_header_get(&r->http->head, "origin").n != 0)
+        find_bucket(r, on_cors_rules);
     else
         on_cors_rules(r, NULL);
 }

@@ -37,6 +37,11 @@ bool s3_require(struct s3_request *r, const char *action, S3__Right right)
     return s3_may(r, action, right, r->key) || s3_fail(r, S3_ACCESS_DENIED);
 }
 
+bool s3_may_compare(const struct s3_request *r, struct bytes etag, const char *key)
+{
+    return etag.n == 0 || bytes_eq(etag, BYTES_LIT("*")) || s3_may(r, "s3:GetObject", S3__RIGHT__READ, key);
+}
+
 /* Some clients send the header with every delete, so it is no error by itself.  The holder rejects what a lock forbids. */
 bool s3_bypasses_governance(const struct s3_request *r, const char *key)
 {
@@ -129,6 +134,8 @@ bool s3_write_conditions(struct s3_request *r, S3__Conditions **conditions)
         return false;
     if (match.n == 0 && none_match.n == 0)
         return true;
+    if (!s3_may_compare(r, match, r->key) || !s3_may_compare(r, none_match, r->key))
+        return s3_fail(r, S3_ACCESS_DENIED);
     S3__Conditions *c = *conditions = s3_new_message(r, &s3__conditions__descriptor);
     return c != NULL && (c->if_match = s3_new_text(r, match)) != NULL && (c->if_none_match = s3_new_text(r, none_match)) != NULL;
 }

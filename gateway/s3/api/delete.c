@@ -64,7 +64,9 @@ void s3_delete_object(struct s3_request *r)
 
     deletion.key = r->key;
     deletion.bypasses_governance = s3_bypasses_governance(r, r->key);
-    if (error != S3_OK)
+    if (!s3_may_compare(r, s3_header(r, "if-match"), r->key))
+        s3_fail(r, S3_ACCESS_DENIED);
+    else if (error != S3_OK)
         s3_fail(r, error);
     else if (s3_reject_header(r, "if-none-match") && s3_reject_header(r, "if-unmodified-since") &&
              s3_version_argument(r, s3_param(r, "versionId"), &deletion.version))
@@ -93,6 +95,7 @@ struct batch {
 static enum s3_error parse_entry(struct s3_request *r, const struct xml_node *node, struct entry *e)
 {
     S3__Deletion *d = &e->deletion;
+    struct bytes etag = bytes_str(xml_child_text(node, "ETag"));
     enum s3_error error = s3_key_error(d->key);
 
     e->version_text = xml_child_text(node, "VersionId");
@@ -100,7 +103,8 @@ static enum s3_error parse_entry(struct s3_request *r, const struct xml_node *no
         e->version_text = NULL;
     if (error != S3_OK)
         return error;
-    if (!s3_may(r, e->version_text != NULL ? "s3:DeleteObjectVersion" : "s3:DeleteObject", S3__RIGHT__WRITE, d->key))
+    if (!s3_may(r, e->version_text != NULL ? "s3:DeleteObjectVersion" : "s3:DeleteObject", S3__RIGHT__WRITE, d->key) ||
+        !s3_may_compare(r, etag, d->key))
         return S3_ACCESS_DENIED;
     if (e->version_text != NULL) {
         if (!s3_version_parse(e->version_text, &e->version))
@@ -108,7 +112,7 @@ static enum s3_error parse_entry(struct s3_request *r, const struct xml_node *no
         d->version = &e->version;
     }
     d->bypasses_governance = s3_bypasses_governance(r, d->key);
-    return parse_conditions(&r->arena, bytes_str(xml_child_text(node, "ETag")), bytes_str(xml_child_text(node, "Size")),
+    return parse_conditions(&r->arena, etag, bytes_str(xml_child_text(node, "Size")),
                             bytes_str(xml_child_text(node, "LastModifiedTime")), d);
 }
 
