@@ -1,7 +1,6 @@
 /* Stores and returns the CORS rules of a bucket, and responds to preflights. */
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/base/cors.h"
-#include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
 #include "net/text/ascii.h"
 
@@ -88,7 +87,9 @@ static bool read_rule(struct s3_request *r, const struct xml_node *node, S3__Cor
     uint64_t seconds = 0;
 
     s3__cors_rule__init(rule);
-    if (!read_texts(r, node, "AllowedOrigin", is_pattern, &rule->origins, &rule->n_origins) ||
+    if (!xml_has_only(r, node,
+                      NAMES("ID", "AllowedOrigin+", "AllowedMethod+", "AllowedHeader+", "ExposeHeader+", "MaxAgeSeconds")) ||
+        !read_texts(r, node, "AllowedOrigin", is_pattern, &rule->origins, &rule->n_origins) ||
         !read_texts(r, node, "AllowedMethod", is_method, &rule->methods, &rule->n_methods) ||
         !read_texts(r, node, "AllowedHeader", is_pattern, &rule->headers, &rule->n_headers) ||
         !read_texts(r, node, "ExposeHeader", is_header_name, &rule->exposed, &rule->n_exposed))

@@ -1,6 +1,7 @@
 /* Stores and returns the lifecycle rules of a bucket.  A rule deletes data, so an element that is unknown or repeated is an error:
  * a filter that was ignored would expire too much. */
 #include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/xml.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
@@ -16,7 +17,7 @@
 
 static void put_filter(struct xml_writer *w, const S3__LifecycleRule *rule)
 {
-    size_t conditions = (size_t)(rule->prefix[0] != '\0') + rule->n_tags + (rule->size_above != 0) + (rule->size_below != 0);
+    size_t conditions = (size_t)(rule->prefix[0] != '\0') + rule->n_tags + s3_has_size_above(rule) + (rule->size_below != 0);
 
     xml_open(w, "Filter");
     if (conditions > 1)
@@ -29,7 +30,7 @@ static void put_filter(struct xml_writer *w, const S3__LifecycleRule *rule)
         xml_text(w, "Value", rule->tags[i]->value);
         xml_close(w, "Tag");
     }
-    if (rule->size_above != 0)
+    if (s3_has_size_above(rule))
         xml_number(w, "ObjectSizeGreaterThan", rule->size_above);
     if (rule->size_below != 0)
         xml_number(w, "ObjectSizeLessThan", rule->size_below);
@@ -92,25 +93,6 @@ void s3_get_lifecycle(struct s3_request *r)
 
 /* ---- storing ---- */
 
-/* Checks that each child has one of the names, and that only <Tag> is repeated.  The parent may be NULL. */
-#define HAS_ONLY(r, parent, ...) has_only(r, parent, (const char *const[]){__VA_ARGS__, NULL})
-static bool has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names)
-{
-    if (parent != NULL && parent->text[strspn(parent->text, " \t\r\n")] != '\0')
-        return s3_failf(r, S3_MALFORMED_XML, "<%.100s> takes elements, not text.", parent->name);
-    for (const struct xml_node *node = parent != NULL ? parent->child : NULL; node != NULL; node = node->next) {
-        const char *const *name = names;
-
-        while (*name != NULL && strcmp(*name, node->name) != 0)
-            name++;
-        if (strstr(node->name, "Transition") != NULL)
-            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server has one storage class, and does not implement transitions.");
-        if (*name == NULL || (strcmp(*name, "Tag") != 0 && xml_next(node) != NULL))
-            return s3_failf(r, S3_MALFORMED_XML, "<%.100s> is unexpected or repeated in <%.100s>.", node->name, parent->name);
-    }
-    return true;
-}
-
 /* Leaves *out as it is if there is no such element. */
 static bool read_number(struct s3_request *r, const struct xml_node *parent, const char *name, uint64_t min, uint64_t max,
                         uint64_t *out)
@@ -152,7 +134,7 @@ static bool read_tags(struct s3_request *r, const struct xml_node *filter, S3__L
     for (const struct xml_node *node = xml_child(filter, "Tag"); node != NULL && rule->tags != NULL; node = xml_next(node)) {
         S3__Pair *tag = s3_alloc(r, sizeof *tag);
 
-        if (tag == NULL)
+        if (tag == NULL || !xml_has_only(r, node, NAMES("Key", "Value")))
             return false;
         s3__pair__init(tag);
         tag->name = xml_child_text(node, "Key");
@@ -170,12 +152,13 @@ static bool read_filter(struct s3_request *r, const struct xml_node *node, S3__L
     const struct xml_node *conditions = all != NULL ? all : filter;
 
     rule->has_filter = filter != NULL || xml_child(node, "Prefix") == NULL;
+    rule->has_size_above = xml_child(conditions, "ObjectSizeGreaterThan") != NULL;
     if (filter == NULL)
         return read_prefix(r, node, rule);
     if (xml_child(node, "Prefix") != NULL)
         return s3_failf(r, S3_MALFORMED_XML, "A rule has a Filter or a Prefix, not both.");
-    return (all == NULL || HAS_ONLY(r, filter, "And")) &&
-           HAS_ONLY(r, conditions, "Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan") &&
+    return (all == NULL || xml_has_only(r, filter, NAMES("And"))) &&
+           xml_has_only(r, conditions, NAMES("Prefix", "Tag+", "ObjectSizeGreaterThan", "ObjectSizeLessThan")) &&
            read_prefix(r, conditions, rule) && read_tags(r, conditions, rule) &&
            read_number(r, conditions, "ObjectSizeGreaterThan", 0, INT64_MAX, &rule->size_above) &&
            read_number(r, conditions, "ObjectSizeLessThan", rule->size_above + 1, INT64_MAX, &rule->size_below);
@@ -186,7 +169,7 @@ static bool read_expiration(struct s3_request *r, const struct xml_node *node, S
     const char *date = xml_child_text(node, "Date"), *markers = xml_child_text(node, "ExpiredObjectDeleteMarker");
     uint64_t date_ms = 0;
 
-    if (!HAS_ONLY(r, node, "Days", "Date", "ExpiredObjectDeleteMarker") ||
+    if (!xml_has_only(r, node, NAMES("Days", "Date", "ExpiredObjectDeleteMarker")) ||
         !read_count(r, node, "Days", INT32_MAX, &rule->expiry_days))
         return false;
     if (date != NULL && (iso_time_parse(bytes_str(date), &date_ms) != 0 || date_ms == 0 || date_ms % DAY_MS != 0))
@@ -204,17 +187,17 @@ static bool read_actions(struct s3_request *r, const struct xml_node *node, S3__
     const struct xml_node *uploads = xml_child(node, "AbortIncompleteMultipartUpload");
 
     if (!read_expiration(r, xml_child(node, "Expiration"), rule) ||
-        !HAS_ONLY(r, noncurrent, "NoncurrentDays", "NewerNoncurrentVersions") ||
+        !xml_has_only(r, noncurrent, NAMES("NoncurrentDays", "NewerNoncurrentVersions")) ||
         !read_count(r, noncurrent, "NoncurrentDays", INT32_MAX, &rule->noncurrent_days) ||
         !read_count(r, noncurrent, "NewerNoncurrentVersions", KEPT_VERSIONS_MAX, &rule->noncurrent_kept) ||
-        !HAS_ONLY(r, uploads, "DaysAfterInitiation") ||
+        !xml_has_only(r, uploads, NAMES("DaysAfterInitiation")) ||
         !read_count(r, uploads, "DaysAfterInitiation", INT32_MAX, &rule->upload_days))
         return false;
     if (rule->noncurrent_kept != 0 && rule->noncurrent_days == 0)
         return s3_failf(r, S3_MALFORMED_XML, "NewerNoncurrentVersions needs NoncurrentDays.");
     if (noncurrent == NULL && uploads == NULL && xml_child(node, "Expiration") == NULL)
         return s3_failf(r, S3_INVALID_REQUEST, "A rule needs at least one action.");
-    if ((rule->n_tags != 0 || rule->size_above != 0 || rule->size_below != 0) && (rule->upload_days != 0 || rule->expires_markers))
+    if ((rule->n_tags != 0 || rule->has_size_above || rule->size_below != 0) && (rule->upload_days != 0 || rule->expires_markers))
         return s3_failf(r, S3_INVALID_REQUEST, "Uploads and delete markers can be filtered only by prefix.");
     return true;
 }
@@ -246,8 +229,8 @@ static bool add_rule(struct s3_request *r, const struct xml_node *node, S3__Buck
     rule->enabled = bytes_eq(status, BYTES_LIT("Enabled"));
     if (!rule->enabled && !bytes_eq(status, BYTES_LIT("Disabled")))
         return s3_failf(r, S3_MALFORMED_XML, "The Status of a rule is Enabled or Disabled.");
-    if (!HAS_ONLY(r, node, "ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration",
-                  "AbortIncompleteMultipartUpload") ||
+    if (!xml_has_only(r, node, NAMES("ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration",
+                                     "AbortIncompleteMultipartUpload")) ||
         !read_id(r, node, values, rule) || !read_filter(r, node, rule) || !read_actions(r, node, rule))
         return false;
     values->lifecycle[values->n_lifecycle++] = rule;
@@ -269,6 +252,8 @@ void s3_put_lifecycle(struct s3_request *r)
         s3_failf(r, S3_MALFORMED_XML, "A lifecycle configuration has 1 to %u rules.", RULES_MAX);
         return;
     }
+    if (!xml_has_only(r, root, NAMES("Rule+")))
+        return;
     values.lifecycle = rules;
     for (const struct xml_node *node = xml_child(root, "Rule"); node != NULL; node = xml_next(node))
         if (!add_rule(r, node, &values))

@@ -143,6 +143,8 @@ static bool read_default_retention(struct s3_request *r, const struct xml_node *
     const char *days = xml_child_text(retention, "Days"), *years = xml_child_text(retention, "Years");
     uint64_t count;
 
+    if (!xml_has_only(r, retention, NAMES("Mode", "Days", "Years")))
+        return false;
     if ((!is_text(mode, "GOVERNANCE") && !is_text(mode, "COMPLIANCE")) || (days == NULL) == (years == NULL))
         return s3_fail(r, S3_MALFORMED_XML);
     if (!bytes_u64(bytes_str(days != NULL ? days : years), &count) || count == 0 ||
@@ -158,7 +160,7 @@ void s3_put_lock(struct s3_request *r)
     const struct xml_node *root = xml_document(r, "ObjectLockConfiguration"), *rule = xml_child(root, "Rule");
     S3__Bucket values = S3__BUCKET__INIT;
 
-    if (root == NULL)
+    if (root == NULL || !xml_has_only(r, root, NAMES("ObjectLockEnabled", "Rule")))
         return;
     values.lock_enabled = true;
     if (!is_text(xml_child_text(root, "ObjectLockEnabled"), "Enabled"))

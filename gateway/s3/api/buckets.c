@@ -94,6 +94,10 @@ void s3_list_buckets(struct s3_request *r)
         s3_failf(r, S3_INVALID_ARGUMENT, "max-buckets must be between 1 and %u.", S3_BUCKETS_MAX);
         return;
     }
+    if (bytes_str(s3_param(r, "bucket-region")).n != 0) {
+        s3_failf(r, S3_NOT_IMPLEMENTED, "This server cannot list buckets by region.");
+        return;
+    }
     list.key_id = r->signer->admin ? NULL : r->signer->id;
     list.prefix = (char *)s3_param(r, "prefix");
     list.after = (char *)s3_param(r, "continuation-token");
@@ -236,6 +240,8 @@ static bool read_creation(struct s3_request *r, S3__Bucket *wanted)
         return s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-bucket-object-lock-enabled must be true or false.");
     if (bytes_eq(s3_header(r, "x-amz-object-ownership"), BYTES_LIT("BucketOwnerEnforced")))
         return s3_failf(r, S3_NOT_IMPLEMENTED, "This server cannot disable the ACLs of a bucket.");
+    if (bytes_eq(s3_header(r, "x-amz-bucket-namespace"), BYTES_LIT("account-regional")))
+        return s3_failf(r, S3_NOT_IMPLEMENTED, "This server has only the global namespace of buckets.");
     return s3_acl_of_headers(r, r->signer->name, &wanted->acl) && read_location(r, wanted);
 }
 

@@ -178,7 +178,7 @@ static bool changes_nothing(const struct s3_request *r, const struct copy *c)
 {
     return can_share_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && c->source.call.version == NULL &&
            !c->replaces_headers && s3_header(r, "x-amz-storage-class").n == 0 &&
-           s3_header(r, "x-amz-server-side-encryption").n == 0;
+           s3_header(r, "x-amz-server-side-encryption").n == 0 && s3_header(r, "x-amz-website-redirect-location").n == 0;
 }
 
 static void on_source(struct s3_request *r)
@@ -187,10 +187,8 @@ static void on_source(struct s3_request *r)
     const S3__Object *source = c->source.extent.object;
     S3__Object *object = c->call.object;
 
-    if (!c->replaces_headers) {
-        object->headers = source->headers;
-        object->n_headers = source->n_headers;
-    }
+    if (!c->replaces_headers && !s3_copy_headers(r, object, source))
+        return;
     if (!c->replaces_tags) {
         object->tags = source->tags;
         object->n_tags = source->n_tags;

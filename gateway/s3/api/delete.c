@@ -202,6 +202,9 @@ static void parse_entries(struct s3_request *r)
             s3_wait(r, 0, parse_entries);
             return;
         }
+        /* A misspelled VersionId or condition would delete what the client wants to keep. */
+        if (!xml_has_only(r, b->unparsed, NAMES("Key", "VersionId", "ETag", "Size", "LastModifiedTime")))
+            return;
         struct entry *e = &b->entries[b->count++];
         s3__deletion__init(&e->deletion);
         e->deletion.key = xml_child_text(b->unparsed, "Key");

@@ -10,6 +10,7 @@
 #define MODE_HEADER "x-amz-object-lock-mode"
 #define DATE_HEADER "x-amz-object-lock-retain-until-date"
 #define HOLD_HEADER "x-amz-object-lock-legal-hold"
+#define EVENT_HOLD_HEADER "x-amz-object-lock-event-hold"
 
 static bool require_object_lock(struct s3_request *r)
 {
@@ -52,6 +53,9 @@ bool s3_take_locks(struct s3_request *r, S3__Object *object)
 {
     struct bytes mode = s3_header(r, MODE_HEADER), date = s3_header(r, DATE_HEADER), hold = s3_header(r, HOLD_HEADER);
 
+    if (!s3_reject_header(r, EVENT_HOLD_HEADER) || !s3_reject_header(r, EVENT_HOLD_HEADER "-duration-days") ||
+        !s3_reject_header(r, EVENT_HOLD_HEADER "-duration-years"))
+        return false;
     if ((mode.n != 0 || date.n != 0) && !(require_object_lock(r) && s3_require(r, "s3:PutObjectRetention", S3__RIGHT__WRITE) &&
                                           parse_retention(r, mode, date, S3_INVALID_ARGUMENT, object)))
         return false;
@@ -98,7 +102,8 @@ void s3_put_retention(struct s3_request *r)
     S3__Object values = S3__OBJECT__INIT;
     const struct xml_node *root;
 
-    if (!require_object_lock(r) || (root = xml_document(r, "Retention")) == NULL)
+    if (!require_object_lock(r) || (root = xml_document(r, "Retention")) == NULL ||
+        !xml_has_only(r, root, NAMES("Mode", "RetainUntilDate")))
         return;
     /* An empty document removes the retention. */
     if (root->child == NULL || parse_retention(r, bytes_str(xml_child_text(root, "Mode")),

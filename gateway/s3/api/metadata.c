@@ -9,6 +9,7 @@
 #include "net/text/ascii.h"
 
 #define USER_PREFIX BYTES_LIT("x-amz-meta-")
+#define REDIRECT_HEADER "x-amz-website-redirect-location"
 #define STORED_HEADER_BYTES_MAX 8192u /* of all names and values */
 
 /* The headers that are stored besides user metadata. */
@@ -22,7 +23,7 @@ static const struct content_header {
     {"content-disposition", "Content-Disposition", "response-content-disposition", NULL, false},
     {"cache-control", "Cache-Control", "response-cache-control", NULL, true},
     {"expires", "Expires", "response-expires", NULL, true},
-    {"x-amz-website-redirect-location", "x-amz-website-redirect-location", NULL, NULL, false},
+    {REDIRECT_HEADER, REDIRECT_HEADER, NULL, NULL, false},
 };
 #define CONTENT_HEADERS (sizeof content_headers / sizeof content_headers[0])
 
@@ -128,6 +129,20 @@ bool s3_take_headers(struct s3_request *r, S3__Object *object)
         if (is_stored(h) && !add_header(r, object, h))
             return false;
     return true;
+}
+
+bool s3_copy_headers(struct s3_request *r, S3__Object *object, const S3__Object *source)
+{
+    const struct http_header redirect = {BYTES_LIT(REDIRECT_HEADER), s3_header(r, REDIRECT_HEADER)};
+
+    if (redirect.value.n > S3_METADATA_MAX)
+        return s3_fail(r, S3_METADATA_TOO_LARGE);
+    if ((object->headers = s3_alloc(r, (source->n_headers + 1) * sizeof(S3__Pair *))) == NULL)
+        return false;
+    for (size_t i = 0; i < source->n_headers; i++)
+        if (strcmp(source->headers[i]->name, REDIRECT_HEADER) != 0)
+            object->headers[object->n_headers++] = source->headers[i];
+    return redirect.value.n == 0 || add_header(r, object, &redirect);
 }
 
 bool s3_take_tags(struct s3_request *r, S3__Object *object)

@@ -11,6 +11,8 @@
 S3__Object *s3_new_object(struct s3_request *r);
 /* Gives it the request's content headers and user metadata. */
 bool s3_take_headers(struct s3_request *r, S3__Object *object);
+/* The headers of a copy that keeps those of its source.  As in AWS, the website redirect is the request's own. */
+bool s3_copy_headers(struct s3_request *r, S3__Object *object, const S3__Object *source);
 /* Gives it the request's tags. */
 bool s3_take_tags(struct s3_request *r, S3__Object *object);
 /* Gives it the size, ETag and checksum of its only part. */

@@ -301,15 +301,11 @@ static void on_completed(struct s3_request *r, S3__Result *result)
     xml_send(r, &w);
 }
 
-static void complete(struct s3_request *r)
+/* As in AWS, the customer's key is needed only if the upload has a checksum algorithm.  A key that is sent must be right. */
+static bool checks_customer_key(const struct s3_request *r, const S3__Object *upload)
 {
-    s3_call(r, r->bucket, S3_CALL(COMPLETE_UPLOAD, complete_upload, r->state), on_completed);
-}
-
-/* Many clients send no customer key with this request, and AWS lets them.  A key that is sent must be the right one. */
-static bool has_customer_key(const struct s3_request *r)
-{
-    return s3_header(r, "x-amz-server-side-encryption-customer-key").p != NULL;
+    return s3_header(r, "x-amz-server-side-encryption-customer-key").p != NULL ||
+           (upload->cipher != NULL && upload->cipher->is_customers && s3_has_checksum(upload->checksum));
 }
 
 static bool headers_match_upload(struct s3_request *r, const S3__Object *upload)
@@ -319,7 +315,7 @@ static bool headers_match_upload(struct s3_request *r, const S3__Object *upload)
 
     if (type.n != 0 && !bytes_ieq(type, bytes_str(s3_checksum_type_name(upload->checksum))))
         return s3_failf(r, S3_INVALID_REQUEST, "The upload was created with another checksum type.");
-    return !has_customer_key(r) || s3_open_body_key(r, upload, false, &key);
+    return !checks_customer_key(r, upload) || s3_open_body_key(r, upload, false, &key);
 }
 
 /* The upload is gone if this request repeats one that has completed it. */
@@ -328,7 +324,7 @@ static void check_upload(struct s3_request *r, S3__Result *result)
     if (result->error != S3_OK && result->error != S3_NO_SUCH_UPLOAD)
         s3_fail_with(r, result);
     else if (result->error == S3_NO_SUCH_UPLOAD || headers_match_upload(r, result->object))
-        complete(r);
+        s3_call(r, r->bucket, S3_CALL(COMPLETE_UPLOAD, complete_upload, r->state), on_completed);
 }
 
 void s3_complete_upload(struct s3_request *r)
@@ -341,10 +337,7 @@ void s3_complete_upload(struct s3_request *r)
         return;
     c->key = r->key;
     c->upload = upload.id;
-    if (s3_header(r, TYPE_HEADER).n != 0 || has_customer_key(r))
-        s3_try_call(r, r->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), check_upload);
-    else
-        complete(r);
+    s3_try_call(r, r->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), check_upload);
 }
 
 /* ---- AbortMultipartUpload and ListParts ---- */

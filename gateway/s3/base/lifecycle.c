@@ -20,7 +20,7 @@ static bool matches(const S3__LifecycleRule *rule, const struct s3_lifecycle_sub
 
     if (!rule->enabled || strncmp(subject->key, rule->prefix, strlen(rule->prefix)) != 0)
         return false;
-    if (rule->size_above != 0 && (!has_size || object->size <= rule->size_above))
+    if (s3_has_size_above(rule) && (!has_size || object->size <= rule->size_above))
         return false;
     if (rule->size_below != 0 && (!has_size || object->size >= rule->size_below))
         return false;

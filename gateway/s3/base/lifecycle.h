@@ -31,6 +31,12 @@ struct s3_expiry {
     uint64_t time_s;               /* Unix time */
 };
 
+/* Whether the rule has an ObjectSizeGreaterThan.  One of 0 spares empty objects. */
+static inline bool s3_has_size_above(const S3__LifecycleRule *rule)
+{
+    return rule->has_size_above || rule->size_above != 0;
+}
+
 /* When the current version of `key` expires, for x-amz-expiration. */
 struct s3_expiry s3_object_expiry(const S3__Bucket *bucket, const char *key, const S3__Object *object);
 /* The same for any subject.  day_s is S3_DAY_S, except in tests. */

@@ -242,3 +242,30 @@ struct xml_node *xml_document(struct s3_request *r, const char *name)
     s3_fail(r, rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_MALFORMED_XML);
     return NULL;
 }
+
+static bool is_expected(const struct xml_node *node, const char *const *names)
+{
+    size_t n = strlen(node->name);
+
+    for (; *names != NULL; names++)
+        if (strncmp(*names, node->name, n) == 0 && ((*names)[n] == '+' || (*names)[n] == '\0'))
+            return (*names)[n] == '+' || xml_next(node) == NULL;
+    return false;
+}
+
+bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names)
+{
+    static const char *const lacking[] = {
+        "DefaultEventHold", "EventHold", "EventHoldDuration", "NoncurrentVersionTransition", "Transition", NULL,
+    };
+
+    if (parent != NULL && parent->text[strspn(parent->text, " \t\r\n")] != '\0')
+        return s3_failf(r, S3_MALFORMED_XML, "<%.100s> takes elements, not text.", parent->name);
+    for (const struct xml_node *node = parent != NULL ? parent->child : NULL; node != NULL; node = node->next) {
+        if (is_one_of(bytes_str(node->name), lacking))
+            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement <%s>.", node->name);
+        if (!is_expected(node, names))
+            return s3_failf(r, S3_MALFORMED_XML, "<%.100s> is unexpected or repeated in <%.100s>.", node->name, parent->name);
+    }
+    return true;
+}

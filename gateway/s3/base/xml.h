@@ -2,6 +2,7 @@
 #ifndef DFS_GATEWAY_S3_BASE_XML_H
 #define DFS_GATEWAY_S3_BASE_XML_H
 
+#include "gateway/s3/base/names.h"
 #include "gateway/s3/base/request.h"
 #include "net/text/text_buffer.h"
 
@@ -20,6 +21,9 @@ struct xml_node {
 int xml_parse(struct arena *a, struct bytes document, struct xml_node **root);
 /* The root of the request's document, which must have this name.  Returns NULL after it has responded with MalformedXML. */
 struct xml_node *xml_document(struct s3_request *r, const char *name);
+/* Checks that the element has no text, and only children with these names.  Only a name that ends with '+' may be repeated.  The
+ * element may be NULL.  Responds with MalformedXML, or with NotImplemented for a feature of AWS that the gateway lacks. */
+bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names);
 /* The first child of that name, or NULL.  The parent may be NULL. */
 struct xml_node *xml_child(const struct xml_node *parent, const char *name);
 /* The next sibling with the same name, or NULL. */
