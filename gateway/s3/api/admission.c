@@ -25,10 +25,10 @@ static void admit(struct s3_request *r)
 static void on_usage(struct s3_request *r, S3__Result *result)
 {
     const struct admission *a = r->state;
-    uint64_t quota = result->bucket->quota_bytes;
+    uint64_t quota = r->bucket->quota_bytes;
     uint64_t used = result->usage != NULL ? result->usage->bytes + result->usage->old_bytes + result->usage->upload_bytes : 0;
 
-    if (quota != 0 && used + a->bytes - a->replaced_bytes > quota)
+    if (used + a->bytes - a->replaced_bytes > quota)
         s3_fail(r, S3_QUOTA_EXCEEDED);
     else
         admit(r);
@@ -40,7 +40,7 @@ static void check_quota(struct s3_request *r)
     S3__Empty empty = S3__EMPTY__INIT;
 
     if (r->bucket->quota_bytes != 0 && a->bytes != S3_LENGTH_UNKNOWN && a->bytes > a->replaced_bytes)
-        s3_call(r, r->bucket, S3_CALL(GET_BUCKET, get_bucket, &empty), on_usage);
+        s3_call(r, r->bucket, S3_CALL(GET_USAGE, get_usage, &empty), on_usage);
     else
         admit(r);
 }

@@ -19,6 +19,7 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_GET_ENTRY:
     case S3__CALL__OP_LIST_BUCKETS:
     case S3__CALL__OP_GET_BUCKET:
+    case S3__CALL__OP_GET_USAGE:
     case S3__CALL__OP_GET_OBJECT:
     case S3__CALL__OP_LIST:
     case S3__CALL__OP_GET_UPLOAD:

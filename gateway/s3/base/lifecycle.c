@@ -13,12 +13,22 @@ static bool has_tag(const S3__Object *object, const S3__Pair *tag)
     return false;
 }
 
+/* Each PUT and GET may try 1,000 prefixes, and most of them differ within a few bytes. */
+static bool has_prefix(const char *key, const char *prefix)
+{
+    while (*prefix != '\0' && *prefix == *key) {
+        prefix++;
+        key++;
+    }
+    return *prefix == '\0';
+}
+
 static bool matches(const S3__LifecycleRule *rule, const struct s3_lifecycle_subject *subject)
 {
     const S3__Object *object = subject->object;
     bool has_size = !object->is_marker && subject->kind != S3_LIFECYCLE_UPLOAD;
 
-    if (!rule->enabled || strncmp(subject->key, rule->prefix, strlen(rule->prefix)) != 0)
+    if (!rule->enabled || !has_prefix(subject->key, rule->prefix))
         return false;
     if (s3_has_size_above(rule) && (!has_size || object->size <= rule->size_above))
         return false;
@@ -54,9 +64,9 @@ struct s3_expiry s3_lifecycle_expiry(const S3__Bucket *bucket, const struct s3_l
 
     for (size_t i = 0; i < bucket->n_lifecycle; i++) {
         const S3__LifecycleRule *rule = bucket->lifecycle[i];
-        uint64_t time_s = due_s(rule, subject, day_s);
+        uint64_t time_s = matches(rule, subject) ? due_s(rule, subject, day_s) : NEVER;
 
-        if (time_s < first.time_s && matches(rule, subject))
+        if (time_s < first.time_s)
             first = (struct s3_expiry){rule, time_s};
     }
     return first;

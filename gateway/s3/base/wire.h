@@ -1,5 +1,5 @@
-/* Reads protobuf's wire format in place, for the lists, whose entries are too many to decode with protobuf-c.  Pure; any
- * thread. */
+/* Reads protobuf's wire format in place, for the entries of lists and the rules of buckets, which are too many to decode with
+ * protobuf-c.  Pure; any thread. */
 #ifndef DFS_GATEWAY_S3_BASE_WIRE_H
 #define DFS_GATEWAY_S3_BASE_WIRE_H
 
@@ -7,11 +7,12 @@
 
 enum { WIRE_VARINT = 0, WIRE_64_BITS = 1, WIRE_LENGTH = 2, WIRE_32_BITS = 5 };
 
-/* The numbers of the fields of net/pb/s3.proto that a list has. */
+/* The numbers of the fields of net/pb/s3.proto that are read this way. */
 enum { RESULT_ITEMS = 15 };
 enum { ITEM_KEY = 1, ITEM_OBJECT, ITEM_IS_LATEST };
 enum { OBJECT_SIZE = 1, OBJECT_MD5, OBJECT_PARTS, OBJECT_TIME, OBJECT_OWNER, OBJECT_VERSION, OBJECT_IS_NULL, OBJECT_IS_MARKER,
        OBJECT_BODY, OBJECT_CHECKSUM = 12 };
+enum { BUCKET_TAGS = 5, BUCKET_CORS = 6, BUCKET_LIFECYCLE = 8, BUCKET_POLICY = 13 };
 enum { CHECKSUM_KIND = 1, CHECKSUM_COMPOSITE = 3 };
 
 struct wire_field {

@@ -61,14 +61,19 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
     return write_bucket(t, bucket);
 }
 
-int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
+int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call)
 {
     int rc = s3_txn_load_usage(t);
 
     (void)call;
-    t->result.bucket = t->bucket;
     t->result.usage = t->usage;
     return rc;
+}
+
+int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    t->result.bucket = t->bucket;
+    return s3_serve_get_usage(t, call);
 }
 
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)

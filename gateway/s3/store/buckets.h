@@ -7,6 +7,7 @@
 /* The calls of net/pb/s3.proto. */
 int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call);
 

@@ -194,7 +194,7 @@ static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, s
         return rc;
     if (strlen(e->garbage->key) > S3_KEY_MAX)
         return DFS_ECORRUPT;
-    if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY && (rc = s3_txn_enter(t, e->garbage->bucket)) != 0)
+    if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY && (rc = s3_txn_enter_objects(t, e->garbage->bucket)) != 0)
         return rc;
     switch (e->garbage->kind) {
     case S3__GARBAGE__KIND__TRASH:

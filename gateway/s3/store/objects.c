@@ -75,7 +75,7 @@ int quota_check(const struct s3_txn *t, uint64_t before)
 void object_respond(struct s3_txn *t, S3__Object *object)
 {
     object->n_headers = 0;
-    if (t->bucket->n_lifecycle == 0) /* tags select the rule of x-amz-expiration */
+    if (!t->has_lifecycle) /* tags select the rule of x-amz-expiration */
         object->n_tags = 0;
     object->chunk = NULL;
     t->result.object = object;

@@ -21,6 +21,8 @@ enum scope {
     FIRST_PARTITION,
     BUCKET_ID, /* the bucket need not exist */
     BUCKET,
+    OBJECTS, /* of a bucket that exists; the call needs no more than s3_txn_enter_objects() */
+    BODIES,  /* the same, but the bucket need not exist */
 };
 
 struct call_type {
@@ -45,19 +47,20 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_RELIST_ENTRY] = {s3_serve_relist_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
+    [S3__CALL__OP_GET_USAGE] = {s3_serve_get_usage, OBJECTS, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
     [S3__CALL__OP_DELETE_BUCKET] = {s3_serve_delete_bucket, BUCKET_ID, false},
-    [S3__CALL__OP_GET_OBJECT] = {s3_serve_get_object, BUCKET, false},
-    [S3__CALL__OP_PUT_OBJECT] = {s3_serve_put_object, BUCKET, true},
-    [S3__CALL__OP_SET_OBJECT] = {s3_serve_set_object, BUCKET, false},
-    [S3__CALL__OP_DELETE_OBJECTS] = {s3_serve_delete_objects, BUCKET, false},
-    [S3__CALL__OP_LIST] = {s3_serve_list, BUCKET, false},
-    [S3__CALL__OP_CREATE_UPLOAD] = {s3_serve_create_upload, BUCKET, true},
-    [S3__CALL__OP_GET_UPLOAD] = {s3_serve_get_upload, BUCKET, false},
-    [S3__CALL__OP_PUT_PART] = {s3_serve_put_part, BUCKET, true},
-    [S3__CALL__OP_COMPLETE_UPLOAD] = {s3_serve_complete_upload, BUCKET, true},
-    [S3__CALL__OP_ABORT_UPLOAD] = {s3_serve_abort_upload, BUCKET, false},
-    [S3__CALL__OP_LOCATE] = {s3_serve_locate, BUCKET_ID, false},
+    [S3__CALL__OP_GET_OBJECT] = {s3_serve_get_object, OBJECTS, false},
+    [S3__CALL__OP_PUT_OBJECT] = {s3_serve_put_object, OBJECTS, true},
+    [S3__CALL__OP_SET_OBJECT] = {s3_serve_set_object, OBJECTS, false},
+    [S3__CALL__OP_DELETE_OBJECTS] = {s3_serve_delete_objects, OBJECTS, false},
+    [S3__CALL__OP_LIST] = {s3_serve_list, OBJECTS, false},
+    [S3__CALL__OP_CREATE_UPLOAD] = {s3_serve_create_upload, OBJECTS, true},
+    [S3__CALL__OP_GET_UPLOAD] = {s3_serve_get_upload, OBJECTS, false},
+    [S3__CALL__OP_PUT_PART] = {s3_serve_put_part, OBJECTS, true},
+    [S3__CALL__OP_COMPLETE_UPLOAD] = {s3_serve_complete_upload, OBJECTS, true},
+    [S3__CALL__OP_ABORT_UPLOAD] = {s3_serve_abort_upload, OBJECTS, false},
+    [S3__CALL__OP_LOCATE] = {s3_serve_locate, BODIES, false},
     [S3__CALL__OP_UNDO] = {s3_serve_undo, BUCKET_ID, false},
     [S3__CALL__OP_PURGE] = {s3_serve_purge, BUCKET_ID, false},
     [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
@@ -109,14 +112,14 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
         return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not understand this call.");
     if (type->scope == FIRST_PARTITION && t->holder->index != 0)
         return S3_INVALID_REQUEST;
-    if (type->scope == BUCKET_ID || type->scope == BUCKET) {
-        int rc = s3_txn_enter(t, call->bucket);
+    if (type->scope != ANY_PARTITION && type->scope != FIRST_PARTITION) {
+        int rc = (type->scope == OBJECTS || type->scope == BODIES ? s3_txn_enter_objects : s3_txn_enter)(t, call->bucket);
 
         if (rc != 0)
             return rc;
         if (t->bucket != NULL)
             t->result.versioning = t->bucket->versioning;
-        else if (type->scope == BUCKET)
+        else if (type->scope == BUCKET || type->scope == OBJECTS)
             return S3_NO_SUCH_BUCKET;
     }
     return type->needs_space && map_is_full(t->map) ? S3_INSUFFICIENT_STORAGE : type->serve(t, call);

@@ -1,7 +1,11 @@
 #include "gateway/s3/store/txn.h"
 
+#include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/sweep.h"
 #include "net/sys/clock.h"
+#include "net/text/text_buffer.h"
+
+#define SMALL_BUCKET_BYTES 256u /* of a row that is cheaper to decode whole than to copy */
 
 void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map)
 {
@@ -40,19 +44,66 @@ int s3_txn_end(struct s3_txn *t, int rc)
     return rc;
 }
 
-int s3_txn_enter(struct s3_txn *t, uint64_t bucket)
+/* Copies the fields of an encoded Bucket that s3_txn_enter_objects() decodes. */
+static int copy_small_settings(struct s3_txn *t, struct bytes rest, struct text_buffer *out)
+{
+    struct wire_field f;
+
+    for (const char *start = rest.p; rest.n != 0; start = rest.p) {
+        if (!wire_take(&rest, &f))
+            return DFS_ECORRUPT;
+        if (f.number == BUCKET_LIFECYCLE)
+            t->has_lifecycle = true;
+        else if (f.number != BUCKET_TAGS && f.number != BUCKET_CORS && f.number != BUCKET_POLICY)
+            text_append(out, bytes_of(start, (size_t)(rest.p - start)));
+    }
+    return out->failed ? DFS_ENOMEM : 0;
+}
+
+static int decode_bucket(struct s3_txn *t, struct bytes value)
+{
+    struct text_buffer small = {0};
+    int rc = 0;
+
+    if (t->is_partial && value.n > SMALL_BUCKET_BYTES) {
+        rc = copy_small_settings(t, value, &small);
+        value = bytes_of(small.data, small.len);
+    }
+    if (rc == 0)
+        rc = s3_txn_decode(t, value, &s3__bucket__descriptor, &t->bucket);
+    text_release(&small);
+    if (rc != 0)
+        return rc;
+    t->has_lifecycle |= t->bucket->n_lifecycle != 0;
+    return t->bucket->entry != NULL ? 0 : DFS_ECORRUPT;
+}
+
+static int enter(struct s3_txn *t, uint64_t bucket, bool is_partial)
 {
     struct row_key k;
+    struct bytes value;
 
-    if (bucket == t->bucket_id && t->bucket != NULL)
+    if (bucket == t->bucket_id && t->bucket != NULL && (is_partial || !t->is_partial))
         return 0;
     int rc = save_usage(t);
     if (rc != 0)
         return rc;
     t->bucket_id = bucket;
     t->bucket = NULL;
-    rc = s3_txn_get(t, row_of_number(&k, ROW_BUCKET, bucket), &s3__bucket__descriptor, &t->bucket);
-    return rc == 0 && t->bucket != NULL && t->bucket->entry == NULL ? DFS_ECORRUPT : rc;
+    t->is_partial = is_partial;
+    t->has_lifecycle = false;
+    rc = map_get(t->map, row_of_number(&k, ROW_BUCKET, bucket), &value);
+    return rc == 0 ? decode_bucket(t, value) : rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int s3_txn_enter(struct s3_txn *t, uint64_t bucket)
+{
+    return enter(t, bucket, false);
+}
+
+int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket)
+{
+    return enter(t, bucket, true);
 }
 
 int s3_txn_load_usage(struct s3_txn *t)

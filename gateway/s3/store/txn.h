@@ -31,6 +31,8 @@ struct s3_txn {
     /* The bucket that s3_txn_enter() has selected. */
     uint64_t bucket_id;
     S3__Bucket *bucket; /* NULL if it is deleted */
+    bool is_partial;    /* `bucket` is from s3_txn_enter_objects(), and must not be stored */
+    bool has_lifecycle; /* the bucket has rules, even if `bucket` lacks them */
     S3__Usage *usage;   /* NULL until s3_txn_load_usage() */
 };
 
@@ -41,6 +43,9 @@ int s3_txn_end(struct s3_txn *t, int rc);
 
 /* Selects the bucket that the other functions work on, which may be a deleted one.  Writes the counters of the previous one. */
 int s3_txn_enter(struct s3_txn *t, uint64_t bucket);
+/* The same for work on objects, which is frequent.  It does not decode the bucket's tags, CORS rules, lifecycle rules and policy,
+ * which may have hundreds of kilobytes. */
+int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket);
 /* Makes `usage` available.  Changes to it are written when the transaction ends or selects another bucket. */
 int s3_txn_load_usage(struct s3_txn *t);
 /* Sets the result's message, which is a static text, and returns `error`. */
