@@ -32,6 +32,10 @@ def creation(c):
     c.equal('another key may not', stranger.put('made').code, 'BucketAlreadyExists')
     c.equal('a writer creates no other bucket', writer.put('other').code, 'AccessDenied')
     c.equal('a lock is not ignored', s3.put('made', headers={'x-amz-bucket-object-lock-enabled': 'true'}).code, 'InvalidBucketState')
+    c.equal('nor a namespace, nor a region to list', [s3.put('other', headers={'x-amz-bucket-namespace': 'account-regional'}).status,
+                                                      s3.get('', **{'bucket-region': 'eu-west-1'}).status], [501, 501])
+    c.equal('the expected owner', [s3.head('made', headers={'x-amz-expected-bucket-owner': x}).status for x in ('admin', 'x')], [200, 403])
+    c.equal('a stranger cannot guess it', len({stranger.get('made', headers={'x-amz-expected-bucket-owner': x}).text('Message') for x in ('admin', 'x')}), 1)
     c.equal('a bucket with an object is not deleted', s3.delete('made').code, 'BucketNotEmpty')
     c.equal('each key lists its own buckets', [x.get('').texts('Buckets/Bucket/Name') for x in (writer, stranger)], [['made'], []])
     s3.delete('made', 'key').must()
@@ -44,6 +48,7 @@ def host_style(c):
     s3.create_bucket('a.b-c')
     s3.request('PUT', path='/d//e', body=b'content', headers={'host': 'a.b-c.s3.example:1'}).must()
     c.equal('the host names the bucket', s3.keys('a.b-c'), ['d//e'])
+    c.equal('also with a final dot', s3.request('GET', path='/d//e', headers={'host': 'A.b-c.s3.example.'}).body, b'content')
     for host in ('s3.example', 'a.b-cs3.example'):
         c.equal(f'{host} names none', s3.get('a.b-c', 'd//e', headers={'host': host}).body, b'content')
 
@@ -104,7 +109,7 @@ def cors(c):
         c.equal(f'a response {status} exposes the ETag', [response.status, *(response.headers.get('access-control-' + x) for x in (
             'allow-origin', 'expose-headers'))], [status, 'https://app.example', 'ETag'])
     c.ok('caches learn that the origin matters', 'Origin' in s3.get('shared', 'key').headers.get('vary', ''))
-    for change in ({'ExposeHeader': 'a\nb: c'}, {'AllowedMethod': 'PATCH'}, {'AllowedOrigin': '*.*'}, {'AllowedOrigin': None}):
+    for change in ({'ExposeHeader': 'a\nb: c'}, {'AllowedMethod': 'PATCH'}, {'AllowedOrigin': '*.*'}, {'AllowedOrigin': None}, {'AllowedHeaders': 'a'}):
         c.equal(f'{change} is not stored',
                 s3.put('shared', body=document('CORSConfiguration', {'CORSRule': {**rule, **change}}), cors='').status, 400)
     s3.delete('shared', cors='').must()
@@ -128,6 +133,23 @@ def lifecycle(c):
         c.equal(f'{change} is rejected', put(**change).status, 400)
     c.equal('the first rule is returned unchanged', [x.text for x in s3.get('aging', lifecycle='').xml.iter() if x.text],
             ['<a&b>', 'logs/', 'a', 'b', '9', 'Enabled', '2099-01-01T00:00:00.000Z', '2', '3'])
+    put(Filter={'ObjectSizeGreaterThan': 0}).must()
+    c.equal('a size above 0 is returned', s3.get('aging', lifecycle='').text('.//ObjectSizeGreaterThan'), '0')
+    c.equal('and spares an empty object', ['x-amz-expiration' in s3.put('aging', 'k', x).must().headers for x in (b'', b'x')], [False, True])
+
+
+def the_largest_settings(c):
+    """Calls on objects skip most of such a bucket's row, and must neither miss the rest nor lose what they skip."""
+    b = s3.create_bucket('large')
+    rules = [{'ID': i, 'Status': 'Enabled', 'Filter': {'And': {'Prefix': f'{i}/', 'Tag': {'Key': 'a', 'Value': 'b'}}}, 'Expiration': {'Days': 1}}
+             for i in range(1001)]
+    c.equal('1,001 and 1,000 rules', [s3.put(b, body=document('LifecycleConfiguration', {'Rule': rules[:n]}), lifecycle='').status
+                                      for n in (1001, 1000)], [400, 200])
+    c.equal('51 and 50 tags', [s3.put(b, body=tagging(dict.fromkeys(range(n), 'x')), tagging='').status for n in (51, 50)], [400, 204])
+    s3.set_versioning(b)
+    r = s3.put(b, '999/k', b'x', {'x-amz-tagging': 'a=b'}).must()
+    c.ok('a PUT has a version and an expiration', r.version and r.headers['x-amz-expiration'].endswith('rule-id="999"'), r.headers)
+    c.equal('the rules are kept', len(s3.get(b, lifecycle='').texts('Rule/ID')), 1000)
 
 
 def xml_past_its_limits(c):
@@ -135,6 +157,7 @@ def xml_past_its_limits(c):
     s3.put('tagged', body=b'\xef\xbb\xbf' + tagging({'a': 'b'}), tagging='').must()
     attributes = b''.join(b' a%x=""' % i for i in range(400000))
     for what, body in {'a DOCTYPE': b'<!DOCTYPE Tagging [<!ENTITY e "x">]>' + tagging({'c': 'd'}), 'no document': b'', 'no XML': b'\xff{}',
+                       'UTF-16': tagging({'c': 'd'}).decode().encode('utf-16'),
                        'depth 17': b'<Tagging>' + b'<a>' * 16 + b'</a>' * 16 + b'<TagSet/></Tagging>',
                        'a million elements': b'<Tagging><TagSet/>' + b'<a/>' * 10 ** 6 + b'</Tagging>',
                        'many attributes': b'<Tagging' + attributes + b'><TagSet/></Tagging>', 'another root': b'<Delete/>'}.items():
@@ -143,6 +166,6 @@ def xml_past_its_limits(c):
     c.equal('the tags are unchanged', s3.get('tagged', tagging='').texts('TagSet/Tag/*'), ['a', 'b'])
 
 
-run_cases(c, [names, creation, host_style, unknown_subresources, unset_settings, cors, lifecycle, xml_past_its_limits])
+run_cases(c, [names, creation, host_style, unknown_subresources, unset_settings, cors, lifecycle, the_largest_settings, xml_past_its_limits])
 c.equal('the server ends', server.end(), 0)
 c.done()

@@ -51,6 +51,15 @@ def directives_choose_the_metadata(c):
     c.equal('an empty object', [s3.copy(bucket, 'empty2', B, 'empty').text('ETag') for bucket in (B, OTHER)], [etag_of(b'')] * 2)
 
 
+def a_website_redirect_is_not_copied(c):
+    s3, name = server.client(), 'x-amz-website-redirect-location'
+    b = s3.create_bucket('redirects')
+    s3.put(b, 'source', b'x', {name: '/a', 'x-amz-meta-a': 'b'}).must()
+    for key, headers in (('copy', {}), ('copy', {name: '/b'}), ('source', {name: '/c'})):
+        s3.copy(b, key, b, 'source', headers).must()
+        c.equal(f'{key} with {headers}', [s3.head(b, key).headers.get(x) for x in (name, 'x-amz-meta-a')], [headers.get(name), 'b'])
+
+
 def a_bad_copy_changes_nothing(c):
     s3.put(B, 'source', b'source').must()
     s3.put(B, 'target', b'target').must()
@@ -136,8 +145,7 @@ checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     s3.create_bucket(B)
     s3.create_bucket(OTHER)
-    run_cases(checks, [directives_choose_the_metadata, a_bad_copy_changes_nothing, parts_are_copied_from_ranges,
-                       a_copy_outlasts_its_source,
-                       a_long_copy_keeps_its_connection_alive])
+    run_cases(checks, [directives_choose_the_metadata, a_website_redirect_is_not_copied, a_bad_copy_changes_nothing,
+                       parts_are_copied_from_ranges, a_copy_outlasts_its_source, a_long_copy_keeps_its_connection_alive])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

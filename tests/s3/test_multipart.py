@@ -134,6 +134,9 @@ def a_completion_checks_a_customer_key_if_it_has_one(c):
     etag = s3.put_part(B, 'secret', upload, 1, b'x', key(b'a')).must().headers['etag']
     c.equal('a wrong key, and none', [s3.complete(B, 'secret', upload, [etag], h).status for h in (key(b'b'), {})], [400, 200])
     c.equal('the object', s3.get(B, 'secret', key(b'a')).body, b'x')
+    upload = s3.create_upload(B, 'secret', {**key(b'a'), 'x-amz-checksum-algorithm': 'CRC64NVME'})
+    etag = s3.put_part(B, 'secret', upload, 1, b'y', key(b'a')).must().headers['etag']
+    c.equal('with a checksum algorithm the key is needed', [s3.complete(B, 'secret', upload, [etag], h).status for h in ({}, key(b'a'))], [400, 200])
 
 
 def the_quota_counts_parts_and_old_versions(c):

@@ -73,6 +73,16 @@ def each_key_of_a_batch_is_authorized(c):
     c.equal('what is left', s3.keys(b), ['open/b', 'shut/a'])
 
 
+def an_etag_is_compared_only_for_a_reader(c):
+    s3, anybody = server.client(), server.client(None)
+    b = s3.create_bucket('blind')
+    set_policy(s3, b, ('Allow', ['s3:PutObject', 's3:DeleteObject'], '/*'))
+    etag = anybody.put(b, 'k', b'x', {'if-none-match': '*'}).must().headers['etag']
+    c.equal('a PUT, a DELETE and a batch', [anybody.put(b, 'k', b'', {'if-match': etag}).code, anybody.delete(b, 'k', {'if-match': etag}).code,
+                                            anybody.delete_many(b, [{'Key': 'k', 'ETag': etag}]).text('Error/Code')], ['AccessDenied'] * 3)
+    c.equal('an asterisk needs no right to read', anybody.delete(b, 'k', {'if-match': '*'}).status, 204)
+
+
 def headers_need_their_own_rights(c):
     s3, anybody = server.client(), server.client(None)
     b = s3.create_bucket('headers', {'x-amz-bucket-object-lock-enabled': 'true'})
@@ -95,6 +105,11 @@ def headers_need_their_own_rights(c):
     c.equal('a writer cannot bypass governance', [writer.delete(b, 'locked', bypass, versionId=version).code,
             writer.put(b, 'locked', b'<Retention/>', bypass, retention='').code,
             writer.delete_many(b, [{'Key': 'locked', 'VersionId': version}], bypass).text('Error/Code')], ['AccessDenied'] * 3)
+    default = {'ObjectLockEnabled': 'Enabled', 'Rule': {'DefaultRetention': {'Mode': 'GOVERNANCE', 'Days': 1, 'DefaultEventHold': {'Days': 1}}}}
+    held = {'Mode': 'GOVERNANCE', 'RetainUntilDate': '2100-01-01T00:00:00Z', 'EventHold': 'ON'}
+    c.equal('an event hold is not ignored', [s3.put(b, 'k', b'', {'x-amz-object-lock-event-hold': 'ON'}).status,
+                                             s3.put(b, 'locked', document('Retention', held), retention='').status,
+                                             s3.put(b, '', document('ObjectLockConfiguration', default), **{'object-lock': ''}).status], [501] * 3)
     c.equal('the owner can', s3.put(b, 'locked', b'<Retention/>', bypass, retention='').status, 200)
 
 
@@ -122,6 +137,6 @@ def a_form_chooses_its_response(c):
 checks = Checks()
 with S3Server(o.dfs).up() as server:
     run_cases(checks, [an_acl_opens_one_object, a_copy_needs_the_right_to_its_source, each_key_of_a_batch_is_authorized,
-                       headers_need_their_own_rights, a_form_chooses_its_response], at_once=5)
+                       an_etag_is_compared_only_for_a_reader, headers_need_their_own_rights, a_form_chooses_its_response], at_once=5)
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

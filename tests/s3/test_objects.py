@@ -198,6 +198,7 @@ def a_batch_delete_reports_each_key(c):
                            'k' * 1025, {'Key': 'batch/ ', 'VersionId': 'null'}])
     c.equal('the deleted keys', r.texts('Deleted/Key'), ['batch/<&>', 'batch/none', 'batch/ '])
     c.equal('the errors', r.texts('Error/Code'), ['PreconditionFailed', 'NoSuchVersion', 'KeyTooLongError'])
+    c.equal('a misspelled condition', s3.delete_many(B, [{'Key': 'batch/kept', 'Etag': '"x"'}]).outcome, (400, 'MalformedXML'))
     c.equal('none, and 1,001', [s3.delete_many(B, ['batch/kept'] * n).outcome for n in (0, 1001)], [(400, 'MalformedXML')] * 2)
     body = document('Delete', {'Quiet': True, 'Object': [{'Key': f'batch/{n}'} for n in [*range(999), 'last']]})
     c.equal('a wrong CRC32', s3.post(B, '', body, {'x-amz-checksum-crc32': checksum_of('crc32', b'')}, delete='').outcome, (400, 'BadDigest'))
