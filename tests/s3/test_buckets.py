@@ -35,7 +35,8 @@ def creation(c):
     c.equal('nor a namespace, nor a region to list', [s3.put('other', headers={'x-amz-bucket-namespace': 'account-regional'}).status,
                                                       s3.get('', **{'bucket-region': 'eu-west-1'}).status], [501, 501])
     c.equal('the expected owner', [s3.head('made', headers={'x-amz-expected-bucket-owner': x}).status for x in ('admin', 'x')], [200, 403])
-    c.equal('a stranger cannot guess it', len({stranger.get('made', headers={'x-amz-expected-bucket-owner': x}).text('Message') for x in ('admin', 'x')}), 1)
+    c.equal('a stranger cannot guess it',
+            len({stranger.get('made', headers={'x-amz-expected-bucket-owner': x}).text('Message') for x in ('admin', 'x')}), 1)
     c.equal('a bucket with an object is not deleted', s3.delete('made').code, 'BucketNotEmpty')
     c.equal('each key lists its own buckets', [x.get('').texts('Buckets/Bucket/Name') for x in (writer, stranger)], [['made'], []])
     s3.delete('made', 'key').must()
@@ -109,7 +110,8 @@ def cors(c):
         c.equal(f'a response {status} exposes the ETag', [response.status, *(response.headers.get('access-control-' + x) for x in (
             'allow-origin', 'expose-headers'))], [status, 'https://app.example', 'ETag'])
     c.ok('caches learn that the origin matters', 'Origin' in s3.get('shared', 'key').headers.get('vary', ''))
-    for change in ({'ExposeHeader': 'a\nb: c'}, {'AllowedMethod': 'PATCH'}, {'AllowedOrigin': '*.*'}, {'AllowedOrigin': None}, {'AllowedHeaders': 'a'}):
+    for change in ({'ExposeHeader': 'a\nb: c'}, {'AllowedMethod': 'PATCH'}, {'AllowedOrigin': '*.*'}, {'AllowedOrigin': None},
+                   {'AllowedHeaders': 'a'}):
         c.equal(f'{change} is not stored',
                 s3.put('shared', body=document('CORSConfiguration', {'CORSRule': {**rule, **change}}), cors='').status, 400)
     s3.delete('shared', cors='').must()
@@ -141,8 +143,8 @@ def lifecycle(c):
 def the_largest_settings(c):
     """Calls on objects skip most of such a bucket's row, and must neither miss the rest nor lose what they skip."""
     b = s3.create_bucket('large')
-    rules = [{'ID': i, 'Status': 'Enabled', 'Filter': {'And': {'Prefix': f'{i}/', 'Tag': {'Key': 'a', 'Value': 'b'}}}, 'Expiration': {'Days': 1}}
-             for i in range(1001)]
+    rules = [{'ID': i, 'Status': 'Enabled', 'Filter': {'And': {'Prefix': f'{i}/', 'Tag': {'Key': 'a', 'Value': 'b'}}},
+              'Expiration': {'Days': 1}} for i in range(1001)]
     c.equal('1,001 and 1,000 rules', [s3.put(b, body=document('LifecycleConfiguration', {'Rule': rules[:n]}), lifecycle='').status
                                       for n in (1001, 1000)], [400, 200])
     c.equal('51 and 50 tags', [s3.put(b, body=tagging(dict.fromkeys(range(n), 'x')), tagging='').status for n in (51, 50)], [400, 204])

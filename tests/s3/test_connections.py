@@ -52,7 +52,8 @@ def requests_may_be_pipelined(c):
     b = s3.create_bucket('pipelined')
     hidden = s3.prepare('DELETE', b, 'k').head()  # it is only the body of other requests
     requests = [s3.prepare('PUT', b, 'k', b'content'), s3.prepare('PUT', 'none', 'k', hidden), s3.prepare('GET', b, 'k', hidden),
-                s3.prepare('PUT', b, 'copy', hidden, {'x-amz-copy-source': f'{b}/k'}), s3.prepare('POST', b, '', batch('copy'), query={'delete': ''}),
+                s3.prepare('PUT', b, 'copy', hidden, {'x-amz-copy-source': f'{b}/k'}),
+                s3.prepare('POST', b, '', batch('copy'), query={'delete': ''}),
                 s3.prepare('HEAD', b, 'copy'), s3.prepare('GET', b, 'k', b'', {'connection': 'close'})]
     stream = b''.join(q.head() + q.body for q in requests)
     with s3.connect() as connection:
@@ -68,7 +69,8 @@ def an_open_document_does_not_keep_its_rights(c):
     s3.put(b, 'k').must()
     policy = json.dumps({'Statement': {'Effect': 'Allow', 'Principal': '*', 'Action': '*', 'Resource': '*'}}).encode()
     expect = {'expect': '100-continue'}
-    for name, command, denial in (('demoted', ('allow', 'demoted', b, 'read'), DENIED), ('removed', ('key', 'remove', 'removed'), (403, 'InvalidAccessKeyId'))):
+    for name, command, denial in (('demoted', ('allow', 'demoted', b, 'read'), DENIED),
+                                  ('removed', ('key', 'remove', 'removed'), (403, 'InvalidAccessKeyId'))):
         user = server.client(server.new_key(name, **{b: 'own'}))
         requests = user.prepare('PUT', b, '', policy, expect, {'policy': ''}), user.prepare('POST', b, '', batch('k'), expect, {'delete': ''})
         with user.connect() as first, user.connect() as second:
@@ -136,7 +138,8 @@ def an_outage_is_never_an_absence(c):
 
 checks = Checks()
 with S3Server(o.dfs).up() as server:
-    run_cases(checks, [an_outage_is_never_an_absence, a_request_may_end_anywhere, requests_may_be_pipelined, an_open_document_does_not_keep_its_rights,
-                       anonymous_documents_share_a_budget, a_batch_is_authorized_in_slices], at_once=2)
+    run_cases(checks, [an_outage_is_never_an_absence, a_request_may_end_anywhere, requests_may_be_pipelined,
+                       an_open_document_does_not_keep_its_rights, anonymous_documents_share_a_budget, a_batch_is_authorized_in_slices],
+              at_once=2)
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -136,7 +136,8 @@ def a_completion_checks_a_customer_key_if_it_has_one(c):
     c.equal('the object', s3.get(B, 'secret', key(b'a')).body, b'x')
     upload = s3.create_upload(B, 'secret', {**key(b'a'), 'x-amz-checksum-algorithm': 'CRC64NVME'})
     etag = s3.put_part(B, 'secret', upload, 1, b'y', key(b'a')).must().headers['etag']
-    c.equal('with a checksum algorithm the key is needed', [s3.complete(B, 'secret', upload, [etag], h).status for h in ({}, key(b'a'))], [400, 200])
+    c.equal('with a checksum algorithm the key is needed',
+            [s3.complete(B, 'secret', upload, [etag], h).status for h in ({}, key(b'a'))], [400, 200])
 
 
 def the_quota_counts_parts_and_old_versions(c):

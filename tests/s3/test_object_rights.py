@@ -107,9 +107,10 @@ def headers_need_their_own_rights(c):
             writer.delete_many(b, [{'Key': 'locked', 'VersionId': version}], bypass).text('Error/Code')], ['AccessDenied'] * 3)
     default = {'ObjectLockEnabled': 'Enabled', 'Rule': {'DefaultRetention': {'Mode': 'GOVERNANCE', 'Days': 1, 'DefaultEventHold': {'Days': 1}}}}
     held = {'Mode': 'GOVERNANCE', 'RetainUntilDate': '2100-01-01T00:00:00Z', 'EventHold': 'ON'}
-    c.equal('an event hold is not ignored', [s3.put(b, 'k', b'', {'x-amz-object-lock-event-hold': 'ON'}).status,
-                                             s3.put(b, 'locked', document('Retention', held), retention='').status,
-                                             s3.put(b, '', document('ObjectLockConfiguration', default), **{'object-lock': ''}).status], [501] * 3)
+    c.equal('an event hold is not ignored',
+            [s3.put(b, 'k', b'', {'x-amz-object-lock-event-hold': 'ON'}).status,
+             s3.put(b, 'locked', document('Retention', held), retention='').status,
+             s3.put(b, '', document('ObjectLockConfiguration', default), **{'object-lock': ''}).status], [501] * 3)
     c.equal('the owner can', s3.put(b, 'locked', b'<Retention/>', bypass, retention='').status, 200)
 
 
