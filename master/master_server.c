@@ -225,8 +225,9 @@ static void init_grower(struct master_server *m)
         .preallocate_bytes = o->volume_preallocate ? o->volume_size_limit_bytes : 0,
         .step = o->growth,
     };
-    m->topology.log_collection = raft_cluster_fsm(m->raft)->journals.log_collection;
-    m->topology.data_collection = raft_cluster_fsm(m->raft)->journals.data_collection;
+    m->topology.gateway_collections.log = raft_cluster_fsm(m->raft)->journals.log_collection;
+    m->topology.gateway_collections.data = raft_cluster_fsm(m->raft)->journals.data_collection;
+    m->topology.gateway_collections.s3 = raft_cluster_fsm(m->raft)->journals.s3_collection;
     plans_init(&m->grower.plans, m->raft, &m->jobs);
     for (size_t i = 0; i < ARRAY_LEN(o->growth_copy); i++)
         m->grower.step_by_copies[i] = o->growth_copy[i];

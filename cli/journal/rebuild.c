@@ -341,6 +341,7 @@ static int register_root(struct rebuild *r, struct journal_root *root)
     struct fid fid = {0};
     int rc = store_root(r, root, &fid);
 
+    memcpy(call.collections.s3, root->s3_collection, sizeof call.collections.s3);
     call.reg.root = fid;
     call.reg.id = root->id;
     call.reg.kind = root->kind;

@@ -508,8 +508,12 @@ static int check_all(struct check *c)
     uint32_t count = 0;
     int rc = c->is_restore ? 0 : reach_gateway(c);
 
-    if (rc != 0 || (rc = partition_client_read_label(&c->client, &count, &collections)) != 0 ||
-        (rc = list_needles(c, collections.s3)) != 0)
+    if (rc != 0 || (rc = partition_client_read_label(&c->client, &count, &collections)) != 0)
+        return rc;
+    if (collections.s3[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
+        return journal_admin_fail(&c->client.admin, DFS_ELOADING,
+                                  "the masters do not know the S3 collection: run `dfs journal rebuild`");
+    if ((rc = list_needles(c, collections.s3)) != 0)
         return rc;
     c->has_all_rows = true;
     for (c->partition = 0; c->partition < count; c->partition++)

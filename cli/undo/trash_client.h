@@ -22,6 +22,7 @@ struct holding {
     uint32_t volume_id;
     bool chosen; /* it belongs to -collection, or no collection was named */
     bool served, member;
+    bool is_s3;  /* its collection holds the content of S3 objects */
     bool legacy; /* served by a program without a trash */
     uint64_t dropped_ns, newest_ns, digest, files;
     struct version_list versions; /* of the last trash_list_versions(), sorted */

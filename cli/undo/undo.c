@@ -263,13 +263,20 @@ static void undo_volume(struct trash_client *a, struct holdings volume)
 {
     uint64_t since_ns = undoing_of(a)->since_ns;
     const struct holding *best = NULL;
-    bool served = false, by_dfs = false;
+    bool served = false, by_dfs = false, is_s3 = false;
 
     HOLDINGS_EACH(h, volume) {
         served |= h->served;
+        is_s3 |= h->is_s3;
         by_dfs |= h->served && !h->legacy;
         if (h->dropped_ns != 0 && (best == NULL || is_better(h, best)))
             best = h;
+    }
+    if (is_s3 && a->o->collection[0] == '\0') /* no object refers to its dead needles */
+        return;
+    if (is_s3 && !served && best != NULL) { /* `dfs s3 check -repair` would delete its files as orphans */
+        TRASH_FAIL(a, "volume %u is not restored, because S3 now uses the name of its collection", volume.first->volume_id);
+        return;
     }
     if (by_dfs && lacks_set(a, volume.first->volume_id)) {
         undoing_of(a)->met_drop = true;

@@ -153,6 +153,8 @@ static void on_enabled(struct repeated_call *c, int rc)
     }
     journal_header_encode(&(struct journal_header){JOURNAL_MANIFEST, .journal_id = s->root.id}, &manifest, 1, needle);
     memcpy(needle + JOURNAL_HEADER_BYTES, manifest.p, manifest.n);
+    if (s->root.kind == JOURNAL_KIND_MAP)
+        memcpy(s->root.s3_collection, c->response.collections.s3, sizeof s->root.s3_collection);
     s->writer = (struct writer){.client = s->client, .collections = c->response.collections};
     memcpy(s->writer.replication, s->root.replication, sizeof s->writer.replication);
     s->put = (struct writer_put){
@@ -197,6 +199,7 @@ int journal_create_start(const struct object_client *c, struct journal_create *c
     if (replication.n > 0)
         replica_placement_format(placement, s->root.replication);
     s->call.request.op = REGISTER_ENABLE;
+    s->call.request.reg.kind = create->kind;
     s->call.patience_ms = c->timeout_ms;
     s->call.done = on_enabled;
     repeated_call_start(c, &s->call, 0);

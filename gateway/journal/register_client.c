@@ -58,9 +58,8 @@ static int take_response(struct register_call *call, int status, struct bytes bo
         call->request_count = m.request_count;
     }
     call->page_count = m.page_count;
-    call->collections = m.collections;
-    if (call->collections.s3[0] == '\0')
-        memcpy(call->collections.s3, "s3", sizeof "s3");
+    if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
+        call->collections = m.collections;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
     return m.rc;

@@ -371,6 +371,8 @@ static void put_fields(char **w, const struct journal_root *root)
     put_name(w, root->replication);
     put(w, root->parent_id, 8);
     put_name(w, root->parent_pin);
+    if (root->kind == JOURNAL_KIND_MAP)
+        put_name(w, root->s3_collection);
     put(w, root->usage.size_bytes, 8);
     put(w, root->usage.live_bytes, 8);
     put(w, root->usage.stored_bytes, 8);
@@ -392,6 +394,8 @@ static void take_fields(struct reader *r, struct journal_root *root)
     take_name(r, root->replication, sizeof root->replication);
     root->parent_id = take(r, 8);
     take_name(r, root->parent_pin, sizeof root->parent_pin);
+    if (root->kind == JOURNAL_KIND_MAP)
+        take_name(r, root->s3_collection, sizeof root->s3_collection);
     root->usage.size_bytes = take(r, 8);
     root->usage.live_bytes = take(r, 8);
     root->usage.stored_bytes = take(r, 8);
@@ -407,7 +411,8 @@ static void take_fields(struct reader *r, struct journal_root *root)
 
 int journal_root_encode(const struct journal_root *root, struct bytes *out)
 {
-    size_t fields_max = ROOT_BYTES + sizeof root->name + sizeof root->replication + sizeof root->parent_pin;
+    size_t fields_max =
+        ROOT_BYTES + sizeof root->name + sizeof root->replication + sizeof root->parent_pin + sizeof root->s3_collection;
     size_t arrays = (size_t)root->range_count * RANGE_BYTES + (size_t)root->dead.count * RUN_BYTES +
                     (size_t)root->lists.count * LIST_BYTES;
     char *w = begin_needle(fields_max + arrays, out);

@@ -125,9 +125,9 @@ int assign_layout(struct assign *a, struct volume_layout **out)
                       GROWTH_REPLICAS_MAX);
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "invalid ttl '%.*s': use 1..255 with a unit m, h, d, w, M or y", BYTES_SHOWN(a->ttl, 40));
-    a->filter.for_journals = topology_collection_role(&m->topology, collection) != COLLECTION_USER;
-    if (a->filter.for_journals && !ttl_is_none(ttl))
-        return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_HOLDS_JOURNALS " and cannot have a TTL", collection);
+    a->filter.for_gateways = topology_collection_role(&m->topology, collection) != COLLECTION_USER;
+    if (a->filter.for_gateways && !ttl_is_none(ttl))
+        return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have a TTL", collection);
     if (a->disk.n == 0)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
     else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
@@ -398,7 +398,7 @@ static bool needs_reserve(struct assign *a)
 {
     struct volume_layout *l = a->layout;
 
-    return a->uses_reserve && a->filter.for_journals &&
+    return a->uses_reserve && volume_layout_holds_journals(l) &&
            (a->rounds > 0 || !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, &a->filter));
 }
 

@@ -58,7 +58,7 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
 
 static bool is_too_old(const struct placing *p, const struct data_node *n)
 {
-    return p->filter->for_journals && !n->supports_journals;
+    return p->filter->for_gateways && !n->supports_journals;
 }
 
 static bool usable(const struct placing *p, const struct data_node *n)
@@ -348,7 +348,7 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
     }
     add(out, "of %u volume server%s up", t->up, s);
     if (t->too_old > 0)
-        add(out, "%s %u had a version without virtual disks", comma(out), t->too_old);
+        add(out, "%s %u had a version without virtual disks and S3", comma(out), t->too_old);
     if (t->other_type > 0)
         add(out, "%s %u had no usable disk of type '%s'", comma(out), t->other_type, disk_type);
     if (t->full > 0)

@@ -66,6 +66,7 @@ static void finish(struct journal_call *call, int rc)
     }
     memcpy(response->collections.log, j->log_collection, sizeof response->collections.log);
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
+    memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     response->rc = rc;
     if (rc == 0)
         response->error[0] = '\0';
@@ -118,6 +119,8 @@ static void on_committed(void *arg, int rc, const char *why)
     }
     if (call->request.op == REGISTER_REBUILD_BEGIN || call->request.op == REGISTER_REBUILD_END)
         health_invalidate(call->master);
+    if (call->request.op == REGISTER_ENABLE || call->request.op == REGISTER_REBUILD_END)
+        heartbeat_tell_news(call->master); /* the names leave for the volume servers before the caller can write */
     call->synced = call->proposed = true;
     evaluate(call);
 }
@@ -170,9 +173,10 @@ static int reject(struct journal_call *call, int rc)
     case DFS_ELOADING:
         return fail(call, rc,
                     registers_of(call)->rebuilding
-                        ? "the masters' list of disks is being rebuilt; if that was interrupted, run `dfs journal rebuild` again"
-                        : "the masters' state was lost or is outdated, so their list of disks must be rebuilt: run `dfs journal "
-                          "rebuild`");
+                        ? "the masters' list of disks and S3 partitions is being rebuilt; if that was interrupted, run "
+                          "`dfs journal rebuild` again"
+                        : "the masters' state was lost or is outdated, so their list of disks and S3 partitions must be "
+                          "rebuilt: run `dfs journal rebuild`");
     case DFS_ENOTFOUND:
         return fail(call, rc, "there is no such journal");
     case DFS_EEXIST:
@@ -219,11 +223,12 @@ static int run_change(struct journal_call *call, enum journal_action action)
 static int raise_feature_version(struct journal_call *call)
 {
     const struct raft_view *view = raft_view(call->master->raft);
-    char why[REGISTER_ERROR_MAX] = "the masters have not moved to the feature version of virtual disks yet: try again";
+    char why[REGISTER_ERROR_MAX] = "the masters have not moved to the feature version of virtual disks and S3 yet: try again";
 
     for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
         if (m->up && m->feature_version < FEATURE_JOURNALS)
-            return fail(call, DFS_EUNSUPPORTED, "the master %s runs a version without virtual disks: upgrade all masters first",
+            return fail(call, DFS_EUNSUPPORTED,
+                        "the master %s runs a version without virtual disks and S3: upgrade all masters first",
                         master_name(m->address).text);
         if (!m->up)
             snprintf(why, sizeof why, "the first disk or S3 gateway needs all masters to be up, and %s is down",
@@ -234,6 +239,13 @@ static int raise_feature_version(struct journal_call *call)
     if (rc == WAITING)
         raft_cluster_want_journals(call->master->raft, true);
     return rc;
+}
+
+/* The S3 collection gets its name only when S3 is first used, so that until then a user may create a collection "s3". */
+static bool needs_s3_name(const struct journal_call *call)
+{
+    return call->request.op == REGISTER_ENABLE && call->request.reg.kind == JOURNAL_KIND_MAP &&
+           registers_of(call)->s3_collection[0] == '\0';
 }
 
 /* Proposes the change that enables journals.  The names are the caller's, the earlier ones for a rebuild, or new ones. */
@@ -253,6 +265,10 @@ static int enable(struct journal_call *call, enum journal_action action)
         collection_names_find(m, &names);
     memcpy(change.log_collection, names.log, sizeof change.log_collection);
     memcpy(change.data_collection, names.data, sizeof change.data_collection);
+    if (needs_s3_name(call)) {
+        collection_names_choose_s3(m, &names);
+        memcpy(change.s3_collection, names.s3, sizeof change.s3_collection);
+    }
     return make_change(call, &change);
 }
 
@@ -260,12 +276,23 @@ static int run_enable(struct journal_call *call)
 {
     const struct fsm_journals *j = registers_of(call);
 
-    if (!fsm_journals_enabled(j))
+    if (!fsm_journals_enabled(j) || needs_s3_name(call))
         return enable(call, JOURNAL_ENABLE);
     if (call->proposed)
         log_info("journals (for virtual disks and S3) are enabled, and use the collections '%s' and '%s'", j->log_collection,
                  j->data_collection);
+    if (call->proposed && j->s3_collection[0] != '\0')
+        log_info("the content of S3 objects goes to the collection '%s'", j->s3_collection);
     return 0;
+}
+
+static int run_rebuild_put(struct journal_call *call)
+{
+    struct journal_change change = change_of(call, JOURNAL_REBUILD_PUT);
+
+    if (change.reg.kind == JOURNAL_KIND_MAP)
+        memcpy(change.s3_collection, call->request.collections.s3, sizeof change.s3_collection);
+    return make_change(call, &change);
 }
 
 static int run_rebuild_begin(struct journal_call *call)
@@ -303,7 +330,7 @@ static int check_holder(struct journal_call *call)
     if (!holder_is_ahead(call))
         return 0;
     if (is_current(call))
-        registry_doubt(call->master, "a gateway knows a later state of its disk than the masters do");
+        registry_doubt(call->master, "a gateway knows a later state of its journal than the masters do");
     return reject(call, DFS_ELOADING);
 }
 
@@ -463,6 +490,8 @@ static const char *missing_parameter(const struct journal_message *request)
                    ? NULL
                    : "two different collection names, or none";
     case REGISTER_REBUILD_PUT:
+        if (names->s3[0] != '\0' && !is_collection_name(names->s3))
+            return "a valid collections.s3, or none";
         return reg->id != 0 && has_content && (reg->holder == 0 || has_lease) ? NULL : "id, kind and root";
     }
     return "op";
@@ -522,7 +551,7 @@ static int step(struct journal_call *call)
     case REGISTER_REBUILD_BEGIN:
         return run_rebuild_begin(call);
     case REGISTER_REBUILD_PUT:
-        return run_change(call, JOURNAL_REBUILD_PUT);
+        return run_rebuild_put(call);
     case REGISTER_REBUILD_END:
         return run_change(call, JOURNAL_REBUILD_END);
     }

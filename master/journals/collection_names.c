@@ -1,4 +1,4 @@
-/* Numbers the pairs of collection names, and searches the topology for them. */
+/* Numbers the names of the gateway collections, and searches the topology for them. */
 #include "master/journals/collection_names.h"
 
 #include <inttypes.h>
@@ -10,6 +10,7 @@
 
 #define LOG_NAME "dfs-log"
 #define DATA_NAME "dfs-data"
+#define S3_NAME "s3"
 
 struct search {
     struct master_server *master;
@@ -74,6 +75,23 @@ void collection_names_choose(struct master_server *m, struct journal_collections
     do
         name_pair(++number, out);
     while (has_replica_sets(m, out->log) || has_replica_sets(m, out->data));
+}
+
+static bool is_in_use(struct master_server *m, const char *name)
+{
+    char text[COLLECTION_NAME_MAX + 1];
+
+    return collection_find(m, bytes_str(name), text) == 0 || has_replica_sets(m, name);
+}
+
+void collection_names_choose_s3(struct master_server *m, struct journal_collections *out)
+{
+    snprintf(out->s3, sizeof out->s3, S3_NAME);
+    for (uint64_t number = 1; is_in_use(m, out->s3); number++)
+        if (number == 1)
+            snprintf(out->s3, sizeof out->s3, "dfs-" S3_NAME);
+        else
+            snprintf(out->s3, sizeof out->s3, "dfs-" S3_NAME "-%" PRIu64, number);
 }
 
 bool collection_names_find(struct master_server *m, struct journal_collections *out)

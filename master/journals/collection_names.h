@@ -1,4 +1,4 @@
-/* Chooses the names of the two collections that journals use, and finds them again after the Raft log was lost.
+/* Chooses the names of the gateway collections, and finds those of journals again after the Raft log was lost.
  *
  * The names are dfs-log and dfs-data, or dfs-log-N and dfs-data-N with an N above that of every such collection in the cluster.  So
  * the journals' pair is the one with the highest N.  Runs on the leader's loop. */
@@ -16,5 +16,8 @@ void collection_names_choose(struct master_server *m, struct journal_collections
 /* Sets *out to the pair with the highest N whose log collection has volumes.  If there is none, it returns false and sets the
  * first pair. */
 bool collection_names_find(struct master_server *m, struct journal_collections *out);
+/* Sets out->s3 to the first of s3, dfs-s3, dfs-s3-2, ... that has no volumes, under the condition of collection_names_choose().
+ * No search could tell this collection from a user's, so the roots of the partitions keep its name for a rebuild. */
+void collection_names_choose_s3(struct master_server *m, struct journal_collections *out);
 
 #endif

@@ -30,6 +30,15 @@ static void code_register(struct codec *c, struct journal_register *r)
     codec_u32(c, &r->usage.pins);
 }
 
+/* The name ends its entry, and is left out if it is "".  The entries of a cluster without S3 thus keep their first form. */
+static void code_s3_collection(struct codec *c, char name[JOURNAL_NAME_MAX])
+{
+    if (c->reads ? c->in.n == 0 : name[0] == '\0')
+        return;
+    codec_text(c, name, JOURNAL_NAME_MAX);
+    codec_require(c, name[0] != '\0');
+}
+
 void journal_change_code(struct codec *c, struct journal_change *change)
 {
     uint8_t action = (uint8_t)change->action;
@@ -42,6 +51,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     codec_bool(c, &change->drop_name);
     codec_text(c, change->log_collection, sizeof change->log_collection);
     codec_text(c, change->data_collection, sizeof change->data_collection);
+    code_s3_collection(c, change->s3_collection);
 }
 
 void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
@@ -54,6 +64,7 @@ void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
     codec_bool(c, &j->searched);
     for (uint32_t i = 0; i < FSM_JOURNALS_REMOVED; i++)
         codec_u64(c, &j->removed[i]);
+    code_s3_collection(c, j->s3_collection);
 }
 
 void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
@@ -161,7 +172,7 @@ static int check_register(const struct fsm_journals *j, const struct journal_cha
             return !fsm_journals_enabled(j) || was_removed(j, want->id) ? 0 : DFS_EAGAIN;
         return same_state(have, want) ? DFS_EAGAIN : DFS_ESTALE;
     default:
-        return fsm_journals_enabled(j) ? 0 : DFS_EAGAIN;
+        return fsm_journals_enabled(j) && (j->s3_collection[0] != '\0' || change->s3_collection[0] == '\0') ? 0 : DFS_EAGAIN;
     }
 }
 
@@ -202,6 +213,12 @@ static void set_collections(struct fsm_journals *j, const struct journal_change 
 {
     memcpy(j->log_collection, change->log_collection, sizeof j->log_collection);
     memcpy(j->data_collection, change->data_collection, sizeof j->data_collection);
+}
+
+static void set_s3_collection(struct fsm_journals *j, const struct journal_change *change)
+{
+    if (change->s3_collection[0] != '\0')
+        memcpy(j->s3_collection, change->s3_collection, sizeof j->s3_collection);
 }
 
 static int create(struct fsm_journals *j, const struct journal_register *want)
@@ -264,7 +281,7 @@ static void end_rebuild(struct fsm_journals *j)
     j->count = kept;
     j->searched = j->tentative && kept == 0;
     if (j->searched)
-        j->log_collection[0] = j->data_collection[0] = '\0';
+        j->log_collection[0] = j->data_collection[0] = j->s3_collection[0] = '\0';
     j->stale = j->rebuilding = j->tentative = false;
 }
 
@@ -282,7 +299,9 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
         return 0;
     switch (change->action) {
     case JOURNAL_ENABLE:
-        set_collections(j, change);
+        if (!fsm_journals_enabled(j))
+            set_collections(j, change);
+        set_s3_collection(j, change);
         break;
     case JOURNAL_CREATE:
         return create(j, &change->reg);
@@ -302,6 +321,7 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
         begin_rebuild(j, change);
         break;
     case JOURNAL_REBUILD_PUT:
+        set_s3_collection(j, change);
         return fsm_journals_restore(j, &(struct fsm_journal){.reg = change->reg, .rebuilt = true});
     case JOURNAL_REBUILD_END:
         end_rebuild(j);

@@ -15,16 +15,17 @@ static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
     return DFS_EAGAIN;
 }
 
-/* A gateway that takes a disk over cannot tell a record that the volume has lost from one that was never written. */
-static void say_disk_risk(struct repair *r, const struct condition *v, const struct reporter *s)
+/* A gateway that takes a journal over cannot tell a record that the volume has lost from one that was never written. */
+static void say_gateway_risk(struct repair *r, const struct condition *v, const struct reporter *s)
 {
-    const struct fsm_journals *j = &raft_cluster_fsm(r->master->raft)->journals;
     const char *name = collection_name_of(r->master, v->set_view.collection);
+    enum collection_role role = name != NULL ? topology_collection_role(&r->master->topology, name) : COLLECTION_USER;
 
-    if (name == NULL || !fsm_journals_enabled(j) || (strcmp(name, j->log_collection) != 0 && strcmp(name, j->data_collection) != 0))
-        return;
-    reportf(s, "The volume belongs to virtual disks, which may lose their latest writes or older blocks. Afterwards, run "
-               "`dfs journal accept` for each disk that waits for this volume, and then `dfs journal check`.");
+    if (role == COLLECTION_S3)
+        reportf(s, "The volume holds the content of S3 objects. Afterwards, run `dfs s3 check` to see which objects are affected.");
+    else if (role != COLLECTION_USER)
+        reportf(s, "The volume belongs to virtual disks or S3 partitions, which may lose their latest writes or older data. "
+                   "Afterwards, run `dfs journal accept` for each one that waits for this volume, and then `dfs journal check`.");
 }
 
 static int write_off(struct repair *r, const struct condition *v, bool apply, const struct reporter *s)
@@ -40,7 +41,7 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
     }
     if (!apply) {
         reportf(s, "All files of volume %u will be missing, even if a replica of it comes back.", id);
-        say_disk_risk(r, v, s);
+        say_gateway_risk(r, v, s);
         return 0;
     }
     rc = controller_write_off(r->master->controller, id);
@@ -91,7 +92,7 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
     if (apply)
         return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
     say_risk(v, copy, s);
-    say_disk_risk(r, v, s);
+    say_gateway_risk(r, v, s);
     return 0;
 }
 

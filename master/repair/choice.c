@@ -89,7 +89,7 @@ static bool is_too_old(const struct choice *c, const struct data_node *n)
 {
     const struct topo_volume *v = c->volume->set_view.volume;
 
-    return !n->supports_journals && v != NULL && volume_layout_holds_journals(v->layout);
+    return !n->supports_journals && v != NULL && volume_layout_role(v->layout) != COLLECTION_USER;
 }
 
 bool choice_allows(const struct choice *c, const struct repair_node *d)

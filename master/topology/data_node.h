@@ -104,7 +104,7 @@ struct data_node {
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
     bool keeps_sets;               /* it supports replica sets and generations */
-    bool supports_journals;        /* it may hold volumes of the collections of journals */
+    bool supports_journals;        /* it may hold volumes of the gateway collections */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */

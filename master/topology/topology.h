@@ -121,7 +121,7 @@ struct topology {
     uint32_t layout_count;
     struct disk_types disk_types;
     uint64_t size_limit_bytes;
-    const char *log_collection, *data_collection; /* of journals, borrowed from the replicated state; NULL or "": none */
+    struct gateway_collections gateway_collections; /* borrowed from the replicated state */
     /* A replica that clients are told of appeared (added) or went; may be NULL. */
     void (*on_location)(void *arg, struct data_node *node, uint32_t volume_id, bool added);
     void *arg;
@@ -145,7 +145,7 @@ void topology_release(struct topology *t);
 
 static inline enum collection_role topology_collection_role(const struct topology *t, const char *collection)
 {
-    return collection_role_of(collection, t->log_collection, t->data_collection);
+    return collection_role_of(collection, t->gateway_collections);
 }
 
 /* By "host:port", up or down; NULL. */

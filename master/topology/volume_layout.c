@@ -125,7 +125,7 @@ static const char *why_unavailable(const struct topo_volume *v)
         else if (v->replicas[i].node->draining)
             return "on a server that is being drained";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (!v->replicas[i].node->supports_journals && volume_layout_holds_journals(v->layout))
+        if (!v->replicas[i].node->supports_journals && volume_layout_role(v->layout) != COLLECTION_USER)
             return "on a server that does not support journals";
     return NULL;
 }

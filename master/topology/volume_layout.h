@@ -81,9 +81,14 @@ int volume_layout_get(struct topology *t, struct bytes collection, struct replic
 struct volume_layout *volume_layout_find(struct topology *t, struct bytes collection, struct replica_placement rp,
                                          struct ttl ttl, uint8_t disk_type);
 
+static inline enum collection_role volume_layout_role(const struct volume_layout *l)
+{
+    return topology_collection_role(l->topology, l->collection);
+}
+
 static inline bool volume_layout_holds_journals(const struct volume_layout *l)
 {
-    return topology_collection_role(l->topology, l->collection) != COLLECTION_USER;
+    return collection_holds_journals(volume_layout_role(l));
 }
 
 /* Whether a writable volume has a replica that matches. */

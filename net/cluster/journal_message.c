@@ -50,6 +50,18 @@ static const struct field report_fields[] = {
     FIELD(journal_report, clients, "clients", U32),
     FIELD(journal_report, waiting_ms, "waitingMs", U64),
     FIELD(journal_report, waiting, "waiting", TEXT),
+    FIELD(journal_report, s3.partitions, "partitions", U32),
+    FIELD(journal_report, s3.gateways, "gateways", U32),
+    FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
+    FIELD(journal_report, s3.overdue_ms, "overdueMs", U64),
+    FIELD(journal_report, s3.is_counted, "counted", FLAG),
+    FIELD(journal_report, s3.totals.buckets, "buckets", U64),
+    FIELD(journal_report, s3.totals.objects, "objects", U64),
+    FIELD(journal_report, s3.totals.bytes, "objectBytes", U64),
+    FIELD(journal_report, s3.totals.trash_objects, "trashObjects", U64),
+    FIELD(journal_report, s3.totals.trash_bytes, "trashBytes", U64),
+    FIELD(journal_report, s3.totals.full_buckets, "fullBuckets", U64),
+    FIELD(journal_report, s3.totals.full_bucket, "fullBucket", TEXT),
     {0},
 };
 
@@ -64,6 +76,7 @@ static const struct field tool_request_fields[] = {
 static const struct field collection_fields[] = {
     FIELD(journal_collections, log, "log", NAME),
     FIELD(journal_collections, data, "data", NAME),
+    FIELD(journal_collections, s3, "s3", NAME),
     {0},
 };
 

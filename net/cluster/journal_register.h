@@ -56,12 +56,31 @@ struct journal_request {
     uint64_t value;
 };
 
+/* The sums over the buckets of an S3 partition.  Objects include old versions, and their bytes also include open uploads. */
+struct s3_totals {
+    uint64_t buckets, objects, bytes, trash_objects, trash_bytes;
+    uint64_t full_buckets; /* have used at least S3_FULL_PERCENT of their quota */
+    char full_bucket[64];  /* the name of one of those, or "" */
+};
+#define S3_FULL_PERCENT 95u
+#define S3_ENDPOINT_MAX (ADDR_TEXT_MAX + sizeof "https://")
+
+/* Zero for a disk. */
+struct s3_report {
+    uint32_t partitions, gateways;  /* of the whole service, as the holder knows them */
+    char endpoint[S3_ENDPOINT_MAX]; /* "http://host:port" or "https://host:port": the holder's S3 port */
+    uint64_t overdue_ms;            /* how far the sweep of the trash is behind; 0: less than an hour */
+    bool is_counted;                /* `totals` is known */
+    struct s3_totals totals;
+};
+
 /* What a holder sends with each renewal, for the status.  The leader keeps it in memory. */
 struct journal_report {
     struct journal_usage usage;
     uint32_t clients;
     uint64_t waiting_ms;                 /* how long the oldest stalled request has waited; 0: none is stalled */
     char waiting[JOURNAL_WAIT_TEXT_MAX]; /* why, in one sentence */
+    struct s3_report s3;
 };
 
 #endif

@@ -98,7 +98,7 @@ int store_open(const struct store_options *o, struct store **out)
     if (rc == 0)
         rc = open_locations(s, o);
     if (rc == 0)
-        store_load_journal_collections(s);
+        store_load_gateway_collections(s);
     /* The names of the directories were borrowed for this call. */
     memset(s->shared.options.dirs, 0, sizeof s->shared.options.dirs);
     if (rc != 0) {

@@ -171,10 +171,12 @@ void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out);
  * belong to none.  Blocks.  DFS_EINVAL: no id; or why one could not be written, which has been logged. */
 int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers);
 
-/* ---- the two collections that hold journals (DESIGN.md, "Volumes of journals") ---- */
+/* ---- the gateway collections (DESIGN.md, "Volumes of journals" and "Volumes of S3") ---- */
 /* Applies the names to all present and future volumes. The next store_maintain() saves them in every data directory. Names that
  * are empty, equal or not plain are ignored, so a master that has lost its state takes no role away. Any thread; does not block. */
-void store_set_journal_collections(struct store *s, const char *log_name, const char *data_name);
+void store_set_gateway_collections(struct store *s, struct gateway_collections names);
+/* Saves the names in that volume's data directory now, unless that has been done. Logs a failure. Any thread; blocks. */
+void store_save_role(struct store *s, uint32_t volume_id);
 /* Any thread. */
 enum collection_role store_collection_role(struct store *s, const char *collection);
 /* Like store_snapshot(), but only the volumes with that role on one disk (store_disk_of()), in no order. The caller frees *out,

@@ -45,6 +45,7 @@ struct store {
     uint32_t taken_count;
     struct key_table guards; /* volume id to its packed guard: store_replica.h */
     char log_collection[COLLECTION_NAME_MAX + 1], data_collection[COLLECTION_NAME_MAX + 1]; /* of journals, or "" */
+    char s3_collection[COLLECTION_NAME_MAX + 1];                                            /* or "" */
     _Atomic uint64_t map_rebuilds; /* since start */
     struct vacuum_metrics compactions, commits;
     void (*on_delete)(void *arg, uint32_t volume_id);
@@ -66,9 +67,9 @@ void store_table_assign_roles_locked(struct store *s);
 
 /* ---- location_journals.c ---- */
 /* Reads the names that the data directories have saved.  Call it before the volumes are loaded.  Blocks. */
-void store_load_journal_collections(struct store *s);
+void store_load_gateway_collections(struct store *s);
 /* Writes the names to that directory, unless it has them.  A failure is logged, and the next call tries again.  Maintenance. */
-void store_save_journal_collections(struct disk_location *loc);
+void store_save_gateway_collections(struct disk_location *loc);
 
 /* ---- store_admin.c ---- */
 /* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */

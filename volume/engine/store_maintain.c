@@ -191,7 +191,7 @@ static void maintain_location(void *arg)
         return;
     disk_location_check(loc);
     if (disk_location_no_write(loc) == 0) {
-        store_save_journal_collections(loc);
+        store_save_gateway_collections(loc);
         maintain_volumes(loc);
     }
     atomic_store(&loc->maintaining, false);

@@ -210,7 +210,7 @@ static inline enum collection_role volume_role(const struct volume *v)
 /* Whether dead versions and the dropped volume go to the trash. */
 static inline bool volume_has_trash(const struct volume *v)
 {
-    return v->shared->options.trash_ns != 0 && volume_role(v) == COLLECTION_USER;
+    return v->shared->options.trash_ns != 0 && !collection_holds_journals(volume_role(v));
 }
 
 /* Whether long reads and flushed large writes use direct I/O even while memory is free.  The guest of a virtual disk has its own

@@ -498,7 +498,8 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
     if (m == h->leader || !atomic_load(&h->connected))
         take_settings(h, r);
     if (m == h->leader)
-        store_set_journal_collections(h->deps.store, r->log_collection, r->data_collection);
+        store_set_gateway_collections(h->deps.store,
+                                      (struct gateway_collections){r->log_collection, r->data_collection, r->s3_collection});
     if (r->raft_cluster != NULL)
         dial_group(m, r->raft_cluster);
 }

@@ -116,7 +116,7 @@ static int keep_pace(void *arg, uint64_t bytes)
 {
     struct pace *p = arg;
     uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* deleted bytes are reread for the trash */
-    bool is_paced = p->volume->role == COLLECTION_USER;
+    bool is_paced = !collection_holds_journals(p->volume->role);
     int rc = is_paced ? budget_spend(p->budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes) : 0;
 
     p->paid_bytes = due;
@@ -232,7 +232,7 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
     w->failed++;
     if (vacuum_backoff_failed(&n->backoff, clock_mono_ms(), (uint64_t)w->interval_s * 1000, why))
         log_warning("cannot vacuum volume %" PRIu32 ": %s", n->volume_id, why);
-    if (n->backoff != NULL && r->volume.role != COLLECTION_USER) /* a virtual disk may be waiting for the space */
+    if (n->backoff != NULL && collection_holds_journals(r->volume.role)) /* a journal may be waiting for the space */
         n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + JOURNAL_RETRY_MS);
 }
 
@@ -370,7 +370,7 @@ static uint32_t step(void *arg, uint32_t disk)
         return LOOK_MS;
     qsort(all, count, sizeof *all, worst_first);
     for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
-        if (store_disk_of(store, all[i].location_index) == disk && all[i].role == COLLECTION_USER)
+        if (store_disk_of(store, all[i].location_index) == disk && !collection_holds_journals(all[i].role))
             vacuum(w, all[i].id);
     free(all);
     return LOOK_MS;

@@ -322,7 +322,7 @@ static bool may_hide_journal_record(const struct read_op *op, int rc)
 {
     struct volume_facts v;
     struct set_view set;
-    if (!store_volume_facts(op->l->data->store, op->nr.fid.volume_id, &v) || v.role == COLLECTION_USER)
+    if (!store_volume_facts(op->l->data->store, op->nr.fid.volume_id, &v) || !collection_holds_journals(v.role))
         return false;
     sets_view(op->l->data->sets, op->nr.fid.volume_id, &set);
     return rc == DFS_ECOOKIE || (v.no_write & VOLUME_DAMAGED) != 0 || (v.copies > 1 && set.role != SET_IN_SYNC);

@@ -430,7 +430,7 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     p->why = why;
     p->redirect = redirect;
     struct volume_facts v;
-    if (why == PROXY_BROKEN && store_volume_facts(p->l->data->store, fid->volume_id, &v) && v.role != COLLECTION_USER)
+    if (why == PROXY_BROKEN && store_volume_facts(p->l->data->store, fid->volume_id, &v) && collection_holds_journals(v.role))
         p->journal_peers = v.copies - 1u;
     bool held = op->held; /* the hold passes to the proxy */
     op->held = false;

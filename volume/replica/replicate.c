@@ -369,7 +369,7 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
     finish(w, t->wrong_cookie ? DFS_ECOOKIE : t->gone ? DFS_ENOTFOUND : 0);
 }
 
-/* A journal turns to the reserve when it is told that there is no space, whichever replica has none. */
+/* A gateway must hear that there is no space, whichever replica has none: a journal then turns to the reserve. */
 static void fail_rejected(struct replicated_write *w, int rc)
 {
     struct volume_facts v;

@@ -69,7 +69,7 @@ static void on_before(struct needle_read *r, int rc)
     before_known(CONTAINER_OF(r, struct replicated_write, before), rc);
 }
 
-/* A journal deletes only garbage, and repeats a delete that has failed. Restoring the record would gain nothing, and preparing for
+/* A gateway deletes only garbage, and repeats a delete that has failed. Restoring the record would gain nothing, and preparing for
  * that would read all the data that is ever deleted. */
 static bool is_final_delete(const struct replicated_write *w)
 {

@@ -64,6 +64,7 @@ static int send_kept(void *c, const struct trash_volume *v)
     m.newest_ns = v->newest_ns;
     m.digest = v->digest;
     m.files = v->files;
+    m.is_s3 = store_collection_role(deps_of(c)->store, v->collection) == COLLECTION_S3;
     return rpc_send(c, &m.base);
 }
 
@@ -109,6 +110,7 @@ static int run_volumes(struct rpc *c)
         m.id = all[i].id;
         m.collection = all[i].collection;
         m.served = true;
+        m.is_s3 = all[i].role == COLLECTION_S3;
         m.member = set.role != SET_OUTSIDE && set.role != SET_BACKFILLING;
         rc = rpc_send(c, &m.base);
     }
@@ -154,8 +156,9 @@ static int list(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list
     uint32_t generation;
     int rc = access_whole(c, q->volume_id, &generation);
 
-    if (rc == 0 && query.keys != NULL && store_volume_info(deps_of(c)->store, q->volume_id, &info) && info.role != COLLECTION_USER)
-        return rpc_fail(c, DFS_EINVAL, "it " COLLECTION_HOLDS_JOURNALS ", which have no trash: use their snapshots");
+    if (rc == 0 && query.keys != NULL && store_volume_info(deps_of(c)->store, q->volume_id, &info) &&
+        collection_holds_journals(info.role))
+        return rpc_fail(c, DFS_EINVAL, "it holds journals, which have no trash: use a disk's snapshots, or `dfs undo s3://BUCKET`");
     if (rc == 0)
         rc = trash_each(deps_of(c)->store, &query, add_to_page, &page);
     return rc == 0 ? send_data(c, page.rows, page.used) : rc;

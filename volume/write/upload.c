@@ -319,7 +319,7 @@ static int check_volume(struct upload *u)
     if (u->replicate)
         return 0;
     if (v.role != COLLECTION_USER && !ttl_is_none(u->ttl)) {
-        vs_reply_error(u->r, 400, "volume %u " COLLECTION_HOLDS_JOURNALS ", whose records cannot have a TTL", id);
+        vs_reply_error(u->r, 400, "volume %u " COLLECTION_OF_GATEWAYS ", which cannot have a TTL", id);
         return DFS_EINVAL;
     }
     u->has_replicas = v.copies > 1;

@@ -100,6 +100,18 @@ static void the_stored_bytes_stay_readable(void **state)
     assert_int_equal(r->usage.pins, 13);
 }
 
+static void the_s3_collection_is_named_once_or_by_a_rebuild(void **state)
+{
+    (void)state;
+    CHANGE(APPLIED, JOURNAL_ENABLE, .log_collection = "other", .data_collection = "names", .s3_collection = "s3");
+    CHANGE(0, JOURNAL_ENABLE, NAMES, .s3_collection = "dfs-s3");
+    assert_true(strcmp(a.journals.log_collection, "dfs-log") == 0 && strcmp(a.journals.s3_collection, "s3") == 0);
+    CHANGE(APPLIED, JOURNAL_REBUILD_BEGIN, NAMES);
+    CHANGE(APPLIED, JOURNAL_REBUILD_PUT, {.id = 8, .name = "s3/0"}, .s3_collection = "dfs-s3");
+    CHANGE(APPLIED, JOURNAL_REBUILD_PUT, {.id = 7, .name = "vm"});
+    assert_string_equal(a.journals.s3_collection, "dfs-s3");
+}
+
 static void a_repeated_change_takes_effect_once(void **state)
 {
     (void)state;
@@ -203,6 +215,7 @@ int main(void)
         TEST(journals_need_their_feature_version),
         TEST(the_stored_bytes_stay_readable),
         TEST_ENABLED(a_repeated_change_takes_effect_once),
+        TEST_ENABLED(the_s3_collection_is_named_once_or_by_a_rebuild),
         TEST_ENABLED(a_removed_journal_stays_removed),
         TEST_ENABLED(their_number_is_limited),
         TEST_ENABLED(outdated_registers_wait_for_a_rebuild),

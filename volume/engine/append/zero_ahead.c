@@ -27,7 +27,7 @@ void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, u
     uint64_t step = a->zero_step == 0 ? STEP_MIN : a->zero_step, to;
     int fd = volume_gen_peek(v)->fd;
 
-    if (end_pos - start_pos > (volume_role(v) == COLLECTION_USER ? BATCH_MAX : JOURNAL_BATCH_MAX)) {
+    if (end_pos - start_pos > (collection_holds_journals(volume_role(v)) ? JOURNAL_BATCH_MAX : BATCH_MAX)) {
         a->zero_pause = PAUSE_BATCHES;
         a->zero_step = 0;
         return;

@@ -1,5 +1,5 @@
-/* Knows which collections hold journals, gives their volumes their role, and keeps the two names in each data directory, so that
- * the roles also apply after a restart without a master. The file is one line with both names, that of the log collection first. */
+/* Knows the gateway collections, gives their volumes their role, and keeps the names in each data directory, so that the roles
+ * also apply after a restart without a master. The file is one line: the log, the data and, if there is one, the S3 collection. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -11,7 +11,7 @@
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_internal.h"
 
-#define FILE_BYTES_MAX (2 * (COLLECTION_NAME_MAX + 1))
+#define FILE_BYTES_MAX (3 * (COLLECTION_NAME_MAX + 1))
 #define LOG_INTERVAL_MS 60000u
 
 static bool is_valid_name(const char *name)
@@ -19,32 +19,38 @@ static bool is_valid_name(const char *name)
     return name[0] != '\0' && strlen(name) <= COLLECTION_NAME_MAX && name_is_safe(bytes_str(name));
 }
 
-static bool are_valid_names(const char *log_name, const char *data_name)
+static bool are_valid_names(struct gateway_collections names)
 {
-    return is_valid_name(log_name) && is_valid_name(data_name) && strcmp(log_name, data_name) != 0;
+    return is_valid_name(names.log) && is_valid_name(names.data) && strcmp(names.log, names.data) != 0 &&
+           (names.s3[0] == '\0' || (is_valid_name(names.s3) && collection_role_of(names.s3, names) == COLLECTION_S3));
 }
 
-static bool are_current_locked(const struct store *s, const char *log_name, const char *data_name)
+/* A master whose log is outdated may lack the third name. */
+static bool are_current_locked(const struct store *s, struct gateway_collections names)
 {
-    return strcmp(s->log_collection, log_name) == 0 && strcmp(s->data_collection, data_name) == 0;
+    return strcmp(s->log_collection, names.log) == 0 && strcmp(s->data_collection, names.data) == 0 &&
+           (names.s3[0] == '\0' || strcmp(s->s3_collection, names.s3) == 0);
 }
 
 enum collection_role store_collection_role(struct store *s, const char *collection)
 {
+    struct gateway_collections names = {s->log_collection, s->data_collection, s->s3_collection};
+
     pthread_mutex_lock(&s->lock);
-    enum collection_role role = collection_role_of(collection, s->log_collection, s->data_collection);
+    enum collection_role role = collection_role_of(collection, names);
     pthread_mutex_unlock(&s->lock);
     return role;
 }
 
-void store_set_journal_collections(struct store *s, const char *log_name, const char *data_name)
+void store_set_gateway_collections(struct store *s, struct gateway_collections names)
 {
-    if (!are_valid_names(log_name, data_name))
+    if (!are_valid_names(names))
         return;
     pthread_mutex_lock(&s->lock);
-    if (!are_current_locked(s, log_name, data_name)) {
-        (void)snprintf(s->log_collection, sizeof s->log_collection, "%s", log_name);
-        (void)snprintf(s->data_collection, sizeof s->data_collection, "%s", data_name);
+    if (!are_current_locked(s, names)) {
+        (void)snprintf(s->log_collection, sizeof s->log_collection, "%s", names.log);
+        (void)snprintf(s->data_collection, sizeof s->data_collection, "%s", names.data);
+        (void)snprintf(s->s3_collection, sizeof s->s3_collection, "%s", names.s3);
         store_table_assign_roles_locked(s);
         for (uint32_t i = 0; i < s->location_count; i++)
             atomic_store(&s->locations[i]->journal_names_saved, false);
@@ -116,25 +122,28 @@ static void load_names(struct disk_location *loc)
     }
     bool is_line = rc == 0 && n > 0 && text[n - 1] == '\n';
     const char *log_name = is_line ? strtok_r(text, " ", &rest) : NULL;
-    const char *data_name = log_name != NULL ? strtok_r(NULL, "\n", &rest) : NULL;
+    const char *data_name = log_name != NULL ? strtok_r(NULL, " \n", &rest) : NULL;
+    const char *s3_name = data_name != NULL ? strtok_r(NULL, "\n", &rest) : NULL;
+    struct gateway_collections names = {log_name, data_name, s3_name != NULL ? s3_name : ""};
 
-    if (data_name != NULL && are_valid_names(log_name, data_name)) {
-        store_set_journal_collections(loc->store, log_name, data_name);
-        atomic_store(&loc->journal_names_saved, true);
+    if (data_name != NULL && are_valid_names(names)) {
+        store_set_gateway_collections(loc->store, names);
+        (void)snprintf(loc->s3_collection, sizeof loc->s3_collection, "%s", names.s3);
+        atomic_store(&loc->journal_names_saved, strcmp(loc->store->s3_collection, names.s3) == 0);
     } else {
-        log_warning("'%s' is ignored, and the masters will name the collections of journals again: %s", path,
-                    rc != 0 ? dfs_err_text(rc) : "it does not contain two collection names");
+        log_warning("'%s' is ignored, and the masters will name the gateway collections again: %s", path,
+                    rc != 0 ? dfs_err_text(rc) : "it does not contain two or three collection names");
     }
     free(text);
 }
 
-void store_load_journal_collections(struct store *s)
+void store_load_gateway_collections(struct store *s)
 {
     for (uint32_t i = 0; i < s->location_count; i++)
         load_names(s->locations[i]);
 }
 
-void store_save_journal_collections(struct disk_location *loc)
+static void save_names_locked(struct disk_location *loc)
 {
     static struct log_gate gate;
     struct store *s = loc->store;
@@ -143,7 +152,9 @@ void store_save_journal_collections(struct disk_location *loc)
 
     pthread_mutex_lock(&s->lock);
     bool is_due = s->log_collection[0] != '\0' && !loc->read_only && !atomic_exchange(&loc->journal_names_saved, true);
-    int n = snprintf(text, sizeof text, "%s %s\n", s->log_collection, s->data_collection);
+    int n = snprintf(text, sizeof text, "%s %s%s%s\n", s->log_collection, s->data_collection,
+                     s->s3_collection[0] != '\0' ? " " : "", s->s3_collection);
+    memcpy(loc->s3_collection, s->s3_collection, sizeof loc->s3_collection);
     pthread_mutex_unlock(&s->lock);
     if (!is_due)
         return;
@@ -156,5 +167,22 @@ void store_save_journal_collections(struct disk_location *loc)
         return;
     atomic_store(&loc->journal_names_saved, false);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
-        log_warning("cannot write '%s', which names the collections of journals: %s", path, dfs_err_text(rc));
+        log_warning("cannot write '%s', which names the gateway collections: %s", path, dfs_err_text(rc));
+}
+
+void store_save_gateway_collections(struct disk_location *loc)
+{
+    pthread_mutex_lock(&loc->names_lock);
+    save_names_locked(loc);
+    pthread_mutex_unlock(&loc->names_lock);
+}
+
+void store_save_role(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v == NULL)
+        return;
+    store_save_gateway_collections(v->location);
+    volume_unref(v);
 }

@@ -212,6 +212,7 @@ int disk_location_open(struct store *store, uint32_t index, const char *dir, uin
     loc->max_volumes_auto = max_volumes == 0;
     pthread_mutex_init(&loc->lock, NULL);
     pthread_mutex_init(&loc->vif_lock, NULL);
+    pthread_mutex_init(&loc->names_lock, NULL);
     pthread_cond_init(&loc->call_done, NULL);
     rc = resolve_dir(loc, dir);
     if (rc == 0)
@@ -275,5 +276,6 @@ void disk_location_free(struct disk_location *loc)
     pthread_cond_destroy(&loc->call_done);
     pthread_mutex_destroy(&loc->lock);
     pthread_mutex_destroy(&loc->vif_lock);
+    pthread_mutex_destroy(&loc->names_lock);
     free(loc);
 }

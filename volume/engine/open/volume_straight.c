@@ -168,10 +168,10 @@ static void set_unsynced_from(struct load *l, const struct volume_checkpoint *c)
         l->unsynced_from = l->first_pos; /* vacuumed since */
 }
 
-/* The ids of a journal are consecutive and share a cookie, so repair_ids.c cannot tell whether a key is corrupt in an entry or in a
+/* The ids of a gateway are consecutive and share a cookie, so repair_ids.c cannot tell whether a key is corrupt in an entry or in a
  * header.  An entry with its neighbour's key would make a live record look dead, and hole punching would then destroy it.  The
  * checkpoint's CRC shows that the index is what has changed, so it is rebuilt from the .dat. */
-static void discard_index_of_journal(struct load *l)
+static void discard_index_of_gateway(struct load *l)
 {
     if (volume_role(l->v) == COLLECTION_USER)
         return;
@@ -209,7 +209,7 @@ static int read_checkpoint(struct load *l)
         return 0;
     rc = load_crc_of_idx(l, 0, c.idx_bytes, &crc);
     if (rc == 0 && crc != c.idx_crc)
-        discard_index_of_journal(l);
+        discard_index_of_gateway(l);
     if (rc != 0 || crc != c.idx_crc)
         return rc;
     if (c.idx_bytes > 0) {

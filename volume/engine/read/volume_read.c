@@ -355,7 +355,7 @@ static void apply_role(struct needle_read *r)
     enum collection_role role = volume_role(r->volume);
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
-    if (role == COLLECTION_USER) {
+    if (!collection_holds_journals(role)) {
         r->range.bytes = 0;
         return;
     }

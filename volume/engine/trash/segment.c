@@ -276,7 +276,7 @@ int segment_find(struct volume *v, uint64_t key, struct file_version *found, str
 {
     struct version_list all = {0}, keys = {.v = &(struct file_version){.key = key}, .count = 1};
     char path[TRASH_PATH_MAX];
-    int fd = -1, rc = segment_each(v, trash_dir_horizon_ns(v->location), &keys, version_list_add, &all);
+    int fd = -1, rc = segment_each(v, trash_dir_horizon_ns(v), &keys, version_list_add, &all);
 
     if (rc == 0)
         rc = last_accepted(&all, found);

@@ -2,7 +2,8 @@
  * block.
  *
  * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in nanoseconds.
- * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space. */
+ * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space.
+ * The segments of the S3 collection stay for at most a day, because S3 has kept those needles in its own trash before. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_DIR_H
 
@@ -27,7 +28,7 @@ void trash_dir_attach(struct disk_location *loc);
 void trash_dir_detach(struct disk_location *loc);
 
 /* Versions that died before the returned time have expired. */
-uint64_t trash_dir_horizon_ns(const struct disk_location *loc);
+uint64_t trash_dir_horizon_ns(const struct volume *v);
 /* Formats the path of a trash file into out, and returns out. */
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
 /* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */

@@ -58,10 +58,10 @@ int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn
 
     if (rc != 0)
         return rc;
-    uint64_t since_ns = q->any_age ? q->since_ns : max_u64(q->since_ns, trash_dir_horizon_ns(l.view.volume->location));
+    uint64_t since_ns = q->any_age ? q->since_ns : max_u64(q->since_ns, trash_dir_horizon_ns(l.view.volume));
     for (size_t i = 0; q->keys != NULL && i < q->keys->count && rc == 0; i++)
         rc = show_live(&l, q->keys->v[i].key);
-    if (rc == 0 && volume_role(l.view.volume) == COLLECTION_USER)
+    if (rc == 0 && !collection_holds_journals(volume_role(l.view.volume)))
         rc = dead_versions_each(&l.view, since_ns, q->keys, show_all, &l);
     if (rc == 0)
         rc = segment_each(l.view.volume, since_ns, q->keys, show, &l);
@@ -243,7 +243,7 @@ int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, tr
 
     if (v == NULL)
         return DFS_ENOVOLUME;
-    uint64_t horizon_ns = trash_dir_horizon_ns(v->location);
+    uint64_t horizon_ns = trash_dir_horizon_ns(v);
     for (size_t i = 0; i < list->count; i++) {
         struct file_version *p = &list->v[i];
 
@@ -299,7 +299,7 @@ int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), vo
     int rc = replica_view_open(v->location->store, v->id, &t.view);
     if (rc != 0)
         return rc;
-    rc = dead_versions_each(&t.view, trash_dir_horizon_ns(v->location), NULL, take, &t);
+    rc = dead_versions_each(&t.view, trash_dir_horizon_ns(v), NULL, take, &t);
     replica_view_close(&t.view);
     if (rc != DFS_ETOOBIG)
         return rc;

@@ -477,7 +477,7 @@ static void preallocate(struct volume *v, uint64_t bytes)
 
     if (bytes == 0 && atomic_load(&v->shared->preallocates)) /* one that was full has given its room back */
         bytes = shared_size_limit(v->shared);
-    if (bytes == 0 || (atomic_load(&v->no_write) & VOLUME_SEALED) != 0 || volume_role(v) != COLLECTION_USER)
+    if (bytes == 0 || (atomic_load(&v->no_write) & VOLUME_SEALED) != 0 || collection_holds_journals(volume_role(v)))
         return;
     c.bytes = bytes = volume_room_bytes(v, bytes);
     if (atomic_load_explicit(&v->dat_bytes, memory_order_relaxed) >= bytes)
