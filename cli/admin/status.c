@@ -135,6 +135,23 @@ static void print_vdisks(const struct vdisk_summary *s)
         printf("  `dfs nbd ls` lists the other %s.\n", phrase_number(s->count - s->listed).text);
 }
 
+static void print_s3(const struct s3_summary *s)
+{
+    char words[S3_SUMMARY_TEXT_MAX];
+
+    printf("\n%s\n", s3_summary_describe(s, words));
+    for (uint32_t i = 0; i < s->listed; i++) {
+        const struct s3_holder_status *holder = &s->holders[i];
+
+        printf("  %s holds %s:", holder->endpoint[0] != '\0' ? holder->endpoint : holder->address,
+               phrase_count(s3_summary_held_by(s, i), "partition", "partitions").text);
+        for (uint32_t partition = 0; partition < S3_PARTITIONS_LISTED_MAX; partition++)
+            if (s->holder_of[partition] == i + 1)
+                printf(" %u", partition);
+        putchar('\n');
+    }
+}
+
 static void print_text(const struct report *l)
 {
     uint64_t now_s = clock_wall_s(), age_s = findings_age_s(&l->now, now_s);
@@ -152,6 +169,8 @@ static void print_text(const struct report *l)
         return;
     if (l->now.vdisks.count > 0)
         print_vdisks(&l->now.vdisks);
+    if (l->now.s3.partitions > 0)
+        print_s3(&l->now.s3);
     printf("\n%s\n", capacity_describe(&l->now.capacity, now_s, words));
     if (l->now.min_replicas[0] != '\0')
         printf("The cluster uses -minReplicas %s.\n", l->now.min_replicas);

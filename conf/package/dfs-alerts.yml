@@ -47,12 +47,32 @@ groups:
         expr: max by (job) (dfs_cluster_findings{kind="vdisk_rebuild"}) > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "No virtual disk is served until `dfs journal rebuild` has run."}
+        annotations: {summary: "No virtual disk or S3 bucket is served until `dfs journal rebuild` has run."}
       - alert: DfsVirtualDiskLeaseEnded
         expr: max by (job) (dfs_cluster_vdisks{state="lease_ended"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "The gateway of a virtual disk has stopped, or cannot reach the masters."}
+      - alert: DfsS3PartitionWaiting
+        expr: max by (job) (dfs_cluster_s3_partitions_waiting) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "The requests of {{ $value }} S3 partitions are stalled."}
+      - alert: DfsS3PartitionUnheld
+        expr: max by (job) (dfs_cluster_s3_partitions{state="unheld"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No gateway holds {{ $value }} S3 partitions, so their buckets are not served."}
+      - alert: DfsS3SweepOverdue
+        expr: max by (job) (dfs_cluster_s3_sweeps_overdue) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "The sweep of the trash is behind in {{ $value }} S3 partitions."}
+      - alert: DfsS3QuotaFull
+        expr: max by (job) (dfs_cluster_s3_buckets_full) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} buckets have used nearly all of their quota."}
       - alert: DfsNotScraped
         expr: up{job="dfs"} < 1
         for: 5m

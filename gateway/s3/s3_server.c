@@ -1,6 +1,7 @@
 /* Creates the parts of the gateway, connects them, and stops them in order. */
 #include "gateway/s3/s3_server.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/core/gateway_core.h"
@@ -135,6 +136,15 @@ static void on_admin_key(void *arg)
     publish_gauges(s);
 }
 
+static void set_endpoint(struct s3_server *s)
+{
+    const struct s3_server_options *o = s->options;
+    char address[ADDR_TEXT_MAX];
+
+    addr_join(bytes_str(o->ip), o->port, address);
+    snprintf(s->gateway.endpoint, sizeof s->gateway.endpoint, "%s://%s", o->cert_file[0] != '\0' ? "https" : "http", address);
+}
+
 static int create_partitions(struct s3_server *s)
 {
     const struct s3_server_options *o = s->options;
@@ -211,6 +221,7 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     }
     s->options = o;
     s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
+    set_endpoint(s);
     loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);

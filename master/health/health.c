@@ -8,6 +8,7 @@
 #include "master/health/min_replicas_status.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
+#include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
 #include "master/lookup.h"
 #include "master/master.h"
@@ -199,6 +200,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         h->probes.pairs = writes->pairs;
         check_writes(&e, writes);
         check_vdisks(&e);
+        check_s3(&e, &h->shown.s3);
         check_settling(h, &e);
         check_slots(&e);
     }

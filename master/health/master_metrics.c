@@ -2,6 +2,7 @@
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
 #include "master/health/replica_status.h"
+#include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -103,6 +104,7 @@ void master_metrics(struct master_server *m, struct text_buffer *out)
     replica_status_metrics(m, out);
     health_metrics(m, out);
     vdisk_metrics(m, out);
+    s3_cluster_metrics(m, out);
     gate_metrics(&m->gate, out);
     put_admin_locks(m, out);
     put_volumes(m, out);

@@ -7,6 +7,7 @@
 #include "master/health/health.h"
 #include "master/health/page_tables.h"
 #include "master/health/replica_status.h"
+#include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
 #include "master/master.h"
 #include "needle/err.h"
@@ -73,6 +74,7 @@ static void respond(struct master_page *p, struct reader *reader)
     page_table_of_servers(m, f.view, &servers);
     frame_begin(&f, &text);
     vdisk_page(m, f.view, &text);
+    s3_cluster_page(m, f.view, &text);
     cluster_status_page(m, &text);
     replica_status_page(m, &text);
     frame_end(&f, &text);

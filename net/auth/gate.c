@@ -139,6 +139,11 @@ bool gate_has_optional_key(void)
            tokens_needed(TOKEN_READ) != tokens_enforced(TOKEN_READ);
 }
 
+bool gate_enforces_all_keys(void)
+{
+    return keyring_enforced() && tokens_enforced(TOKEN_WRITE) && tokens_enforced(TOKEN_READ);
+}
+
 /* The counter shows when the keys can be made mandatory, and the log shows which callers are not ready. */
 static bool tolerate(struct access_check *v, const char *peer)
 {

@@ -94,5 +94,7 @@ void gate_metrics(const struct gate *g, struct text_buffer *out);
 
 /* Whether the cluster key or a signing key of this process is marked `optional`, and so is not enforced.  Any thread. */
 bool gate_has_optional_key(void);
+/* Whether this process enforces the cluster key, and tokens for both writes and reads.  Any thread. */
+bool gate_enforces_all_keys(void);
 
 #endif

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "net/addr.h"
+#include "net/health/s3_summary.h"
 #include "net/health/vdisk_summary.h"
 #include "net/text/reporter.h"
 
@@ -36,15 +37,19 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(DISK_FULL, "disk_full", "a disk is full") \
     X(READ_ONLY, "read_only", "a volume accepts no writes") \
     X(NO_WRITES, "no_writes", "new files are rejected") \
-    X(VDISK_REBUILD, "vdisk_rebuild", "the list of virtual disks must be rebuilt") \
+    X(VDISK_REBUILD, "vdisk_rebuild", "the list of disks and S3 partitions must be rebuilt") \
     X(VDISK_WAITING, "vdisk_waiting", "a virtual disk is stalled") \
     X(VDISK_LEASE, "vdisk_lease", "the lease of a virtual disk has ended") \
+    X(S3_UNSERVED, "s3_unserved", "an S3 partition has no holder") \
+    X(S3_WAITING, "s3_waiting", "an S3 partition is stalled") \
     X(MASTERS, "masters", "a master is down or degraded") \
     X(SLOW, "slow", "a disk is slow") \
     X(SPACE, "space", "disk space is running out") \
     X(CERTIFICATE, "certificate", "a certificate expires soon") \
     X(SECURITY, "security", "the security settings have a weakness") \
     X(PLACEMENT, "placement", "a replica is misplaced") \
+    X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue") \
+    X(S3_QUOTA, "s3_quota", "a bucket has reached its quota") \
     X(UNKNOWN, "unknown", "the state is not fully known yet") \
     X(OTHER, "other", "something needs an operator")
 
@@ -78,6 +83,7 @@ struct findings {
     struct capacity capacity;
     char min_replicas[16];              /* the cluster's -minReplicas, once it has had two volume servers; else "" */
     struct vdisk_summary vdisks;        /* only in the list of a cluster */
+    struct s3_summary s3;               /* the same */
     uint32_t of_kind[FINDING_KINDS];    /* counts no notes, but counts findings that were left out */
     uint32_t count, left_out;
     struct finding list[FINDINGS_MAX];  /* the most severe first */

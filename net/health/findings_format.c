@@ -71,6 +71,39 @@ static void put_vdisks(const struct vdisk_summary *s, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+static void put_s3(const struct s3_summary *s, struct jsonw *w)
+{
+    jsonw_put_object(w, "S3");
+    jsonw_put_str(w, "Collection", s->collection);
+    jsonw_put_u64(w, "Gateways", s->gateways);
+    jsonw_put_u64(w, "ConfiguredPartitions", s->configured);
+    jsonw_put_u64(w, "Partitions", s->partitions);
+    jsonw_put_u64(w, "Held", s->held);
+    jsonw_put_u64(w, "Waiting", s->waiting);
+    jsonw_put_u64(w, "SweepsOverdue", s->overdue);
+    jsonw_put_u64(w, "Counted", s->counted);
+    jsonw_put_u64(w, "Buckets", min_u64(s->totals.buckets, INT64_MAX));
+    jsonw_put_u64(w, "FullBuckets", min_u64(s->totals.full_buckets, INT64_MAX));
+    jsonw_put_u64(w, "Objects", min_u64(s->totals.objects, INT64_MAX));
+    jsonw_put_u64(w, "Bytes", min_u64(s->totals.bytes, INT64_MAX));
+    jsonw_put_u64(w, "TrashObjects", min_u64(s->totals.trash_objects, INT64_MAX));
+    jsonw_put_u64(w, "TrashBytes", min_u64(s->totals.trash_bytes, INT64_MAX));
+    jsonw_put_array(w, "Holders");
+    for (uint32_t i = 0; i < s->listed; i++) {
+        jsonw_object(w);
+        jsonw_put_str(w, "Address", s->holders[i].address);
+        jsonw_put_str(w, "Endpoint", s->holders[i].endpoint);
+        jsonw_put_array(w, "Partitions");
+        for (uint32_t partition = 0; partition < S3_PARTITIONS_LISTED_MAX; partition++)
+            if (s->holder_of[partition] == i + 1)
+                jsonw_u64(w, partition);
+        jsonw_array_end(w);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+}
+
 void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w)
 {
     jsonw_put_str(w, "Verdict", severity_name(all->verdict));
@@ -92,6 +125,8 @@ void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w)
         jsonw_put_str(w, "MinReplicas", all->min_replicas);
     if (all->vdisks.count > 0 || all->vdisks.total.pins > 0)
         put_vdisks(&all->vdisks, w);
+    if (all->s3.partitions > 0)
+        put_s3(&all->s3, w);
 }
 
 /* ---- from JSON ---- */
@@ -162,6 +197,39 @@ static void take_vdisks(const json_t *object, struct vdisk_summary *out)
     }
 }
 
+static void take_s3(const json_t *object, struct s3_summary *out)
+{
+    const json_t *list = json_object_get(object, "Holders");
+
+    take_text(object, "Collection", out->collection, sizeof out->collection);
+    out->gateways = (uint32_t)number_at(object, "Gateways");
+    out->configured = (uint32_t)number_at(object, "ConfiguredPartitions");
+    out->partitions = (uint32_t)number_at(object, "Partitions");
+    out->held = (uint32_t)number_at(object, "Held");
+    out->waiting = (uint32_t)number_at(object, "Waiting");
+    out->overdue = (uint32_t)number_at(object, "SweepsOverdue");
+    out->counted = (uint32_t)number_at(object, "Counted");
+    out->totals.buckets = number_at(object, "Buckets");
+    out->totals.full_buckets = number_at(object, "FullBuckets");
+    out->totals.objects = number_at(object, "Objects");
+    out->totals.bytes = number_at(object, "Bytes");
+    out->totals.trash_objects = number_at(object, "TrashObjects");
+    out->totals.trash_bytes = number_at(object, "TrashBytes");
+    for (; out->listed < json_array_size(list) && out->listed < S3_HOLDERS_LISTED_MAX; out->listed++) {
+        const json_t *item = json_array_get(list, out->listed), *partitions = json_object_get(item, "Partitions");
+        struct s3_holder_status *holder = &out->holders[out->listed];
+
+        take_text(item, "Address", holder->address, sizeof holder->address);
+        take_text(item, "Endpoint", holder->endpoint, sizeof holder->endpoint);
+        for (size_t i = 0; i < json_array_size(partitions); i++) {
+            json_int_t partition = json_integer_value(json_array_get(partitions, i));
+
+            if (partition >= 0 && partition < S3_PARTITIONS_LISTED_MAX)
+                out->holder_of[partition] = (uint8_t)(out->listed + 1);
+        }
+    }
+}
+
 int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
 {
     json_t *document = json.n <= FINDINGS_JSON_MAX ? json_loadb(json.p, json.n, 0, NULL) : NULL;
@@ -182,6 +250,7 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
         out->of_kind[k] = (uint32_t)number_at(json_object_get(document, "Kinds"), finding_kind_name(k));
     out->capacity = (struct capacity){number_at(room, "TotalBytes"), number_at(room, "FreeBytes"), number_at(room, "BytesPerDay")};
     take_vdisks(json_object_get(document, "VirtualDisks"), &out->vdisks);
+    take_s3(json_object_get(document, "S3"), &out->s3);
     json_decref(document);
     return 0;
 }

@@ -22,7 +22,7 @@ enum column_kind {
 
 struct table_spec {
     const char *id, *title, *hint; /* hint: what a search looks at */
-    unsigned choices;              /* VIEW_LOCATIONS, VIEW_VOLUMES or VIEW_VDISKS */
+    unsigned choices;              /* the first of its choices in a view, such as VIEW_VOLUMES */
     struct column {
         const char *title; /* NULL after the last */
         enum column_kind kind;

@@ -10,7 +10,8 @@
 const char *view_name(unsigned choice)
 {
     static const char *const names[VIEW_CHOICES] = {
-        "placeFind", "placeSort", "placeRows", "find", "sort", "rows", "diskFind", "diskSort", "diskRows", "span"};
+        "placeFind", "placeSort", "placeRows", "find", "sort", "rows", "diskFind", "diskSort", "diskRows",
+        "partitionFind", "partitionSort", "partitionRows", "span"};
 
     return names[choice];
 }

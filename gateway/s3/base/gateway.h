@@ -21,6 +21,7 @@
 
 struct s3_gateway {
     const struct s3_options *options;
+    char endpoint[S3_ENDPOINT_MAX]; /* of the S3 port, for the status */
     struct loop *loop;
     const struct object_client *objects;
     struct partitions *partitions;

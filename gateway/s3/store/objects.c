@@ -60,9 +60,14 @@ static int check_write_conditions(struct s3_txn *t, struct bytes key, const S3__
     return rc == 0 ? (int)s3_check_conditions(c, present) : rc;
 }
 
+uint64_t usage_bytes(const S3__Usage *usage)
+{
+    return usage->bytes + usage->old_bytes + usage->upload_bytes;
+}
+
 uint64_t quota_used(const struct s3_txn *t)
 {
-    return t->usage->bytes + t->usage->old_bytes + t->usage->upload_bytes;
+    return usage_bytes(t->usage);
 }
 
 int quota_check(const struct s3_txn *t, uint64_t before)

@@ -10,7 +10,9 @@ int object_check_key(const char *key);
 /* Checks what a caller may choose for a new object or upload, and clears the fields that the holder sets. */
 int object_prepare(struct s3_txn *t, S3__Object *object);
 
-/* The bytes that count against the quota.  The counters are loaded. */
+/* The bytes that count against a quota. */
+uint64_t usage_bytes(const S3__Usage *usage);
+/* The same for the selected bucket, whose counters are loaded. */
 uint64_t quota_used(const struct s3_txn *t);
 /* S3_QUOTA_EXCEEDED if the bucket has grown since quota_used() returned `before`, and is now above its quota. */
 int quota_check(const struct s3_txn *t, uint64_t before);

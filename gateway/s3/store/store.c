@@ -13,6 +13,7 @@
 #include "gateway/s3/store/objects.h"
 #include "gateway/s3/store/repair.h"
 #include "gateway/s3/store/sweep.h"
+#include "gateway/s3/store/totals.h"
 #include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
 
@@ -72,6 +73,7 @@ static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {
     [SWEEP_GRANTS] = {"close silent grants", grants_close_silent},
     [SWEEP_GARBAGE] = {"sweep the garbage queue", garbage_queue_step},
     [SWEEP_LIFECYCLE] = {"apply the lifecycle rules", expiry_step},
+    [SWEEP_TOTALS] = {"add up the buckets' counters", totals_step},
 };
 
 /* Whether this release knows the value of every enum in a message, and could decode the message again after storing it: protobuf-c
@@ -164,6 +166,9 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     int rc = run_call(&t, call);
     if (rc > 0)
         reject(&t, rc);
+    if (call->op_case == S3__CALL__OP_CREATE_BUCKET || call->op_case == S3__CALL__OP_SET_BUCKET ||
+        call->op_case == S3__CALL__OP_DELETE_BUCKET)
+        sweep_note_totals(state);
     return s3_txn_end(&t, rc >= 0 ? respond(&t) : rc);
 }
 
@@ -182,7 +187,10 @@ static void *held(void *arg, uint32_t index, struct map *map)
 
 static void report(void *state, struct journal_report *out)
 {
-    sweep_report(state, out);
+    struct s3_holder *h = state;
+
+    memcpy(out->s3.endpoint, h->gateway->endpoint, sizeof out->s3.endpoint);
+    sweep_report(h, &out->s3);
 }
 
 static void releasing(void *state)

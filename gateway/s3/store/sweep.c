@@ -2,7 +2,6 @@
 #include "gateway/s3/store/sweep.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/s3/base/lifecycle.h"
@@ -13,6 +12,7 @@
 
 #define STEP_ROWS 512u
 #define BATCH_MS 100u /* garbage that is due at once is collected for this long */
+#define TOTALS_MS 2000u /* the totals are added up at most this often */
 #define OVERDUE_MS (UINT64_C(3600) * 1000)
 
 /* Times are those of clock_mono_ms(). */
@@ -30,7 +30,8 @@ struct sweep {
     uint64_t settled_ms;
     struct readers readers;
     struct job jobs[SWEEP_JOBS];
-    bool is_stopped, is_running;
+    bool is_stopped, is_running, has_totals;
+    struct s3_totals totals; /* of the last complete pass */
 
     /* The step that is running, or was the last. */
     enum sweep_job job;
@@ -69,6 +70,11 @@ void sweep_wake(struct s3_holder *h, enum sweep_job job, uint64_t ms)
 void sweep_note_garbage(struct s3_holder *h, uint64_t time_ms)
 {
     sweep_wake(h, SWEEP_GARBAGE, time_ms == 0 ? BATCH_MS : clock_interval_ms(SWEEP_POLL_MS));
+}
+
+void sweep_note_totals(struct s3_holder *h)
+{
+    sweep_wake(h, SWEEP_TOTALS, TOTALS_MS);
 }
 
 /* ---- steps ---- */
@@ -116,6 +122,10 @@ static void on_step_done(struct map_call *call, int rc, struct bytes response)
         job->state = s->step;
         job->state.limit = STEP_ROWS;
         job->is_in_pass = s->step.continues;
+        if (s->job == SWEEP_TOTALS && !job->is_in_pass) {
+            s->totals = s->step.totals;
+            s->has_totals = true;
+        }
     } else if (rc == DFS_ECORRUPT && s->step.has_failed_row) {
         skip_corrupt_row(s, &job->state);
     } else {
@@ -254,12 +264,12 @@ void sweep_free(struct s3_holder *h)
     h->sweep = NULL;
 }
 
-void sweep_report(struct s3_holder *h, struct journal_report *report)
+void sweep_report(struct s3_holder *h, struct s3_report *report)
 {
     const struct job *job = &h->sweep->jobs[SWEEP_GARBAGE];
 
-    if (!job->is_in_pass || job->state.overdue_ms < OVERDUE_MS || report->waiting_ms != 0)
-        return;
-    report->waiting_ms = job->state.overdue_ms;
-    snprintf(report->waiting, sizeof report->waiting, "the sweep of the S3 trash is overdue");
+    report->is_counted = h->sweep->has_totals;
+    report->totals = h->sweep->totals;
+    if (job->is_in_pass && job->state.overdue_ms >= OVERDUE_MS)
+        report->overdue_ms = job->state.overdue_ms;
 }

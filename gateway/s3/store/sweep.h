@@ -1,4 +1,5 @@
-/* The background work of a partition's holder: closing silent grants, working off the garbage queue, and applying lifecycle rules.
+/* The background work of a partition's holder: closing silent grants, working off the garbage queue, applying lifecycle rules,
+ * and adding up the buckets' counters.
  *
  * Each job makes passes over its rows.  A pass consists of steps, and each step is one bounded transaction.  Only one step of a
  * partition is under way at a time, so requests wait for at most one of them.  A job without work has no timer. */
@@ -14,7 +15,7 @@
 #define SWEEP_POLL_MS 60000u
 #define SWEEP_NEVER UINT64_MAX
 
-enum sweep_job { SWEEP_GRANTS, SWEEP_GARBAGE, SWEEP_LIFECYCLE, SWEEP_JOBS };
+enum sweep_job { SWEEP_GRANTS, SWEEP_GARBAGE, SWEEP_LIFECYCLE, SWEEP_TOTALS, SWEEP_JOBS };
 
 struct sweep_step;
 
@@ -29,8 +30,8 @@ int sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOB
 void sweep_stop(struct s3_holder *h);
 /* After all transactions have ended. */
 void sweep_free(struct s3_holder *h);
-/* Reports a garbage queue that is more than an hour behind; see map_events.report(). */
-void sweep_report(struct s3_holder *h, struct journal_report *report);
+/* Reports the totals, and a garbage queue that is more than an hour behind; see map_events.report(). */
+void sweep_report(struct s3_holder *h, struct s3_report *report);
 
 /* A transaction may call the following, because a repetition does no harm.  All accept a holder without a sweep. */
 
@@ -38,6 +39,8 @@ void sweep_report(struct s3_holder *h, struct journal_report *report);
 void sweep_wake(struct s3_holder *h, enum sweep_job job, uint64_t ms);
 /* The same for an entry with this time that has been added to the garbage queue. */
 void sweep_note_garbage(struct s3_holder *h, uint64_t time_ms);
+/* The same after a bucket or its counters have changed. */
+void sweep_note_totals(struct s3_holder *h);
 /* Keeps the sweep away from a body for SWEEP_SILENCE_MS. */
 void sweep_note_read(struct s3_holder *h, uint64_t bucket, uint64_t body);
 
@@ -53,6 +56,7 @@ struct sweep_step {
     struct row_key position; /* the first row to visit */
     uint64_t wait_ms;        /* from the end of this pass to the next one */
     uint64_t early_bytes;    /* of the trash that was removed before its time, because the store is full */
+    struct s3_totals totals;
 
     /* These begin as 0 in each step. */
     bool continues;        /* the pass has another step */

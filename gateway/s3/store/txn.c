@@ -29,6 +29,7 @@ static int save_usage(struct s3_txn *t)
         return rc;
     if (bytes_eq(value, rc == 0 ? stored : BYTES_NONE))
         return 0;
+    sweep_note_totals(t->holder);
     if (value.n != 0)
         map_put(t->map, key, value);
     else

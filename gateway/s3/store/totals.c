@@ -1,0 +1,58 @@
+/* A pass visits the buckets, and then the counters, because a deleted bucket has counters for as long as it has trash. */
+#include "gateway/s3/store/totals.h"
+
+#include <stdio.h>
+
+#include "gateway/s3/store/objects.h"
+
+static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_totals *totals)
+{
+    S3__Bucket *bucket;
+    S3__Usage *usage = NULL;
+    struct row_key k;
+    int rc = row.n == ROW_HEAD_BYTES ? s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket) : DFS_ECORRUPT;
+
+    if (rc != 0)
+        return rc;
+    uint64_t quota = bucket->quota_bytes;
+    if (quota != 0)
+        rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
+    totals->buckets++;
+    if (usage != NULL && usage_bytes(usage) >= quota - quota / 100 * (100 - S3_FULL_PERCENT) && totals->full_buckets++ == 0)
+        snprintf(totals->full_bucket, sizeof totals->full_bucket, "%s", bucket->entry != NULL ? bucket->entry->name : "");
+    return rc;
+}
+
+static int add_usage(struct s3_txn *t, struct bytes value, struct s3_totals *totals)
+{
+    S3__Usage *usage;
+    int rc = s3_txn_decode(t, value, &s3__usage__descriptor, &usage);
+
+    if (rc != 0)
+        return rc;
+    totals->objects += usage->objects + usage->old_objects;
+    totals->bytes += usage_bytes(usage);
+    totals->trash_objects += usage->trash_objects;
+    totals->trash_bytes += usage->trash_bytes;
+    return 0;
+}
+
+int totals_step(struct s3_txn *t, struct sweep_step *step)
+{
+    enum row_type type = step->position.n != 0 && step->position.p[0] == ROW_USAGE ? ROW_USAGE : ROW_BUCKET;
+    struct row_key prefix;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = sweep_scan(t, row_begin(&prefix, type), step, &cursor);
+
+    for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
+        if (visited == step->limit)
+            return sweep_continue_at(step, row);
+        rc = type == ROW_BUCKET ? add_bucket(t, row, value, &step->totals) : add_usage(t, value, &step->totals);
+        if (rc != 0)
+            return sweep_fail_at(step, row, visited, rc);
+    }
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    return type == ROW_BUCKET ? sweep_continue_at(step, row_begin(&prefix, ROW_USAGE)) : 0;
+}

@@ -1,0 +1,10 @@
+/* The job of the sweep that adds up the counters of a partition's buckets, for the status.  It only reads. */
+#ifndef DFS_GATEWAY_S3_STORE_TOTALS_H
+#define DFS_GATEWAY_S3_STORE_TOTALS_H
+
+#include "gateway/s3/store/sweep.h"
+
+/* Adds to step->totals. */
+int totals_step(struct s3_txn *t, struct sweep_step *step);
+
+#endif

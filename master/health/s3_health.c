@@ -1,0 +1,348 @@
+/* Turns the registers of the S3 partitions into a summary, findings, metrics and a table. */
+#include "master/health/s3_health.h"
+
+#include <stdio.h>
+
+#include "master/health/health.h"
+#include "master/health/vdisk_health.h"
+#include "master/master.h"
+#include "net/health/advice.h"
+#include "net/page/html.h"
+#include "net/sys/clock.h"
+#include "net/text/ascii.h"
+
+#define NAME_PREFIX "s3/"
+#define UI_PATH "/-/ui/"
+/* A partition is without a holder for a moment whenever it is created, handed over or taken over. */
+#define UNHELD_SHOWN_MS 3000u
+
+struct partition_status {
+    uint32_t index;
+    bool is_held, is_waiting;
+    struct journal_view view;
+};
+
+static const struct fsm_journals *registers_of(const struct master_server *m)
+{
+    return &raft_cluster_fsm(m->raft)->journals;
+}
+
+static bool is_partition(const struct journal_register *reg, uint64_t *index)
+{
+    size_t n = strlen(NAME_PREFIX);
+
+    return reg->kind == JOURNAL_KIND_MAP && strncmp(reg->name, NAME_PREFIX, n) == 0 && bytes_u64(bytes_str(reg->name + n), index) &&
+           *index < S3_PARTITIONS_LISTED_MAX;
+}
+
+/* Sets *out to the next partition from the register *cursor on.  Returns false after the last. */
+static bool next_partition(const struct master_server *m, uint32_t *cursor, struct partition_status *out)
+{
+    const struct fsm_journals *j = registers_of(m);
+    uint64_t index = 0;
+
+    while (*cursor < j->count && !is_partition(&j->all[*cursor].reg, &index))
+        ++*cursor;
+    if (*cursor == j->count)
+        return false;
+    registry_view(m, &j->all[(*cursor)++].reg, &out->view);
+    out->index = (uint32_t)index;
+    out->is_held = out->view.reg.holder != 0 && (out->view.lease_left_ms != 0 || !master_leads(m));
+    out->is_waiting = out->view.report.waiting_ms >= VDISK_WAIT_SHOWN_MS;
+    return true;
+}
+
+/* ---- the summary ---- */
+
+static void add_holder(struct s3_summary *s, const struct partition_status *p)
+{
+    const char *endpoint = p->view.report.s3.endpoint;
+    uint32_t at = 0;
+
+    while (at < s->listed && strcmp(s->holders[at].address, p->view.reg.address) != 0)
+        at++;
+    if (at == S3_HOLDERS_LISTED_MAX)
+        return;
+    s->listed += at == s->listed;
+    s->holder_of[p->index] = (uint8_t)(at + 1);
+    memcpy(s->holders[at].address, p->view.reg.address, sizeof s->holders[at].address);
+    if (endpoint[0] != '\0')
+        memcpy(s->holders[at].endpoint, endpoint, sizeof s->holders[at].endpoint);
+}
+
+static void add_partition(struct s3_summary *s, const struct partition_status *p)
+{
+    const struct s3_report *report = &p->view.report.s3;
+
+    s->partitions++;
+    if (!p->is_held)
+        return;
+    add_holder(s, p);
+    s->held++;
+    s->waiting += p->is_waiting;
+    s->overdue += report->overdue_ms != 0;
+    s->counted += report->is_counted;
+    s->configured = (uint32_t)max_u64(s->configured, report->partitions);
+    /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
+    s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? report->gateways : 0);
+    s->totals.buckets += report->totals.buckets;
+    s->totals.objects += report->totals.objects;
+    s->totals.bytes += report->totals.bytes;
+    s->totals.trash_objects += report->totals.trash_objects;
+    s->totals.trash_bytes += report->totals.trash_bytes;
+    s->totals.full_buckets += report->totals.full_buckets;
+    if (s->totals.full_bucket[0] == '\0')
+        memcpy(s->totals.full_bucket, report->totals.full_bucket, sizeof s->totals.full_bucket);
+}
+
+/* ---- findings ---- */
+
+/* `p` has no holder; one whose lease has ended is preferred.  A service whose gateways were all stopped is only a note. */
+static void report_unserved(const struct cluster_check *e, const struct partition_status *p)
+{
+    const struct s3_summary *s = &e->out->s3;
+    bool was_released = p->view.reg.holder == 0;
+    struct finding f = finding_of(FINDING_S3_UNSERVED, s->held == 0 && was_released ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
+
+    if (s->held == 0)
+        finding_say(f.what, "No gateway serves S3.");
+    else
+        finding_say(f.what, "The S3 partition '%s' has no holder, so the requests for its buckets fail.", p->view.reg.name);
+    if (!was_released && p->view.reg.address[0] != '\0')
+        finding_say(f.what, "The last holder, %.100s, has stopped or cannot reach the masters.", p->view.reg.address);
+    if (s->held > 0 && s->partitions - s->held > 1)
+        finding_say(f.what, "%s no holder either.",
+                    phrase_count(s->partitions - s->held - 1, "other partition has", "other partitions have").text);
+    finding_say(f.advice, s->held == 0 ? "Start a gateway with `dfs s3` or `dfs server -s3`."
+                                       : "The logs of the running gateways say why none of them can take the partition.");
+    findings_add(e->out, &f);
+}
+
+static void report_waiting(const struct cluster_check *e, const struct partition_status *p)
+{
+    const struct journal_report *report = &p->view.report;
+    struct finding f = finding_of(FINDING_S3_WAITING, SEVERITY_AT_RISK, "");
+    uint32_t others = e->out->s3.waiting - 1;
+    int why_length = (int)strlen(report->waiting);
+
+    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
+    finding_say(f.what, "The S3 partition '%s' has been waiting for %s at %.100s%s%.*s.", p->view.reg.name,
+                phrase_span(report->waiting_ms / 1000).text, p->view.reg.address, why_length > 0 ? ": " : "", why_length,
+                report->waiting);
+    if (others > 0)
+        finding_say(f.what, "%s waiting too.", phrase_count(others, "other partition is", "other partitions are").text);
+    finding_say(f.doing, "Requests wait for up to 30 s and then get 503. The partition continues when the cause is gone.");
+    findings_add(e->out, &f);
+}
+
+static void report_overdue(const struct cluster_check *e, const struct partition_status *p)
+{
+    struct finding f = finding_of(FINDING_S3_SWEEP, SEVERITY_FINE, "");
+    uint32_t others = e->out->s3.overdue - 1;
+
+    finding_say(f.what, "The sweep of the trash in the S3 partition '%s' is %s behind, so expired objects still take space.",
+                p->view.reg.name, phrase_span(p->view.report.s3.overdue_ms / 1000).text);
+    if (others > 0)
+        finding_say(f.what, "%s behind too.", phrase_count(others, "other partition is", "other partitions are").text);
+    finding_say(f.doing, "Its holder, %.100s, is catching up.", p->view.reg.address);
+    finding_say(f.advice, "If the delay grows, read that gateway's log, or add a gateway.");
+    findings_add(e->out, &f);
+}
+
+static void report_full_buckets(const struct cluster_check *e)
+{
+    const struct s3_totals *totals = &e->out->s3.totals;
+    struct finding f = finding_of(FINDING_S3_QUOTA, SEVERITY_FINE, "");
+
+    finding_say(f.what, "The bucket '%s' has used at least %u %% of its quota, and rejects uploads that would exceed it.",
+                totals->full_bucket, S3_FULL_PERCENT);
+    if (totals->full_buckets > 1)
+        finding_say(f.what, "The same is true of %s.",
+                    phrase_count(totals->full_buckets - 1, "other bucket", "other buckets").text);
+    finding_say(f.advice, "Delete objects, old versions or open uploads, or raise the quota: %s",
+                advice_command("dfs s3 bucket -master %s -quota SIZE BUCKET", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
+static int has_single_replicas(struct volume_layout *l, void *arg)
+{
+    (void)arg;
+    return l->volume_count > 0 && replica_placement_copies(l->placement) == 1 && volume_layout_role(l) != COLLECTION_USER;
+}
+
+static void check_replication(const struct cluster_check *e)
+{
+    const struct fsm_journals *j = registers_of(e->master);
+    struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
+
+    if (e->master->topology.nodes_up < 2 || volume_layout_each(&e->master->topology, has_single_replicas, NULL) == 0)
+        return;
+    finding_say(f.what,
+                "Volumes of the collections '%s', '%s' or '%s' have replication 000, so S3 objects, or the names in whole "
+                "buckets, are lost with any one of the servers that store them.",
+                j->log_collection, j->data_collection, j->s3_collection);
+    finding_say(f.advice, "Set -defaultReplication on the masters. Volumes that exist already keep their replication.");
+    findings_add(e->out, &f);
+}
+
+/* A server that is known by a loopback address may still listen on others, but only the server itself knows that. */
+static bool is_exposed(const struct master_server *m)
+{
+    bool exposed = m->gate.o.http_exposed || m->gate.o.grpc_exposed;
+    struct addr addr;
+
+    for (const struct data_node *n = m->topology.nodes; n != NULL && !exposed; n = n->next)
+        exposed = n->up && addr_parse(bytes_str(n->url), &addr) == 0 && !addr_text_is_loopback(addr.host);
+    return exposed;
+}
+
+static void check_ports(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
+    bool gives_anyone_tokens = e->master->gate.o.http_exposed && gate_allowlist(&e->master->gate)->n == 0;
+
+    if (!is_exposed(e->master) || (gate_enforces_all_keys() && !gives_anyone_tokens))
+        return;
+    finding_say(f.what,
+                "The ports of the masters and volume servers are open to other hosts without %s. They know nothing of S3's "
+                "rights, so whoever reaches them can bypass the keys and policies of S3.",
+                gate_enforces_all_keys() ? "an allowlist for tokens" : "keys");
+    finding_say(f.advice, "Enforce the keys of `dfs key new` and set -whiteList (docs/security.md), or block these ports.");
+    findings_add(e->out, &f);
+}
+
+void check_s3(const struct cluster_check *e, const struct s3_summary *before)
+{
+    struct s3_summary *s = &e->out->s3;
+    struct partition_status p, unheld = {0}, waiting = {0}, overdue = {0};
+    uint64_t now_ms = clock_mono_ms();
+
+    for (uint32_t cursor = 0; next_partition(e->master, &cursor, &p);) {
+        add_partition(s, &p);
+        if (!p.is_held && unheld.view.reg.holder == 0)
+            unheld = p;
+        if (p.view.report.waiting_ms > waiting.view.report.waiting_ms)
+            waiting = p;
+        if (p.view.report.s3.overdue_ms > overdue.view.report.s3.overdue_ms)
+            overdue = p;
+    }
+    if (s->partitions == 0)
+        return;
+    memcpy(s->collection, registers_of(e->master)->s3_collection, sizeof s->collection);
+    if (registry_needs_rebuild(e->master))
+        return;
+    if (s->held < s->partitions)
+        s->unheld_since_ms = before->unheld_since_ms != 0 ? before->unheld_since_ms : now_ms;
+    if (s->unheld_since_ms != 0 && now_ms >= s->unheld_since_ms + UNHELD_SHOWN_MS)
+        report_unserved(e, &unheld);
+    if (s->waiting > 0)
+        report_waiting(e, &waiting);
+    if (s->overdue > 0)
+        report_overdue(e, &overdue);
+    if (s->totals.full_buckets > 0)
+        report_full_buckets(e);
+    check_replication(e);
+    check_ports(e);
+}
+
+/* ---- metrics ---- */
+
+void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out)
+{
+    const struct s3_summary *s = &health_findings(m)->s3;
+    struct metric_family f;
+
+    if (!master_leads(m) || s->partitions == 0)
+        return;
+    metric_put_gauge(out, "dfs_cluster_s3_gateways", "S3 gateways that are running.", s->gateways);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_partitions", "S3 partitions, by whether a gateway holds them.");
+    metric_put(f, LABELS("state", "held"), s->held);
+    metric_put(f, LABELS("state", "unheld"), s->partitions - s->held);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_partitions_held", "S3 partitions that a gateway holds.");
+    for (uint32_t i = 0; i < s->listed; i++)
+        metric_put(f, LABELS("holder", s->holders[i].address), s3_summary_held_by(s, i));
+    metric_put_gauge(out, "dfs_cluster_s3_partitions_waiting", "S3 partitions whose requests are stalled.", s->waiting);
+    metric_put_gauge(out, "dfs_cluster_s3_sweeps_overdue", "S3 partitions whose sweep is over an hour behind.", s->overdue);
+    metric_put_gauge(out, "dfs_cluster_s3_buckets_full", "Buckets that have used nearly all of their quota.",
+                     s->totals.full_buckets);
+    if (s->counted < s->partitions) /* a partial sum would look like a loss of objects */
+        return;
+    metric_put_gauge(out, "dfs_cluster_s3_buckets", "S3 buckets.", s->totals.buckets);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_objects", "S3 objects, including old versions.");
+    metric_put(f, LABELS("kind", "live"), s->totals.objects);
+    metric_put(f, LABELS("kind", "trash"), s->totals.trash_objects);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_bytes", "The size of S3 objects and open uploads, for one replica.");
+    metric_put(f, LABELS("kind", "live"), s->totals.bytes);
+    metric_put(f, LABELS("kind", "trash"), s->totals.trash_bytes);
+}
+
+/* ---- the page ---- */
+
+static const struct table_spec partitions_spec = {
+    "partitions", "S3 partitions", "Number, holder or state", VIEW_PARTITIONS,
+    {{"Partition", COLUMN_ID}, {"State", COLUMN_STATE}, {"Holder", COLUMN_TEXT}, {"Buckets", COLUMN_COUNT},
+     {"Objects", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Trash", COLUMN_BYTES}},
+};
+
+static void write_gateways(const struct s3_summary *s, struct text_buffer *out)
+{
+    char words[S3_SUMMARY_TEXT_MAX];
+
+    text_printf(out, "<section id='s3'><header><h2>S3</h2></header><div id='s3-gateways' data-live>");
+    html_text(out, "<p>", s3_summary_describe(s, words), "</p>");
+    for (uint32_t i = 0; i < s->listed; i++) {
+        const char *endpoint = s->holders[i].endpoint;
+
+        html_text(out, "<p>The gateway ", s->holders[i].address, " holds ");
+        text_printf(out, "%s.", phrase_count(s3_summary_held_by(s, i), "partition", "partitions").text);
+        if (strncmp(endpoint, "http://", strlen("http://")) == 0 || strncmp(endpoint, "https://", strlen("https://")) == 0) {
+            html_text(out, " <a href='", endpoint, UI_PATH "'>");
+            html_text(out, "Browse the buckets at ", endpoint, "</a>");
+        }
+        text_printf(out, "</p>");
+    }
+    text_printf(out, "</div></section>\n");
+}
+
+static const char *state_of(const struct partition_status *p, char out[VDISK_STATE_MAX])
+{
+    const struct journal_report *report = &p->view.report;
+
+    if (!p->is_held)
+        return p->view.reg.holder == 0 ? "released" : "lease ended";
+    if (!p->is_waiting)
+        return report->s3.overdue_ms != 0 ? "held, sweep overdue" : "held";
+    snprintf(out, VDISK_STATE_MAX, "waiting for %s: %s", phrase_span(report->waiting_ms / 1000).text, report->waiting);
+    return out;
+}
+
+void s3_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out)
+{
+    const struct s3_summary *s = &health_findings(m)->s3;
+    bool needs_rebuild = fsm_journals_need_rebuild(registers_of(m));
+    struct partition_status p;
+    struct table table;
+
+    if (s->partitions == 0)
+        return;
+    write_gateways(s, out);
+    table_init(&table, &partitions_spec, view);
+    if (!master_leads(m))
+        table.caveat = "Only the leader shows the sizes of partitions, waits and ended leases.";
+    for (uint32_t cursor = 0; next_partition(m, &cursor, &p);) {
+        const struct s3_totals *totals = &p.view.report.s3.totals;
+        bool is_stalled = p.is_waiting || (!p.is_held && p.view.reg.holder != 0);
+        char state[VDISK_STATE_MAX];
+        struct table_row row = {
+            .severity = needs_rebuild ? SEVERITY_UNREADABLE : is_stalled ? SEVERITY_AT_RISK : SEVERITY_FINE,
+            .unmeasured = !p.view.report.s3.is_counted,
+            .cells = {{.number = p.index}, {.text = needs_rebuild ? "waiting for a rebuild" : state_of(&p, state)},
+                      {.text = p.view.reg.address}, {.number = totals->buckets}, {.number = totals->objects},
+                      {.number = totals->bytes}, {.number = totals->trash_bytes}},
+        };
+
+        table_offer(&table, &row);
+    }
+    table_write(&table, out);
+    table_release(&table);
+}
