@@ -11,6 +11,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.browser import Browser
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.s3.client import MIB, Key, multipart_etag_of, quote
 from kit.s3.servers import S3Server
 from kit.system import run, temp_dir
@@ -115,6 +116,7 @@ def routes(c):
     c.equal('another client is not', s3.follow('GET', '/').outcome, (403, 'AccessDenied'))
     c.equal('nor a signed request', (s3.get('', '', html).status, s3.follow('GET', s3.link('GET', ''), headers=html).status), (200, 200))
     c.equal("a bucket's host has no page", s3.follow('GET', '/-/ui/', headers={'host': f'absent.{HOST}'}).code, 'NoSuchBucket')
+    c.ok('the log names the page', f'http://{server.s3}/-/ui/' in server.log_text())
     s3.create_bucket('open', {'x-amz-acl': 'public-read'})
     asking = {'x-dfs-usage': 'true'}
     heads = [s3.head('open', '', asking), s3.head('open'), anonymous.head('open', '', asking)]
@@ -256,7 +258,8 @@ def a_stored_page(c):
     open_page('127.0.0.1')
     b.value('document.body.append(Object.assign(document.createElement("script"), '
             '{src: "/site/script", onerror: () => document.title = "blocked"}))')
-    c.equal('the page runs no stored script', server.wait('a title', lambda: b.value('document.title.match(/^(ran|blocked)$/)?.[0]')), 'blocked')
+    title = server.wait('a title', lambda: b.value('document.title.match(/^(ran|blocked)$/)?.[0]'))
+    c.equal('the page runs no stored script', title, 'blocked')
     b.open(f'http://{server.s3}/site/page')
     c.equal('a stored page cannot frame it', b.each('iframe', 'contentDocument'), [None])
     b.call('Runtime.evaluate', expression='void (opened = open("/-/ui/"))', userGesture=True)
@@ -276,7 +279,7 @@ checks, downloads = Checks(), temp_dir()
 RESOLVER = f'--host-resolver-rules=MAP {HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
 server = S3Server(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret})
 with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
-    server.wait('the address of the page', lambda: f'http://{server.s3}/-/ui/' in server.log_text())
+    server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
