@@ -25,6 +25,7 @@ from kit.client import BINARY, ask, json_of, metric, raw
 from kit.cluster import Cluster, ReplicaCluster
 from kit.health import AT_RISK, UNREADABLE, HealthCheck
 from kit.process import Process
+from kit.s3.servers import S3Server
 from kit.system import ROOT, free_port, preload, run, small_disk, temp_dir
 from kit.tls import Site
 from kit.wait import eventually
@@ -381,10 +382,15 @@ def a_certificate_ends(c):
 def prometheus_responds(c):
     with ReplicaCluster(o.dfs) as s, contextlib.ExitStack() as stack:
         site, at = with_tls(s, 10), f'127.0.0.1:{free_port()}'
+        # The S3 series come from a cluster of their own, which the faults below do not affect.
+        s3_port = free_port()
+        s3 = stack.enter_context(S3Server(o.dfs, ['-s3.partitions=1', f'-s3.metricsPort={s3_port}'])).up()
+        s3_job = {'job_name': 's3', 'static_configs': [{'targets': [s3.master, f'127.0.0.1:{s3_port}'], 'labels': {'job': 'dfs'}}],
+                  'metric_relabel_configs': [{'source_labels': ['__name__'], 'regex': 'dfs_(cluster_)?s3_.*', 'action': 'keep'}]}
         pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
             'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
-                                'static_configs': [{'targets': [n.master for n in s.everybody()]}]}]}))
+                                'static_configs': [{'targets': [n.master for n in s.everybody()]}]}, s3_job]}))
         stack.callback(Process([PROMETHEUS, f'--web.listen-address={at}', '--config.file=prometheus.yml', '--storage.tsdb.path=tsdb'],
                                site.directory, 'prometheus').kill)
 
