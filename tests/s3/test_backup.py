@@ -44,15 +44,15 @@ def cluster(partitions):
 
 
 @contextlib.contextmanager
-def restored(c, directory, status=0):
-    """The gateway of a new cluster from the backup, and what the rebuild has printed while no gateway was running."""
+def restored(c, directory, status=0, env=None):
+    """A new cluster from the backup, its gateway, and what the rebuild has printed while no gateway was running."""
     with ReplicaCluster(o.dfs, servers=1) as s:
         restore(c, directory, s.volume_nodes[0].data, s[0].mdir)
         wait_readable(s.up(0))
         result, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
         c.ok(f'the rebuild exits with {status}', result == status, text)
-        with S3Gateway(o.dfs, s.masters).up() as gateway:
-            yield gateway, text
+        with S3Gateway(o.dfs, s.masters, env=env).up() as gateway:
+            yield s, gateway, text
 
 
 def contents(s3, bucket):
@@ -173,6 +173,7 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         reader = gateway.new_key('reader', deleted='read')
         backed_up(c, s, directory)
         earlier = saved_journals(directory)
+        s3.put('stays', 'new', b'new').must()  # under a grant that is open at the pin
         for bucket in ('deleted', 'reused', 'undone'):
             s3.delete(bucket, 'k').must()
             s3.delete(bucket).must()
@@ -194,7 +195,7 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         c.equal('each bucket can be deleted', everything(s3), {})
 
     save_journals(directory, earlier | {'s3/0': later['s3/0']})
-    with restored(c, directory) as (gateway, text):
+    with restored(c, directory, env={'DFS_TEST_TIMER_FACTOR': '100'}) as (s, gateway, text):
         s3 = gateway.client()
         found = everything(s3)
         c.equal('with a newer list, every bucket has the objects of its own pin', renamed(found),
@@ -204,14 +205,17 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         c.ok('the rebuild names the renamed and the empty buckets', other in text and "'created' is empty" in text, text)
         c.equal('a renamed bucket is private', s3.with_key(None).get(other, 'k').status, 403)
         c.equal('a bucket that is listed again has its rights', s3.with_key(reader).get('deleted', 'k').status, 200)
-        c.ok('the content of the newer objects can be reclaimed', '2 needles belong to no restored object' in text, text)
+        c.ok('the content of the newer objects can be reclaimed', 'needles belong to no restored object' in text, text)
         repair_and_check(c, gateway)
+        s.wait('the end of the restored grants', lambda: len(content_needles(s)) <= 4)
+        c.equal('they delete only what is newer than the pins', everything(s3), found)
         all_can_be_deleted(s3)
 
     save_journals(directory, later | {'s3/0': earlier['s3/0']})
-    with restored(c, directory) as (gateway, text):
+    with restored(c, directory) as (_, gateway, text):
         s3 = gateway.client()
-        expected = {'stays': {'k': b'stays'}, 'undone': {'k': b'undone'}, 'reused': {'new': b'new'}, 'created': {'new': b'new'}}
+        expected = {'stays': {'k': b'stays', 'new': b'new'}, 'undone': {'k': b'undone'}, 'reused': {'new': b'new'},
+                    'created': {'new': b'new'}}
         c.equal('with an older list too', everything(s3), expected)
         for bucket in ('fifth', 'sixth'):
             expected[s3.create_bucket(bucket)] = {}
@@ -245,12 +249,12 @@ def a_backup_recovers_the_tail_of_a_killed_gateway(c):
         c.equal('the pins can be dropped', journal_command(o.dfs, s.masters, 'unpin', re.search(r'Backup (\w+)', pins)[1])[0], 0)
         gateway.up()
         s.wait('the deletion of that content', lambda: len(content_needles(s)) == 1)
-    with restored(c, directory) as (gateway, _):
+    with restored(c, directory) as (_, gateway, _):
         c.equal('every acknowledged object is restored', everything(gateway.client()), expected)
 
     for path in pathlib.Path(directory).glob('s3_*'):
         path.unlink()
-    with restored(c, directory, 1) as (_, text):
+    with restored(c, directory, 1) as (_, _, text):
         c.ok('the rebuild names the objects that lack their content', 's3://first/k' in text and 's3://second/k' in text, text)
 
 
