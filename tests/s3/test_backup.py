@@ -173,7 +173,8 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         reader = gateway.new_key('reader', deleted='read')
         backed_up(c, s, directory)
         earlier = saved_journals(directory)
-        s3.put('stays', 'new', b'new').must()  # under a grant that is open at the pin
+        s3.put('deleted', 'new', b'new').must()  # under a grant that is open at the pin
+        s3.delete('deleted', 'new').must()
         for bucket in ('deleted', 'reused', 'undone'):
             s3.delete(bucket, 'k').must()
             s3.delete(bucket).must()
@@ -214,8 +215,7 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
     save_journals(directory, later | {'s3/0': earlier['s3/0']})
     with restored(c, directory) as (_, gateway, text):
         s3 = gateway.client()
-        expected = {'stays': {'k': b'stays', 'new': b'new'}, 'undone': {'k': b'undone'}, 'reused': {'new': b'new'},
-                    'created': {'new': b'new'}}
+        expected = {'stays': {'k': b'stays'}, 'undone': {'k': b'undone'}, 'reused': {'new': b'new'}, 'created': {'new': b'new'}}
         c.equal('with an older list too', everything(s3), expected)
         for bucket in ('fifth', 'sixth'):
             expected[s3.create_bucket(bucket)] = {}
