@@ -43,7 +43,7 @@ const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char 
 
 static uint64_t horizon_ns(const struct disk_location *loc, bool is_s3)
 {
-    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = trash_guard_time_ns(&loc->trash_guard, span_ns);
+    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = clock_guard_time_ns(&loc->trash_guard.clock, span_ns);
 
     return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, is_s3 ? min_u64(span_ns, S3_SPAN_NS) : span_ns);
 }
@@ -231,7 +231,7 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
     uint64_t span_ns = loc->shared->options.trash_ns;
     bool removed = false;
 
-    if (span_ns != 0 && trash_guard_follow_clock(&loc->trash_guard, span_ns))
+    if (span_ns != 0 && clock_guard_follow(&loc->trash_guard.clock, span_ns))
         log_warning("the clock has jumped ahead or the server was long offline: trash expiry in '%s' is postponed", loc->dir);
     (void)epoch_reclaim(loc->shared->epoch); /* this may free the old .dat of a vacuum */
     expire_and_count(loc);
@@ -271,7 +271,7 @@ static uint64_t time_at_start(struct disk_location *loc)
     struct ages a = {now_ns, now_ns};
 
     (void)trash_dir_each(loc, 0, note_age, &a);
-    return now_ns - a.oldest_ns > span_ns + trash_guard_jump_ns(span_ns) ? a.newest_ns : now_ns;
+    return now_ns - a.oldest_ns > span_ns + clock_guard_jump_ns(span_ns) ? a.newest_ns : now_ns;
 }
 
 void trash_dir_attach(struct disk_location *loc)
@@ -283,7 +283,7 @@ void trash_dir_attach(struct disk_location *loc)
         return;
     atomic_store(&loc->has_trash, disk_stat(trash_dir_of(loc, dir), &st) != DFS_ENOTFOUND);
     (void)trash_dir_each(loc, 0, remove_unfinished, NULL);
-    trash_guard_set_time(&loc->trash_guard, time_at_start(loc));
+    clock_guard_set(&loc->trash_guard.clock, time_at_start(loc));
     pthread_mutex_init(&loc->trash_guard.lock, NULL);
     pthread_rwlock_wrlock(&attached_lock);
     loc->next_trash = attached;

@@ -1,4 +1,4 @@
-/* Detects clock jumps and futile evictions for the trash. */
+/* Detects futile evictions for the trash. */
 #include "volume/engine/trash/trash_guard.h"
 
 #include "needle/bytes.h"
@@ -10,39 +10,6 @@
 /* After that, one more eviction is tried after a pause that doubles each time. */
 #define PAUSE_MS 3600000ull
 #define PAUSE_DOUBLINGS 8u
-
-/* ---- time ---- */
-
-void trash_guard_set_time(struct trash_guard *b, uint64_t time_ns)
-{
-    atomic_store(&b->clock_offset_ns, time_ns - clock_mono_ns());
-    atomic_store(&b->jumped_ns, 0);
-}
-
-static uint64_t without_jump(const struct trash_guard *b, uint64_t span_ns, uint64_t wall_ns)
-{
-    uint64_t offset_ns = atomic_load(&b->clock_offset_ns), steady_ns = clock_mono_ns() + offset_ns;
-
-    return offset_ns != 0 && wall_ns > steady_ns && wall_ns - steady_ns > trash_guard_jump_ns(span_ns) ? steady_ns : wall_ns;
-}
-
-uint64_t trash_guard_time_ns(const struct trash_guard *b, uint64_t span_ns)
-{
-    return without_jump(b, span_ns, clock_wall_ns());
-}
-
-bool trash_guard_follow_clock(struct trash_guard *b, uint64_t span_ns)
-{
-    uint64_t wall_ns = clock_wall_ns(), jumped_ns = atomic_load(&b->jumped_ns);
-
-    if (without_jump(b, span_ns, wall_ns) == wall_ns || (jumped_ns != 0 && clock_mono_ns() - jumped_ns >= span_ns)) {
-        trash_guard_set_time(b, wall_ns);
-        return false;
-    }
-    return jumped_ns == 0 && atomic_compare_exchange_strong(&b->jumped_ns, &jumped_ns, clock_mono_ns());
-}
-
-/* ---- space ---- */
 
 bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes)
 {

@@ -4,13 +4,13 @@
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_GUARD_H
 
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/sys/clock_guard.h"
+
 struct trash_guard {
-    _Atomic uint64_t clock_offset_ns; /* trusted time minus monotonic time; 0 = not set */
-    _Atomic uint64_t jumped_ns;       /* monotonic time of the jump; 0 = the wall clock is trusted */
+    struct clock_guard clock; /* its span is -undoDays */
 
     pthread_mutex_t lock;  /* protects the fields below; held during an eviction */
     uint32_t futile_count; /* consecutive evictions that freed too little */
@@ -19,21 +19,8 @@ struct trash_guard {
     uint64_t futile_ms;    /* time of the last of them */
 };
 
-/* ---- time: any thread; span_ns is -undoDays ---- */
-/* A larger jump is trusted only after it has lasted for span_ns. By then all older files have expired anyway. */
-static inline uint64_t trash_guard_jump_ns(uint64_t span_ns)
-{
-    return span_ns / 4;
-}
+/* The caller of these holds the lock. */
 
-/* Sets the trusted time. */
-void trash_guard_set_time(struct trash_guard *b, uint64_t time_ns);
-/* Returns the wall clock, minus a jump that is not trusted yet. */
-uint64_t trash_guard_time_ns(const struct trash_guard *b, uint64_t span_ns);
-/* Call this every few seconds. Returns whether it has just detected a jump. */
-bool trash_guard_follow_clock(struct trash_guard *b, uint64_t span_ns);
-
-/* ---- space: under the lock ---- */
 /* Returns whether an eviction is worth trying, given the current free space. */
 bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes);
 /* Records the eviction of a file of `bytes` bytes. */
