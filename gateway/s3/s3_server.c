@@ -17,6 +17,7 @@
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
 #include "net/listener.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/version.h"
 
@@ -222,6 +223,7 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     s->options = o;
     s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
     set_endpoint(s);
+    clock_guard_set(&s->gateway.clock, clock_wall_ns());
     loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);

@@ -3,14 +3,18 @@ it waits
 scale: asan
 timers: 50"""
 import os
+import pathlib
 import socket
+import struct
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.client import MIB, PART_MIN, document, read_response
 from kit.s3.needles import check, stored_needles
 from kit.s3.servers import S3Server
+from kit.system import preload, temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -105,6 +109,27 @@ def lifecycle_rules_are_applied(c):
             c.equal(f'in {bucket}, an expiry can be undone', s3.get(bucket, 'tmp/a').body, b'data')
 
 
+def a_clock_jump_leaves_the_trash(c):
+    shift = pathlib.Path(temp_dir(), 'shift')
+
+    def shift_clock(seconds):
+        with shift.open('r+b') as f:
+            f.write(struct.pack('q', seconds))
+
+    shift.write_bytes(bytes(8))
+    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift), 'DFS_TEST_TIMER_FACTOR': '100'}
+    with S3Server(o.dfs, ['-s3.partitions=1'], env).up() as server, server.client() as s3:
+        b = s3.create_bucket('jump')
+        put(s3, b, 'deleted', b'data')
+        s3.delete(b, 'deleted').must()
+        shift_clock(400 * 86400)
+        c.ok('the jump is logged', server.says('the S3 trash and lifecycle rules ignore the jump'))
+        time.sleep(10)  # a new holder sweeps after 9 s
+        shift_clock(0)
+        c.equal('the trash is still there', server.command('undo', 's3://jump/deleted')[0], 0)
+
+
 checks = Checks()
-run_cases(checks, [failed_uploads_leave_no_needle, trash_is_swept_but_not_what_is_in_use, lifecycle_rules_are_applied], at_once=3)
+run_cases(checks, [failed_uploads_leave_no_needle, trash_is_swept_but_not_what_is_in_use, lifecycle_rules_are_applied,
+                   a_clock_jump_leaves_the_trash], at_once=4)
 checks.done()

@@ -6,6 +6,7 @@
 
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/s3/base/s3_options.h"
+#include "net/sys/clock_guard.h"
 
 #define S3_KEY_MAX 1024u
 #define S3_BUCKET_NAME_MAX 63u
@@ -31,6 +32,7 @@ struct s3_gateway {
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
     struct s3_health *health;   /* gateway/s3/health.h */
     size_t document_bytes[2];   /* that gateway/s3/data/document.c counts for anonymous and for signed requests */
+    struct clock_guard clock;   /* of the sweeps */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

@@ -79,6 +79,18 @@ void sweep_note_totals(struct s3_holder *h)
 
 /* ---- steps ---- */
 
+/* Trash and lifecycle rules go by a clock that ignores a large jump ahead. */
+static uint64_t trusted_time_ms(struct s3_gateway *g)
+{
+    double days = g->options->undo_days > 1 ? g->options->undo_days : 1;
+    uint64_t span_ns = (uint64_t)(days * S3_DAY_S) * NS_PER_S;
+
+    if (clock_guard_follow(&g->clock, span_ns))
+        log_warning("the clock has jumped ahead: the S3 trash and lifecycle rules ignore the jump for %g days, or until a restart",
+                    days);
+    return clock_guard_time_ns(&g->clock, span_ns) / NS_PER_MS;
+}
+
 static int run_step(struct map_call *call, struct map_txn *map)
 {
     struct sweep *s = CONTAINER_OF(call, struct sweep, call);
@@ -90,6 +102,10 @@ static int run_step(struct map_call *call, struct map_txn *map)
     s->step.continues = s->step.has_failed_row = false;
     s->step.overdue_ms = s->step.failed_after = 0;
     s3_txn_init(&t, s->holder, map);
+    if (s->job != SWEEP_GRANTS) {
+        t.now_ms = trusted_time_ms(s->holder->gateway);
+        t.now_s = t.now_ms / 1000;
+    }
     int rc = s->types[s->job].step(&t, &s->step);
     return s3_txn_end(&t, rc > 0 ? DFS_ECORRUPT : rc);
 }
