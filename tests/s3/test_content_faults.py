@@ -1,6 +1,7 @@
 """The content of S3 objects while volume servers fail, corrupt bytes, or run out of room.
 scale: asan"""
 import http.client
+import itertools
 import os
 import random
 import sys
@@ -12,7 +13,9 @@ from kit.client import NoResponse
 from kit.cluster import SERVER_OPTIONS, ReplicaCluster
 from kit.http_proxy import HttpProxy
 from kit.s3.client import MIB
-from kit.s3.servers import S3Gateway
+from kit.s3.servers import S3Gateway, S3Server
+from kit.system import small_disk
+from kit.wait import eventually
 
 o = arguments(__doc__)
 B, CHUNK = 'faults', 4 * MIB
@@ -113,6 +116,22 @@ def a_full_store_is_507(c):
         c.equal('a DELETE', s3.delete(B, 'more').status, 204)
 
 
+def a_full_disk_recovers_by_itself(c):
+    options = ['-s3.partitions=1', '-volume.minFreeSpace=48MiB']
+    data = rng.randbytes(MIB)
+    with small_disk('80m') as disk, S3Server(o.dfs, options, {'DFS_TEST_S3_DAY_S': '24', 'DFS_TEST_TIMER_FACTOR': '100'}) as server:
+        server.data = disk
+        with server.up().client() as s3:
+            s3.create_bucket(B)
+            numbers = itertools.count()
+            server.wait('the disk to fill', lambda: s3.put(B, f'{next(numbers):03}', data).status == 507)
+            first, *others = s3.keys(B)
+            s3.delete_many(B, others).must()
+            c.ok('the trash is removed early, and a vacuum makes room', eventually(lambda: s3.put(B, 'more', data).status == 200))
+            c.equal('the other object is intact', outcome_of_get(s3, first, data), 'right')
+
+
 checks = Checks()
-run_cases(checks, [corruption_never_reaches_the_client, requests_survive_the_loss_of_a_server, a_full_store_is_507])
+run_cases(checks, [corruption_never_reaches_the_client, requests_survive_the_loss_of_a_server, a_full_store_is_507,
+                   a_full_disk_recovers_by_itself])
 checks.done()

@@ -25,6 +25,7 @@
 /* Volumes of journals fill at the rate of all writes to virtual disks, so they are examined this often. */
 #define JOURNAL_INTERVAL_MS 30000u
 #define JOURNAL_RETRY_MS 5000u
+#define S3_INTERVAL_MS 30000u /* of the volumes of S3 while their disk is low */
 /* A volume of the log collection is cheapest to vacuum just after a checkpoint, so with this much garbage it does not wait. */
 #define LOG_GARBAGE_BYTES ((uint64_t)48 << 20)
 #define LOG_GARBAGE_RATIO 0.75
@@ -49,6 +50,7 @@ struct auto_vacuum {
     struct disk_threads *reclaim_threads;
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's thread uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
+    uint64_t s3_round_ms[STORE_LOCATIONS_MAX];
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -195,12 +197,18 @@ static int go_on(void *arg, uint64_t bytes)
     return may ? 0 : DFS_ECANCELLED;
 }
 
+/* The gateways have given up S3 trash or rejected uploads because the disk is low, and only a vacuum frees the space. */
+static bool is_awaited_by_s3(const struct volume_info *v)
+{
+    return v->role == COLLECTION_S3 && (v->no_write & VOLUME_DISK_LOW) != 0;
+}
+
 static bool begin_locked(struct run *r, double garbage)
 {
     struct auto_vacuum *w = r->auto_vacuum;
     uint64_t now_ms = clock_mono_ms();
 
-    if (w->interval_s == 0 || garbage <= 0 || garbage < w->threshold)
+    if (w->interval_s == 0 || garbage <= 0 || garbage < (is_awaited_by_s3(&r->volume) ? w->threshold / 2 : w->threshold))
         return false;
     r->note = note_locked(w, r->volume.id);
     if (r->note == NULL || r->note->running || vacuum_backoff_waits(r->note->backoff, now_ms) || !may_go_on_locked(r))
@@ -234,6 +242,8 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
         log_warning("cannot vacuum volume %" PRIu32 ": %s", n->volume_id, why);
     if (n->backoff != NULL && collection_holds_journals(r->volume.role)) /* a journal may be waiting for the space */
         n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + JOURNAL_RETRY_MS);
+    if (n->backoff != NULL && is_awaited_by_s3(&r->volume))
+        n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + clock_interval_ms(S3_INTERVAL_MS));
 }
 
 static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
@@ -358,6 +368,24 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     return LOOK_MS;
 }
 
+static void vacuum_for_s3(struct auto_vacuum *w, uint32_t disk)
+{
+    struct volume_info *all;
+    uint32_t count;
+
+    if (clock_mono_ms() - w->s3_round_ms[disk] < clock_interval_ms(S3_INTERVAL_MS) || store_loading(w->deps.store))
+        return;
+    w->s3_round_ms[disk] = clock_mono_ms();
+    if (store_journal_volumes(w->deps.store, disk, COLLECTION_S3, &all, &count) != 0)
+        return;
+    if (count > 1)
+        qsort(all, count, sizeof *all, worst_first);
+    for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
+        if (is_awaited_by_s3(&all[i]))
+            vacuum(w, all[i].id);
+    free(all);
+}
+
 static uint32_t step(void *arg, uint32_t disk)
 {
     struct auto_vacuum *w = arg;
@@ -366,6 +394,7 @@ static uint32_t step(void *arg, uint32_t disk)
     uint32_t count;
 
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_DATA, &w->data_round_ms[disk]);
+    vacuum_for_s3(w, disk);
     if (!round_is_due(w, disk) || store_snapshot(store, &all, &count) != 0)
         return LOOK_MS;
     qsort(all, count, sizeof *all, worst_first);
