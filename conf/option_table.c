@@ -355,7 +355,8 @@ const struct option option_table[] = {
      "How long deleted or overwritten objects stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is "
      "the volume server's value.", NULL},
     {"poolMB", NULL, IN(S3), OPTION_U64, S3(service.pool_bytes), MB, 16, 1048576, NULL, "256", "MB",
-     "Total memory for the content of S3 requests in progress; further requests wait.", NULL},
+     "Total memory for the content of S3 requests in progress; further requests wait. At most a quarter of the memory that is "
+     "available at the start is used.", NULL},
     {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "32", "MB",
      "Memory for caching the index of object names.", NULL},
     {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
@@ -366,7 +367,7 @@ const struct option option_table[] = {
     {"idleTimeout", NULL, IN(S3), OPTION_U32, S3(idle_timeout_s), 0, 1, 86400, NULL, "120", "s",
      "Time after which an S3 connection that makes no progress is closed.", NULL},
     {"maxConnections", NULL, IN(S3), OPTION_U32, S3(max_connections), 0, 16, 1000000, NULL, "16384", NULL,
-     "Maximum number of S3 connections; further connections get HTTP 503.", NULL},
+     "Maximum number of S3 connections, at most a quarter of the limit of open files; further connections get HTTP 503.", NULL},
     {"metricsPort", NULL, IN(S3), OPTION_U16, S3(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
      "Port for the gateway's /metrics; 0 opens no port. In `dfs server` with a master, -metricsPort has these metrics too.", NULL},
     {"metricsIp", NULL, IN(S3), OPTION_TEXT, S3(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 
 #include "gateway/core/gateway_core.h"
 #include "gateway/s3/admin_key.h"
@@ -19,9 +20,11 @@
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/process.h"
 #include "net/version.h"
 
 #define SERVER_HEADER "dfs S3 " DFS_VERSION
+#define FILES_PER_CONNECTION 4u      /* the client's socket, two to volume servers, and a share for everything else */
 #define CONNECTIONS_PER_SERVER 4096u /* a paused download keeps one, and the journals must still find a free one */
 #define PUBLISH_INTERVAL_MS 1000u
 #define STOP_POLL_MS 10u
@@ -164,6 +167,18 @@ static int create_partitions(struct s3_server *s)
     return partitions_new(&partitions, &s->gateway.partitions);
 }
 
+/* Clients must not take the descriptors that the journals need, nor those of the volume server in the same process. */
+static uint32_t connection_limit(const struct s3_server_options *o)
+{
+    uint64_t files = process_limit(RLIMIT_NOFILE);
+    uint32_t limit = (uint32_t)min_u64(o->max_connections, files / FILES_PER_CONNECTION);
+
+    if (limit < o->max_connections)
+        log_info("the S3 gateway accepts only %u connections, because the limit of open files is %llu", limit,
+                 (unsigned long long)files);
+    return limit;
+}
+
 static int listen_for_clients(struct s3_server *s)
 {
     const struct s3_server_options *o = s->options;
@@ -178,7 +193,7 @@ static int listen_for_clients(struct s3_server *s)
     h.tls = TLS_S3;
     h.arg = &s->gateway;
     h.server_header = SERVER_HEADER;
-    h.max_connections = o->max_connections;
+    h.max_connections = connection_limit(o);
     h.connections_per_ip = 0; /* behind a load balancer, all clients have one address */
     h.idle_timeout_ms = h.body_timeout_ms = 1000 * o->idle_timeout_s;
     s3_dispatch_configure(&h);

@@ -88,11 +88,26 @@ def abandoned_uploads_release_their_buffers(c):
     c.equal('another upload succeeds', s3.put(B, 'other', NOISE).status, 200)
 
 
+def idle_clients_do_not_take_all_descriptors(c):
+    with S3Gateway(o.dfs, s.masters, name='limited') as limited, contextlib.ExitStack() as stack:
+        limited.wrap = ['prlimit', '--nofile=512:512']
+        client = stack.enter_context(limited.up().client())
+        client.head(B).must()
+        for _ in range(128):
+            stack.enter_context(client.connect())
+        with limited.client() as late:
+            c.equal('with a quarter of them taken, a further client is rejected', late.get(B).status, 503)
+        c.equal('an earlier one can write and read', [client.put(B, 'few', NOISE, UNHASHED).status, client.get(B, 'few').status],
+                [200, 200])
+        stack.close()
+        limited.end()
+
+
 checks = Checks()
 with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, [f'-poolMB={POOL_MB}']).up() as gateway, \
         gateway.client() as s3:
     s3.create_bucket(B)
     run_cases(checks, [many_parts_wait_for_memory, stalled_uploads_do_not_starve_others, stalled_downloads_do_not_starve_others,
-                       abandoned_uploads_release_their_buffers])
+                       abandoned_uploads_release_their_buffers, idle_clients_do_not_take_all_descriptors])
     checks.equal('the gateway exits with 0', gateway.end(), 0)
 checks.done()

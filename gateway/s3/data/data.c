@@ -4,9 +4,25 @@
 #include <stdlib.h>
 
 #include "gateway/s3/data/context.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "net/tls/openssl.h"
+
+#define POOL_BYTES_MIN (UINT64_C(16) << 20)
+
+/* A burst of uploads fills the pool, so in a small container the default size would get the process killed. */
+static uint64_t pool_limit_bytes(const struct s3_options *o)
+{
+    uint64_t available_bytes = memory_room("").available_bytes, limit_bytes = max_u64(available_bytes / 4, POOL_BYTES_MIN);
+
+    if (available_bytes == 0 || limit_bytes >= o->pool_bytes)
+        return o->pool_bytes;
+    log_info("the S3 gateway uses only %llu MB of its -poolMB, because %llu MB of memory are available",
+             (unsigned long long)(limit_bytes >> 20), (unsigned long long)(available_bytes >> 20));
+    return limit_bytes;
+}
 
 int s3_data_new(struct s3_gateway *g, struct s3_data **out)
 {
@@ -24,7 +40,7 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     d->gateway = g;
     d->writer.client = g->objects;
     grant_pool_init(&d->grants, g, &d->writer);
-    chunk_memory_init(&d->memory, g->loop, g->options->pool_bytes);
+    chunk_memory_init(&d->memory, g->loop, pool_limit_bytes(g->options));
 
     int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
     if (rc == 0 && (rc = hash_pool_init(&d->hashes, g->loop)) != 0)
