@@ -64,6 +64,7 @@ static void open_client(void *arg)
     if (2 * core->resolved_masters > core->listed_masters && !core->masters.failed &&
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
         use_own_admin_port(core);
+        master_client_set_polling(core->objects.masters);
         if (core->resolved_masters < core->listed_masters)
             log_warning("some of the masters %s do not resolve; the gateway uses them only after a restart", listed);
         return;

@@ -113,12 +113,16 @@ void writer_assign_cancel(struct writer_assign *a)
 
 static void learn_from_failure(struct writer *w, const struct object_op *op)
 {
+    const struct addr *replicas[MASTER_PLACES_MAX];
+
     snprintf(w->trouble, sizeof w->trouble, "%s", op->error);
     log_debug("%s", w->trouble);
     w->avoided_volume = op->fid.volume_id;
     w->avoided_until_ms = loop_now_ms(w->client->loop) + MASTER_OUTAGE_MS;
     if (op->call_rc == DFS_ETIMEOUT || op->call_rc == DFS_EUNAVAILABLE)
         master_client_mark_silent(w->client->masters, op->addr);
+    if (op->call_rc == DFS_ETIMEOUT && master_client_places(w->client->masters, op->fid.volume_id, replicas) != 1)
+        master_client_probe(w->client->masters, op->addr);
     if (op->status == 507 && ++w->rejected_for_space >= REJECTIONS_FULL)
         w->is_full = true;
 }

@@ -34,14 +34,15 @@ struct master_client {
     uint32_t master_count;
     uint32_t current;
     struct addr admin; /* its port is 0 if none is known */
-    bool uses_admin_port;
+    bool uses_admin_port, polls;
     uint64_t awaited_until_ms;  /* masters that all fail are asked again until then */
     uint64_t hopeless_until_ms; /* an outage is not waited out until then */
     struct resolver *resolver;
     struct places *places[PLACE_BUCKETS];
-    struct {
-        const struct addr *addr; /* only compared */
+    struct silent_server {
+        const struct addr *addr;
         uint64_t until_ms;
+        struct http_call *probe;
     } silent[SILENT_SERVERS_MAX];
 };
 
@@ -98,6 +99,14 @@ static bool wait_and_ask_again(struct master_question *q)
         return false;
     q->waits++;
     loop_timer_set(&q->again, ms);
+    return true;
+}
+
+static bool poll_again(struct master_question *q)
+{
+    if (q->no_wait || loop_now_ms(q->client->o.loop) >= min_u64(q->give_up_ms, q->started_ms + MASTER_POLL_TOTAL_MS))
+        return false;
+    loop_timer_set(&q->again, MASTER_POLL_MS);
     return true;
 }
 
@@ -198,7 +207,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         q->unanswered = 0;
         if (m->master_count > 1)
             next_master(q);
-        if (!wait_and_ask_again(q))
+        if (!(m->polls && status == 503 ? poll_again(q) : wait_and_ask_again(q)))
             question_end(q, 0, status);
     } else {
         question_end(q, 0, status);
@@ -290,6 +299,11 @@ void master_client_set_admin_port(struct master_client *m, const struct addr *ad
     m->admin = *admin;
 }
 
+void master_client_set_polling(struct master_client *m)
+{
+    m->polls = true;
+}
+
 /* ---- assign ---- */
 
 static void on_assigned(struct master_question *q, int rc, int status)
@@ -375,8 +389,34 @@ void master_client_mark_silent(struct master_client *m, const struct addr *serve
     for (uint32_t i = 1; i < SILENT_SERVERS_MAX && m->silent[slot].addr != server; i++)
         if (m->silent[i].addr == server || m->silent[i].until_ms < m->silent[slot].until_ms)
             slot = i;
+    if (m->silent[slot].addr != server && m->silent[slot].probe != NULL)
+        http_call_cancel(m->silent[slot].probe);
     m->silent[slot].addr = server;
     m->silent[slot].until_ms = loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS;
+}
+
+static void on_probed(void *arg, struct http_call *call, int rc, int status)
+{
+    struct silent_server *s = arg;
+
+    (void)call;
+    s->probe = NULL;
+    if (rc == 0 && status == 200)
+        s->until_ms = 0;
+}
+
+void master_client_probe(struct master_client *m, const struct addr *server)
+{
+    static const struct http_call_ops ops = {.on_done = on_probed};
+
+    for (struct silent_server *s = m->silent; s < m->silent + SILENT_SERVERS_MAX; s++) {
+        struct http_call_request request = {
+            .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = m->o.timeout_ms, .ops = &ops,
+            .arg = s};
+
+        if (s->addr == server && s->probe == NULL && http_call_start(m->o.http, &request, &s->probe) != 0)
+            s->probe = NULL;
+    }
 }
 
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)

@@ -35,6 +35,9 @@
 /* An urgent call asks the next master after this time, and starts no try after MASTER_URGENT_MS. */
 #define MASTER_URGENT_SILENT_MS 400u
 #define MASTER_URGENT_MS 3000u
+/* A client that polls repeats a request after a 503 at this interval, for this long. */
+#define MASTER_POLL_MS 100u
+#define MASTER_POLL_TOTAL_MS 12000u
 
 struct master_call;
 struct master_client;
@@ -51,6 +54,10 @@ struct master_client_options {
 int master_client_new(const struct master_client_options *o, struct master_client **out, char error[ASSIGN_ERROR_MAX]);
 /* After the HTTP client is freed.  Every assign and lookup must have ended or been cancelled. */
 void master_client_free(struct master_client *m);
+
+/* Makes the client poll masters that are starting or electing a leader, whatever their Retry-After says.  For a server, which has
+ * few requests to the masters but many clients that wait for them. */
+void master_client_set_polling(struct master_client *m);
 
 /* Whether there are several masters. */
 bool master_client_has_group(const struct master_client *m);
@@ -149,7 +156,10 @@ void master_client_forget(struct master_client *m, uint32_t volume_id);
 
 /* Notes that a request to a server which the masters have named has timed out.  It counts as silent for MASTER_OUTAGE_MS. */
 void master_client_mark_silent(struct master_client *m, const struct addr *server);
-/* Whether that has happened. */
+/* Asks a silent server for its health, and ends its silence if it responds with 200.  For a write that has timed out: its primary
+ * may only have waited for a peer. */
+void master_client_probe(struct master_client *m, const struct addr *server);
+/* Whether the server counts as silent. */
 bool master_client_is_silent(const struct master_client *m, const struct addr *server);
 
 #endif

@@ -52,7 +52,7 @@ static struct {
 
     /* Faults. */
     uint32_t failure_percent;
-    bool is_full, is_silent, lacks_key, holds_reads, holds_renewals, lease_is_over;
+    bool is_full, is_silent, lacks_key, holds_reads, holds_deletes, holds_renewals, lease_is_over;
     bool damages_unverified; /* as if the first replica of each needle were corrupt */
     uint32_t offline_volume;
     enum journal_needle_kind rejected_kind; /* writes of this kind fail; 0: none */
@@ -266,6 +266,7 @@ static inline void fake_next_event(void *arg)
     loop_timer_set(&fake.timer, 0);
     struct fake_event *at = &fake.events[fake_below(fake.event_count)], e = *at;
     if (e.owner != NULL && ((fake.holds_reads && e.kind == FAKE_OBJECT && e.object_kind == OBJECT_READ && !e.has_run) ||
+                            (fake.holds_deletes && e.kind == FAKE_OBJECT && e.object_kind == OBJECT_DELETE) ||
                             (fake.holds_renewals && e.kind == FAKE_REGISTER && e.call->op == REGISTER_RENEW))) {
         loop_timer_set(&fake.timer, fake.event_count == 1);
         return;
@@ -403,6 +404,11 @@ void master_client_forget(struct master_client *m, uint32_t volume_id)
 }
 
 void master_client_mark_silent(struct master_client *m, const struct addr *server)
+{
+    (void)m, (void)server;
+}
+
+void master_client_probe(struct master_client *m, const struct addr *server)
 {
     (void)m, (void)server;
 }

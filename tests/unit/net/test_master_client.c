@@ -236,6 +236,49 @@ static void test_lookup(void **state)
     client_end();
 }
 
+static void test_polling_ignores_retry_after(void **state)
+{
+    (void)state;
+    struct canned_server m;
+    canned_start(&m, (struct canned_response[]){{503, "Retry-After: 3600\r\n", "{\"error\":\"starting\"}"}, {200, "", GOOD}}, 2);
+    client_start(master_text(m.port, 0), false);
+    master_client_set_polling(client);
+    assert_int_equal(ask_assign(), 0);
+    canned_stop(&m);
+    client_end();
+}
+
+static void stop_loop(void *arg)
+{
+    loop_stop(arg);
+}
+
+static void test_probe_ends_silence(void **state)
+{
+    (void)state;
+    struct canned_server m;
+    struct addr healthy, dead;
+    struct loop_timer timer;
+    canned_start(&m, (struct canned_response[]){{200, "", ""}}, 1);
+    client_start("127.0.0.1:80", false);
+    assert_true(addr_parse(bytes_str(master_text(m.port, 0)), &healthy) == 0 && addr_look_up(&healthy) == 0);
+    assert_true(addr_parse(bytes_str(master_text(dead_port(), 0)), &dead) == 0 && addr_look_up(&dead) == 0);
+    master_client_mark_silent(client, &dead);
+    master_client_mark_silent(client, &healthy);
+    master_client_probe(client, &dead);
+    master_client_probe(client, &healthy);
+    loop_timer_init(&timer, loop, stop_loop, loop);
+    while (master_client_is_silent(client, &healthy)) {
+        loop_timer_set(&timer, 5);
+        loop_run(loop);
+    }
+    assert_true(master_client_is_silent(client, &dead));
+    canned_stop(&m);
+    assert_string_equal(canned_asked(&m, 0), "HEAD /healthz HTTP/1.1");
+    loop_timer_release(&timer);
+    client_end();
+}
+
 static void test_bad_masters(void **state)
 {
     (void)state;
@@ -258,6 +301,7 @@ int main(void)
         cmocka_unit_test(test_next_master), cmocka_unit_test(test_waits_no_longer_than_its_time),
         cmocka_unit_test(test_no_master), cmocka_unit_test(test_refusal),
         cmocka_unit_test(test_answer_without_end), cmocka_unit_test(test_lookup), cmocka_unit_test(test_bad_masters),
+        cmocka_unit_test(test_polling_ignores_retry_after), cmocka_unit_test(test_probe_ends_silence),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
