@@ -157,7 +157,8 @@ static void store_next(struct journal *j)
     struct checkpoint *c = &j->checkpoint;
     struct journal_report report = {0};
 
-    if (c->dead.count > INLINE_RUNS_MAX) {
+    /* The root has many runs when they die faster than they are deleted. */
+    if (c->dead.count > (j->root.dead.count < 2 * LIST_RUNS ? INLINE_RUNS_MAX : 0)) {
         write_list(j);
     } else if (c->manifest.n > 0) {
         write_own_blob(j, JOURNAL_MANIFEST, c->manifest, on_manifest_stored);

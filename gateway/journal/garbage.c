@@ -21,6 +21,7 @@
 #define RETRY_S 10u
 #define LATE_WRITE_S 86400u
 #define LIST_PATIENCE_MS 30000u
+#define HANDOVER_PATIENCE_MS 500u
 
 static uint64_t now_s(const struct journal *j)
 {
@@ -275,8 +276,31 @@ static void start_reading(struct journal *j)
     }
 }
 
+/* Requests wait while a map closes, and its next holder continues the deletes.  A disk may stay without a holder. */
+static bool is_left_to_successor(struct journal *j)
+{
+    return j->goal == GOAL_CLOSE && j->root.kind == JOURNAL_KIND_MAP && !j->root.is_removed &&
+           journal_time_has_come(j, j->closing.since_ms + HANDOVER_PATIENCE_MS);
+}
+
+/* A list that is being written is completed, because no root names its id yet. */
+static void interrupt_job(struct journal *j)
+{
+    struct garbage *g = &j->garbage;
+
+    if (g->state != GARBAGE_DELETING && g->state != GARBAGE_READING)
+        return;
+    delete_batch_cancel(&g->batch);
+    journal_fetch_release(&g->fetch);
+    end_job(j);
+}
+
 void garbage_step(struct journal *j)
 {
+    if (is_left_to_successor(j)) {
+        interrupt_job(j);
+        return;
+    }
     if (j->garbage.state != GARBAGE_IDLE || (!journal_may_commit(j) && j->phase != PHASE_RELEASED))
         return;
     if (choose(j, can_delete, 1, BATCH_RUNS_MAX))

@@ -104,6 +104,7 @@ void journal_close(struct journal *j)
     if (j->goal != GOAL_SERVE)
         return;
     j->goal = GOAL_CLOSE;
+    j->closing.since_ms = journal_now_ms(j);
     if (j->phase == PHASE_TAKING)
         journal_end(j);
     journal_wake(j);

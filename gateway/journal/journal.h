@@ -81,7 +81,8 @@ int journal_open(const struct journal_client *client, const struct journal_open_
                  void *arg, struct journal **out);
 /* Ends load().  An error fails the opening. */
 void journal_loaded(struct journal *j, int rc, const char *error);
-/* Waits for the appends, commits a last checkpoint, deletes the garbage, releases the journal and calls closed(). */
+/* Waits for the appends, commits a last checkpoint, deletes the garbage, releases the journal and calls closed().  A map leaves
+ * the garbage that takes more than half a second to its next holder. */
 void journal_close(struct journal *j);
 /* Like journal_close(), but removes the name and deletes all that no pin keeps.  The user's last checkpoint() retires every needle
  * that it has, and finishes with an empty manifest.  The register goes when the last pin does, and so does a

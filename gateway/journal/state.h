@@ -157,6 +157,7 @@ struct space_probe {
 };
 
 struct closing {
+    uint64_t since_ms; /* of journal_close() */
     uint64_t removing_since_ms;
     struct pin_change parent;
     bool has_asked_parent;

@@ -355,16 +355,10 @@ static int retire(struct map_txn *t, void *arg)
     return 0;
 }
 
-static int has_pin(struct map_txn *t, void *arg)
-{
-    (void)arg;
-    return map_pin_count(t) == 1 ? 0 : DFS_ENOTFOUND;
-}
-
 static void change_pin(enum journal_request_kind kind)
 {
     journal_apply_request(holder.map->journal, &(struct journal_request){.kind = kind, .name = "backup"});
-    RUN_UNTIL((transact(holder.map, has_pin, NULL) == 0) == (kind == JOURNAL_REQUEST_PIN));
+    RUN_UNTIL((journal_pin_count(holder.map->journal) == 1) == (kind == JOURNAL_REQUEST_PIN));
 }
 
 static void the_pin_of_a_check_expires_after_a_day(void **state)
@@ -473,6 +467,35 @@ static void many_retirements_leave_the_root_small(void **state)
     assert_int_equal(transact(holder.map, retire_many, &(uint64_t){2}), 0);
     flush(&holder);
     assert_true(fake.stored[JOURNAL_DEAD_LIST] >= 4 && fake.root_bytes < 64u << 10);
+}
+
+static int retire_scattered(struct map_txn *t, void *round)
+{
+    for (uint64_t i = 0; i < 1000; i++)
+        map_retire(t, &(struct fid){2, 7, (1ull << 40) + 2 * (*(uint64_t *)round * 1000 + i)}, 1, 1);
+    return 0;
+}
+
+/* Each checkpoint has too few runs for a dead list of its own.  DFS_TEST_ROUNDS=1000 retires a million ids. */
+static void slow_deletes_delay_no_handover_and_leave_the_root_small(void **state)
+{
+    const char *rounds = getenv("DFS_TEST_ROUNDS");
+    struct lsm_retirement object = {new_object(), 1, 1};
+
+    (void)state;
+    fake.holds_deletes = true;
+    for (uint64_t round = rounds != NULL ? strtoull(rounds, NULL, 10) : 14; round > 0; round--) {
+        assert_int_equal(transact(holder.map, retire_scattered, &round), 0);
+        journal_want_checkpoint(holder.map->journal);
+        RUN_UNTIL(holder.map->checkpoint.last_record == holder.map->log.last);
+    }
+    assert_int_equal(transact(holder.map, retire, &object), 0);
+    end(&holder, map_close);
+    assert_int_equal(holder.rc, 0);
+    assert_true(fake.root_bytes < 640u << 10 && fake_has(&object.first));
+    fake.holds_deletes = false;
+    open_as(&holder, 2);
+    RUN_UNTIL(!fake_has(&object.first) && fake.stored[JOURNAL_DEAD_LIST] == 0);
 }
 
 static int retire_if_full(struct map_txn *t, void *arg)
@@ -649,6 +672,7 @@ int main(void)
         TEST(an_idle_session_ends),
         TEST(a_pin_keeps_its_tables_and_the_needles_of_its_rows),
         TEST(many_retirements_leave_the_root_small),
+        TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
         TEST(a_full_store_can_be_emptied),
         TEST(a_corrupt_block_is_read_again_and_then_reported),
         TEST(a_scan_passes_deleted_keys_once),

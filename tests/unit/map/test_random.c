@@ -241,12 +241,21 @@ static void compare(struct holder *h)
     memset(outcomes, 0, sizeof outcomes);
 }
 
+static bool stores_only_its_tables(const struct map *m)
+{
+    uint32_t tables = 0;
+
+    for (uint32_t level = 0; level < LSM_LEVELS; level++)
+        tables += m->tree.levels[level].count;
+    return is_quiet(m) && fake.stored[JOURNAL_BLOB] == tables;
+}
+
 /* Returns the deepest level that has a table. */
 static uint32_t run_round(uint64_t seed)
 {
     static const uint64_t cache_bytes[] = {0, 8192, 1u << 20};
     struct holder h;
-    uint32_t deepest = 0, tables = 0;
+    uint32_t deepest = 0;
 
     set_up(seed, cache_bytes[seed % ARRAY_LEN(cache_bytes)], &tiny_sizes);
     open_as(&h, 1);
@@ -262,15 +271,13 @@ static uint32_t run_round(uint64_t seed)
         compare(&h);
     }
     flush(&h);
-    for (uint32_t level = 0; level < LSM_LEVELS; level++) {
-        tables += h.map->tree.levels[level].count;
+    for (uint32_t level = 0; level < LSM_LEVELS; level++)
         deepest = h.map->tree.levels[level].count > 0 ? level : deepest;
-    }
     /* No table is left behind, whether its compaction was finished or not. */
     skipped_ms += 86401000;
+    RUN_UNTIL(stores_only_its_tables(h.map));
     end(&h, map_close);
     assert_int_equal(h.rc, 0);
-    assert_int_equal(fake.stored[JOURNAL_BLOB], tables);
     tear_down();
     return deepest;
 }
