@@ -8,6 +8,7 @@
 #include "cli/journal/cleanup.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
+#include "cli/s3/partition_client.h"
 #include "gateway/map/map.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/err.h"
@@ -280,8 +281,16 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
         return tool_complain("journal accept", "%s", a.error);
     struct journal_open_options options = {.name = argv[0], .force = o->force, .accept_loss = true};
     int rc = journal_admin_hold(&a, &options, NULL, 0);
+    bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(argv[0]);
+    if (is_missing)
+        rc = partition_create_empty(&a, (uint32_t)strtoul(argv[0] + strlen("s3/"), NULL, 10));
     if (rc == DFS_ENOTFOUND)
         status = tool_complain("journal accept", "there is no %s", journal_label(argv[0], 0).text);
+    else if (rc != 0 && is_missing)
+        status = tool_complain("journal accept", "%s", a.error);
+    else if (is_missing)
+        printf("Partition '%s' had no register, and continues empty. To repair the list of buckets, start a gateway and run: %s\n",
+               argv[0], advice_command("dfs s3 check -repair -master %s", o->server).text);
     else if (rc != 0)
         status = tool_complain("journal accept", "cannot take %s: %s%s", journal_label(argv[0], 0).text, a.error,
                                rc == DFS_EBUSY && !o->force ? ". Stop that gateway, or add -force" : "");

@@ -132,23 +132,29 @@ int partition_client_read_label(struct partition_client *c, uint32_t *count, str
     return rc;
 }
 
-/* All partitions have the label of the first. */
-static int create_partition(struct partition_client *c, const char *name)
+/* All partitions have the same label. */
+int partition_create_empty(struct journal_admin *a, uint32_t index)
 {
-    struct root_read first = {.name = "s3/0", .wants_manifest = true};
+    char name[JOURNAL_NAME_MAX];
+    struct root_read other = {.name = index != 0 ? "s3/0" : "s3/1", .wants_manifest = true};
     struct journal_create create = {.name = name, .kind = JOURNAL_KIND_MAP};
     struct bytes label;
     char *manifest = NULL;
-    int rc = journal_admin_read(&c->admin, &first);
+    uint32_t count = 0;
+    int rc = journal_admin_read(a, &other);
 
-    if (rc == 0 && ((rc = map_manifest_label(first.manifest, &label)) != 0 ||
+    snprintf(name, sizeof name, "s3/%" PRIu32, index);
+    if (rc == 0 && ((rc = partitions_read_label(other.manifest, &count, NULL)) != 0 ||
+                    (rc = map_manifest_label(other.manifest, &label)) != 0 ||
                     (rc = map_first_manifest(label, &manifest, &create.manifest.n)) != 0))
-        journal_admin_fail(&c->admin, rc, "cannot create '%s': %s", name, dfs_err_text(rc));
+        journal_admin_fail(a, rc, "cannot create '%s': %s", name, dfs_err_text(rc));
     create.manifest.p = manifest;
+    if (rc == 0 && index >= count)
+        rc = journal_admin_fail(a, DFS_ENOTFOUND, "the service has only %" PRIu32 " partitions", count);
     if (rc == 0)
-        rc = journal_admin_create(&c->admin, &create);
+        rc = journal_admin_create(a, &create);
     free(manifest);
-    root_read_release(&first);
+    root_read_release(&other);
     return rc == DFS_EEXIST ? 0 : rc;
 }
 
@@ -161,7 +167,7 @@ static int call_vacant(struct partition_client *c, uint32_t index, struct bytes 
 
     snprintf(name, sizeof name, "s3/%" PRIu32, index);
     int rc = journal_admin_get(&c->admin, 0, name, &found);
-    if (rc == DFS_ENOTFOUND && (rc = create_partition(c, name)) == 0)
+    if (rc == DFS_ENOTFOUND && (rc = partition_create_empty(&c->admin, index)) == 0)
         rc = journal_admin_get(&c->admin, 0, name, &found);
     if (rc == 0)
         rc = found.lease_left_ms != 0 ? DFS_EBUSY : journal_admin_transact(&c->admin, found.reg.id, &own.call);

@@ -8,6 +8,8 @@
 
 #include "needle/err.h"
 
+#define MARK_KEY_BYTES 4u
+
 struct map_cursor {
     struct map_txn *txn;
     struct lsm_merge *merge;
@@ -316,9 +318,27 @@ bool map_is_full(const struct map_txn *t)
     return t->map->journal != NULL && journal_is_full(t->map->journal);
 }
 
-uint32_t map_pin_count(const struct map_txn *t)
+static struct bytes mark_key(char out[MARK_KEY_BYTES], uint16_t number)
 {
-    return t->map->journal != NULL ? journal_pin_count(t->map->journal) : 0;
+    out[0] = '\0';
+    out[1] = 'm';
+    be16_put(out + 2, number);
+    return bytes_of(out, MARK_KEY_BYTES);
+}
+
+int map_get_mark(struct map_txn *t, uint16_t number)
+{
+    char key[MARK_KEY_BYTES];
+    struct bytes value;
+
+    return lsm_get(t, mark_key(key, number), &value);
+}
+
+void map_set_mark(struct map_txn *t, uint16_t number)
+{
+    char key[MARK_KEY_BYTES];
+
+    lsm_put(t, mark_key(key, number), BYTES_NONE);
 }
 
 /* ---- the end of run() ---- */

@@ -64,8 +64,9 @@ uint64_t map_born(const struct map_txn *t);
  * Errors as for map_put(). */
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born);
 
-/* The pins of the map's journal.  While there are any, retired needles may still exist. */
-uint32_t map_pin_count(const struct map_txn *t);
+/* A mark is a numbered flag that is stored outside the user's keys, and is never cleared.  DFS_ENOTFOUND: it is not set. */
+int map_get_mark(struct map_txn *t, uint16_t number);
+void map_set_mark(struct map_txn *t, uint16_t number);
 
 /* Whether the store is out of space.  A transaction should then write only if that frees space. */
 bool map_is_full(const struct map_txn *t);

@@ -85,7 +85,7 @@ void s3_health_stop(struct s3_health *h)
 
 bool s3_is_ready(const struct s3_health *h)
 {
-    return loop_now_ms(h->gateway->loop) < h->ready_until_ms;
+    return loop_now_ms(h->gateway->loop) < h->ready_until_ms && !partitions_view(h->gateway->partitions).is_cut_off;
 }
 
 /* A signature shows that the client means an object of the bucket "minio". */

@@ -9,7 +9,8 @@
 int s3_health_new(struct s3_gateway *g, struct s3_health **out);
 /* Before the partitions are freed.  NULL is allowed. */
 void s3_health_free(struct s3_health *h);
-/* Between these two calls, the gateway is ready as long as it reaches the first partition, which has the keys. */
+/* Between these two calls, the gateway is ready as long as it reaches the first partition, which has the keys, and every
+ * running gateway that holds a partition. */
 void s3_health_start(struct s3_health *h);
 void s3_health_stop(struct s3_health *h);
 bool s3_is_ready(const struct s3_health *h);

@@ -44,15 +44,6 @@ def leave_behind(s, needle):
     return s.put(needle.data, '000', 'collection=dfs-log')
 
 
-def forget(s, journal_id):
-    """Removes a register.  For a new disk, that leaves what a command leaves that dies before it creates the register."""
-    registers = Registers(s)
-    register = registers.must('get', id=journal_id)['register']
-    own = {'id': journal_id, 'holder': f'{1:016x}', 'version': register.get('version', 0)}
-    registers.must('take', epoch=register.get('epoch', 0), address='test', leaseMs=2000, **own)
-    registers.must('remove', epoch=register.get('epoch', 0) + 1, **own)
-
-
 def every_disk_is_found(c, loss):
     vm, old = History(BLOCKS), History(BLOCKS, 2)
     with cluster(3 if loss == 'recover' else 1, 2) as (s, disks, gateway):
@@ -228,7 +219,7 @@ def check_finishes_interrupted_commands(c):
         disks.clone('vm@base', 'clone')
         disks.create('new', SIZE)
         for name in ('clone', 'new'):
-            forget(s, disks.info(name)['Id'])
+            Registers(s).forget(disks.info(name)['Id'])
         before = live_needles(s.volume_nodes)
         status, text = journal(s, 'check')
         c.ok('what a running command may need is kept', status == 0 and '-force' in text and disks.info('vm')['Pins'] == 2 and
@@ -239,7 +230,7 @@ def check_finishes_interrupted_commands(c):
         c.equal('a rebuild gives a contested name to the disk that was used', [len(disks.info(x)['Snapshots']) for x in names(disks)],
                 [0, 1, 0, 1])
         for name in names(disks)[0:3:2]:
-            forget(s, disks.info(name)['Id'])
+            Registers(s).forget(disks.info(name)['Id'])
         disks.must('rm', '-snapshots', 'new')
         disks.must('rm', '-snapshots', 'vm')
         c.equal('the pin of a clone that does not exist holds its parent', len(disks.ls()['Removed']), 1)
@@ -256,7 +247,7 @@ def nothing_is_lost_to_outdated_registers(c):
     with cluster() as (s, disks, _):
         disks.create('vm', SIZE)
         disks.snapshot('vm@used')
-        forget(s, disks.info('vm')['Id'])
+        Registers(s).forget(disks.info('vm')['Id'])
         before = live_needles(s.volume_nodes)
         status, text = journal(s, 'check', '-force')
         c.ok('the check keeps a used disk that has no register', status == 1 and 'dfs journal rebuild' in text and

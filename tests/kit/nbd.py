@@ -418,5 +418,12 @@ class Registers:
         self.must('enable')
         return self.must('create', id=journal_id, name=name, kind=1, root=ROOT_ID, **fields)
 
+    def forget(self, journal_id):
+        """Removes a register.  For a new disk, that leaves what a command leaves that dies before it creates the register."""
+        register = self.must('get', id=journal_id)['register']
+        own = {'id': journal_id, 'holder': f'{1:016x}', 'version': register.get('version', 0)}
+        self.must('take', epoch=register.get('epoch', 0), address='test', leaseMs=2000, **own)
+        self.must('remove', epoch=register.get('epoch', 0) + 1, **own)
+
     def names(self):
         return [x.get('name') for x in self.must('list')['registers']]

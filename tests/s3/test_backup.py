@@ -16,6 +16,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import crc32c
+from kit.nbd import Registers
 from kit.s3.needles import check
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run, temp_dir
@@ -300,8 +301,24 @@ def a_lost_record_can_be_accepted(c):
         c.equal('which is listed again', everything(s3), {'first': {}, 'second': {'k': b'k'}, 'survivor': {'k': b'k'}})
 
 
+def a_lost_partition_is_replaced_only_on_request(c):
+    with cluster(2) as (s, gateway, s3):
+        s3.create_bucket('first')
+        s3.put(s3.create_bucket('second'), 'k', b'k').must()
+        gateway.end()
+        registers = Registers(s)
+        s.wait('the release', lambda: not registers.must('get', name='s3/1').get('leaseLeftMs'))
+        registers.forget(registers.must('get', name='s3/1')['register']['id'])
+        gateway.up()
+        c.equal('its objects are not reported as absent', gateway.command('s3', 'bucket', 'second', '-timeout=1s')[0], 1)
+        c.equal('a partition beyond the last is not created', journal_command(o.dfs, s.masters, 'accept', 's3/2')[0], 1)
+        status, text = journal_command(o.dfs, s.masters, 'accept', 's3/1')
+        c.ok('the loss is accepted', status == 0 and 'continues empty' in text, text)
+        c.equal('the partition serves again', s3.put(s3.create_bucket('second'), 'k', b'new').status, 200)
+
+
 checks = Checks()
 run_cases(checks, [a_busy_cluster_is_restored_after_the_loss_of_all_nodes, the_list_of_buckets_is_reconciled_with_the_partitions,
                    a_backup_recovers_the_tail_of_a_killed_gateway, a_rebuild_keeps_every_acknowledged_object,
-                   a_lost_record_can_be_accepted], 2)
+                   a_lost_record_can_be_accepted, a_lost_partition_is_replaced_only_on_request], 2)
 checks.done()

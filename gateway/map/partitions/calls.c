@@ -250,9 +250,8 @@ void calls_fail(struct partition *part, int rc)
 static int run_locally(struct map_call *local, struct map_txn *t)
 {
     struct partition_exchange *x = CONTAINER_OF(local, struct partition_exchange, local);
-    struct partition *part = x->part;
 
-    return x->call != NULL ? part->set->options.service->serve(part->state, t, x->call->request) : DFS_ECANCELLED;
+    return x->call != NULL ? partition_serve(x->part, t, x->kind, x->call->request) : DFS_ECANCELLED;
 }
 
 static void on_local_result(struct map_call *local, int rc, struct bytes response)

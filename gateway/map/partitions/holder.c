@@ -15,6 +15,7 @@
 /* A tool concludes that no gateway is running when a partition stays without a holder for this long. */
 #define TOOL_PATIENCE_MS 5000u
 #define CREATE_RETRY_MS 200u
+#define MARK_TIMEOUT_MS 30000u
 #define OPEN_RETRY_FIRST_MS 100u
 #define OPEN_RETRY_MAX_MS 10000u
 
@@ -37,6 +38,13 @@ static void set_route(struct partition *part, uint64_t holder, const char *addre
     part->holder = holder;
     snprintf(part->address, sizeof part->address, "%s", address);
     calls_redirect(part);
+}
+
+static bool may_open(const struct partition *part)
+{
+    const struct partitions *p = part->set;
+
+    return is_gateway(p) && !p->is_stopping && part->tenure == TENURE_NONE && partition_now_ms(part) >= part->next_open_ms;
 }
 
 /* ---- creating ---- */
@@ -83,6 +91,42 @@ void holder_create(struct partition *part)
         on_created(&c->create, rc);
 }
 
+/* ---- marks ----
+ * An empty partition in place of a lost one would report its objects as absent.  Partition 0 therefore marks each other partition
+ * before its first holder takes it, and a partition with a mark is never created. */
+
+static void on_mark(struct partition_call *call, int rc, struct bytes response)
+{
+    struct partition *part = CONTAINER_OF(call, struct partition, mark_call);
+
+    (void)response;
+    if (rc == 0) {
+        part->is_marked = part->exists = true;
+        part->next_lookup_ms = 0;
+    } else if (rc != DFS_ENOTFOUND) {
+        partition_set_trouble(part, "cannot create it: %.700s", call->error);
+    } else if (!part->exists && may_open(part)) {
+        holder_create(part);
+    }
+    partition_wake(part, 0);
+}
+
+/* After a failure, the next lookup calls this again. */
+static void request_mark(struct partition *part, bool sets)
+{
+    if (part->mark_call.exchange != NULL)
+        return;
+    part->mark_request = (struct mark_request){(uint8_t)part->index, sets};
+    part->mark_call = (struct partition_call){
+        .request = bytes_of(&part->mark_request, sizeof part->mark_request), .timeout_ms = MARK_TIMEOUT_MS, .done = on_mark};
+    (void)calls_start(part->set->all[0], &part->mark_call, PEER_MARK);
+}
+
+static bool needs_mark(const struct partition *part)
+{
+    return part->index != 0 && !part->is_marked;
+}
+
 /* ---- holding ---- */
 
 static void on_opened(void *arg)
@@ -103,6 +147,8 @@ static void on_opened(void *arg)
     part->vacant_since_ms = part->wanted_ms = part->next_lookup_ms = 0;
     partition_set_trouble(part, "this gateway holds it, and waits for the cluster; see `dfs status`");
     placement_opened(part);
+    if (needs_mark(part)) /* its first holder may have been a command */
+        request_mark(part, true);
     part->state = p->options.service->held(p->options.arg, part->index, part->map);
     if (part->state == NULL) {
         pause_after_failure(part);
@@ -206,13 +252,6 @@ static bool is_called(const struct partition *part)
     return !LIST_EMPTY(&part->calls.all) || partition_now_ms(part) < part->wanted_ms;
 }
 
-static bool may_open(const struct partition *part)
-{
-    const struct partitions *p = part->set;
-
-    return is_gateway(p) && !p->is_stopping && part->tenure == TENURE_NONE && partition_now_ms(part) >= part->next_open_ms;
-}
-
 static void note_vacancy(struct partition *part)
 {
     struct partitions *p = part->set;
@@ -233,15 +272,14 @@ static void note_vacancy(struct partition *part)
         calls_fail(part, DFS_EUNAVAILABLE);
 }
 
-/* An empty partition in place of a lost one would report its objects as absent. */
 static void found_nothing(struct partition *part)
 {
     part->may_be_own = part->is_unclaimed = false;
     note_vacancy(part);
     if (part->exists)
-        partition_set_trouble(part, "the masters no longer know its journal; see `dfs journal rebuild`");
+        partition_set_lost(part);
     else if (is_called(part) && may_open(part))
-        holder_create(part);
+        request_mark(part, false);
 }
 
 static void found_holder(struct partition *part, const struct journal_register *reg, bool is_new_epoch)
@@ -273,6 +311,10 @@ static void found_no_holder(struct partition *part, const struct journal_registe
         return;
     if (reg->holder == 0 && part->has_had_holder && !is_offered && now_ms < part->vacant_since_ms + HANDOVER_MS) {
         part->next_lookup_ms = min_u64(part->next_lookup_ms, part->vacant_since_ms + HANDOVER_MS);
+        return;
+    }
+    if (reg->epoch == 0 && needs_mark(part)) {
+        request_mark(part, true);
         return;
     }
     part->is_unclaimed = false;

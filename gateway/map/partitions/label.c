@@ -1,6 +1,8 @@
 /* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
 #include "gateway/map/partitions/state.h"
 
+#include <stdio.h>
+
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
@@ -71,6 +73,30 @@ static void retry(struct partitions *p)
     loop_timer_set(&p->label_timer, first->tenure == TENURE_CREATING ? POLL_MS : is_late ? SLOW_RETRY_MS : RETRY_MS);
 }
 
+/* Partition 1 is created after partition 0, so if it exists, partition 0 has been lost or has just been created. */
+static void on_second_partition(struct register_call *lookup, int rc)
+{
+    struct partitions *p = lookup->arg;
+    struct partition *first = p->all[0];
+
+    if (p->is_stopping)
+        return;
+    if (rc == 0)
+        partition_set_lost(first);
+    else if (rc == DFS_ENOTFOUND && first->tenure == TENURE_NONE)
+        holder_create(first);
+    retry(p);
+}
+
+static bool look_up_second_partition(struct partitions *p)
+{
+    struct register_call *lookup = &p->second_lookup;
+
+    *lookup = (struct register_call){.op = REGISTER_GET, .arg = p, .done = on_second_partition};
+    snprintf(lookup->reg.name, sizeof lookup->reg.name, "%s/1", p->name);
+    return register_call_start(p->objects, lookup) == 0;
+}
+
 static void on_read(struct root_read *r, int rc)
 {
     struct partitions *p = r->arg;
@@ -86,9 +112,8 @@ static void on_read(struct root_read *r, int rc)
     } else if (!is_gateway(p)) {
         fail_tool(p, rc);
     } else if (!p->is_stopping) {
-        if (rc == DFS_ENOTFOUND && partition_now_ms(first) >= first->next_open_ms)
-            holder_create(first);
-        retry(p);
+        if (rc != DFS_ENOTFOUND || partition_now_ms(first) < first->next_open_ms || !look_up_second_partition(p))
+            retry(p);
     }
 }
 
@@ -110,7 +135,7 @@ static void read_label(void *arg)
 
 void label_want(struct partitions *p)
 {
-    if (p->label_read.state == NULL && !loop_timer_pending(&p->label_timer))
+    if (p->label_read.state == NULL && p->second_lookup.exchange == NULL && !loop_timer_pending(&p->label_timer))
         loop_timer_set(&p->label_timer, 0);
 }
 
@@ -122,6 +147,7 @@ void label_init(struct partitions *p, void (*known)(struct partitions *p))
 
 void label_release(struct partitions *p)
 {
+    register_call_cancel(&p->second_lookup);
     root_read_cancel(&p->label_read);
     root_read_release(&p->label_read);
     loop_timer_release(&p->label_timer);

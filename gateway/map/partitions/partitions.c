@@ -57,6 +57,7 @@ struct partitions_view partitions_view(const struct partitions *p)
         .count = p->count,
         .gateways = 1 + (uint32_t)max_u64(p->placement.member_count, has_company),
         .held = placement_load(p),
+        .is_cut_off = placement_is_cut_off(p),
         .collections = &p->collections,
     };
 }

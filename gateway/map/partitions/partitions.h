@@ -59,6 +59,7 @@ struct partitions_view {
     uint32_t gateways; /* that are running */
     uint32_t held;     /* by this gateway */
     const struct journal_collections *collections;
+    bool is_cut_off; /* this gateway cannot reach another one that is running and holds a partition */
 };
 struct partitions_view partitions_view(const struct partitions *p);
 

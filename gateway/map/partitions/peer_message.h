@@ -25,6 +25,9 @@ enum peer_entry_kind {
     PEER_NOT_HOLDER, /* nothing was run */
     PEER_CHALLENGE,  /* ticket.counter: the value with which to repeat PEER_OPEN_SESSION */
     PEER_NO_ROOM,    /* the call has run, but its result did not fit in this response */
+    /* In a request. */
+    PEER_PING, /* any gateway responds with an empty result */
+    PEER_MARK, /* payload: a struct mark_request */
 };
 
 struct peer_entry {

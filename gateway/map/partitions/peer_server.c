@@ -16,6 +16,7 @@
 struct served_call {
     struct map_call call;
     struct served_request *request;
+    enum peer_entry_kind kind;
     uint32_t position;
     struct bytes payload;
 };
@@ -75,7 +76,7 @@ static int run_call(struct map_call *call, struct map_txn *t)
 
     if (q->reader.header.sender != 0)
         partitions_note_company(q->partitions);
-    return q->partitions->options.service->serve(q->part->state, t, c->payload);
+    return partition_serve(q->part, t, c->kind, c->payload);
 }
 
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
@@ -87,7 +88,7 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
 
 static void start_call(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
 {
-    *c = (struct served_call){{.run = run_call, .done = on_call_done}, q, entry->position, entry->payload};
+    *c = (struct served_call){{.run = run_call, .done = on_call_done}, q, entry->kind, entry->position, entry->payload};
     if (entry->kind == PEER_OPEN_SESSION)
         c->call.opens_session = true;
     else
@@ -116,11 +117,13 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
 
     if (entry->kind == PEER_OFFER) {
         add_result(q, entry->position, placement_serve_offer(part, entry), BYTES_NONE);
+    } else if (entry->kind == PEER_PING) {
+        add_result(q, entry->position, 0, BYTES_NONE);
     } else if (part->tenure != TENURE_HELD) {
         part->wanted_ms = partition_now_ms(part) + WANTED_MS;
         partition_wake(part, 0);
         add_response(q, (struct peer_entry){.kind = PEER_NOT_HOLDER, .position = entry->position});
-    } else if (entry->kind == PEER_CALL) {
+    } else if (entry->kind == PEER_CALL || entry->kind == PEER_MARK) {
         start_call(q, c, entry);
     } else if (entry->kind == PEER_OPEN_SESSION) {
         open_session(q, c, entry);

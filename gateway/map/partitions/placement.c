@@ -20,6 +20,7 @@
 #define OFFER_RETRY_MS 1000u
 #define OFFER_VALID_MS 5000u
 #define UNREACHABLE_MS (MEMBER_EXPIRY_MS + 2 * HEARTBEAT_MS)
+#define CUT_OFF_MS (MEMBER_EXPIRY_MS + 5 * HEARTBEAT_MS) /* a gateway that has ended leaves all lists before then */
 #define DECLINE_MS 60000u /* after a partition could not be taken */
 
 static bool member_holds(const struct member *m, uint32_t index)
@@ -231,6 +232,67 @@ void placement_opened(struct partition *part)
         loop_timer_set(&p->placement.heartbeat_timer, 0);
 }
 
+/* ---- pings ----
+ * They show whether this gateway can reach the holders, also when a load balancer sends it no requests. */
+
+static void on_ping_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct partitions *p = CONTAINER_OF(c, struct partitions, placement.ping);
+    struct placement *s = &p->placement;
+    const struct known_member *target = find_member(s, s->pinged);
+    char why[TROUBLE_MAX];
+    uint64_t suppressed;
+
+    (void)entries, (void)count;
+    if (rc == 0 && c->response.header.sender == s->pinged) {
+        s->ping_since_ms = 0;
+    } else if (target != NULL && placement_is_cut_off(p) && log_every(&s->ping_gate, TROUBLE_LOG_MS, &suppressed)) {
+        peer_call_explain(c, rc, target->member.address, why);
+        log_warning("this gateway is not ready, because it cannot call all partitions: %s", why);
+    }
+    peer_call_release(c);
+}
+
+/* The holders take turns in the order of their ids.  One that has not responded keeps its turn. */
+static const struct member *choose_ping_target(const struct placement *s)
+{
+    uint64_t from = s->pinged + (s->ping_since_ms == 0);
+    const struct member *chosen = NULL;
+
+    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++)
+        if (member_load(&k->member) > 0 && (chosen == NULL || k->member.id - from < chosen->id - from))
+            chosen = &k->member;
+    return chosen;
+}
+
+static void send_ping(struct partitions *p)
+{
+    struct placement *s = &p->placement;
+    const struct member *target = s->member_count > 0 ? choose_ping_target(s) : NULL;
+
+    if (target == NULL || target->id != s->pinged) {
+        peer_call_release(&s->ping);
+        s->ping_since_ms = 0;
+    }
+    if (target == NULL || s->ping.http != NULL)
+        return;
+    s->pinged = target->id;
+    if (s->ping_since_ms == 0)
+        s->ping_since_ms = loop_now_ms(p->loop);
+    s->ping = (struct peer_call){.done = on_ping_response};
+    peer_message_add(&s->ping.message, &(struct peer_entry){.kind = PEER_PING});
+    int rc = peer_call_start(p, &s->ping, target->address, 0);
+    if (rc != 0)
+        on_ping_response(&s->ping, rc, NULL, 0);
+}
+
+bool placement_is_cut_off(const struct partitions *p)
+{
+    const struct placement *s = &p->placement;
+
+    return s->ping_since_ms != 0 && loop_now_ms(p->loop) >= s->ping_since_ms + CUT_OFF_MS;
+}
+
 /* ---- heartbeats ---- */
 
 int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct bytes *response)
@@ -308,6 +370,7 @@ static void on_heartbeat_timer(void *arg)
 
     loop_timer_set(&p->placement.heartbeat_timer, HEARTBEAT_MS);
     expire_members(p);
+    send_ping(p);
     if (has_tenure(p, 0, TENURE_HELD))
         find_unclaimed(p);
     else
@@ -333,6 +396,7 @@ void placement_stop(struct partitions *p)
     loop_timer_cancel(&s->offer_timer);
     partition_cancel(&s->heartbeat);
     peer_call_release(&s->offer);
+    peer_call_release(&s->ping);
 }
 
 void placement_release(struct partitions *p)

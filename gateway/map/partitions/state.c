@@ -1,8 +1,10 @@
-/* The timer and the notes of a partition, which all files of this directory use. */
+/* The timer, the notes and the transactions of a partition, which several files of this directory use. */
 #include "gateway/map/partitions/state.h"
 
 #include <stdarg.h>
 #include <stdio.h>
+
+#include "needle/err.h"
 
 void partition_wake(struct partition *part, uint64_t at_ms)
 {
@@ -29,7 +31,29 @@ void partition_set_trouble(struct partition *part, const char *fmt, ...)
     va_end(ap);
 }
 
+void partition_set_lost(struct partition *part)
+{
+    partition_set_trouble(part, "the masters have lost the register of '%s'; recover it with `dfs journal rebuild`, or give up "
+                          "its contents with `dfs journal accept %s`", part->name, part->name);
+}
+
 void partitions_note_company(struct partitions *p)
 {
     p->company_ms = loop_now_ms(p->loop) + COMPANY_MS;
+}
+
+int partition_serve(struct partition *part, struct map_txn *t, enum peer_entry_kind kind, struct bytes request)
+{
+    struct mark_request mark;
+
+    if (kind != PEER_MARK)
+        return part->set->options.service->serve(part->state, t, request);
+    if (request.n != sizeof mark)
+        return DFS_EPROTO;
+    memcpy(&mark, request.p, sizeof mark);
+    int rc = map_get_mark(t, mark.index);
+    if (rc != DFS_ENOTFOUND || mark.sets == 0)
+        return rc;
+    map_set_mark(t, mark.index);
+    return 0;
 }

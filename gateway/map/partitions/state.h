@@ -47,6 +47,12 @@ struct calls {
     uint32_t free_slot_count;
 };
 
+/* Asks partition 0 for the mark which says that another partition has been created.  DFS_ENOTFOUND: it is not set. */
+struct mark_request {
+    uint8_t index;
+    uint8_t sets; /* 1: sets the mark if it is missing */
+};
+
 enum tenure { TENURE_NONE, TENURE_CREATING, TENURE_OPENING, TENURE_HELD, TENURE_CLOSING };
 
 struct partition {
@@ -68,6 +74,10 @@ struct partition {
     uint64_t holder; /* the gateway to which calls are sent; 0: there is none, or it is this one */
     char address[ADDR_TEXT_MAX];
     uint64_t vacant_since_ms; /* 0: it has a holder */
+
+    struct partition_call mark_call;
+    struct mark_request mark_request;
+    bool is_marked;
 
     /* Reasons to look the register up, other than calls of this process. */
     bool may_be_own;    /* the previous process with this holder id may have held it */
@@ -104,6 +114,11 @@ struct placement {
     uint64_t declines_ms; /* and it accepts nothing before then */
     uint64_t unreachable_since_ms, unreachable_ms; /* the first and last of a series of offers that have not arrived */
     struct log_gate offer_gate;
+
+    struct peer_call ping;
+    uint64_t pinged;        /* the id of a member */
+    uint64_t ping_since_ms; /* of the first ping to which that member has not responded, or 0 */
+    struct log_gate ping_gate;
 };
 
 struct partitions {
@@ -117,6 +132,7 @@ struct partitions {
     uint8_t secret[PEER_SECRET_BYTES];
     struct journal_collections collections;
     struct root_read label_read;
+    struct register_call second_lookup; /* of partition 1, before partition 0 is created */
     struct loop_timer label_timer;
     uint64_t label_wanted_ms;
     void (*label_known)(struct partitions *p);
@@ -164,8 +180,12 @@ void partition_wake(struct partition *part, uint64_t at_ms);
 /* Wakes the partition then, unless the time has come. */
 bool partition_time_has_come(struct partition *part, uint64_t at_ms);
 void partition_set_trouble(struct partition *part, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Sets the trouble of a partition that has existed, and has no register. */
+void partition_set_lost(struct partition *part);
 /* Notes that another gateway may just have cached a result. */
 void partitions_note_company(struct partitions *p);
+/* Runs a PEER_CALL or a PEER_MARK in a transaction of a partition that this gateway holds. */
+int partition_serve(struct partition *part, struct map_txn *t, enum peer_entry_kind kind, struct bytes request);
 
 /* ---- label.c ---- */
 
@@ -240,6 +260,8 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
 void placement_looked_up(struct partition *part);
 void placement_opened(struct partition *part);
 void placement_open_failed(struct partition *part);
+/* See partitions_view. */
+bool placement_is_cut_off(const struct partitions *p);
 /* The number of partitions that this gateway holds. */
 uint32_t placement_load(const struct partitions *p);
 

@@ -393,6 +393,54 @@ static void a_lost_partition_is_not_replaced_by_an_empty_one(void **state)
 
     RUN_UNTIL(a->p->all[1]->lookups >= 3);
     assert_true(!find->is_done && fake_register(0, "s3/1") == NULL);
+
+    crash(a);
+    start(a, 1);
+    RUN_UNTIL(load(a) == 1);
+    start(b, 2);
+    for (struct gateway *g = a; g <= b; g++) {
+        find = begin_find(g, added);
+        RUN_UNTIL(find->is_done || strstr(g->p->all[1]->trouble, "dfs journal rebuild") != NULL);
+        assert_true(!find->is_done && fake_register(0, "s3/1") == NULL);
+    }
+    assert_int_equal(result_of(begin_add(b, 2)), 0);
+}
+
+static void a_lost_first_partition_is_not_replaced_either(void **state)
+{
+    (void)state;
+    start(a, 1);
+    assert_int_equal(result_of(begin_add(a, 1)), 0);
+    crash(a);
+    RUN_UNTIL(fake.event_count == 0);
+    *fake_register(0, "s3/0") = (struct journal_register){0};
+    start(a, 1);
+    RUN_UNTIL(a->p->count != 0 || strstr(a->p->all[0]->trouble, "dfs journal rebuild") != NULL);
+    assert_null(fake_register(0, "s3/0"));
+}
+
+/* Unless a ping of `a` is under way, acts as if the second until the next heartbeats had passed.  Returns false. */
+static bool skip_to_heartbeat(void)
+{
+    struct placement *s = &a->p->placement;
+
+    if (s->ping.http != NULL)
+        return false;
+    s->ping_since_ms -= s->ping_since_ms != 0 ? 1000 : 0;
+    loop_timer_set(&s->heartbeat_timer, 0);
+    loop_timer_set(&b->p->placement.heartbeat_timer, 0);
+    return false;
+}
+
+static void a_gateway_knows_without_calls_that_it_cannot_reach_a_holder(void **state)
+{
+    (void)state;
+    start_pair();
+    snprintf(b->client.address, sizeof b->client.address, "127.0.0.2:%u", http_server_port(b->p->server));
+    assert_int_equal(result_of(begin_add(b, 1)), 0);
+    RUN_UNTIL(partitions_view(a->p).is_cut_off || skip_to_heartbeat());
+    snprintf(b->client.address, sizeof b->client.address, "127.0.0.1:%u", http_server_port(b->p->server));
+    RUN_UNTIL(!partitions_view(a->p).is_cut_off || skip_to_heartbeat());
 }
 
 static void a_tool_needs_a_gateway_and_holds_nothing(void **state)
@@ -486,6 +534,8 @@ int main(void)
         TEST(a_gateway_is_alone_only_if_no_other_can_have_cached_a_result),
         TEST(an_unreachable_holder_keeps_its_partition_until_its_lease_ends),
         TEST(a_lost_partition_is_not_replaced_by_an_empty_one),
+        TEST(a_lost_first_partition_is_not_replaced_either),
+        TEST(a_gateway_knows_without_calls_that_it_cannot_reach_a_holder),
         TEST(a_tool_needs_a_gateway_and_holds_nothing),
         TEST(partitions_spread_over_gateways_that_join_and_leave),
         TEST(changes_run_once_despite_lost_responses_crashes_and_handovers),
