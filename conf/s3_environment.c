@@ -44,6 +44,8 @@ static int read_admin_key(struct s3_server_options *o, const char *id_name, cons
                             S3_CREDENTIAL_MAX);
     if (strlen(o->admin_secret) > S3_CREDENTIAL_MAX)
         return config_error(NULL, secret_name, "must be at most %u bytes long", S3_CREDENTIAL_MAX);
+    if (strpbrk(o->admin_secret, "\r\n") != NULL) /* clients would drop it, and no signature would match */
+        return config_error(NULL, secret_name, "contains a line break, perhaps the end of the line in the file that it came from");
     return 0;
 }
 

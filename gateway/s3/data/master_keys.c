@@ -18,6 +18,8 @@ static const char *add_line(struct master_keys *k, struct bytes line)
     static const char id_text[] = "dfs s3 key id";
     uint8_t mac[crypto_auth_hmacsha256_BYTES];
 
+    if (memchr(line.p, '\0', line.n) != NULL)
+        return "the file is not UTF-8, and may be UTF-16: save it as UTF-8";
     if (line.n > 0 && line.p[line.n - 1] == '\r')
         line.n--;
     line = bytes_trim(line);
