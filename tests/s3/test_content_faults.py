@@ -75,6 +75,7 @@ def corruption_never_reaches_the_client(c):
             c.equal('the last chunk is corrupt on disk', outcome_of_get(s3, 'large', large), 'incomplete')
             corrupt_on_disk(proxy.server, large[:CHUNK])
             c.equal('the first one too', outcome_of_get(s3, 'large', large), (500, 'InternalError'))
+            c.ok('the status warns against deleting its needles', eventually(lambda: 'do not delete' in gateway.command('status')[1]))
             proxy.server.delete(paths[1][1:].partition('?')[0])
             c.equal('a lost chunk is not a missing object', outcome_of_get(s3, 'small', small), (500, 'InternalError'))
             c.equal('the gateway exits with 0', gateway.end(), 0)

@@ -123,6 +123,16 @@ static void report_problem(const char *server, enum problem t, const struct volu
     findings_add(out, &f);
 }
 
+/* One file of a gateway may hold thousands of names or blocks, of which most are still readable. */
+static const char *remedy_for_corruption(const struct health_sources *s, uint32_t volume_id)
+{
+    struct volume_info v;
+
+    if (store_volume_info(s->store, volume_id, &v) && v.role != COLLECTION_USER)
+        return "restore the affected S3 objects or virtual disk from a backup; do not delete files of this volume by id";
+    return "rewrite or delete each affected file; \"Scrub\" in the server's /status lists the keys";
+}
+
 static void check_records(const struct health_sources *s, struct findings *out)
 {
     struct scrub_faults faults = scrub_faults(s->scrub);
@@ -135,10 +145,8 @@ static void check_records(const struct health_sources *s, struct findings *out)
     if (faults.key != 0)
         finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other replicas, if there are any, are asked again every few minutes.");
-    finding_say(f.advice,
-                "If a server with another replica is down, start it. If there is none, rewrite or delete each affected file; "
-                "\"Scrub\" in the server's /status lists the keys. Then run: %s",
-                advice_command("dfs cluster scrub %s %u", s->node->self_url, faults.volume_id).text);
+    finding_say(f.advice, "If a server with another replica is down, start it. If there is none, %s. Then run: %s",
+                remedy_for_corruption(s, faults.volume_id), advice_command("dfs cluster scrub %s %u", s->node->self_url, faults.volume_id).text);
     findings_add(out, &f);
 }
 
