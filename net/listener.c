@@ -27,6 +27,7 @@ struct listener {
     int spare_fd; /* given up at EMFILE so that one more connection can be taken and told so by closing it */
     struct loop_timer resume;
     uint32_t turn;
+    char remote_algorithm[SOCK_ALGORITHM_MAX]; /* the congestion control for other machines; "" if the listening socket has it */
     uint32_t *on_way; /* for each loop, sockets that have not got there; atomic */
     uint32_t refs; /* one for the owner, one for each socket on its way */
 };
@@ -155,6 +156,8 @@ static bool accept_one(struct listener *l)
     struct sockaddr_storage peer;
     int fd = sock_accept(l->sock.fd, &peer);
     if (fd != -1) {
+        if (l->remote_algorithm[0] != '\0' && !is_local(fd, &peer))
+            (void)sock_set_congestion_control(fd, l->remote_algorithm);
         deal(l, fd, &peer);
         return l->sock.fd != -1; /* on_accept may have stopped us */
     }
@@ -241,6 +244,16 @@ static int open_listening_socket(const struct listener_options *opts, int *out)
     return *out == -1 ? bind_error(errno) : 0;
 }
 
+/* A socket that has begun with BBR stays paced under any other algorithm.  So all begin with Reno, and remote ones change back. */
+static void begin_unpaced(struct listener *l, int fd)
+{
+    char *algorithm = l->remote_algorithm;
+
+    if (sock_congestion_control(fd, algorithm) == -1 || strncmp(algorithm, "bbr", 3) != 0 ||
+        sock_set_congestion_control(fd, "reno") == -1)
+        algorithm[0] = '\0';
+}
+
 bool listener_can_bind(const char *host)
 {
     int fd, rc = open_socket(host, 0, &fd);
@@ -263,6 +276,8 @@ int listener_new(const struct listener_options *opts, struct listener **out)
         listener_unref(l);
         return rc;
     }
+    if (opts->unpaced_local)
+        begin_unpaced(l, fd);
     l->spare_fd = sock_new(AF_INET);
     loop_timer_init(&l->resume, opts->accept_loop, on_resume, l);
     sock_init(&l->sock, loop_base(opts->accept_loop), fd, on_acceptable, NULL, l);

@@ -29,6 +29,9 @@ struct listener_options {
     /* With load: sockets of clients on this machine go to the first loop that has fewer connections than this.  Such clients need
      * the processors themselves, and few connections on many loops cost more changes of threads than they gain.  0: never. */
     uint32_t gather_local;
+    /* If the system's congestion control is BBR, clients on this machine get Reno instead.  BBR paces with a timer for each packet,
+     * which can cost as much as the rest of sending a file, and protects no network here. */
+    bool unpaced_local;
     /* Each socket that on_accept gets has entered these, and the owner makes it leave.  NULL: nobody counts. */
     struct ip_quota *ip_quota;
     /* This many at the end of `loops`, fewer than all, get the connections that exceed their quota, and no others. */

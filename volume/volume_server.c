@@ -493,6 +493,7 @@ static int open_http_port(struct volume_server *s, struct vs_port *listener, con
     o.cors = listener->kind != PORT_METRICS;
     o.max_connections = s->node.o.max_connections;
     o.gather_local = get_nprocs() <= FEW_CORES ? GATHER_LOCAL : 0;
+    o.unpaced_local = true;
     if (s->node.o.idle_timeout_s != 0) {
         o.idle_timeout_ms = 1000 * s->node.o.idle_timeout_s;
         o.body_timeout_ms = 1000 * s->node.o.idle_timeout_s;

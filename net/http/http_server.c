@@ -81,6 +81,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
         .on_accept = on_accept,
         .load = lane_load,
         .gather_local = o->gather_local,
+        .unpaced_local = o->unpaced_local,
         .ip_quota = &s->ip_quota,
         .low_priority_loops = o->low_priority_loops,
         .arg = s,

@@ -99,6 +99,7 @@ struct http_server_options {
     uint32_t gather_local;      /* listener.h */
     uint64_t skip_body_max;     /* an unwanted rest of a body up to this is read and dropped */
     uint32_t drain_body_ms;     /* a longer rest is dropped for this long before the connection closes; 0: for 3 s or 32 MiB */
+    bool unpaced_local;         /* listener.h */
     bool lenient_expect;        /* "100 Continue" is sent for an empty body too, and other expectations are ignored */
     bool cors;                  /* pages of any origin may read every answer, also when it comes from a cache that got it for
                                    somebody else: so it always says so */

@@ -105,6 +105,19 @@ void sock_set_send_buffer(int fd, int bytes)
     set_option(fd, SOL_SOCKET, SO_SNDBUF, bytes);
 }
 
+int sock_congestion_control(int fd, char out[SOCK_ALGORITHM_MAX])
+{
+    socklen_t len = SOCK_ALGORITHM_MAX - 1;
+
+    memset(out, 0, SOCK_ALGORITHM_MAX);
+    return getsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, out, &len);
+}
+
+int sock_set_congestion_control(int fd, const char *algorithm)
+{
+    return setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, algorithm, (socklen_t)strlen(algorithm));
+}
+
 /* A dual-stack socket shows IPv4 addresses as ::ffff:a.b.c.d.  Passes on the result of the call that filled `a`. */
 static int unmap(int result, struct sockaddr_storage *a)
 {

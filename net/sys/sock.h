@@ -58,6 +58,10 @@ int sock_listen_unix(const char *path, int backlog);
 void sock_keep_alive(int fd, unsigned silent_s);
 /* Asks for a send buffer of that size; the kernel limits it to net.core.wmem_max.  TCP does better on its own. */
 void sock_set_send_buffer(int fd, int bytes);
+/* The name of the socket's congestion control algorithm, such as "cubic".  Accepted sockets inherit that of the listening one. */
+#define SOCK_ALGORITHM_MAX 16u
+int sock_congestion_control(int fd, char out[SOCK_ALGORITHM_MAX]);
+int sock_set_congestion_control(int fd, const char *algorithm);
 /* Accepts a connection, with TCP_NODELAY.  Here and below, an IPv4-mapped address is returned as AF_INET. */
 int sock_accept(int listening, struct sockaddr_storage *peer);
 /* Starts to connect, with TCP_NODELAY.  Once writable, the socket is connected or sock_connect_error() has the error. */

@@ -18,6 +18,7 @@
 #include "needle/err.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
+#include "net/sys/sock.h"
 
 #define WAIT_MS 10000
 
@@ -79,16 +80,21 @@ static int teardown(void **state)
     return wrong == 0 ? 0 : -1;
 }
 
-static int dial(uint16_t port)
+static int dial_at(in_addr_t ip, uint16_t port)
 {
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port)};
-    to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    to.sin_addr.s_addr = htonl(ip);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd != -1 && connect(fd, (struct sockaddr *)&to, sizeof to) == -1) {
         close(fd);
         return -1;
     }
     return fd;
+}
+
+static int dial(uint16_t port)
+{
+    return dial_at(INADDR_LOOPBACK, port);
 }
 
 /* 1: the greeting came; 0: closed without one; -1: neither. */
@@ -172,6 +178,44 @@ static void test_gathers_only_so_many(void **state)
     (void)state;
     deal_ten(60, 40, 60, got);
     assert_int_equal(got[1], 10);
+}
+
+static void send_algorithm(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+{
+    char name[SOCK_ALGORITHM_MAX];
+    (void)arg;
+    (void)loop;
+    (void)peer;
+    if (sock_congestion_control(fd, name) == 0)
+        (void)send(fd, name, sizeof name, MSG_NOSIGNAL);
+    close(fd);
+}
+
+/* A connection to 127.0.0.2 comes from 127.0.0.1, so its client counts as another machine. */
+static void test_only_local_clients_lose_bbr(void **state)
+{
+    static const char *const hosts[] = {"127.0.0.1", "127.0.0.2"};
+    struct listener_options o = {.accept_loop = loops[0], .loops = loops, .loop_count = 1, .on_accept = send_algorithm,
+                                 .unpaced_local = true};
+    struct listener *ports[2];
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        o.host = hosts[i];
+        assert_int_equal(listener_new(&o, &ports[i]), 0);
+    }
+    start();
+    for (uint32_t i = 0; i < 2; i++) {
+        char system[SOCK_ALGORITHM_MAX], got[SOCK_ALGORITHM_MAX];
+        int fd = dial_at(INADDR_LOOPBACK + i, listener_port(ports[i]));
+        assert_int_equal(sock_congestion_control(fd, system), 0);
+        assert_int_equal(recv(fd, got, sizeof got, MSG_WAITALL), sizeof got);
+        assert_string_equal(got, i == 0 && strncmp(system, "bbr", 3) == 0 ? "reno" : system);
+        close(fd);
+    }
+    loop_stop(loops[0]);
+    loop_join(loops[0]);
+    listener_free(ports[0]);
+    listener_free(ports[1]);
 }
 
 static void test_a_burst_before_the_loop_runs(void **state)
@@ -289,6 +333,7 @@ int main(void)
         T(test_deals_to_the_least_loaded_other),
         T(test_gathers_local_clients),
         T(test_gathers_only_so_many),
+        T(test_only_local_clients_lose_bbr),
         T(test_a_burst_before_the_loop_runs),
         T(test_addresses),
         T(test_stop),
