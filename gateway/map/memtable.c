@@ -200,6 +200,7 @@ void lsm_memtable_freeze(struct lsm_memtable *m, uint64_t last_record)
 static const struct lsm_node *first_visible(const struct lsm_memtable *m, const struct lsm_node *node, struct lsm_entry *out)
 {
     for (; node != NULL; node = node->next[0]) {
+        __builtin_prefetch(node->next[0]); /* neighbours in key order lie anywhere in the arena */
         for (const struct version *v = node->newest; v != NULL; v = v->older) {
             uint64_t record = v->is_committed ? v->record : LSM_UNCOMMITTED;
 

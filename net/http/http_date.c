@@ -21,7 +21,7 @@ static int64_t days_from_civil(int64_t y, unsigned m, unsigned d)
     return era * 146097 + (int64_t)doe - 719468;
 }
 
-static void civil_from_days(uint64_t days, unsigned *y, unsigned *m, unsigned *d)
+void civil_from_days(uint64_t days, unsigned *y, unsigned *m, unsigned *d)
 {
     uint64_t z = days + 719468;
     uint64_t era = z / 146097;

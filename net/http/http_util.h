@@ -39,6 +39,8 @@ void http_params_release(struct http_params *p);
 /* "Mon, 30 Nov 2026 20:01:02 GMT"; times beyond the year 9999 are written as its last second. */
 #define HTTP_DATE_BYTES 29
 void http_date_format(uint64_t unix_s, char out[HTTP_DATE_BYTES + 1]);
+/* The year, month and day, the latter two from 1, of a day that is counted from 1970-01-01. */
+void civil_from_days(uint64_t days, unsigned *y, unsigned *m, unsigned *d);
 /* The three date forms of HTTP, from 1970 on; DFS_EINVAL. */
 int http_date_parse(struct bytes text, uint64_t *unix_s);
 

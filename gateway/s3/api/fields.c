@@ -114,9 +114,9 @@ void s3_write_etag(struct xml_writer *w, ProtobufCBinaryData md5, uint32_t parts
     char text[ETAG_TEXT_MAX];
     struct bytes etag = s3_etag_format(md5, parts, text);
 
-    text_append(&w->text, BYTES_LIT("<ETag>&quot;"));
-    text_append(&w->text, bytes_of(etag.p + 1, etag.n - 2));
-    text_append(&w->text, BYTES_LIT("&quot;</ETag>"));
+    xml_raw(w, BYTES_LIT("<ETag>&quot;"));
+    xml_raw(w, bytes_of(etag.p + 1, etag.n - 2));
+    xml_raw(w, BYTES_LIT("&quot;</ETag>"));
 }
 
 void s3_append_encoded(struct text_buffer *t, const char *text, const char *kept)

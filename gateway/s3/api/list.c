@@ -3,6 +3,7 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 struct list {
     S3__List call;
@@ -50,19 +51,19 @@ static void call_holder(struct s3_request *r, struct list *l, s3_page_step *next
         s3_call_list(r, &l->call, next);
 }
 
-static void write_encoded(struct xml_writer *w, const char *name, const char *text, const char *kept)
+static void write_key_text(struct xml_writer *w, const struct list *l, const char *key)
 {
-    xml_open(w, name);
-    s3_append_encoded(&w->text, text, kept);
-    xml_close(w, name);
+    if (l->encodes)
+        s3_append_encoded(&w->text, key, "/");
+    else
+        xml_content(w, bytes_str(key));
 }
 
 static void write_key(struct xml_writer *w, const struct list *l, const char *name, const char *key)
 {
-    if (l->encodes)
-        write_encoded(w, name, key, "/");
-    else
-        xml_text(w, name, key);
+    xml_open(w, name);
+    write_key_text(w, l, key);
+    xml_close(w, name);
 }
 
 /* Returns the entry after which the next page begins, or NULL if there is no next page. */
@@ -74,11 +75,13 @@ static const S3__Item *begin_page(struct s3_request *r, struct xml_writer *w, co
     s3_begin(r, 200);
     xml_begin(w, root);
     xml_text(w, is_uploads ? "Bucket" : "Name", r->bucket_name);
+    xml_open(w, "Prefix");
     /* boto3 does not decode this element of the first version, and other SDKs do.  Both understand a plain line feed. */
     if (l->encodes && l->call.listing == S3__LISTING__OBJECTS && !l->is_v2)
-        write_encoded(w, "Prefix", l->call.prefix, "/\n");
+        s3_append_encoded(&w->text, l->call.prefix, "/\n");
     else
-        write_key(w, l, "Prefix", l->call.prefix);
+        write_key_text(w, l, l->call.prefix);
+    xml_close(w, "Prefix");
     if (l->call.delimiter[0] != '\0')
         write_key(w, l, "Delimiter", l->call.delimiter);
     xml_number(w, is_uploads ? "MaxUploads" : "MaxKeys", l->call.limit);
@@ -119,23 +122,31 @@ static void end_page(struct s3_request *r, struct xml_writer *w, const struct li
 
 static void write_content(struct xml_writer *w, const S3__Object *object)
 {
+    char size[NUMBER_TEXT_MAX];
+
     s3_write_etag(w, object->md5, object->parts);
     s3_write_checksum_kind(w, object->checksum);
-    xml_number(w, "Size", object->size);
-    text_append(&w->text, BYTES_LIT("<StorageClass>STANDARD</StorageClass>"));
+    xml_raw(w, BYTES_LIT("<Size>"));
+    xml_raw(w, bytes_of(size, number_text_u64(object->size, size)));
+    xml_raw(w, BYTES_LIT("</Size><StorageClass>STANDARD</StorageClass>"));
 }
 
 /* ---- objects ---- */
 
 static void write_object(struct xml_writer *w, const struct list *l, const S3__Item *item)
 {
-    text_append(&w->text, BYTES_LIT("<Contents>"));
-    write_key(w, l, "Key", item->key);
-    xml_time(w, "LastModified", item->object->time_s * 1000);
+    char modified[ISO_TIME_BYTES + 1];
+
+    iso_time_format(item->object->time_s * 1000, modified);
+    xml_raw(w, BYTES_LIT("<Contents><Key>"));
+    write_key_text(w, l, item->key);
+    xml_raw(w, BYTES_LIT("</Key><LastModified>"));
+    xml_raw(w, bytes_of(modified, ISO_TIME_BYTES));
+    xml_raw(w, BYTES_LIT("</LastModified>"));
     write_content(w, item->object);
     if (l->shows_owner)
         xml_owner(w, "Owner", item->object->owner);
-    text_append(&w->text, BYTES_LIT("</Contents>"));
+    xml_raw(w, BYTES_LIT("</Contents>"));
 }
 
 /* A continuation token is the last key of its page in hex, so no client can damage it by encoding it wrongly. */

@@ -41,6 +41,21 @@ struct xml_writer {
 
 /* Initialises the writer with the declaration and the root's opening tag, which has S3's namespace. */
 void xml_begin(struct xml_writer *w, const char *root);
+
+/* Markup, or text that needs no escape.  It is inline, so that a literal is copied without a call. */
+static inline void xml_raw(struct xml_writer *w, struct bytes more)
+{
+    struct text_buffer *t = &w->text;
+
+    if (more.n == 0 || t->failed || more.n >= t->cap - t->len) {
+        text_append(t, more);
+        return;
+    }
+    char *end = mempcpy(t->data + t->len, more.p, more.n);
+    t->len += more.n;
+    *end = '\0';
+}
+
 /* A tag alone. */
 void xml_open(struct xml_writer *w, const char *name);
 void xml_close(struct xml_writer *w, const char *name);

@@ -4,44 +4,33 @@
 #include "gateway/s3/base/xml.h"
 #include "needle/err.h"
 #include "needle/utf8.h"
+#include "net/http/http_util.h"
 #include "net/text/ascii.h"
+#include "net/text/number_text.h"
 
 #define LAST_SECOND UINT64_C(253402300799) /* of the year 9999 */
-#define NUMBER_DIGITS_MAX 20u
-
-static inline void put(struct xml_writer *w, struct bytes more)
-{
-    struct text_buffer *t = &w->text;
-
-    if (more.n == 0 || t->failed || more.n >= t->cap - t->len) {
-        text_append(t, more);
-        return;
-    }
-    memcpy(t->data + t->len, more.p, more.n);
-    t->len += more.n;
-    t->data[t->len] = '\0';
-}
+#define PLAIN_STEP_BYTES 16u
 
 void xml_begin(struct xml_writer *w, const char *root)
 {
     *w = (struct xml_writer){.root = root};
-    put(w, BYTES_LIT(XML_DECLARATION "<"));
-    put(w, bytes_str(root));
-    put(w, BYTES_LIT(" xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"));
+    xml_raw(w, BYTES_LIT(XML_DECLARATION "<"));
+    xml_raw(w, bytes_str(root));
+    xml_raw(w, BYTES_LIT(" xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"));
 }
 
 void xml_open(struct xml_writer *w, const char *name)
 {
-    put(w, BYTES_LIT("<"));
-    put(w, bytes_str(name));
-    put(w, BYTES_LIT(">"));
+    xml_raw(w, BYTES_LIT("<"));
+    xml_raw(w, bytes_str(name));
+    xml_raw(w, BYTES_LIT(">"));
 }
 
 void xml_close(struct xml_writer *w, const char *name)
 {
-    put(w, BYTES_LIT("</"));
-    put(w, bytes_str(name));
-    put(w, BYTES_LIT(">"));
+    xml_raw(w, BYTES_LIT("</"));
+    xml_raw(w, bytes_str(name));
+    xml_raw(w, BYTES_LIT(">"));
 }
 
 /* Like AWS, this writes a control character as a reference, although XML 1.0 allows only three of them.  A client that stores
@@ -50,31 +39,43 @@ static void put_escaped(struct xml_writer *w, unsigned char c)
 {
     const char reference[] = {'&', '#', 'x', "0123456789ABCDEF"[c >> 4], "0123456789ABCDEF"[c & 15], ';'};
 
-    put(w, c == '<'                 ? BYTES_LIT("&lt;")
-           : c == '>'               ? BYTES_LIT("&gt;")
-           : c == '&'               ? BYTES_LIT("&amp;")
-           : c == '\0' || c >= 0x80 ? BYTES_LIT("\xef\xbf\xbd")
-                                    : bytes_of(reference, sizeof reference));
+    xml_raw(w, c == '<'                 ? BYTES_LIT("&lt;")
+               : c == '>'               ? BYTES_LIT("&gt;")
+               : c == '&'               ? BYTES_LIT("&amp;")
+               : c == '\0' || c >= 0x80 ? BYTES_LIT("\xef\xbf\xbd")
+                                        : bytes_of(reference, sizeof reference));
+}
+
+/* Whether all of so many bytes are ASCII that needs no escape.  The compiler tests them at once. */
+static bool is_plain(const unsigned char p[static PLAIN_STEP_BYTES])
+{
+    unsigned char special = 0;
+
+    for (unsigned i = 0; i < PLAIN_STEP_BYTES; i++)
+        special |= (p[i] < ' ') | (p[i] >= 0x80) | (p[i] == '<') | (p[i] == '>') | (p[i] == '&');
+    return special == 0;
 }
 
 void xml_content(struct xml_writer *w, struct bytes text)
 {
     const unsigned char *p = (const unsigned char *)text.p;
-    size_t start = 0;
+    size_t start = 0, i = 0;
 
-    for (size_t i = 0; i < text.n;) {
+    while (text.n - i >= PLAIN_STEP_BYTES && is_plain(p + i))
+        i += PLAIN_STEP_BYTES;
+    while (i < text.n) {
         size_t n = p[i] >= 0x80 ? utf8_length(p + i, text.n - i) : p[i] >= ' ' && p[i] != '<' && p[i] != '>' && p[i] != '&';
 
         if (n != 0) {
             i += n;
             continue;
         }
-        put(w, bytes_of(p + start, i - start));
+        xml_raw(w, bytes_of(p + start, i - start));
         put_escaped(w, p[i]);
         start = ++i;
     }
     if (start < text.n)
-        put(w, bytes_of(p + start, text.n - start));
+        xml_raw(w, bytes_of(p + start, text.n - start));
 }
 
 void xml_bytes(struct xml_writer *w, const char *name, struct bytes text)
@@ -92,19 +93,15 @@ void xml_text(struct xml_writer *w, const char *name, const char *text)
 static void put_plain(struct xml_writer *w, const char *name, struct bytes text)
 {
     xml_open(w, name);
-    put(w, text);
+    xml_raw(w, text);
     xml_close(w, name);
 }
 
 void xml_number(struct xml_writer *w, const char *name, uint64_t value)
 {
-    char digits[NUMBER_DIGITS_MAX];
-    size_t at = sizeof digits;
+    char digits[NUMBER_TEXT_MAX];
 
-    do
-        digits[--at] = (char)('0' + value % 10);
-    while ((value /= 10) != 0);
-    put_plain(w, name, bytes_of(digits + at, sizeof digits - at));
+    put_plain(w, name, bytes_of(digits, number_text_u64(value, digits)));
 }
 
 void xml_bool(struct xml_writer *w, const char *name, bool value)
@@ -130,8 +127,9 @@ void xml_owner(struct xml_writer *w, const char *name, const char *owner)
 
 /* ---- times ---- */
 
-static void put_digits(char *out, int count, int value)
+static void put_digits(char *out, unsigned count, unsigned value)
 {
+#pragma GCC unroll 4
     while (count-- > 0) {
         out[count] = (char)('0' + value % 10);
         value /= 10;
@@ -140,18 +138,18 @@ static void put_digits(char *out, int count, int value)
 
 void iso_time_format(uint64_t unix_ms, char out[ISO_TIME_BYTES + 1])
 {
-    time_t seconds = (time_t)min_u64(unix_ms / 1000, LAST_SECOND);
-    struct tm t;
+    uint64_t seconds = min_u64(unix_ms / 1000, LAST_SECOND);
+    unsigned year, month, day, in_day = (unsigned)(seconds % 86400);
 
-    gmtime_r(&seconds, &t);
+    civil_from_days(seconds / 86400, &year, &month, &day);
     memcpy(out, "0000-00-00T00:00:00.000Z", ISO_TIME_BYTES + 1);
-    put_digits(out, 4, t.tm_year + 1900);
-    put_digits(out + 5, 2, t.tm_mon + 1);
-    put_digits(out + 8, 2, t.tm_mday);
-    put_digits(out + 11, 2, t.tm_hour);
-    put_digits(out + 14, 2, t.tm_min);
-    put_digits(out + 17, 2, t.tm_sec);
-    put_digits(out + 20, 3, (int)(unix_ms % 1000));
+    put_digits(out, 4, year);
+    put_digits(out + 5, 2, month);
+    put_digits(out + 8, 2, day);
+    put_digits(out + 11, 2, in_day / 3600);
+    put_digits(out + 14, 2, in_day / 60 % 60);
+    put_digits(out + 17, 2, in_day % 60);
+    put_digits(out + 20, 3, (unsigned)(unix_ms % 1000));
 }
 
 /* Takes one character off the front if it is `c`. */
