@@ -7,6 +7,8 @@
 #include <immintrin.h>
 
 #define AVX2 __attribute__((target("avx2")))
+#define AVX512 __attribute__((target("avx2,avx512f,avx512vl")))
+#define AVX2_INLINE __attribute__((target("avx2"), always_inline)) inline
 
 typedef uint32_t lanes __attribute__((vector_size(4 * MD5_LANES)));
 
@@ -23,7 +25,7 @@ static const uint32_t sines[64] = {
 static const uint8_t rotations[4][4] = {{7, 12, 17, 22}, {5, 9, 14, 20}, {4, 11, 16, 23}, {6, 10, 15, 21}};
 
 /* Loads eight words from each stream, and transposes them: out[w] has word w of all streams. */
-AVX2 static inline void load_words(lanes out[8], const char *const in[MD5_LANES], size_t at)
+static AVX2_INLINE void load_words(lanes out[8], const char *const in[MD5_LANES], size_t at)
 {
     __m256i pairs[8], quads[8];
 
@@ -48,7 +50,7 @@ AVX2 static inline void load_words(lanes out[8], const char *const in[MD5_LANES]
     }
 }
 
-AVX2 static inline void compress(lanes state[4], const lanes words[16])
+static AVX2_INLINE void compress(lanes state[4], const lanes words[16])
 {
     lanes a = state[0], b = state[1], c = state[2], d = state[3];
 
@@ -72,7 +74,7 @@ AVX2 static inline void compress(lanes state[4], const lanes words[16])
 }
 
 /* The streams are at the border of a block, and n is a multiple of its size.  Unused lanes repeat the first stream. */
-AVX2 static void hash_blocks(struct md5 *const *states, const char *const *in, uint32_t count, size_t n)
+static AVX2_INLINE void hash_blocks(struct md5 *const *states, const char *const *in, uint32_t count, size_t n)
 {
     const char *streams[MD5_LANES];
     lanes state[4] = {0}, words[16];
@@ -103,6 +105,17 @@ AVX2 static void hash_blocks(struct md5 *const *states, const char *const *in, u
         c->Nh = (uint32_t)(bits >> 32);
     }
 }
+
+AVX2 static void hash_with_avx2(struct md5 *const *states, const char *const *in, uint32_t count, size_t n)
+{
+    hash_blocks(states, in, count, n);
+}
+
+/* The registers are as wide as before, but a rotation and a function of three words are one instruction each. */
+AVX512 static void hash_with_avx512(struct md5 *const *states, const char *const *in, uint32_t count, size_t n)
+{
+    hash_blocks(states, in, count, n);
+}
 #endif
 
 bool md5_has_lanes(void)
@@ -131,7 +144,7 @@ void md5_update_lanes(struct md5 *const *states, const char *const *in, uint32_t
             blocks[i] = in[i] + missing;
             done[i] = missing + blocks_bytes;
         }
-        hash_blocks(states, blocks, count, blocks_bytes);
+        (__builtin_cpu_supports("avx512vl") ? hash_with_avx512 : hash_with_avx2)(states, blocks, count, blocks_bytes);
     }
 #endif
     for (uint32_t i = 0; i < count; i++)
