@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
+#define WINDOW_BYTES_MAX (512u << 10)
 #define WINDOW_BYTES (256u << 10)
 #define WINDOW_BYTES_MIN (80u << 10) /* a frame and ROOM_BYTES_MIN */
 #define ROOM_BYTES_MIN 8192u         /* with less room in the window, the read pauses */
@@ -234,8 +235,9 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
     loop_timer_init(&g->timer, g->client.loop, on_timer, g);
 
     bool is_tight = !chunk_memory_has_room(&d->memory, SHARE_READ, WINDOW_BYTES);
+    uint32_t most = is_tight ? WINDOW_BYTES_MIN : chunk_memory_is_ample(&d->memory, SHARE_READ) ? WINDOW_BYTES_MAX : WINDOW_BYTES;
     g->window.share = is_tight ? SHARE_NONE : SHARE_READ;
-    g->window.bytes = (uint32_t)min_u64(g->to - g->from, is_tight ? WINDOW_BYTES_MIN : WINDOW_BYTES);
+    g->window.bytes = (uint32_t)min_u64(g->to - g->from, most);
     g->rc = memory_lease_start(&d->memory, &g->window);
     if (g->rc == 0)
         attempt(g);

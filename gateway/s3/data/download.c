@@ -4,6 +4,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
+/* The kernel copies what is sent into pages of its own.  With few of them queued, they are reused while they are in the CPU's cache,
+ * and a slow client does not hold megabytes. */
+#define UNSENT_BYTES_MAX (128u << 10)
+
 struct download {
     struct http_source source;
     struct s3_request *request;
@@ -42,6 +46,7 @@ static void begin_response(struct download *d)
         d->begin(r);
     if (!s3_has_ended(r) && d->first.n != d->length) {
         d->has_begun = true;
+        http_req_bound_unsent(r->http, UNSENT_BYTES_MAX);
         http_reply_source(r->http, &d->source, d->length);
         return;
     }
