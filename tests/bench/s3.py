@@ -11,6 +11,7 @@ import socket
 import statistics
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -57,16 +58,46 @@ def benchmark(o, server, phase, bucket, *options):
 
 
 def flushed_rate(o):
-    """Writes of 4 MiB a second that the disk takes when each is flushed."""
+    """Writes of 4 MiB a second that the disk takes when each is flushed, and the CPU time of one."""
     path, block = os.path.join(temp_dir('dfs-bench-'), 'file'), os.urandom(4 * MIB)
-    count, started = max(8, round(LARGE_OBJECTS * o.scale)), time.monotonic()
+    count, started, cpu_s = max(8, round(LARGE_OBJECTS * o.scale)), time.monotonic(), time.thread_time()
     with open(path, 'wb', buffering=0) as f:
         for _ in range(count):
             f.write(block)
             os.fdatasync(f.fileno())
-    rate = count / (time.monotonic() - started)
+    figures = {'rate': count / (time.monotonic() - started), 'cpu_ms': 1000 * (time.thread_time() - cpu_s) / count}
     os.unlink(path)
-    return {'rate': rate}
+    return figures
+
+
+def socket_costs(o, send, algorithm=None):
+    """The CPU time, in ms, for which send(socket) moves 4 MiB to a local socket, and for which the other end receives them."""
+    count, window = max(8, round(LARGE_OBJECTS * o.scale)), bytearray(MIB // 2)
+
+    def timed(work):
+        cpu_s = time.thread_time()
+        work()
+        return 1000 * (time.thread_time() - cpu_s) / count
+
+    with socket.socket() as listening, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        if algorithm:
+            listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, algorithm)
+        listening.bind((servers.IP, 0))
+        listening.listen()
+        with socket.create_connection(listening.getsockname()) as receiver:
+            received = pool.submit(timed, lambda: sum(iter(lambda: receiver.recv_into(window), 0)))
+            with listening.accept()[0] as sender:
+                send_ms = timed(lambda: [send(sender) for _ in range(count)])
+            return send_ms, received.result()
+
+
+def relay_floor(o):
+    """What the kernel alone takes for 4 MiB on their way from a volume server's page cache, through a gateway, to a client."""
+    block = os.urandom(4 * MIB)
+    with tempfile.TemporaryFile(buffering=0, dir=temp_dir('dfs-bench-')) as f:
+        f.write(block)
+        sendfile_ms, receive_ms = socket_costs(o, lambda s: s.sendfile(f, 0, len(block)), b'reno')
+    return {'sendfile_ms': sendfile_ms, 'receive_ms': receive_ms, 'send_ms': socket_costs(o, lambda s: s.sendall(block))[0]}
 
 
 def loads(o, server):
@@ -93,6 +124,7 @@ def comparison(o):
                 kinds.remove(kind)
                 yield {'test': 'comparison', 'kind': kind, 'skipped': str(e)}
         yield record('put-4m', 'disk', number, flushed_rate(o))
+        yield record('get-4m', 'sockets', number, relay_floor(o))
 
 
 def upload(o):

@@ -40,6 +40,17 @@ def against_best(r, test, name, best):
     return r.ratio((test, 'dfs', 'figures', name), (test, kind, 'figures', name)), f'against {kind}'
 
 
+def cpu_floor(r, test):
+    """What the kernel takes for the same bytes without any server."""
+    if r.figure(test, 'disk', 'cpu_ms'):
+        return f"; a plain write and flush of that size takes {r.figure(test, 'disk', 'cpu_ms'):.2g} ms"
+    if r.figure(test, 'sockets', 'send_ms'):
+        sendfile, receive, send = (r.figure(test, 'sockets', f'{name}_ms') for name in ('sendfile', 'receive', 'send'))
+        return (f'; the system calls alone take {sendfile + receive + send:.2g} ms: {sendfile:.2g} to send the file to the gateway, '
+                f'{receive:.2g} to receive it there, and {send:.2g} to send it on')
+    return ''
+
+
 def comparison_rows(r):
     for what, test, rate_target, cpu_target in LOADS:
         ratio, detail = against_best(r, test, 'rate', max)
@@ -50,7 +61,7 @@ def comparison_rows(r):
             detail += f"; the disk takes {r.figure(test, 'disk', 'rate'):,.0f} flushed writes of that size a second from one thread"
         yield Row(f'{what}: rate', rate_target, ratio, at_most=False, unit=' x', detail=detail)
         ratio, detail = against_best(r, test, 'cpu_ms', min)
-        yield Row(f'{what}: CPU time', cpu_target, ratio, unit=' x', detail=detail)
+        yield Row(f'{what}: CPU time', cpu_target, ratio, unit=' x', detail=detail + cpu_floor(r, test))
 
 
 def worst(r, test, name):
