@@ -357,7 +357,7 @@ const struct option option_table[] = {
     {"poolMB", NULL, IN(S3), OPTION_U64, S3(service.pool_bytes), MB, 16, 1048576, NULL, "256", "MB",
      "Total memory for the content of S3 requests in progress; further requests wait. At most a quarter of the memory that is "
      "available at the start is used.", NULL},
-    {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "32", "MB",
+    {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "24", "MB",
      "Memory for caching the index of object names.", NULL},
     {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
      "Number of partitions over which the buckets are spread. Only the first start of a cluster's first gateway uses it.", NULL},
