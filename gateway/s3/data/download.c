@@ -4,7 +4,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-/* The kernel copies what is sent into pages of its own.  With few of them queued, they are reused while they are in the CPU's cache,
+/* The kernel copies what is sent into pages of its own.  With few of them queued, they are reused while the CPU has them cached,
  * and a slow client does not hold megabytes. */
 #define UNSENT_BYTES_MAX (128u << 10)
 
