@@ -310,7 +310,11 @@ def a_lost_partition_is_replaced_only_on_request(c):
         s.wait('the release', lambda: not registers.must('get', name='s3/1').get('leaseLeftMs'))
         registers.forget(registers.must('get', name='s3/1')['register']['id'])
         gateway.up()
-        c.equal('its objects are not reported as absent', gateway.command('s3', 'bucket', 'second', '-timeout=1s')[0], 1)
+
+        def is_reported():
+            status, text = gateway.command('s3', 'bucket', 'second', '-timeout=1s')
+            return status == 1 and 'has no register' in text and 'dfs journal accept s3/1' in gateway.log_text()
+        s.wait('the report of the loss', is_reported)
         c.equal('a partition beyond the last is not created', journal_command(o.dfs, s.masters, 'accept', 's3/2')[0], 1)
         status, text = journal_command(o.dfs, s.masters, 'accept', 's3/1')
         c.ok('the loss is accepted', status == 0 and 'continues empty' in text, text)

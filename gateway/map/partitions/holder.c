@@ -263,7 +263,10 @@ static void note_vacancy(struct partition *part)
         part->vacant_since_ms = now_ms;
     if (is_gateway(p))
         return;
-    partition_set_trouble(part, "no gateway is running: start `dfs %s` or `dfs server -%s`", p->name, p->name);
+    if (first->holder != 0 && !part->exists)
+        partition_set_trouble(part, "it has no register; see the log of the gateway at %s", first->address);
+    else
+        partition_set_trouble(part, "no gateway is running: start `dfs %s` or `dfs server -%s`", p->name, p->name);
     if (part != first) { /* its holder then gets the calls */
         first->wanted_ms = now_ms + backoff_ms(UINT32_MAX);
         partition_wake(first, 0);
@@ -274,12 +277,17 @@ static void note_vacancy(struct partition *part)
 
 static void found_nothing(struct partition *part)
 {
+    uint64_t suppressed;
+
     part->may_be_own = part->is_unclaimed = false;
     note_vacancy(part);
-    if (part->exists)
+    if (part->existed_at_lookup) {
         partition_set_lost(part);
-    else if (is_called(part) && may_open(part))
+        if (is_gateway(part->set) && log_every(&part->trouble_gate, TROUBLE_LOG_MS, &suppressed))
+            log_error("%s", part->trouble);
+    } else if (!part->exists && is_called(part) && may_open(part)) {
         request_mark(part, false);
+    }
 }
 
 static void found_holder(struct partition *part, const struct journal_register *reg, bool is_new_epoch)
@@ -373,6 +381,7 @@ void holder_step(struct partition *part)
     if (part->index >= part->set->count || (part->tenure != TENURE_NONE && part->tenure != TENURE_OPENING) ||
         part->lookup.exchange != NULL || !needs_lookup(part) || !partition_time_has_come(part, part->next_lookup_ms))
         return;
+    part->existed_at_lookup = part->exists;
     part->lookup = (struct register_call){.op = REGISTER_GET, .arg = part, .done = on_lookup};
     memcpy(part->lookup.reg.name, part->name, sizeof part->name);
     int rc = register_call_start(part->set->objects, &part->lookup);

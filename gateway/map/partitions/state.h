@@ -70,6 +70,7 @@ struct partition {
     uint32_t lookups; /* since the holder last responded */
     uint64_t next_lookup_ms, looked_up_ms;
     bool exists, has_had_holder;
+    bool existed_at_lookup; /* when the last lookup was sent, so a missing register is a lost one */
     uint64_t epoch;
     uint64_t holder; /* the gateway to which calls are sent; 0: there is none, or it is this one */
     char address[ADDR_TEXT_MAX];
