@@ -23,7 +23,7 @@ struct journal_label journal_phrase(uint32_t disks, uint32_t partitions)
 {
     struct journal_label label;
 
-    snprintf(label.text, sizeof label.text, "%s%s%s",
+    snprintf(label.text, sizeof label.text, "%.64s%s%.64s",
              disks > 0 || partitions == 0 ? phrase_count(disks, "virtual disk", "virtual disks").text : "",
              disks > 0 && partitions > 0 ? " and " : "",
              partitions > 0 ? phrase_count(partitions, "S3 partition", "S3 partitions").text : "");
