@@ -6,9 +6,9 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/cleanup.h"
+#include "cli/journal/empty_partition.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
-#include "cli/s3/partition_client.h"
 #include "gateway/map/map.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/err.h"

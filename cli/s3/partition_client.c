@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/journal/empty_partition.h"
 #include "gateway/s3/store/store.h"
 #include "gateway/s3/store/txn.h"
 #include "needle/check.h"
@@ -130,32 +131,6 @@ int partition_client_read_label(struct partition_client *c, uint32_t *count, str
     *collections = read.collections;
     root_read_release(&read);
     return rc;
-}
-
-/* All partitions have the same label. */
-int partition_create_empty(struct journal_admin *a, uint32_t index)
-{
-    char name[JOURNAL_NAME_MAX];
-    struct root_read other = {.name = index != 0 ? "s3/0" : "s3/1", .wants_manifest = true};
-    struct journal_create create = {.name = name, .kind = JOURNAL_KIND_MAP};
-    struct bytes label;
-    char *manifest = NULL;
-    uint32_t count = 0;
-    int rc = journal_admin_read(a, &other);
-
-    snprintf(name, sizeof name, "s3/%" PRIu32, index);
-    if (rc == 0 && ((rc = partitions_read_label(other.manifest, &count, NULL)) != 0 ||
-                    (rc = map_manifest_label(other.manifest, &label)) != 0 ||
-                    (rc = map_first_manifest(label, &manifest, &create.manifest.n)) != 0))
-        journal_admin_fail(a, rc, "cannot create '%s': %s", name, dfs_err_text(rc));
-    create.manifest.p = manifest;
-    if (rc == 0 && index >= count)
-        rc = journal_admin_fail(a, DFS_ENOTFOUND, "the service has only %" PRIu32 " partitions", count);
-    if (rc == 0)
-        rc = journal_admin_create(a, &create);
-    free(manifest);
-    root_read_release(&other);
-    return rc == DFS_EEXIST ? 0 : rc;
 }
 
 /* DFS_EBUSY or DFS_ESTALE: the partition has another holder. */

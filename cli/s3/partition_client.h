@@ -24,8 +24,6 @@ void partition_client_close(struct partition_client *c);
 
 /* Reads the number of partitions and the collections, without a gateway. */
 int partition_client_read_label(struct partition_client *c, uint32_t *count, struct journal_collections *collections);
-/* Creates an empty partition unless it exists, even in place of a lost one.  DFS_ENOTFOUND: the service has no such partition. */
-int partition_create_empty(struct journal_admin *a, uint32_t index);
 /* Runs a request at the holder of a partition; see struct partition_call for `changes` and the errors.  The response is valid
  * until the next call or the close. */
 int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response);
