@@ -15,9 +15,18 @@ static bool servers_were_lost(const struct master_server *m)
     return m->fewer_since_ms != 0 && sequencer_servers(m->sequencer) != SEQUENCER_SERVERS_UNKNOWN;
 }
 
+/* Whether a server is stopping or unresponsive.  It will soon be usable again, or count as lost. */
+static bool a_server_is_avoided(const struct master_server *m)
+{
+    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+        if (n->up && n->avoided != NULL)
+            return true;
+    return false;
+}
+
 static bool more_to_come(const struct master_server *m)
 {
-    return servers_were_lost(m) || lookup_may_miss(m);
+    return servers_were_lost(m) || a_server_is_avoided(m) || lookup_may_miss(m);
 }
 
 static void say_try_again(struct assign *a)

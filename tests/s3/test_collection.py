@@ -3,6 +3,7 @@
 it waits"""
 import os
 import pathlib
+import re
 import shutil
 import sys
 
@@ -153,7 +154,26 @@ def it_is_found_after_a_recovery_and_a_restore(c):
         verify(s.up(0))
 
 
+def an_outage_is_not_a_full_store(c):
+    """The status 406 would make a gateway respond with 507.  A write makes a server report its frozen peer, which the master then avoids
+    although it still counts it as up."""
+    def assign():
+        return ask(s[0].master, '/dir/assign?collection=s3&replication=003')
+
+    def is_avoided():
+        ask(s.volume_nodes[1].volume, '/' + fid, 'PUT', os.urandom(8), timeout=3)
+        return re.search(b'stopping or unresponsive|1 down', assign()[2])
+
+    with ReplicaCluster(o.dfs, 1, 3, ['-pulseSeconds=5']).up(2) as s:
+        name_it(s)
+        fid = s.put(b'x', '002')
+        c.equal('a replication that the cluster is too small for', assign()[0], 406)
+        s.volume_nodes[0].freeze()
+        s.wait('the master to notice', is_avoided)
+        c.ok('while a server does not respond, an assign is to be tried again', (response := assign())[0] == 503, response)
+
+
 checks = Checks()
 run_cases(checks, [it_is_protected, its_trash_lasts_a_day, it_leaves_the_reserve_to_the_journals, a_users_collection_stays_a_users,
-                   it_is_found_after_a_recovery_and_a_restore], 3)
+                   it_is_found_after_a_recovery_and_a_restore, an_outage_is_not_a_full_store], 3)
 checks.done()
