@@ -529,7 +529,7 @@ static int run_check(const struct tool_options *o, bool is_restore)
         return tool_complain(CHECK_TOOL, "%s", last_error(&c));
     c.client.takes_vacant = is_restore;
     if (check_all(&c) != 0)
-        check_report_add(&c.report, FAULT_UNVERIFIED, NO_SUBJECT, "%s", last_error(&c));
+        check_report_add(&c.report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot complete the check: %s", last_error(&c));
     partition_client_close(&c.client);
     free(c.inventory.needles.v);
     free(c.inventory.is_known);

@@ -261,10 +261,14 @@ static void free_read(struct lsm_read *r)
     free(r);
 }
 
-static void log_damage(const struct lsm_read *r, const struct lsm_page *page, int rc)
+static void note_damage(const struct lsm_read *r, const struct lsm_page *page, int rc)
 {
     char fid[FID_TEXT_MAX];
 
+    if (page->table->is_unreadable && page->table->unreadable_offset == page->part.offset)
+        return;
+    page->table->is_unreadable = true;
+    page->table->unreadable_offset = page->part.offset;
     fid_format(&r->read.fid, fid);
     log_error("cannot read the map's table %s at offset %u from any replica: %s", fid, page->part.offset, dfs_err_text(rc));
 }
@@ -283,10 +287,12 @@ static void on_read(struct journal_read *read, int read_rc)
             memcpy(page->data, r->buffer + (page->part.offset - read->offset), page->part.bytes);
         if (rc == 0)
             rc = open_page(page);
+        if (rc == 0 && page->part.offset == page->table->unreadable_offset)
+            page->table->is_unreadable = false;
         if (rc == 0 || page->table == NULL) {
             end_fetch(f, &r->pages, page, rc);
         } else if (page->needs_verify) {
-            log_damage(r, page, rc);
+            note_damage(r, page, rc);
             end_fetch(f, &r->pages, page, DFS_ECORRUPT);
         } else {
             page->needs_verify = true;

@@ -87,8 +87,11 @@ static void on_report(void *arg, struct journal_report *report)
     struct map *m = arg;
 
     report->usage.stored_bytes = lsm_memtable_bytes(m->memtable) + lsm_memtable_bytes(m->frozen);
-    for (uint32_t level = 0; level <= LSM_UNFINISHED; level++)
-        report->usage.stored_bytes += m->tree.levels[level].bytes;
+    for (const struct lsm_level *level = m->tree.levels; level <= &m->tree.levels[LSM_UNFINISHED]; level++) {
+        report->usage.stored_bytes += level->bytes;
+        for (uint32_t i = 0; i < level->count; i++)
+            report->s3.unreadable_tables += level->v[i]->is_unreadable;
+    }
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);
 }

@@ -20,6 +20,8 @@ struct lsm_table {
     /* The cache's: the parts that are in memory, or NULL if there are none. */
     struct lsm_page **pages;
     uint32_t page_count;
+    bool is_unreadable; /* no replica has the part at unreadable_offset intact, as of the last attempt to read it */
+    uint32_t unreadable_offset;
 };
 
 /* Copies a table and its keys.  NULL: out of memory. */

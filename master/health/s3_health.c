@@ -135,6 +135,19 @@ static void report_waiting(const struct cluster_check *e, const struct partition
     findings_add(e->out, &f);
 }
 
+static void report_unreadable(const struct cluster_check *e, const struct partition_status *p)
+{
+    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
+
+    finding_say(f.what, "The S3 partition '%s' cannot read %s of names from any replica, so some or all requests fail.",
+                p->view.reg.name, phrase_count(p->view.report.s3.unreadable_tables, "table", "tables").text);
+    finding_say(f.advice,
+                "The log of its holder, %.100s, has the file ids. If a server with another replica is down, start it. If there is "
+                "none, restore a backup (docs/backup.md).",
+                p->view.reg.address);
+    findings_add(e->out, &f);
+}
+
 static void report_overdue(const struct cluster_check *e, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_S3_SWEEP, SEVERITY_FINE, "");
@@ -214,7 +227,7 @@ static void check_ports(const struct cluster_check *e)
 void check_s3(const struct cluster_check *e, const struct s3_summary *before)
 {
     struct s3_summary *s = &e->out->s3;
-    struct partition_status p, unheld = {0}, waiting = {0}, overdue = {0};
+    struct partition_status p, unheld = {0}, waiting = {0}, overdue = {0}, unreadable = {0};
     uint64_t now_ms = clock_mono_ms();
 
     for (uint32_t cursor = 0; next_partition(e->master, &cursor, &p);) {
@@ -225,6 +238,8 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
             waiting = p;
         if (p.view.report.s3.overdue_ms > overdue.view.report.s3.overdue_ms)
             overdue = p;
+        if (p.view.report.s3.unreadable_tables > unreadable.view.report.s3.unreadable_tables)
+            unreadable = p;
     }
     if (s->partitions == 0)
         return;
@@ -235,6 +250,8 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         s->unheld_since_ms = before->unheld_since_ms != 0 ? before->unheld_since_ms : now_ms;
     if (s->unheld_since_ms != 0 && now_ms >= s->unheld_since_ms + UNHELD_SHOWN_MS)
         report_unserved(e, &unheld);
+    if (unreadable.view.report.s3.unreadable_tables > 0)
+        report_unreadable(e, &unreadable);
     if (s->waiting > 0)
         report_waiting(e, &waiting);
     if (s->overdue > 0)

@@ -54,6 +54,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, s3.gateways, "gateways", U32),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, s3.overdue_ms, "overdueMs", U64),
+    FIELD(journal_report, s3.unreadable_tables, "unreadableTables", U32),
     FIELD(journal_report, s3.is_counted, "counted", FLAG),
     FIELD(journal_report, s3.totals.buckets, "buckets", U64),
     FIELD(journal_report, s3.totals.objects, "objects", U64),

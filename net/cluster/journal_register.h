@@ -70,6 +70,7 @@ struct s3_report {
     uint32_t partitions, gateways;  /* of the whole service, as the holder knows them */
     char endpoint[S3_ENDPOINT_MAX]; /* "http://host:port" or "https://host:port": the holder's S3 port */
     uint64_t overdue_ms;            /* how far the sweep of the trash is behind; 0: less than an hour */
+    uint32_t unreadable_tables;     /* of the map, as far as the holder has tried to read them */
     bool is_counted;                /* `totals` is known */
     struct s3_totals totals;
 };

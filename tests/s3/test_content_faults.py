@@ -1,5 +1,6 @@
 """The content of S3 objects while volume servers fail, corrupt bytes, or run out of room.
 scale: asan"""
+import contextlib
 import http.client
 import itertools
 import os
@@ -132,7 +133,23 @@ def a_full_disk_recovers_by_itself(c):
             c.equal('the other object is intact', outcome_of_get(s3, first, data), 'right')
 
 
+def the_status_reports_a_lost_table(c):
+    def tables():
+        return [f'{volume_id},{x.key:016x}{x.cookie:08x}' for volume_id, path in server.made_dats().items()
+                if path.name.startswith('dfs-data') for x in dat.last_records(path).values() if not x.deletes and b'in a row' in x.data]
+
+    with S3Server(o.dfs, ['-s3.partitions=1']).up() as server, server.client() as s3:
+        s3.create_bucket(B)
+        s3.put(B, 'key', b'', {'x-amz-meta-where': 'in a row'}).must()
+        server.must('s3', 'check')  # its pin makes the map write a table
+        c.equal('tables are deleted', {server.delete(fid) for fid in tables()}, {202})
+        server.restart()
+        with contextlib.closing(server.wait('the S3 port', lambda: server.listens(server.s3_port) and s3.connect())) as connection:
+            connection.sendall(s3.prepare('GET', B, 'key').head())
+            c.ok('the status says so', eventually(lambda: (r := server.command('status'))[0] == 2 and 'of names' in r[1]))
+
+
 checks = Checks()
 run_cases(checks, [corruption_never_reaches_the_client, requests_survive_the_loss_of_a_server, a_full_store_is_507,
-                   a_full_disk_recovers_by_itself])
+                   a_full_disk_recovers_by_itself, the_status_reports_a_lost_table])
 checks.done()
