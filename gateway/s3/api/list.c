@@ -5,6 +5,9 @@
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
+/* Most entries are shorter.  A buffer that grows in steps makes malloc() return its pages to the kernel after each list. */
+#define ENTRY_BYTES 512u
+
 struct list {
     S3__List call;
     bool encodes; /* encoding-type=url */
@@ -74,6 +77,7 @@ static const S3__Item *begin_page(struct s3_request *r, struct xml_writer *w, co
 
     s3_begin(r, 200);
     xml_begin(w, root);
+    xml_reserve(w, page->count * ENTRY_BYTES);
     xml_text(w, is_uploads ? "Bucket" : "Name", r->bucket_name);
     xml_open(w, "Prefix");
     /* boto3 does not decode this element of the first version, and other SDKs do.  Both understand a plain line feed. */

@@ -36,7 +36,7 @@ static inline bool wire_take_varint(struct bytes *in, uint64_t *out)
 }
 
 /* Takes one field off the front.  False if it is malformed. */
-static inline bool wire_take(struct bytes *in, struct wire_field *f)
+__attribute__((always_inline)) static inline bool wire_take(struct bytes *in, struct wire_field *f)
 {
     uint64_t tag, length;
 

@@ -56,6 +56,8 @@ static inline void xml_raw(struct xml_writer *w, struct bytes more)
     *end = '\0';
 }
 
+/* Makes room for so many more bytes, if memory allows.  The document may still grow beyond that. */
+void xml_reserve(struct xml_writer *w, size_t bytes);
 /* A tag alone. */
 void xml_open(struct xml_writer *w, const char *name);
 void xml_close(struct xml_writer *w, const char *name);

@@ -1,4 +1,5 @@
 /* Writes the elements of xml.h.  A list has thousands of them, so nothing here calls printf. */
+#include <stdlib.h>
 #include <time.h>
 
 #include "gateway/s3/base/xml.h"
@@ -17,6 +18,17 @@ void xml_begin(struct xml_writer *w, const char *root)
     xml_raw(w, BYTES_LIT(XML_DECLARATION "<"));
     xml_raw(w, bytes_str(root));
     xml_raw(w, BYTES_LIT(" xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"));
+}
+
+void xml_reserve(struct xml_writer *w, size_t bytes)
+{
+    struct text_buffer *t = &w->text;
+    char *data = !t->failed && t->cap - t->len < bytes ? realloc(t->data, t->len + bytes) : NULL;
+
+    if (data == NULL)
+        return;
+    t->data = data;
+    t->cap = t->len + bytes;
 }
 
 void xml_open(struct xml_writer *w, const char *name)
