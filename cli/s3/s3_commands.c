@@ -291,6 +291,12 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
 
 /* ---- dfs s3 allow ---- */
 
+/* Accepts "s3://NAME" too, which is how `dfs undo` and the aws cli name a bucket. */
+static const char *bucket_of_argument(const char *argument)
+{
+    return strncmp(argument, "s3://", strlen("s3://")) == 0 ? argument + strlen("s3://") : argument;
+}
+
 static int set_right(struct command_run *run)
 {
     S3__Permit permit = S3__PERMIT__INIT;
@@ -328,9 +334,12 @@ int tool_s3_allow(const struct tool_options *o, int argc, char **argv)
     for (size_t right = 0; argc == 3 && right < ARRAY_LEN(right_names); right++) {
         if (strcmp(argv[2], right_names[right]) != 0)
             continue;
-        struct command_run run = {.options = o, .key_name = argv[0], .bucket_name = argv[1], .right = (S3__Right)right};
+        struct command_run run = {
+            .options = o, .key_name = argv[0], .bucket_name = bucket_of_argument(argv[1]), .right = (S3__Right)right};
         if (!is_key_name(run.key_name))
             return tool_usage(tool, "the name of a key has " KEY_NAME_RULE);
+        if (strpbrk(run.bucket_name, "/*") != NULL)
+            return tool_usage(tool, "a right applies to one whole bucket: give only its name, or use a bucket policy for a prefix");
         if (!s3_is_bucket_name(run.bucket_name))
             return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
         return run_step(tool, &run, set_right);
@@ -406,6 +415,23 @@ static const char *versioning_of(const S3__Bucket *b)
     return b->versioning == S3__VERSIONING__OFF ? "off" : b->versioning == S3__VERSIONING__ENABLED ? "enabled" : "suspended";
 }
 
+/* Whether a policy admits anonymous clients depends on the request, so only its presence is reported. */
+static struct publicity {
+    const char *word, *text;
+} publicity_of(const S3__Bucket *b)
+{
+    if (b->acl == S3__ACL__PUBLIC_READ_WRITE)
+        return (struct publicity){"yes", "yes: its ACL lets everybody list, put and delete its objects"};
+    if (b->acl == S3__ACL__PUBLIC_READ)
+        return (struct publicity){"yes", b->public_get ? "yes: everybody may get its objects, and its ACL lets everybody list them"
+                                                       : "yes: its ACL lets everybody list its objects"};
+    if (b->public_get)
+        return (struct publicity){"yes", "yes: everybody may get its objects"};
+    if (b->policy[0] != '\0')
+        return (struct publicity){"policy", "as far as its policy allows"};
+    return (struct publicity){"no", "no"};
+}
+
 static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
 {
     jsonw_put_str(w, "Name", b->entry->name);
@@ -413,6 +439,9 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
     jsonw_put_u64(w, "Created", b->entry->created_s);
     jsonw_put_u64(w, "Partition", b->entry->partition);
     jsonw_put_bool(w, "Public", b->public_get);
+    jsonw_put_str(w, "Acl",
+                  b->acl == S3__ACL__PRIVATE ? "private" : b->acl == S3__ACL__PUBLIC_READ ? "public-read" : "public-read-write");
+    jsonw_put_bool(w, "HasPolicy", b->policy[0] != '\0');
     jsonw_put_str(w, "Versioning", versioning_of(b));
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
     jsonw_put_u64(w, "Objects", u->objects);
@@ -434,7 +463,7 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
 {
     printf("%sbucket '%s'\n", is_new ? "created the " : "", b->entry->name);
     printf("  %-13s %s, by '%s'\n", "created", phrase_time(b->entry->created_s).text, b->entry->owner);
-    printf("  %-13s %s\n", "public", b->public_get ? "yes: everybody may get its objects" : "no");
+    printf("  %-13s %s\n", "public", publicity_of(b).text);
     printf("  %-13s %s\n", "versioning", versioning_of(b));
     printf("  %-13s %s\n", "quota", b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "none");
     print_usage("objects", u->objects, u->bytes);
@@ -483,7 +512,7 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
                    phrase_bytes(u->bytes + u->old_bytes + u->upload_bytes).text,
                    b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
-                   b->public_get ? "yes" : "no", entry->owner);
+                   publicity_of(b).word, entry->owner);
     }
     arena_release(&run->arena);
     run->arena = kept;
@@ -512,13 +541,15 @@ static int list_buckets(struct command_run *run)
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 bucket";
-    struct command_run run = {.options = o, .bucket_name = argc > 0 ? argv[0] : NULL};
+    struct command_run run = {.options = o, .bucket_name = argc > 0 ? bucket_of_argument(argv[0]) : NULL};
 
     if (argc > 1)
         return tool_usage(tool, "expected the name of one bucket, or none to list all");
     if (argc == 0 && (o->sets_public || o->sets_quota))
         return tool_usage(tool, "-public and -quota need the name of a bucket");
-    if (argc == 1 && !s3_is_bucket_name(argv[0]))
+    if (argc == 1 && strcmp(argv[0], "list") == 0) /* `dfs s3 key list` suggests this, and it would create a bucket */
+        return tool_usage(tool, "to list the buckets, give no name; for a bucket called 'list', write s3://list");
+    if (argc == 1 && !s3_is_bucket_name(run.bucket_name))
         return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
     return run_step(tool, &run, argc == 0 ? list_buckets : apply_to_bucket);
 }

@@ -33,13 +33,17 @@ static int explain_status(struct register_call *call, int status, struct bytes b
     call_reason_add(&reason, error != NULL ? bytes_str(error) : body);
     call_reason_text(&reason, 0, status, text);
     json_decref(root);
+    if (body.n > 0 && memmem(body.p, body.n, "<Error><Code>", strlen("<Error><Code>")) != NULL) {
+        snprintf(call->error, sizeof call->error, "-master names an S3 endpoint, not a master, whose default port is 9333");
+        return DFS_EUNAVAILABLE;
+    }
     if (status == 404) {
         snprintf(call->error, sizeof call->error,
                  "the masters do not support virtual disks and S3: upgrade all of them, and run them without -disableHttp");
         return DFS_EUNSUPPORTED;
     }
     snprintf(call->error, sizeof call->error, "the master responded with %s%s", text,
-             status == 401 ? "; see \"The NBD gateway\" in security.md" : "");
+             status == 401 ? "; see \"The NBD gateway\" or \"The S3 gateway\" in security.md" : "");
     return status == 401 || status == 403 ? DFS_EDENIED : DFS_EUNAVAILABLE;
 }
 

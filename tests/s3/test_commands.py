@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.client import ADMIN
 from kit.s3.servers import S3Gateway, S3Server
+from kit.system import run
 
 o = arguments(__doc__)
 
@@ -92,19 +93,36 @@ def settings_and_usage(c):
     c.ok('also as text', '\nsite ' in server.must('s3', 'bucket'))
 
 
+def other_ways_to_be_public(c):
+    s3 = server.client()
+    server.must('s3', 'bucket', 's3://open')
+    statement = {'Effect': 'Allow', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': 'arn:aws:s3:::open/*'}
+    s3.request('PUT', 'open', body=json.dumps({'Version': '2012-10-17', 'Statement': [statement]}).encode(), query={'policy': ''}).must()
+    c.ok('a policy is shown', 'as far as its policy allows' in server.must('s3', 'bucket', 'open'))
+    s3.request('PUT', 'open', headers={'x-amz-acl': 'public-read-write'}, query={'acl': ''}).must()
+    c.ok('so is an ACL', 'lets everybody list, put and delete' in server.must('s3', 'bucket', 'open'))
+    c.equal('both are in the JSON', [json_of('bucket', 'open')[x] for x in ('Acl', 'HasPolicy')], ['public-read-write', True])
+
+
 def errors(c):
+    response = server.client(server.new_key('plain')).put('mine')
+    c.ok('a key that may not create buckets is told so', response.status == 403 and b'-create' in response.body, response)
     server.must('s3', 'bucket', 'exists')
     for words, status, text in (
             ('key new admin', 1, "the key 'admin' already exists"), ('key remove nobody', 1, "there is no key 'nobody'"),
             ('allow nobody exists read', 1, "there is no key 'nobody'"), ('allow admin missing read', 1, "there is no bucket 'missing'"),
             ('allow admin exists none', 1, 'always has every right'), ('key new a/b', 2, 'the name of a key'), ('key', 2, 'expected'),
             ('key list -admin', 2, 'apply only to'), ('allow admin exists all', 2, 'one of read'), ('bucket UPPER', 2, 'lowercase'),
-            ('bucket -public', 2, 'need the name'), ('bucket exists -quota=lots', 2, 'must be a size'), ('buckets', 2, 's3 bucket')):
+            ('bucket -public', 2, 'need the name'), ('bucket exists -quota=lots', 2, 'must be a size'), ('buckets', 2, 's3 bucket'),
+            ('bucket list', 2, 'give no name'), ('allow admin s3://missing read', 1, "there is no bucket 'missing'"),
+            ('allow admin exists/a read', 2, 'policy')):
         got = server.command('s3', *words.split())
         c.ok(words, got[0] == status and text in got[1], got)
+    got = run([o.dfs, 's3', 'key', 'list', f'-master={server.s3}'])
+    c.ok('the S3 port in place of a master', got[0] == 1 and 'names an S3 endpoint' in got[1], got)
 
 
 checks = Checks()
 with S3Server(o.dfs, ['-s3.partitions=4']).up() as server, S3Gateway(o.dfs, server.masters).up() as gateway:
-    run_cases(checks, [rights_hold_at_once, buckets_change_at_once, settings_and_usage, errors], at_once=4)
+    run_cases(checks, [rights_hold_at_once, buckets_change_at_once, settings_and_usage, other_ways_to_be_public, errors], at_once=4)
 checks.done()

@@ -112,5 +112,9 @@ static bool may_run(const struct s3_request *r, const S3__Object *object)
 
 bool s3_authorize(struct s3_request *r, const S3__Object *object)
 {
-    return may_run(r, object) || s3_fail(r, S3_ACCESS_DENIED);
+    if (may_run(r, object))
+        return true;
+    if (r->signer != NULL && strcmp(r->operation->action, "s3:CreateBucket") == 0)
+        return s3_failf(r, S3_ACCESS_DENIED, "Only a key that was made with -create or -admin may create buckets.");
+    return s3_fail(r, S3_ACCESS_DENIED);
 }
