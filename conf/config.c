@@ -562,6 +562,9 @@ static int report_s3_mistake(const struct config *c)
         return config_error("server", NULL, "%s", c->s3_mistake);
     if (c->s3_mistake != NULL && !c->again)
         config_error("server", NULL, "%s; it has no effect without -s3", c->s3_mistake);
+    else if (c->cmd == CMD_SERVER && !c->common.run_s3 && !c->again && config_given(c, "port", IN(S3)) &&
+             config_origin(c, "port", IN(S3))->where == NULL) /* a file may give the port for `dfs s3` */
+        config_error("server", NULL, "-s3.port has no effect without -s3");
     return 0;
 }
 

@@ -735,7 +735,13 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_S3] = {"s3", NULL, "run an S3 gateway",
                 "dfs s3 -master 127.0.0.1:9333 -port 8333\n\n"
                 "commands for keys and buckets, each with its own options (dfs s3 key -h):\n"
-                "  dfs s3 key|allow|bucket|check",
+                "  dfs s3 key new NAME | list | remove NAME\n"
+                "  dfs s3 allow NAME BUCKET read|write|own|none\n"
+                "  dfs s3 bucket [BUCKET] [-public] [-quota SIZE]\n"
+                "  dfs s3 check [-repair]\n"
+                "  dfs undo|purge s3://BUCKET[/KEY]\n\n"
+                "To list, upload or delete objects, use an S3 client.\n"
+                "`dfs server -s3` runs a gateway too. There its own options begin with s3., as in -s3.port.",
                 false},
     [CMD_CONFIG] = {"config check", "[server | master | volume | nbd | s3]",
                     "validate a daemon's options, and show each value with its source", "dfs config check -conf /etc/dfs/dfs.ini",

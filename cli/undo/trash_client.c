@@ -341,7 +341,8 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         return false;
     }
     if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
-        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id", argv[a->named.count]);
+        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id, nor an address such as s3://BUCKET/KEY",
+                       argv[a->named.count]);
         a->status = tool_usage(a->tool, a->why);
         return false;
     }

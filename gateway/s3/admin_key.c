@@ -134,6 +134,8 @@ static void on_stored(struct background_call *call, struct background_outcome *o
     if (outcome->rc != 0) {
         retry(a, outcome->error);
     } else if (outcome->result->error == S3_OK) {
+        if (a->options->admin_id != NULL)
+            log_info("the key of the environment is stored as '" S3_ADMIN_NAME "', and replaces any earlier key of that name");
         finish(a);
     } else if (outcome->result->error != S3_ENTITY_ALREADY_EXISTS) {
         retry(a, s3_error_info(outcome->result->error)->code);

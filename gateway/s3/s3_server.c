@@ -174,7 +174,7 @@ static uint32_t connection_limit(const struct s3_server_options *o)
     uint32_t limit = (uint32_t)min_u64(o->max_connections, files / FILES_PER_CONNECTION);
 
     if (limit < o->max_connections)
-        log_info("the S3 gateway accepts only %u connections, because the limit of open files is %llu", limit,
+        log_info("the S3 gateway accepts up to %u connections, because the limit of open files is %llu", limit,
                  (unsigned long long)files);
     return limit;
 }

@@ -17,10 +17,12 @@ uint32_t s3_summary_held_by(const struct s3_summary *s, uint32_t index)
 const char *s3_summary_describe(const struct s3_summary *s, char out[S3_SUMMARY_TEXT_MAX])
 {
     const struct s3_totals *t = &s->totals;
-    int n = snprintf(out, S3_SUMMARY_TEXT_MAX, "S3 has %.40s running, and %u of the %.40s in use %s a holder.",
-                     phrase_count(s->gateways, "gateway", "gateways").text, s->held,
-                     phrase_count(s->partitions, "partition", "partitions").text, s->held == 1 ? "has" : "have");
+    int n = snprintf(out, S3_SUMMARY_TEXT_MAX, "S3 has %.40s running", phrase_count(s->gateways, "gateway", "gateways").text);
 
+    if (s->held < s->partitions)
+        n += snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, ", and %.40s of %u without a holder",
+                      phrase_count(s->partitions - s->held, "partition", "partitions").text, s->partitions);
+    n += snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, ".");
     if (s->counted > 0)
         snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, " %s %.40s with %.40s (%.20s), and %.40s (%.20s) in the trash.",
                  s->counted < s->partitions ? "The partitions that have reported so far store" : "It stores",

@@ -187,15 +187,18 @@ static const char *failure_text(const struct session *s, int reason)
 }
 
 /* The response states its length because closing the socket with the request unread resets the connection, and a client cannot
- * take a reset for the end of a body. */
+ * take a reset for the end of a body.  S3 clients show only an error in XML. */
 static void reject_plain_http(struct session *s)
 {
-    static const char body[] = "{\"error\":\"this port requires TLS: use https://, or give dfs its security.toml (-security)\"}\n";
+    static const char json[] = "{\"error\":\"this port requires TLS: use https://, or give dfs its security.toml (-security)\"}\n";
+    static const char xml[] =
+        "<Error><Code>InvalidRequest</Code><Message>This port requires TLS: use https://.</Message></Error>\n";
+    const char *body = s->use == TLS_S3 ? xml : json;
     char response[256];
     int bytes = snprintf(response, sizeof response,
-                         "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n"
+                         "HTTP/1.1 400 Bad Request\r\nContent-Type: application/%s\r\nContent-Length: %zu\r\n"
                          "Connection: close\r\nX-Content-Type-Options: nosniff\r\n\r\n%s",
-                         sizeof body - 1, body);
+                         body == xml ? "xml" : "json", strlen(body), body);
 
     (void)sock_send(&s->wire.sock, response, (size_t)bytes);
 }

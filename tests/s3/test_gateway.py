@@ -58,6 +58,7 @@ def first_start_and_restart(c):
         server.start().wait('the port', lambda: server.listens(server.s3_port))
         c.equal('a key from the environment works at once', server.client().get('first', 'small').body, b'hello')
         c.equal('and replaces the stored one', s3.get('first', 'small').outcome, (403, 'InvalidAccessKeyId'))
+        c.ok('which is logged', server.says('replaces any earlier key'))
         server.env.update(AWS_SECRET_ACCESS_KEY='another-secret')
         server.restart().wait('the port', lambda: server.listens(server.s3_port))
         c.equal('so does a new secret', [server.client(x).get('').status for x in (ADMIN, Key(ADMIN.id, 'another-secret'))], [403, 200])
@@ -153,7 +154,8 @@ def tls_and_renewal(c):
         s3, data = server.up().client(), os.urandom(5 * MIB)
         s3.put(s3.create_bucket('safe'), 'a', data).must()
         c.ok('an object travels over HTTPS', s3.get('safe', 'a').body == data)
-        c.ok('plain HTTP is not served', ask(server.s3, '/-/healthy')[0] != 200)
+        status, _, body = ask(server.s3, '/-/healthy')
+        c.ok('plain HTTP gets an error that S3 clients show', status == 400 and b'<Message>This port requires TLS' in body, body)
         before = served()
         for name in ('node.key', 'node.crt'):
             shutil.copy(renewed.path('tls', name), site.path('tls', name))

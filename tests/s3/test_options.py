@@ -58,6 +58,7 @@ def what_earlier_releases_ignored(c):
         status, said = check(f'server {words}')
         c.ok(f'{words} is still ignored', status == 0 and 'no effect without -s3' in said, said)
         c.equal('but not with -s3', check(f'server {words} -s3')[0], 2)
+    c.ok('a valid port is reported too', 'no effect without -s3' in check('server -s3.port=9000')[1])
     c.equal('so are the variables', check('server -s3=false -s3.cert.file=none', {'MINIO_ROOT_USER': 'alone'})[0], 0)
 
 
