@@ -39,7 +39,7 @@ def the_manual_administers_a_bucket(c):
                   commands('docs/s3.md', 'Encryption') + ready +
                   'aws s3api put-object --bucket photos --key secret --body h.txt --server-side-encryption AES256\n' + STOP +
                   commands('docs/s3.md', 'TLS') + ready.replace('http:', '--cacert $CA https:') +
-                  'AWS_CA_BUNDLE=$CA aws --endpoint-url https://127.0.0.1:8333 s3 cp s3://photos/h.txt -')
+                  'aws --endpoint-url $AWS_ENDPOINT_URL s3 cp s3://photos/h.txt -')
     c.ok('an object is encrypted', '"ServerSideEncryption": "AES256"' in text, text)
     c.ok('the deleted object is back, and is read over TLS', 'hello\n' in text, text)
 
