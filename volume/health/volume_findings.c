@@ -146,7 +146,8 @@ static void check_records(const struct health_sources *s, struct findings *out)
         finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other replicas, if there are any, are asked again every few minutes.");
     finding_say(f.advice, "If a server with another replica is down, start it. If there is none, %s. Then run: %s",
-                remedy_for_corruption(s, faults.volume_id), advice_command("dfs cluster scrub %s %u", s->node->self_url, faults.volume_id).text);
+                remedy_for_corruption(s, faults.volume_id),
+                advice_command("dfs cluster scrub %s %u", s->node->self_url, faults.volume_id).text);
     findings_add(out, &f);
 }
 
