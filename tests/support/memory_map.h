@@ -273,13 +273,6 @@ void *map_respond(struct map_txn *t, size_t bytes)
     return memory_map.response;
 }
 
-int map_start(struct map *m, struct map_call *call)
-{
-    (void)m;
-    (void)call;
-    abort();
-}
-
 /* Runs a transaction, and once more if it has missed a block.  Returns the code that done() would get. */
 static inline int memory_map_run(int (*run)(void *arg, struct map_txn *t), void *arg)
 {
@@ -309,6 +302,21 @@ static inline int memory_map_run(int (*run)(void *arg, struct map_txn *t), void 
     } while (rc == DFS_EAGAIN);
     memory_map.commits++;
     return rc;
+}
+
+static inline int memory_run_call(void *arg, struct map_txn *t)
+{
+    struct map_call *call = arg;
+
+    return call->run(call, t);
+}
+
+/* Unlike the real one, it calls done() before it returns. */
+int map_start(struct map *m, struct map_call *call)
+{
+    (void)m;
+    call->done(call, memory_map_run(memory_run_call, call), BYTES_NONE);
+    return 0;
 }
 
 #endif

@@ -86,7 +86,7 @@ static int visit_version(struct scan *s, struct bytes row, char *key, const S3__
 
         rc = s3_txn_get(s->t, row_of_key(&k, ROW_OBJECT, s->t->bucket_id, bytes_str(key)), &s3__object__descriptor, &visible);
         if (rc != 0)
-            return rc;
+            return rc == DFS_ECORRUPT ? 0 : rc; /* the key's versions stay, and the pass goes on */
         is_current = visible == NULL;
         s->newer_s = is_current ? 0 : visible->time_s;
         s->noncurrent_kept = 0;

@@ -261,7 +261,7 @@ int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
 
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (row.n != ROW_HEAD_BYTES + 8) {
-            rc = sweep_fail_at(step, row, visited, DFS_ECORRUPT);
+            rc = visited == step->limit ? sweep_continue_at(step, row) : sweep_fail_at(step, row, visited, DFS_ECORRUPT);
             break;
         }
         struct entry e = {.stamp = {be64_get(row.p + 1), be64_get(row.p + ROW_HEAD_BYTES)}};

@@ -2,6 +2,8 @@
  * that the test moves. */
 #include "tests/unit/bench/unit.h"
 
+#include <inttypes.h>
+
 #include "cli/s3/audit.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/expiry.h"
@@ -70,6 +72,12 @@ static size_t retired_ids(void)
     for (size_t i = 0; i < memory_map.retired_count; i++)
         count += memory_map.retired[i].count;
     return count;
+}
+
+/* A value without a pointer deletes the row. */
+static void plant(struct bytes key, struct bytes value)
+{
+    free(memory_map_swap(key, value.p != NULL ? memory_row_new(key, value) : NULL));
 }
 
 struct job_run {
@@ -231,6 +239,91 @@ static void a_deleted_bucket_loses_its_uploads_in_several_steps(void **state)
     assert_int_equal(rig_count(ROW_UPLOAD) + rig_count(ROW_PART) + rig_count(ROW_GARBAGE) + rig_count(ROW_USAGE), 0);
 }
 
+/* ---- the garbage queue under the holder's schedule ---- */
+
+#define PASS_STEPS_MAX 50u
+
+static unsigned pass_steps;
+
+static int do_nothing(struct s3_txn *t, struct sweep_step *step)
+{
+    (void)t;
+    (void)step;
+    return 0;
+}
+
+static int step_and_stop_after_pass(struct s3_txn *t, struct sweep_step *step)
+{
+    int rc = garbage_queue_step(t, step);
+
+    if (++pass_steps == PASS_STEPS_MAX || (rc == 0 && !step->continues))
+        loop_stop(rig.gateway.loop);
+    return rc;
+}
+
+static void start_sweep(void)
+{
+    static const struct sweep_job_type types[SWEEP_JOBS] = {
+        [SWEEP_GRANTS] = {"", do_nothing},
+        [SWEEP_GARBAGE] = {"sweep the garbage queue", step_and_stop_after_pass},
+        [SWEEP_LIFECYCLE] = {"", do_nothing},
+        [SWEEP_TOTALS] = {"", do_nothing},
+    };
+
+    assert_int_equal(loop_new("sweep", &rig.gateway.loop), 0);
+    assert_int_equal(sweep_start(&rig.holder, types), 0);
+}
+
+static void sweep_after(uint64_t ms)
+{
+    rig.now_ms += ms;
+    pass_steps = 0;
+    sweep_wake(&rig.holder, SWEEP_GARBAGE, 0);
+    loop_run(rig.gateway.loop);
+    assert_true(pass_steps < PASS_STEPS_MAX);
+}
+
+static void end_sweep(void)
+{
+    sweep_free(&rig.holder);
+    loop_free(rig.gateway.loop);
+}
+
+static void corrupt_entries_do_not_block_the_queue(void **state)
+{
+    struct row_key k;
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++, rig.now_ms += 2) {
+        put(numbered_key(i), 1);
+        delete_key(numbered_key(i));
+    }
+    plant(row_of_pair(&k, ROW_GARBAGE, rig.now_ms - 5, 1), BYTES_LIT("\xff"));
+    plant(row_of_number(&k, ROW_GARBAGE, rig.now_ms - 3), BYTES_LIT("")); /* its key is too short */
+    start_sweep();
+    sweep_after(RIG_DAY_MS);
+    assert_true(retired_ids() == 3 && rig_count(ROW_GARBAGE) == 2);
+    end_sweep();
+}
+
+static void a_reader_keeps_its_body_until_it_falls_silent(void **state)
+{
+    (void)state;
+    RIG_CALL(bucket, PUT_OBJECT, rig_put_message("read", rig_part(0, 3, 10)));
+    uint64_t body = rig_get(bucket, "read", NULL)->object->body;
+    put("other", 1);
+    delete_key("read");
+    delete_key("other");
+    start_sweep();
+    rig.now_ms += RIG_DAY_MS;
+    assert_int_equal(rig_locate(bucket, body, 0, 1)->error, S3_OK);
+    sweep_after(SWEEP_SILENCE_MS - 1);
+    assert_true(rig_count(ROW_TRASH) == 1 && retired_ids() == 1);
+    sweep_after(1);
+    assert_int_equal(rig_count(ROW_TRASH), 0);
+    end_sweep();
+}
+
 static void readers_expire_and_never_drop_out(void **state)
 {
     struct readers r = {0};
@@ -379,6 +472,23 @@ static void old_versions_and_lone_markers_expire_unless_locked(void **state)
     expire_after_days(1);
     assert_int_equal(rig_count(ROW_VERSION), 1);
     assert_int_equal(size_of("many") + size_of("late") + size_of("deleted"), 12 + 2);
+}
+
+static void a_corrupt_object_does_not_block_the_pass(void **state)
+{
+    S3__LifecycleRule *rule = new_rule("");
+    struct row_key k;
+
+    (void)state;
+    rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
+    for (unsigned i = 0; i < 4; i++)
+        put(numbered_key(i / 2), 1);
+    plant(row_of_key(&k, ROW_OBJECT, bucket, bytes_str(numbered_key(0))), BYTES_LIT("\xff"));
+    rule->noncurrent_days = 1;
+    set_rule(rule);
+    rig.now_ms += 2 * RIG_DAY_MS;
+    run_pass(expiry_step, 3, 0);
+    assert_true(rig_count(ROW_VERSION) == 1 && rig_count(ROW_TRASH) == 1);
 }
 
 /* ---- undo and purge ---- */
@@ -581,12 +691,6 @@ static size_t unknown_needles(void)
     return count;
 }
 
-/* A value without a pointer deletes the row. */
-static void plant(struct bytes key, struct bytes value)
-{
-    free(memory_map_swap(key, value.p != NULL ? memory_row_new(key, value) : NULL));
-}
-
 static uint32_t repair_body(const struct audit_body *body)
 {
     S3__Repair *repair = RIG_NEW(repair);
@@ -646,6 +750,42 @@ static void the_audit_finds_planted_faults_and_repair_corrects_them(void **state
     free(inventory.needles.v);
 }
 
+/* ---- the list of buckets ---- */
+
+static S3__BucketEntry *relist(const S3__BucketEntry *own)
+{
+    S3__BucketEntry copy = *own;
+    S3__Repair *repair = RIG_NEW(repair);
+    S3__Result *result = RIG_CALL(0, RELIST_ENTRY, &copy);
+
+    assert_int_equal(result->error, S3_OK);
+    repair->listed = result->entries[0];
+    assert_int_equal(RIG_CALL(own->id, REPAIR, repair)->error, S3_OK);
+    rig_audit(true);
+    return repair->listed;
+}
+
+static void an_unlisted_bucket_is_listed_again_once(void **state)
+{
+    S3__Bucket *values = RIG_NEW(bucket);
+
+    (void)state;
+    values->public_get = true;
+    S3__BucketEntry *own = rig_set_bucket(bucket, S3__SETTING__PUBLIC, values)->bucket->entry;
+    assert_int_equal(RIG_CALL(0, REMOVE_ENTRY, own)->error, S3_OK);
+    for (int i = 0; i < 2; i++)
+        assert_string_equal(relist(own)->name, "bucket");
+    assert_true(rig_count(ROW_ENTRY) == 1 && rig_count(ROW_REMOVED_ENTRY) == 0);
+    assert_true(RIG_CALL(bucket, GET_BUCKET, RIG_NEW(empty))->bucket->public_get);
+
+    assert_int_equal(RIG_CALL(0, REMOVE_ENTRY, own)->error, S3_OK);
+    uint64_t successor = rig_new_bucket("bucket", false);
+    for (int i = 0; i < 2; i++)
+        assert_string_equal(relist(own)->name, arena_printf(&rig.arena, "restored-%016" PRIx64, bucket));
+    assert_true(rig_count(ROW_ENTRY) == 2 && rig_add_entry("bucket", "")->entries[0]->id == successor);
+    assert_false(RIG_CALL(bucket, GET_BUCKET, RIG_NEW(empty))->bucket->public_get);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -657,16 +797,20 @@ int main(void)
         TEST(a_full_store_gives_up_its_oldest_trash_gradually),
         TEST(a_body_goes_with_its_last_reference),
         TEST(a_deleted_bucket_loses_its_uploads_in_several_steps),
+        TEST(corrupt_entries_do_not_block_the_queue),
+        TEST(a_reader_keeps_its_body_until_it_falls_silent),
         TEST(readers_expire_and_never_drop_out),
         TEST(the_earliest_matching_rule_wins),
         TEST(a_pass_expires_objects_and_uploads_once_a_day),
         TEST(old_versions_and_lone_markers_expire_unless_locked),
+        TEST(a_corrupt_object_does_not_block_the_pass),
         TEST(undo_restores_the_state_of_a_time),
         TEST(undo_without_a_time_reverts_the_last_change),
         TEST(undo_in_a_versioned_bucket_loses_no_version),
         TEST(undo_respects_the_quota),
         TEST(purge_removes_trash_unless_it_is_locked),
         TEST(the_audit_finds_planted_faults_and_repair_corrects_them),
+        TEST(an_unlisted_bucket_is_listed_again_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
