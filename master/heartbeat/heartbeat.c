@@ -179,6 +179,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
     n->keeps_sets = hb->keeps_sets;
     n->supports_journals = hb->supports_journals;
+    m->journals.were_enabled |= hb->knows_journals;
     n->named_all = false;
     controller_server_changed(m->controller, n);
     health_invalidate(m);

@@ -24,7 +24,7 @@ void registry_release(struct journal_registry *r)
     for (uint32_t i = 0; i < r->lease_count; i++)
         lease_release(&r->leases[i]);
     free(r->leases);
-    *r = (struct journal_registry){.marking = r->marking};
+    *r = (struct journal_registry){.marking = r->marking, .were_enabled = r->were_enabled};
 }
 
 /* ---- outdated registers ---- */
@@ -66,7 +66,8 @@ bool registry_needs_rebuild(struct master_server *m)
     if (fsm_journals_enabled(&state->journals))
         return m->journals.doubted || fsm_journals_need_rebuild(&state->journals);
     /* A log that has seen the whole life of its cluster knows that such a collection is a user's. */
-    return sequencer_is_unconfirmed(m->sequencer) && !state->journals.searched && collection_names_find(m, &found);
+    return sequencer_is_unconfirmed(m->sequencer) && !state->journals.searched &&
+           (m->journals.were_enabled || collection_names_find(m, &found));
 }
 
 /* ---- leases ---- */

@@ -20,6 +20,7 @@ struct journal_registry {
     uint64_t renewed_ms;   /* when this leader last renewed one */
     bool doubted;          /* the registers were shown to be outdated, and the Raft log does not say so yet */
     bool marking;          /* the entry that says so has been proposed */
+    bool were_enabled;     /* a volume server remembers that a leader has named the collections of journals */
 };
 
 /* This master has become the leader, or has ceased to be. */

@@ -177,6 +177,8 @@ int store_join_cluster(struct store *s, const struct cluster_mark *m, bool stran
 void store_set_gateway_collections(struct store *s, struct gateway_collections names);
 /* Saves the names in that volume's data directory now, unless that has been done. Logs a failure. Any thread; blocks. */
 void store_save_role(struct store *s, uint32_t volume_id);
+/* Whether the names have been set, now or before a restart. Any thread. */
+bool store_knows_gateway_collections(struct store *s);
 /* Any thread. */
 enum collection_role store_collection_role(struct store *s, const char *collection);
 /* Like store_snapshot(), but only the volumes with that role on one disk (store_disk_of()), in no order. The caller frees *out,

@@ -242,6 +242,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.keeps_sets = true;
     m.vacuums_itself = true;
     m.supports_journals = true;
+    m.knows_journals = store_knows_gateway_collections(deps->store);
     m.max_file_key = store_max_key(deps->store);
     m.max_volume_id = store_max_volume_id(deps->store);
     for (uint32_t i = 0; i < store_location_count(deps->store); i++) {

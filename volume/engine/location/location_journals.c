@@ -42,6 +42,14 @@ enum collection_role store_collection_role(struct store *s, const char *collecti
     return role;
 }
 
+bool store_knows_gateway_collections(struct store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    bool is_known = s->log_collection[0] != '\0';
+    pthread_mutex_unlock(&s->lock);
+    return is_known;
+}
+
 void store_set_gateway_collections(struct store *s, struct gateway_collections names)
 {
     if (!are_valid_names(names))
