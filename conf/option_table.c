@@ -616,6 +616,8 @@ const struct option option_table[] = {
      NULL},
     {"repair", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,
      "Delete orphaned needles, and correct the usage counters, reference counts and the list of buckets.", NULL},
+    {"force", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "With -repair, delete orphaned needles even if they may be the objects of a partition that was lost.", NULL},
     {"force", NULL, IN(JOURNAL_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Clean up after an interrupted create or clone without waiting a day. No such command may be running, and all volume servers "
      "must be up.",

@@ -191,6 +191,7 @@ static int take_settings(struct row *r, struct audit_bucket *bucket)
     if (!bucket->exists) {
         snprintf(bucket->name, sizeof bucket->name, "%s", settings->entry->name);
         bucket->generation = settings->entry->generation;
+        bucket->may_lack_names = settings->may_lack_names && r->key.p[0] == ROW_BUCKET;
     }
     bucket->exists |= r->key.p[0] == ROW_BUCKET;
     bucket->is_deleted = !bucket->exists;

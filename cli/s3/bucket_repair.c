@@ -11,13 +11,15 @@ int bucket_relist(struct partition_client *c, struct arena *arena, S3__BucketEnt
     return holder_call(c, arena, own, S3_CALL(REPAIR, repair, &repair), NULL);
 }
 
-int bucket_complete(struct partition_client *c, struct arena *arena, const char *name, uint64_t id, enum bucket_completion *out)
+int bucket_complete(struct partition_client *c, struct arena *arena, const char *name, uint64_t id, bool may_lack_names,
+                    enum bucket_completion *out)
 {
     S3__Bucket bucket = S3__BUCKET__INIT;
     S3__Result *result = NULL;
     int rc = holder_get_entry(c, arena, name, &bucket.entry);
 
     *out = BUCKET_UNCHANGED;
+    bucket.may_lack_names = may_lack_names;
     if (rc != 0 || bucket.entry->id != id)
         return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
     rc = holder_call(c, arena, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);

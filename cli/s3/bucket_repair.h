@@ -12,7 +12,9 @@ int bucket_relist(struct partition_client *c, struct arena *arena, S3__BucketEnt
 /* What bucket_complete() has done. */
 enum bucket_completion { BUCKET_UNCHANGED, BUCKET_CREATED, BUCKET_REMOVED };
 
-/* For an entry whose partition does not have the bucket: completes its creation, undo or deletion, as a gateway would. */
-int bucket_complete(struct partition_client *c, struct arena *arena, const char *name, uint64_t id, enum bucket_completion *out);
+/* For an entry whose partition does not have the bucket: completes its creation, undo or deletion, as a gateway would.  A bucket
+ * that is created stores `may_lack_names`. */
+int bucket_complete(struct partition_client *c, struct arena *arena, const char *name, uint64_t id, bool may_lack_names,
+                    enum bucket_completion *out);
 
 #endif

@@ -29,7 +29,7 @@ struct check {
     struct audit_entry *entries; /* the list of buckets, in the order of their ids */
     size_t entry_count;
     bool has_all_rows; /* otherwise no needle can be called an orphan */
-    char unknown_bucket[S3_BUCKET_NAME_MAX + 1]; /* one that is listed, but of which its partition has no trace */
+    char doubtful_bucket[S3_BUCKET_NAME_MAX + 1]; /* one whose names may have been lost with its partition */
 
     /* The partition that is being checked. */
     uint32_t partition;
@@ -129,15 +129,40 @@ static int probe(struct check *c, struct fid_list *needles, struct fid_list *abs
     return 0;
 }
 
+/* A rebuild that finds two journals for one partition renames one of them, and the check does not read that one. */
+static bool has_renamed_partition(struct check *c)
+{
+    struct journal_register *regs;
+    uint32_t count, renamed = 0;
+
+    if (journal_admin_list(&c->client.admin, &regs, &count) != 0) {
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "no orphan is deleted: %s", last_error(c));
+        return true;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (regs[i].kind != JOURNAL_KIND_MAP || strchr(regs[i].name, '-') == NULL)
+            continue;
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT,
+                         "no orphan is deleted, because they may be the objects of the journal '%s', which no gateway serves. "
+                         "To delete them anyway, add -force", regs[i].name);
+        renamed++;
+    }
+    free(regs);
+    return renamed != 0;
+}
+
 /* A partition that was lost looks like one that was never used, and its needles like orphans.  Only the list of buckets shows
  * it. */
 static bool may_delete_orphans(struct check *c)
 {
-    if (c->o->apply && c->unknown_bucket[0] != '\0')
-        check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = c->unknown_bucket},
-                         "no orphan is deleted, because the listed bucket '%s' does not exist, and its names may have been lost. "
-                         "If it had no objects, delete it and run this again", c->unknown_bucket);
-    return c->o->apply && c->unknown_bucket[0] == '\0';
+    if (!c->o->apply || c->o->force)
+        return c->o->apply;
+    if (c->doubtful_bucket[0] == '\0')
+        return !has_renamed_partition(c);
+    check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = c->doubtful_bucket},
+                     "no orphan is deleted, because they may be the objects of the bucket '%s', whose names may have been lost "
+                     "with its partition. To delete them anyway, add -force", c->doubtful_bucket);
+    return false;
 }
 
 static void report_orphan(struct check *c, const struct fid *fid, bool deletes)
@@ -162,7 +187,10 @@ static int check_orphans(struct check *c)
     rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable) : out_of_memory(c);
     size_t orphans = rc == 0 ? unknown.count - absent.count - unreadable.count : 0;
     bool deletes = orphans > 0 && may_delete_orphans(c);
-    if (orphans > 0 && c->is_restore)
+    if (orphans > 0 && c->is_restore && c->doubtful_bucket[0] != '\0')
+        printf("%s to no restored object. They may be the objects of the bucket '%s', whose partition is not in the backup.\n",
+               phrase_count(orphans, "needle belongs", "needles belong").text, c->doubtful_bucket);
+    else if (orphans > 0 && c->is_restore)
         printf("%s to no restored object, as is usual if clients were writing during the backup. To free that space, start a "
                "gateway and run: %s\n", phrase_count(orphans, "needle belongs", "needles belong").text,
                advice_command("dfs s3 check -master %s -repair", c->o->server).text);
@@ -388,12 +416,14 @@ static void complete_entry(struct check *c, const struct audit_entry *entry)
     enum bucket_completion done;
     struct arena arena = {0};
 
-    if (bucket_complete(&c->client, &arena, entry->name, entry->id, &done) != 0)
+    if (bucket_complete(&c->client, &arena, entry->name, entry->id, c->map.is_unused, &done) != 0)
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot restore bucket '%s': %s", entry->name, last_error(c));
     else if (done == BUCKET_CREATED)
         printf("The bucket '%s' is empty, because the backup has only its name. Check its settings.\n", entry->name);
     else if (done == BUCKET_REMOVED)
         printf("The bucket '%s' is not restored, because it had been deleted.\n", entry->name);
+    if (done == BUCKET_CREATED && c->map.is_unused)
+        memcpy(c->doubtful_bucket, entry->name, sizeof c->doubtful_bucket);
     arena_release(&arena);
 }
 
@@ -411,10 +441,22 @@ static void mention_entries_without_bucket(struct check *c)
             continue;
         }
         if (bucket == NULL || !bucket->is_deleted)
-            memcpy(c->unknown_bucket, c->entries[i].name, sizeof c->unknown_bucket);
+            memcpy(c->doubtful_bucket, c->entries[i].name, sizeof c->doubtful_bucket);
         if (!c->o->json)
             printf("The bucket '%s' is listed, but its creation or deletion is not complete.\n", c->entries[i].name);
     }
+}
+
+static void note_lacking_names(struct check *c, const struct audit_bucket *bucket)
+{
+    S3__BucketEntry entry = entry_here(c, bucket->id);
+    S3__Repair fix = S3__REPAIR__INIT;
+
+    fix.accepts_loss = true;
+    if (c->o->force)
+        (void)repair(c, &entry, S3_CALL(REPAIR, repair, &fix));
+    else
+        memcpy(c->doubtful_bucket, bucket->name, sizeof c->doubtful_bucket);
 }
 
 /* ---- partitions ---- */
@@ -461,6 +503,8 @@ static int judge_partition(struct check *c)
         check_references(c, &a->faulty.v[i]);
     for (size_t i = 0; i < a->buckets.count && rc == 0; i++) {
         check_counters(c, &a->buckets.v[i]);
+        if (a->buckets.v[i].may_lack_names)
+            note_lacking_names(c, &a->buckets.v[i]);
         c->report.buckets += a->buckets.v[i].exists;
         c->report.objects += a->buckets.v[i].counted.objects;
         rc = a->buckets.v[i].exists ? check_is_listed(c, &a->buckets.v[i]) : 0;

@@ -16,7 +16,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import crc32c
-from kit.nbd import Registers
+from kit.nbd import ROOT_ID, Registers
 from kit.s3.needles import check
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run, temp_dir
@@ -64,8 +64,15 @@ def everything(s3):
     return {bucket: contents(s3, bucket) for bucket in s3.get('').must().texts('Buckets/Bucket/Name')}
 
 
-def repair_and_check(c, gateway):
-    gateway.must('s3', 'check', '-repair')
+def orphans_are_kept(c, gateway):
+    before = check(gateway)['Orphans']
+    status, text = gateway.command('s3', 'check', '-repair')
+    c.ok('orphans that may be objects of a lost partition are kept',
+         status == 1 and 'no orphan is deleted' in text and 0 < before <= check(gateway)['Orphans'], text)
+
+
+def repair_and_check(c, gateway, *options):
+    gateway.must('s3', 'check', '-repair', *options)
     report = check(gateway)
     c.ok('after a repair, the check finds nothing', report['Clean'], report)
 
@@ -208,9 +215,12 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         c.equal('a renamed bucket is private', s3.with_key(None).get(other, 'k').status, 403)
         c.equal('a bucket that is listed again has its rights', s3.with_key(reader).get('deleted', 'k').status, 200)
         c.ok('the content of the newer objects can be reclaimed', 'needles belong to no restored object' in text, text)
-        repair_and_check(c, gateway)
+        orphans_are_kept(c, gateway)  # the partitions of the two empty buckets were not saved
+        repair_and_check(c, gateway, '-force')
         s.wait('the end of the restored grants', lambda: len(content_needles(s)) <= 4)
         c.equal('they delete only what is newer than the pins', everything(s3), found)
+        s.put(b'an orphan', '000', 'collection=s3')
+        repair_and_check(c, gateway)  # -force is needed only once
         all_can_be_deleted(s3)
 
     save_journals(directory, later | {'s3/0': earlier['s3/0']})
@@ -281,6 +291,26 @@ def a_rebuild_keeps_every_acknowledged_object(c):
         c.ok('the check verifies them', status == 0 and "Partition 's3/1' is complete" in text, text)
 
 
+def a_new_master_waits_for_offline_partitions(c):
+    with cluster(1) as (s, gateway, s3):
+        s3.put(s3.create_bucket('first'), 'k', b'k').must()
+        gateway.end()
+        other = s.add_server().start()
+        s.wait('the names of the collections', pathlib.Path(other.data, 'dfs.collections').exists)
+        s.volume_nodes[0].kill()
+        s[0].wipe().start()
+        c.equal('no partition can be created', Registers(s).result('enable', kind=2), 'rebuild')
+        s.volume_nodes[0].start()
+        s.settled()
+        wait_readable(s)
+        status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
+        c.ok('the rebuild finds the partition', status == 0 and '1 S3 partition is registered' in text, text)
+        c.equal('with its object', everything(gateway.up().client()), {'first': {'k': b'k'}})
+        Registers(s).must('create', id='a1', name='s3/0-00000000000000a1', kind=2, root=ROOT_ID)  # as a rebuild names a second s3/0
+        s.put(b'its content', '000', 'collection=s3')
+        orphans_are_kept(c, gateway)
+
+
 def a_lost_record_can_be_accepted(c):
     with cluster(2) as (s, gateway, s3):
         s3.create_bucket('first')
@@ -318,11 +348,13 @@ def a_lost_partition_is_replaced_only_on_request(c):
         c.equal('a partition beyond the last is not created', journal_command(o.dfs, s.masters, 'accept', 's3/2')[0], 1)
         status, text = journal_command(o.dfs, s.masters, 'accept', 's3/1')
         c.ok('the loss is accepted', status == 0 and 'continues empty' in text, text)
+        orphans_are_kept(c, gateway)
         c.equal('the partition serves again', s3.put(s3.create_bucket('second'), 'k', b'new').status, 200)
 
 
 checks = Checks()
 run_cases(checks, [a_busy_cluster_is_restored_after_the_loss_of_all_nodes, the_list_of_buckets_is_reconciled_with_the_partitions,
                    a_backup_recovers_the_tail_of_a_killed_gateway, a_rebuild_keeps_every_acknowledged_object,
-                   a_lost_record_can_be_accepted, a_lost_partition_is_replaced_only_on_request], 2)
+                   a_new_master_waits_for_offline_partitions, a_lost_record_can_be_accepted,
+                   a_lost_partition_is_replaced_only_on_request], 2)
 checks.done()

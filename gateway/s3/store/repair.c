@@ -62,6 +62,16 @@ static int repair_entry(struct s3_txn *t, S3__BucketEntry *listed)
     return s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &b->base);
 }
 
+static int accept_loss(struct s3_txn *t)
+{
+    struct row_key k;
+
+    if (t->bucket == NULL)
+        return 0;
+    t->bucket->may_lack_names = false;
+    return s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &t->bucket->base);
+}
+
 int s3_serve_repair(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Repair *repair = call->repair;
@@ -69,5 +79,7 @@ int s3_serve_repair(struct s3_txn *t, const S3__Call *call)
 
     if (rc == 0 && repair->listed != NULL)
         rc = repair_entry(t, repair->listed);
+    if (rc == 0 && repair->accepts_loss)
+        rc = accept_loss(t);
     return rc == 0 && repair->references != NULL ? repair_references(t, repair->references) : rc;
 }
