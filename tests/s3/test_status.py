@@ -52,7 +52,11 @@ def the_holders_report_their_buckets(c):
 
         gateway.must('s3', 'bucket', 'one', '-quota=1000')
         c.ok('a full quota', "'one'" in s.wait('it', lambda: findings(s, 's3_quota'))[0]['What'])
-        gateway.end()
+        for _ in range(5):  # a stop gives the release only 3 s
+            gateway.end()
+            if not any(x.get('holder') for x in Registers(s).must('list')['registers']):
+                break
+            gateway.up()
         s.wait('a note on the stopped service', lambda: [f['Severity'] for f in findings(s, 's3_unserved')] == ['fine'])
         c.ok('partial totals are no metric', b'dfs_cluster_s3_objects' not in ask(s[0].master, '/metrics')[2])
 

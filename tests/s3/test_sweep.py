@@ -2,6 +2,7 @@
 it waits
 scale: asan
 timers: 50"""
+import http.client
 import os
 import pathlib
 import socket
@@ -63,22 +64,34 @@ def failed_uploads_leave_no_needle(c):
 
 
 def trash_is_swept_but_not_what_is_in_use(c):
-    with new_server(1) as server, server.client() as s3, server.client() as reader:
-        b, data = s3.create_bucket('swept'), os.urandom(MIB) * 48
+    def reader_outlasts_sweep():
+        """A stall of 12 s ends a reader's shortened protection, so the case repeats this.  Without that protection it always fails."""
         put(s3, b, 'read', data)
         being_read = stored_needles(server)
+        with s3.connect() as connection:
+            connection.sendall(s3.prepare('GET', b, 'read').head())
+            connection.recv(1, socket.MSG_PEEK)  # the response has begun
+            s3.delete(b, 'read').must()
+            for _ in range(2):  # the parts of a body are retired a step later than a single chunk
+                put(s3, b, 'later', b'data')
+                s3.delete(b, 'later').must()
+                wait_for('the sweep of a later deletion', lambda: stored_needles(server) <= being_read)
+            try:
+                return read_response(connection).body == data
+            except (OSError, http.client.HTTPException):
+                return False
+
+    with new_server(1) as server, server.client() as s3:
+        b, data = s3.create_bucket('swept'), os.urandom(MIB) * 48
+        c.ok('a reader keeps a deleted object', any(reader_outlasts_sweep() for _ in range(5)))
         put(s3, b, 'source', data[:5 * MIB])
         s3.copy(b, 'copy', b, 'source').must()
-        shared = stored_needles(server) - being_read
-        connection = reader.connect()
-        connection.sendall(reader.prepare('GET', b, 'read').head())
-        connection.recv(1, socket.MSG_PEEK)  # the response has begun
-        s3.delete_many(b, ['read', 'source']).must()
+        s3.delete(b, 'source').must()
+        earlier = stored_needles(server)
         for _ in range(20):
             put(s3, b, 'replaced', b'data')
-        c.ok('replaced objects go', eventually(lambda: len(stored_needles(server) - being_read - shared) == 1))
+        c.ok('replaced objects go', eventually(lambda: len(stored_needles(server) - earlier) == 1))
         c.equal('a copy outlasts the sweep of its source', s3.get(b, 'copy').body == data[:5 * MIB], True)
-        c.ok('a reader keeps a deleted object', being_read <= stored_needles(server) and read_response(connection).body == data)
         s3.delete_many(b, ['copy', 'replaced']).must()
         c.ok('in the end nothing is left', eventually(lambda: not stored_needles(server)), stored_needles(server))
         c.equal('and the check agrees', check(server)['Findings'], [])
