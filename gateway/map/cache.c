@@ -94,7 +94,7 @@ static void evict(struct map_cache *cache)
 
         if (page == NULL)
             return;
-        leave_idle_list(idle, page);
+        leave_idle_list(idle, page); /* NOLINT(clang-analyzer-unix.Malloc): the page that was freed has left the list */
         free_page(cache, page);
     }
 }
