@@ -18,6 +18,28 @@ void loop_post(struct loop *loop, struct loop_msg *msg)
     (void)msg;
 }
 
+/* The buffer pool's timer, which never fires here. */
+void loop_timer_init(struct loop_timer *t, struct loop *loop, void (*fn)(void *arg), void *arg)
+{
+    *t = (struct loop_timer){.loop = loop, .fn = fn, .arg = arg};
+}
+
+void loop_timer_set(struct loop_timer *t, uint64_t ms)
+{
+    (void)ms;
+    t->armed = true;
+}
+
+bool loop_timer_pending(const struct loop_timer *t)
+{
+    return t->armed;
+}
+
+void loop_timer_release(struct loop_timer *t)
+{
+    t->armed = false;
+}
+
 int journal_read_start(const struct journal_client *client, struct journal *j, struct journal_read *r)
 {
     (void)client;
