@@ -48,13 +48,19 @@ def first(s, fid):
     return s.wait('a server', lambda: s.listed(volume_of(fid)))[0]
 
 
+def failures_before(s, what, attempt):
+    """Repeats an attempt until it succeeds, and returns how often it has failed."""
+    outcomes = []
+    s.wait(what, lambda: outcomes.append(attempt()) or outcomes[-1])
+    return len(outcomes) - 1
+
+
 def delete(s, *fids):
-    for fid in fids:
-        s.wait('a delete', lambda fid=fid: first(s, fid).delete(fid) in (202, 404))
+    return sum(failures_before(s, 'a delete', lambda fid=fid: first(s, fid).delete(fid) in (202, 404)) for fid in fids)
 
 
 def write(s, fid, data, headers=BINARY):
-    s.wait('a write', lambda: ask(first(s, fid).volume, '/' + fid, 'PUT', data, headers)[0] in (201, 204))
+    return failures_before(s, 'a write', lambda: ask(first(s, fid).volume, '/' + fid, 'PUT', data, headers)[0] in (201, 204))
 
 
 def files_with(s, data, pattern='**/*'):
@@ -341,17 +347,17 @@ def purge_reaches_every_replica(c):
         a, b = s.volume_nodes
         former = s.add_server().start()
         shutil.copy(a.dats()[volume_of(secret)], f'{former.data}/{volume_of(secret)}.aside-{int(time.time())}-dat')
-        write(s, secret, noise(105))
+        failures = write(s, secret, noise(105))
         delete(s, spared)
         vacuum_away(s, noise(101))
-        delete(s, secret, chunked)
+        failures += delete(s, secret, chunked)  # the rollback of a failed attempt adds a version
         s.settled()
         b.end()
         s.wait('it is missed', lambda: s.listed(volume_of(secret)) == [a])
         expect(c, 'it names who is away', dfs(s, 'purge', secret), 1, b.volume)
         b.start()
-        expect(c, 'then', dfs(s.converge(), 'purge', secret, chunked, live), 0, secret + ': 2 past versions purged', 'still exists',
-               'The chunk ')
+        expect(c, 'then', dfs(s.converge(), 'purge', secret, chunked, live), 0,
+               secret + (': ' if failures else ': 2 past versions purged'), 'still exists', 'The chunk ')
         c.equal('no file has the bytes', [p for n in (100, 103, 104, 105) for p in files_with(s, noise(n))], [])
         expect(c, 'an id that has nothing', dfs(s, 'purge', secret), 0, 'or the id is wrong')
         expect(c, 'undo', dfs(s, 'undo', secret, spared), 1, secret + ': no such version', spared + ' is restored')
