@@ -20,6 +20,7 @@ import report
 import s3_report
 import s3_servers
 import servers
+import warm
 from block_devices import GIB, MIB
 from kit.client import NoResponse
 from kit.s3.client import ADMIN, UNSIGNED, Client, read_response
@@ -109,6 +110,7 @@ def loads(o, server):
     yield 'list', benchmark(o, server, 'list', 'listed', '-t=4', listed)
     yield 'memory', {'mib': server.rss_mb()}
     large = '-t=8', '-size=4m', f'-n={max(8, round(LARGE_OBJECTS * o.scale))}'
+    warm.memory(quick=True)
     yield 'put-4m', benchmark(o, server, 'put', 'large', *large)
     yield 'get-4m', benchmark(o, server, 'get', 'large', *large)
 
@@ -123,6 +125,7 @@ def comparison(o):
             except Unavailable as e:
                 kinds.remove(kind)
                 yield {'test': 'comparison', 'kind': kind, 'skipped': str(e)}
+        warm.memory(quick=True)
         yield record('put-4m', 'disk', number, flushed_rate(o))
         yield record('get-4m', 'sockets', number, relay_floor(o))
 

@@ -7,7 +7,8 @@ from report import Row, cell, quotient
 METHOD = """{machine} `dfs benchmark s3` is the client of all four servers, with signed headers and unsigned payloads, and shares the cores with
 them. Each server is one process with one replica and its default settings, and starts empty in every round. dfs flushes the bytes and the
 name before it responds; the others were not asked to flush. Small objects have 64 clients, large ones 8, and lists 4. Reads come from
-memory. A server's CPU time includes what it still does after the last response. Figures are medians of {rounds} alternating round(s). A ratio
+memory. Before each server's large PUTs, 3 GiB of free memory are touched, as in the first sections.
+ A server's CPU time includes what it still does after the last response. Figures are medians of {rounds} alternating round(s). A ratio
 is the median of the rounds' ratios to the other server that is best in that respect."""
 
 OTHERS = 'SeaweedFS', 'MinIO', 'Garage'
