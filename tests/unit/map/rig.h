@@ -205,7 +205,7 @@ static inline void set_up(uint64_t seed, uint64_t cache_bytes, const struct lsm_
     assert_int_equal(map_first_manifest(BYTES_LIT("label"), &manifest, &create.manifest.n), 0);
     create.manifest.p = manifest;
     assert_int_equal(journal_create_start(&objects, &create), 0);
-    RUN_UNTIL(rc != PENDING);
+    RUN_UNTIL(*(int *)create.arg != PENDING);
     assert_int_equal(rc, 0);
     free(manifest);
 }
