@@ -248,6 +248,17 @@ static bool needs_s3_name(const struct journal_call *call)
            registers_of(call)->s3_collection[0] == '\0';
 }
 
+/* An S3 gateway enables journals by itself as soon as it starts.  After a restore, the server that has the old journals may register
+ * later than empty ones, and the gateway would then serve a new, empty S3. */
+static bool may_hide_journals(const struct journal_call *call)
+{
+    const struct master_server *m = call->master;
+
+    return needs_s3_name(call) && !fsm_journals_enabled(registers_of(call)) &&
+           loop_now_ms(m->loop) - m->start_ms < MASTER_WARM_UP_MS &&
+           (sequencer_is_unconfirmed(m->sequencer) || m->topology.nodes_up < raft_view(m->raft)->member_count);
+}
+
 /* Proposes the change that enables journals.  The names are the caller's, the earlier ones for a rebuild, or new ones. */
 static int enable(struct journal_call *call, enum journal_action action)
 {
@@ -255,7 +266,7 @@ static int enable(struct journal_call *call, enum journal_action action)
     struct journal_collections names = call->request.collections;
     struct journal_change change = {.action = action};
 
-    if (lookup_may_miss(m))
+    if (lookup_may_miss(m) || may_hide_journals(call))
         return await_poll(call, "not all volume servers have reported their volumes yet: try again");
     if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_JOURNALS)
         return raise_feature_version(call);

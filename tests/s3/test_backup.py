@@ -9,11 +9,12 @@ import re
 import struct
 import sys
 import threading
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
-from kit.client import vacuum
+from kit.client import ask, vacuum
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import crc32c
 from kit.nbd import ROOT_ID, Registers
@@ -21,7 +22,7 @@ from kit.s3.needles import check
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run, temp_dir
 from kit.vdisk.history import journal_command, journal_needles, wait_readable
-from kit.wait import PATIENCE_S, wait_for
+from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 SAVED_HEAD_BYTES = 144
@@ -151,6 +152,28 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
         expected = everything(s3)
         repair_and_check(c, s[0])
         c.equal('which has deleted no object', everything(s3), expected)
+
+
+def the_restored_server_registers_last(c):
+    """A new master waits 15 s for such a server.  On a machine that is slower than that, there is nothing to check."""
+    directory = temp_dir()
+    with cluster(1) as (s, _, s3):
+        s3.create_bucket('kept')
+        backed_up(c, s, directory)
+    with ReplicaCluster(o.dfs, servers=2) as s, S3Gateway(o.dfs, s.masters) as gateway:
+        empty, late = s.volume_nodes
+        restore(c, directory, late.data, s[0].mdir)
+        began = time.monotonic()
+        for process in (s[0], empty, gateway):
+            process.start()
+        eventually(lambda: ask(gateway.s3, '/-/ready')[0] == 200, 3)
+        late.start()
+        s.settled()
+        if time.monotonic() - began < 14:
+            wait_readable(s)
+            status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
+            c.ok('the gateway has not created an empty S3', status == 0, text)
+            c.equal('and serves the old one', gateway.wait_serving().client().get('').texts('Buckets/Bucket/Name'), ['kept'])
 
 
 def saved_journals(directory):
@@ -353,7 +376,8 @@ def a_lost_partition_is_replaced_only_on_request(c):
 
 
 checks = Checks()
-run_cases(checks, [a_busy_cluster_is_restored_after_the_loss_of_all_nodes, the_list_of_buckets_is_reconciled_with_the_partitions,
+run_cases(checks, [the_restored_server_registers_last, a_busy_cluster_is_restored_after_the_loss_of_all_nodes,
+                   the_list_of_buckets_is_reconciled_with_the_partitions,
                    a_backup_recovers_the_tail_of_a_killed_gateway, a_rebuild_keeps_every_acknowledged_object,
                    a_new_master_waits_for_offline_partitions, a_lost_record_can_be_accepted,
                    a_lost_partition_is_replaced_only_on_request], 2)
