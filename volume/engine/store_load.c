@@ -99,7 +99,9 @@ int store_load_start(struct store *s)
 {
     CHECK(!s->load_started);
     s->load_started = true;
+    pthread_mutex_lock(&s->lock); /* background threads already call store_loading() */
     s->loading_locations = s->location_count;
+    pthread_mutex_unlock(&s->lock);
     for (uint32_t i = 0; i < s->location_count; i++) {
         int rc = start_loader(s->locations[i]);
 
