@@ -162,6 +162,7 @@ static bool remove_oldest_locked(struct disk_location *first)
     return true;
 }
 
+/* Returns whether space was freed.  If another thread has freed some while this one waited for the lock, nothing is removed. */
 static bool remove_oldest(dev_t dev)
 {
     bool removed = false;
@@ -171,8 +172,10 @@ static bool remove_oldest(dev_t dev)
     while (first != NULL && first->dev != dev)
         first = first->next_trash;
     if (first != NULL) {
+        uint64_t free_bytes = free_bytes_of(first);
+
         pthread_mutex_lock(&first->trash_guard.lock);
-        removed = remove_oldest_locked(first);
+        removed = free_bytes_of(first) > free_bytes || remove_oldest_locked(first);
         pthread_mutex_unlock(&first->trash_guard.lock);
     }
     pthread_rwlock_unlock(&attached_lock);
