@@ -248,7 +248,7 @@ static bool needs_s3_name(const struct journal_call *call)
            registers_of(call)->s3_collection[0] == '\0';
 }
 
-/* An S3 gateway enables journals by itself as soon as it starts.  After a restore, the server that has the old journals may register
+/* An S3 gateway enables journals by itself when it starts.  After a restore, the server that has the old journals may register
  * later than empty ones, and the gateway would then serve a new, empty S3. */
 static bool may_hide_journals(const struct journal_call *call)
 {

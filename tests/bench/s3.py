@@ -33,6 +33,7 @@ PHASE_S = 3
 LARGE_OBJECTS = 192
 LISTED_OBJECTS = 5000
 LIST_SAMPLES = 40
+DELETED_OBJECTS = 10 ** 6
 OUTAGE_S = 14
 OUTAGE_BUCKETS = 16
 
@@ -177,16 +178,17 @@ def cold_start(o, server, keys):
 def many_objects(o):
     """Fills a bucket with ten million objects, and then deletes the million whose keys come first."""
     count = max(20000, round(o.objects * o.scale))
+    deleted = min(DELETED_OBJECTS, count // 3)
     with s3_servers.running('dfs', o.dfs) as server, Client(server.url, KEY) as s3:
         benchmark(o, server, 'put', 'few', '-t=64', '-size=1', '-prefix=k-', f'-n={LISTED_OBJECTS}')
-        benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=a-', f'-n={count // 10}')
-        filled = benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=k-', f'-n={count - count // 10}')
-        yield record('fill', 'dfs', 0, {**filled, 'objects': count, 'mib': server.rss_mb()})
+        benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=a-', f'-n={deleted}')
+        filled = benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=k-', f'-n={count - deleted}')
+        yield record('fill', 'dfs', 0, {**filled, 'objects': count, 'deleted': deleted, 'mib': server.rss_mb()})
         for number in range(o.rounds):  # each new key falls between old ones
             for bucket in (f'empty{number}', 'many')[::-1 if number % 2 else 1]:
                 figures = benchmark(o, server, 'put', bucket, '-t=64', '-prefix=k-', f'-first={(number + 1) * 10 ** 9}')
                 yield record('put-into', bucket.rstrip('0123456789'), number, figures)
-            for bucket, listed in (('few', LISTED_OBJECTS), ('many', count - count // 10)):
+            for bucket, listed in (('few', LISTED_OBJECTS), ('many', count - deleted)):
                 yield record('list-in', bucket, number, benchmark(o, server, 'list', bucket, '-t=1', '-prefix=k-', f'-n={listed}'))
         while keys := s3.get('many', prefix='a-').must().texts('Contents/Key'):
             s3.delete_many('many', keys, quiet=True).must()

@@ -70,7 +70,7 @@ def worst(r, test, name):
 
 
 def own_rows(r):
-    objects = cell(r.figure('fill', 'dfs', 'objects'), 0)
+    objects, deleted = (cell(r.figure('fill', 'dfs', name), 0) for name in ('objects', 'deleted'))
     failures = sum(x for _, x in r.values('outage', 'dfs', 'figures', 'failures'))
     return [
         Row('memory of the whole `dfs server -s3` under the small loads, in the worst round', 64, worst(r, 'memory', 'mib'), unit=' MiB',
@@ -83,7 +83,7 @@ def own_rows(r):
                    f"then had {cell(r.figure('fill', 'dfs', 'mib'), 0)} MiB"),
         Row('a list of 1,000 from a random key of that bucket, against a bucket of 5,000: time', 2,
             quotient(1, r.ratio(('list-in', 'many', 'figures', 'rate'), ('list-in', 'few', 'figures', 'rate'))), unit=' x'),
-        Row('its first 1,000 keys after the tenth before them was deleted, against the same: time', 2,
+        Row(f'its first 1,000 keys after the {deleted} before them were deleted, against the same: time', 2,
             r.figure('list-after-deletes', 'dfs', 'ratio'), unit=' x',
             detail=f"the first such list took {cell(r.figure('list-after-deletes', 'dfs', 'first_ms'), 0)} ms"),
         Row('from the restart of a killed gateway to a GET and a list in that bucket, in the worst round', 3, worst(r, 'cold', 'seconds'),
