@@ -110,6 +110,9 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_JOURNAL_REGISTER:
         fsm_journal_code(c, &e->journal);
         break;
+    case ENTRY_POLICY:
+        policy_change_code(c, &e->policy_change);
+        break;
     }
 }
 
@@ -140,7 +143,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_JOURNAL_REGISTER || version != ENTRY_VERSION)
+    if (op > ENTRY_POLICY || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -317,6 +320,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_JOURNALS_HEADER:
     case ENTRY_JOURNAL_REGISTER:
         return apply_to_journals(a, e);
+    case ENTRY_POLICY:
+        return a->feature_version >= FEATURE_POLICIES && !a->brief ? fsm_policies_apply(&a->policies, &e->policy_change) : 0;
     }
     return 0;
 }
@@ -339,6 +344,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_JOURNALS_HEADER, .journals = a->journals}, out);
     for (uint32_t i = 0; i < a->journals.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = a->journals.all[i]}, out);
+    for (uint32_t i = 0; i < a->policies.count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = {POLICY_FIELDS, a->policies.all[i]}}, out);
 }
 
 bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
@@ -403,5 +410,6 @@ void fsm_release(struct fsm *a)
     free(a->locks);
     fsm_sets_release(&a->sets);
     fsm_journals_release(&a->journals);
+    fsm_policies_release(&a->policies);
     *a = (struct fsm){0};
 }

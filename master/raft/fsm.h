@@ -17,6 +17,7 @@
 
 #include "master/raft/codec.h"
 #include "master/raft/fsm_journals.h"
+#include "master/raft/fsm_policies.h"
 #include "master/raft/fsm_sets.h"
 #include "net/addr.h"
 #include "net/cluster/min_replicas.h"
@@ -30,7 +31,8 @@ enum feature_version {
     FEATURE_SETS,         /* replica sets */
     FEATURE_MIN_REPLICAS, /* writes to under-replicated volumes */
     FEATURE_JOURNALS,     /* journal registers */
-    FEATURE_LATEST = FEATURE_JOURNALS,
+    FEATURE_POLICIES,     /* policies of collections */
+    FEATURE_LATEST = FEATURE_POLICIES,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -90,7 +92,8 @@ struct fsm {
     struct fsm_lock *locks;
     struct fsm_sets sets;
     struct fsm_journals journals;
-    bool brief; /* stores no locations, plans, sets or journals, which its owner does not need */
+    struct fsm_policies policies;
+    bool brief; /* stores no locations, plans, sets, journals or policies, which its owner does not need */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
 };
@@ -111,6 +114,7 @@ enum entry_op {
     ENTRY_JOURNAL_CHANGE,   /* journal_change: from FEATURE_JOURNALS on, as are the next two */
     ENTRY_JOURNALS_HEADER,  /* journals, without the registers: only in snapshots */
     ENTRY_JOURNAL_REGISTER, /* journal: only in snapshots */
+    ENTRY_POLICY,           /* policy_change: from FEATURE_POLICIES on */
 };
 
 /* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
@@ -134,6 +138,7 @@ struct entry {
         struct journal_change journal_change;
         struct fsm_journals journals;
         struct fsm_journal journal;
+        struct policy_change policy_change;
     };
 };
 

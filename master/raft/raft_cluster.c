@@ -52,7 +52,7 @@ struct raft_cluster {
     bool stopped;
 
     /* Set by either, read by the Raft thread at each step. */
-    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals;
+    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies;
     _Atomic uint64_t volumes;
     _Atomic uint8_t min_replicas_option;
 
@@ -222,6 +222,7 @@ static void act(struct raft_cluster *g)
     n->wants_sets = g->wants_sets;
     n->wants_min_replicas = g->wants_min_replicas;
     n->wants_journals = g->wants_journals;
+    n->wants_policies = g->wants_policies;
     n->options.min_replicas = g->min_replicas_option;
     n->volumes = g->volumes;
     if (g->out_of_memory)
@@ -306,7 +307,8 @@ int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_don
 {
     CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && (e->op < ENTRY_SETS || g->fsm.feature_version >= FEATURE_SETS));
     CHECK(e->op < ENTRY_MIN_REPLICAS || g->fsm.feature_version >= FEATURE_MIN_REPLICAS);
-    CHECK(e->op < ENTRY_JOURNAL_CHANGE || (e->op == ENTRY_JOURNAL_CHANGE && g->fsm.feature_version >= FEATURE_JOURNALS));
+    CHECK(e->op < ENTRY_JOURNAL_CHANGE || (e->op == ENTRY_JOURNAL_CHANGE && g->fsm.feature_version >= FEATURE_JOURNALS) ||
+          (e->op == ENTRY_POLICY && g->fsm.feature_version >= FEATURE_POLICIES));
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
@@ -372,6 +374,12 @@ void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted)
 void raft_cluster_want_journals(struct raft_cluster *g, bool wanted)
 {
     if (atomic_exchange(&g->wants_journals, wanted) != wanted)
+        nudge(g);
+}
+
+void raft_cluster_want_policies(struct raft_cluster *g, bool wanted)
+{
+    if (atomic_exchange(&g->wants_policies, wanted) != wanted)
         nudge(g);
 }
 

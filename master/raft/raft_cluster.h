@@ -112,6 +112,8 @@ void raft_cluster_want_sets(struct raft_cluster *g);
 void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted);
 /* The same for FEATURE_JOURNALS. */
 void raft_cluster_want_journals(struct raft_cluster *g, bool wanted);
+/* The same for FEATURE_POLICIES. */
+void raft_cluster_want_policies(struct raft_cluster *g, bool wanted);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */
