@@ -19,6 +19,7 @@
 #include "master/heartbeat/node_reach.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
+#include "master/topology/disk_report.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -301,6 +302,8 @@ static void take_capacity(struct master_server *m, struct data_node *n, const Ma
     }
     if (hb->n_disk_total_bytes + hb->n_disk_free_bytes > 0)
         take_bytes(m, n, hb);
+    if (hb->n_disks > 0 || hb->n_location_uuids > 0) /* a server that was downgraded sends only the uuids */
+        data_node_set_disks(n, &m->topology.disk_types, hb->disks, hb->n_disks);
     for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
         for (uint32_t k = 0; k < n->uuid_count; k++) {
             if (strcmp(n->uuids[k].text, hb->location_uuids[i]) != 0)

@@ -44,6 +44,7 @@ void data_node_free(struct data_node *n)
     free(n->unnamed);
     rejected_replicas_clear(&n->rejected);
     free(n->uuids);
+    free(n->disks);
     free(n->volumes);
     free(n);
 }

@@ -82,6 +82,8 @@ struct data_node {
     char rack[TOPOLOGY_NAME_MAX + 1];
     struct node_uuid *uuids; /* of its directories: topology_set_uuids() */
     uint32_t uuid_count;
+    struct disk_report *disks; /* see disk_report.h; or NULL */
+    uint32_t disk_count;
     uint32_t number;               /* from 1, in the order in which the topology has met them */
 
     bool up;                       /* topology_node_up(), topology_node_down() */

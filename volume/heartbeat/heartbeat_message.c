@@ -11,6 +11,7 @@
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "volume/base/node.h"
+#include "volume/heartbeat/disk_reports.h"
 #include "volume/sets/sets_lifecycle.h"
 
 /* A volume is not reported before its superblock is read: the master would file it under the wrong replication and TTL, and a
@@ -230,6 +231,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
 {
     const struct heartbeat_deps *deps = now->deps;
     struct disk_maps maps;
+    struct disk_reports disks;
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
     MasterPb__Leadership leadership = leadership_message(now->leadership);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
@@ -272,6 +274,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.cluster_ids = clusters;
     m.leadership = &leadership;
     fill_room(&m, now, &maps);
+    disk_reports_fill(&m, deps->store, &disks);
     state.maintenance = atomic_load(&deps->node->maintenance);
     state.version = atomic_load(&deps->node->state_version);
     m.state = &state;

@@ -1,0 +1,67 @@
+/* Stores the reports of a volume server's data directories. */
+#include "master/topology/disk_report.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/cluster/uuid.h"
+#include "net/pb/master.pb-c.h"
+
+/* Returns the size that holds the path as label_text() writes it, in which a byte takes up to three. */
+static size_t path_capacity(const char *path)
+{
+    return min_u64(3 * strlen(path) + 16, DISK_REPORT_PATH_MAX + 1);
+}
+
+void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb__DiskReport *const *reports, size_t count)
+{
+    size_t kept = min_u64(count, DATA_NODE_UUIDS_MAX), bytes = kept * sizeof *n->disks;
+    char *path;
+
+    for (size_t i = 0; i < kept; i++)
+        bytes += path_capacity(reports[i]->path);
+    free(n->disks);
+    n->disks = kept > 0 ? malloc(bytes) : NULL;
+    n->disk_count = n->disks != NULL ? (uint32_t)kept : 0;
+    if (n->disks == NULL)
+        return;
+    path = (char *)(n->disks + kept);
+    for (size_t i = 0; i < kept; i++) {
+        const MasterPb__DiskReport *r = reports[i];
+
+        n->disks[i] = (struct disk_report){
+            .number = r->number,
+            .device = r->device,
+            .path = path,
+            .disk_type = disk_types_add(types, r->disk_type),
+            .state = (enum disk_report_state)min_u64((uint32_t)r->state, DISK_REPORT_UNKNOWN),
+            .volumes = r->volumes,
+            .max_volumes = r->max_volumes,
+            .free_slots = r->free_slots,
+            .total_bytes = r->total_bytes,
+            .free_bytes = min_u64(r->free_bytes, r->total_bytes),
+            .trash_bytes = min_u64(r->trash_bytes, r->total_bytes),
+        };
+        if (uuid_is_text(bytes_str(r->uuid)))
+            memcpy(n->disks[i].uuid, r->uuid, sizeof n->disks[i].uuid);
+        label_text(bytes_str(r->path), path, path_capacity(r->path));
+        path += path_capacity(r->path);
+    }
+}
+
+const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number)
+{
+    for (uint32_t i = 0; i < n->disk_count; i++)
+        if (n->disks[i].number == number)
+            return &n->disks[i];
+    return NULL;
+}
+
+const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid)
+{
+    for (uint32_t i = 0; uuid[0] != '\0' && i < n->disk_count; i++)
+        if (strcmp(n->disks[i].uuid, uuid) == 0)
+            return &n->disks[i];
+    return NULL;
+}

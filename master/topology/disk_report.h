@@ -1,0 +1,46 @@
+/* The data directories of a volume server, as its last heartbeat described them.  They are kept while the server is down.
+ * SeaweedFS and dfs 0.1.0 send no such reports.  Runs on the master's loop. */
+#ifndef DFS_MASTER_TOPOLOGY_DISK_REPORT_H
+#define DFS_MASTER_TOPOLOGY_DISK_REPORT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "master/topology/data_node.h"
+
+/* A longer path is truncated as by label_text(). */
+#define DISK_REPORT_PATH_MAX 1023u
+
+struct MasterPb__DiskReport;
+
+/* The values are those of DiskReport.state in net/pb/master.proto. */
+enum disk_report_state {
+    DISK_REPORT_OK,
+    DISK_REPORT_LOADING,   /* its volumes are being opened */
+    DISK_REPORT_FULL,      /* it is below -minFreeSpace */
+    DISK_REPORT_READ_ONLY,
+    DISK_REPORT_STALLED,
+    DISK_REPORT_FAILED,
+    DISK_REPORT_MISSING,
+    DISK_REPORT_UNKNOWN, /* a state that a newer release has added */
+};
+
+struct disk_report {
+    uint32_t number;                     /* the disk_id of its replicas */
+    uint32_t device;                     /* the number of the server's first directory on the same device */
+    char uuid[DATA_NODE_UUID_BYTES + 1]; /* "" if the directory has none */
+    const char *path;                    /* absolute, as label_text() writes it */
+    uint8_t disk_type;                   /* a number of topology.disk_types */
+    enum disk_report_state state;
+    uint32_t volumes, max_volumes, free_slots;
+    uint64_t total_bytes, free_bytes; /* of its file system */
+    uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
+};
+
+/* Replaces n->disks with copies of the first DATA_NODE_UUIDS_MAX reports.  If out of memory, the server has none. */
+void data_node_set_disks(struct data_node *n, struct disk_types *types, struct MasterPb__DiskReport *const *reports, size_t count);
+/* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
+const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);
+const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid);
+
+#endif

@@ -1,0 +1,45 @@
+/* Describes the data directories to the masters. */
+#include "volume/heartbeat/disk_reports.h"
+
+#include "net/grpc/pb_text.h"
+#include "volume/engine/store_health.h"
+
+static MasterPb__DiskState state_of(const struct location_info *loc)
+{
+    if (loc->offline)
+        return MASTER_PB__DISK_STATE__DISK_MISSING;
+    if (loc->disk.state != DISK_HEALTHY)
+        return loc->disk.state == DISK_STALLED ? MASTER_PB__DISK_STATE__DISK_STALLED : MASTER_PB__DISK_STATE__DISK_FAILED;
+    if (loc->read_only)
+        return MASTER_PB__DISK_STATE__DISK_READ_ONLY;
+    if (loc->low_space)
+        return MASTER_PB__DISK_STATE__DISK_FULL;
+    return loc->loading ? MASTER_PB__DISK_STATE__DISK_LOADING : MASTER_PB__DISK_STATE__DISK_OK;
+}
+
+void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_reports *storage)
+{
+    m->disks = storage->pointers;
+    m->n_disks = 0;
+    for (uint32_t i = 0; i < store_location_count(s); i++) {
+        MasterPb__DiskReport *r = &storage->reports[i];
+        struct location_info loc;
+
+        store_location_info(s, i, &loc);
+        label_text(bytes_str(loc.dir), storage->paths[i], sizeof storage->paths[i]); /* a string must be valid UTF-8 */
+        master_pb__disk_report__init(r);
+        r->number = i;
+        r->device = store_disk_of(s, i);
+        r->uuid = pb_text(loc.uuid != NULL ? loc.uuid : "");
+        r->path = storage->paths[i];
+        r->disk_type = pb_text(store_disk_type(s, i));
+        r->state = state_of(&loc);
+        r->volumes = loc.volumes;
+        r->max_volumes = loc.max_volumes;
+        r->free_slots = loc.free_slots;
+        r->total_bytes = loc.total_bytes;
+        r->free_bytes = loc.free_bytes;
+        r->trash_bytes = loc.trash_bytes;
+        m->disks[m->n_disks++] = r;
+    }
+}
