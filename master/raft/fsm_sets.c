@@ -4,8 +4,10 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "needle/replica_placement.h"
 
 #define ROW_MEMBERS 3u
@@ -171,8 +173,37 @@ bool fsm_sets_have_room(const struct fsm_sets *s, const struct set_record *befor
     return s->bytes - bytes_of_set(before) + bytes_of_set(after) <= FSM_SETS_BYTES_MAX;
 }
 
+static uint32_t collection_position(const struct fsm_sets *s, uint64_t collection)
+{
+    return lower_bound_u64(s->collections, sizeof *s->collections, s->collection_count, collection);
+}
+
+uint32_t fsm_sets_count(const struct fsm_sets *s, uint64_t collection)
+{
+    uint32_t at = collection_position(s, collection);
+
+    return at < s->collection_count && s->collections[at].collection == collection ? s->collections[at].count : 0;
+}
+
+/* Adds the set to the count of its collection (sign 1), or subtracts it (-1).  The array has room for one more collection. */
+static void count_set(struct fsm_sets *s, const struct set_record *set, int sign)
+{
+    if (set->generation == 0 || (set->flags & SET_IS_DELETED))
+        return;
+    uint32_t at = collection_position(s, set->collection), count = fsm_sets_count(s, set->collection);
+    struct collection_sets *c = &s->collections[at];
+
+    if (count == 0)
+        memmove(c + 1, c, (s->collection_count++ - at) * sizeof *c);
+    *c = (struct collection_sets){set->collection, count + (uint32_t)sign};
+    if (c->count == 0)
+        memmove(c, c + 1, (--s->collection_count - at) * sizeof *c);
+}
+
 static void note_change(struct fsm_sets *s, const struct set_record *before, const struct set_record *after)
 {
+    count_set(s, before, -1);
+    count_set(s, after, 1);
     s->bytes = s->bytes - bytes_of_set(before) + bytes_of_set(after);
     s->digest += digest_of(after) - digest_of(before);
     if (s->watch != NULL)
@@ -225,7 +256,7 @@ int fsm_sets_change(struct fsm_sets *s, struct bytes changes, uint32_t location_
         fsm_sets_find(s, after.volume_id, &before);
         if (before.generation != replaces || !has_locations(&after, location_count) || !fsm_sets_have_room(s, &before, &after))
             continue;
-        if (store(s, &after) != 0)
+        if (!ARRAY_RESERVE(s->collections, s->collection_cap, s->collection_count + 1) || store(s, &after) != 0)
             return DFS_ENOMEM;
         note_change(s, &before, &after);
     }
@@ -273,5 +304,6 @@ void fsm_sets_release(struct fsm_sets *s)
     ROWS_EACH(row, s)
         release_row(row);
     id_table_release(&s->rows);
+    free(s->collections);
     *s = (struct fsm_sets){0};
 }

@@ -59,9 +59,17 @@ struct set_record {
 /* `before` or `after` has generation 0 if there was or is no set.  The callback may read the state, but not change it. */
 typedef void set_watch_fn(void *arg, const struct set_record *before, const struct set_record *after);
 
+/* How many sets of a collection are not deleted; never 0. */
+struct collection_sets {
+    uint64_t collection;
+    uint32_t count;
+};
+
 /* Zeroed, it is empty.  A set of up to three members takes 32 bytes. */
 struct fsm_sets {
     struct id_table rows;
+    struct collection_sets *collections; /* by ascending hash */
+    uint32_t collection_count, collection_cap;
     uint64_t bytes;      /* in a snapshot */
     uint32_t digest;     /* the sum of their checksums */
     set_watch_fn *watch; /* called after each change; may be NULL */
@@ -99,6 +107,8 @@ void fsm_sets_drop(struct fsm_sets *s, uint64_t collection);
 void fsm_sets_mark_unconfirmed(struct fsm_sets *s);
 /* The id of one of its volumes that is not deleted, or 0. */
 uint32_t fsm_sets_in_collection(const struct fsm_sets *s, uint64_t collection);
+/* The number of its volumes that are not deleted, online or not.  Logarithmic in the number of collections. */
+uint32_t fsm_sets_count(const struct fsm_sets *s, uint64_t collection);
 /* It is zeroed again. */
 void fsm_sets_release(struct fsm_sets *s);
 

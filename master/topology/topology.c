@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -117,6 +118,7 @@ void topology_release(struct topology *t)
     id_table_release(&t->work);
     free(t->buckets);
     free(t->layouts);
+    free(t->collections);
     free(t->node_array);
     memset(t, 0, sizeof *t);
 }
@@ -442,6 +444,14 @@ static void add_usage(struct topo_usage *sums, struct topo_usage u, int64_t sign
     sums->replicas += times * u.replicas;
 }
 
+static void count_usage(const struct topology *t, const struct topo_volume *v, int64_t sign)
+{
+    struct topo_usage u = usage_of(t, v);
+
+    add_usage(&v->layout->usage, u, sign);
+    add_usage(&v->layout->totals->usage, u, sign);
+}
+
 struct topo_usage topology_usage(struct topology *t, const char *collection)
 {
     return topology_usage_on(t, collection, DISK_TYPE_ANY);
@@ -532,7 +542,7 @@ static void count_replica(const struct replica *r, int64_t sign)
 static void begin_change(struct topology *t, struct topo_volume *v)
 {
     if (v->replica_count > 0)
-        add_usage(&v->layout->usage, usage_of(t, v), -1);
+        count_usage(t, v, -1);
     for (uint32_t i = 0; i < v->replica_count; i++)
         count_replica(&v->replicas[i], -1);
 }
@@ -549,7 +559,7 @@ static void end_change(struct topology *t, struct topo_volume *v)
         tell(t, v, &v->replicas[i], false);
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         tell(t, v, &v->replicas[i], true);
-    add_usage(&v->layout->usage, usage_of(t, v), 1);
+    count_usage(t, v, 1);
     for (uint32_t i = 0; i < v->replica_count; i++)
         count_replica(&v->replicas[i], 1);
     if (v->due != NULL) {

@@ -19,6 +19,7 @@
 #include "net/cluster/id_table.h"
 #include "net/cluster/vacuum_backoff.h"
 
+struct collection_totals;
 struct disk_entry;
 struct volume_layout;
 
@@ -119,6 +120,8 @@ struct topology {
     struct id_table work;           /* of volume_work */
     struct volume_layout **layouts; /* hash table of chains */
     uint32_t layout_count;
+    struct collection_totals **collections; /* by name: collection_totals.h */
+    uint32_t collection_count, collection_cap;
     struct disk_types disk_types;
     uint64_t size_limit_bytes;
     struct gateway_collections gateway_collections; /* borrowed from the replicated state */

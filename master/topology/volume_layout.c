@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/topology/collection_totals.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -46,6 +47,11 @@ int volume_layout_get(struct topology *t, struct bytes collection, struct replic
             return DFS_ENOMEM;
         if (collection.n != 0)
             memcpy(l->collection, collection.p, collection.n);
+        l->totals = collection_totals_hold(t, l->collection);
+        if (l->totals == NULL) {
+            free(l);
+            return DFS_ENOMEM;
+        }
         l->topology = t;
         l->placement = rp;
         l->ttl = ttl;
@@ -84,6 +90,7 @@ void volume_layout_free(struct volume_layout *l)
         return;
     disk_index_release(&l->open);
     disk_index_release(&l->almost_full);
+    collection_totals_drop(l->topology, l->totals);
     free(l->growth);
     free(l);
 }

@@ -65,6 +65,7 @@ struct volume_layout {
     struct topo_volume *newest;   /* the last one that became writable and open; or NULL */
     struct topo_volume *uncrowded; /* the writable one that was last found to have room; or NULL */
     struct topo_usage usage;
+    struct collection_totals *totals; /* of its collection */
     struct volume_growth *growth; /* the last one, ended or not; NULL: there was none */
     uint32_t users;               /* assigns that wait for a volume, and volumes that are being made */
     uint64_t growth_tried_ms;     /* when growing ahead was last tried */
