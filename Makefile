@@ -29,7 +29,7 @@ MODULES := needle net volume master bench gateway conf cli
 SRC := $(foreach m,$(MODULES),$(wildcard $(m)/*.c $(m)/*/*.c $(m)/*/*/*.c))
 PROTO := $(wildcard net/pb/*.proto)
 PBC := $(PROTO:%.proto=$(B)/gen/%.pb-c.c)
-OBJ := $(SRC:%.c=$(B)/%.o) $(PBC:.c=.o)
+OBJ := $(SRC:%.c=$(B)/%.o) $(PBC:.c=.o) $(B)/gen/commit.o
 LIBDFS := $(B)/libdfs.a
 LIBOBJ := $(filter-out $(B)/cli/dfs.o,$(OBJ))
 
@@ -117,6 +117,12 @@ $(B)/gen/%.pb-c.c: %.proto
 	$(Q)command -v protoc-c >/dev/null || { echo "protoc-c is missing: \`make deps\` installs all that building needs" >&2; exit 1; }
 	$(Q)mkdir -p $(B)/gen
 	$(Q)protoc-c --c_out=$(B)/gen $<
+
+# The file is replaced only when the commit has changed.  `make COMMIT=WORD` names the commit of a tree that cannot tell it.
+COMMIT = $(shell sh conf/package/commit.sh)
+$(B)/gen/commit.c: FORCE
+	$(Q)mkdir -p $(@D)
+	$(Q)text='const char version_commit[] = "$(COMMIT)";'; test "$$text" = "$$(cat $@ 2>/dev/null)" || echo "$$text" >$@
 
 # protoc-c writes the header with the source.  This rule makes the files that include the header rebuild too.
 $(PBC:.c=.h): %.h: %.c ;
@@ -412,6 +418,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

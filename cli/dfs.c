@@ -290,7 +290,7 @@ static int run(int argc, char **argv)
     if (strcmp(argv[i], "help") == 0 || strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0)
         return help_main(argc - i - 1, argv + i + 1);
     if (strcmp(argv[i], "version") == 0 || strcmp(argv[i], "-version") == 0 || strcmp(argv[i], "--version") == 0) {
-        printf("version %s\n", version_text());
+        printf("version %s commit %s\n", version_text(), version_commit);
         return 0;
     }
     if (strcmp(argv[i], IMAGE_WORKER_COMMAND) == 0)

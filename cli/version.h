@@ -4,7 +4,7 @@
 
 #include "net/version.h"
 
-/* "0.1.0 linux amd64"; static. */
+/* "0.2.0 linux amd64"; static. */
 const char *version_text(void);
 
 #endif

@@ -2,8 +2,12 @@
 #ifndef DFS_NET_VERSION_H
 #define DFS_NET_VERSION_H
 
-#define DFS_VERSION "0.1.0"
+#define DFS_VERSION "0.2.0"
 /* As Server headers and status documents say it. */
 #define DFS_NAME_AND_VERSION "dfs " DFS_VERSION
+
+/* One word, which conf/package/commit.sh describes.  The Makefile generates its definition, so that a new commit recompiles only
+ * that file. */
+extern const char version_commit[];
 
 #endif

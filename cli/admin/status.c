@@ -39,15 +39,22 @@ static int fetch(const struct tool_options *o, const struct surveyed *m, struct 
     return rc;
 }
 
-/* Only a master itself knows when its certificate expires. */
-static void add_certificate(const struct tool_options *o, const struct surveyed *m, struct report *l)
+/* Release 0.1.0 does not. */
+static bool reports_versions(const struct surveyed *m)
 {
-    bool was_fine = l->now.verdict == SEVERITY_FINE;
+    return json_object_get(json_array_get(json_object_get(m->group, "Members"), 0), "Release") != NULL;
+}
 
-    if (json_object_get(m->status, "Tls") == NULL || fetch(o, m, &l->other) != 0)
+/* Adds what `best` cannot know: only m itself knows when its certificate expires, and an older master compares no versions. */
+static void add_own_findings(const struct tool_options *o, const struct surveyed *m, const struct surveyed *best, struct report *l)
+{
+    bool was_fine = l->now.verdict == SEVERITY_FINE, is_newer = reports_versions(m) && !reports_versions(best);
+
+    if ((json_object_get(m->status, "Tls") == NULL && !is_newer) || fetch(o, m, &l->other) != 0)
         return;
     for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
-        if (f->kind == FINDING_CERTIFICATE && findings_find(&l->now, f->kind, f->server) == NULL)
+        if ((f->kind == FINDING_CERTIFICATE || (f->kind == FINDING_VERSIONS && is_newer)) &&
+            findings_find(&l->now, f->kind, f->server) == NULL)
             findings_add(&l->now, f);
     if (was_fine && l->now.verdict != SEVERITY_FINE)
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
@@ -91,7 +98,7 @@ static int fetch_report(const struct tool_options *o, struct report *l)
         report_no_response(s, best, rc, l);
     for (uint32_t i = 0; rc == 0 && i < s->count; i++)
         if (&s->masters[i] != best)
-            add_certificate(o, &s->masters[i], l);
+            add_own_findings(o, &s->masters[i], best, l);
     survey_free(s);
     return 0;
 }

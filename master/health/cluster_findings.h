@@ -36,6 +36,8 @@ void check_masters(const struct cluster_check *e);
 bool update_presence(struct master_server *m);
 /* Reports servers that are down or rejected, and merges the others' own findings, capacity and report age. */
 void check_servers(const struct cluster_check *e);
+/* Adds a note if the masters and volume servers that are up run different versions. */
+void check_versions(const struct master_server *m, struct findings *out);
 /* Adds a note if no server has a free volume slot, unless there is a problem already. */
 void check_slots(const struct cluster_check *e);
 /* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->master. */

@@ -194,6 +194,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_replicas(&e);
     certificate_check(m->self, now_s, e.out);
     security_check(m->self, e.out);
+    check_versions(m, e.out);
     known = check_completeness(&e);
     if (master_leads(m)) {
         writes_dry_run(m, writes);
@@ -209,12 +210,14 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     findings_summarize(e.out, overview);
 }
 
-/* The leader does not know this master's certificate. */
+/* The leader does not know this master's certificate, and a leader of release 0.1.0 does not compare versions. */
 static void repeat_leader(struct health *h, uint64_t now_s)
 {
     findings_copy(&h->next, &h->leaders);
     certificate_check(h->master->self, now_s, &h->next);
     security_check(h->master->self, &h->next);
+    if (findings_find(&h->next, FINDING_VERSIONS, "") == NULL)
+        check_versions(h->master, &h->next);
     if (h->next.verdict != h->leaders.verdict)
         findings_summarize(&h->next, h->leaders.summary);
 }

@@ -178,6 +178,8 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    bool is_dfs = hb->keeps_sets || grpc_call_is_legacy(call);
+    n->version = is_dfs ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
     n->keeps_sets = hb->keeps_sets;
     n->supports_journals = hb->supports_journals;
     m->journals.were_enabled |= hb->knows_journals;

@@ -167,6 +167,7 @@ void node_status(const struct node *n, struct peer_status *out)
         .leaving = n->leaving,
         .halted = n->phase >= NODE_SUPERSEDED,
         .min_replicas = n->options.min_replicas,
+        .version = node_version_own(),
         .raft_cluster_id = n->raftlog.raft_cluster_id,
         .id = n->raftlog.self_id,
         .term = n->raftlog.term,

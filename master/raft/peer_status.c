@@ -46,6 +46,16 @@ static void code_receiver(struct codec *c, struct peer_status *s)
     codec_bool(c, &s->you_were_removed);
 }
 
+static void code_version(struct codec *c, struct node_version *v)
+{
+    if (!c->reads || c->in.n > 0) {
+        codec_text(c, v->release, sizeof v->release);
+        codec_text(c, v->commit, sizeof v->commit);
+    }
+    if (c->reads)
+        *v = node_version_reported(v->release, v->commit);
+}
+
 void peer_status_code(struct codec *c, struct peer_status *s)
 {
     if (c->reads)
@@ -66,6 +76,7 @@ void peer_status_code(struct codec *c, struct peer_status *s)
         codec_u8(c, &s->min_replicas);
     if (s->min_replicas > MIN_REPLICAS_OPTION_LAST) /* a value of a newer version */
         s->min_replicas = MIN_REPLICAS_AUTO;
+    code_version(c, &s->version);
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

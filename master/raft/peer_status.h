@@ -4,6 +4,7 @@
 #define DFS_MASTER_RAFT_PEER_STATUS_H
 
 #include "master/raft/peer_list.h"
+#include "net/cluster/node_version.h"
 
 struct peer_status {
     /* The process. */
@@ -14,7 +15,8 @@ struct peer_status {
     char list_text[PEER_LIST_TEXT_MAX];
     uint64_t question; /* incremented when it is about to bootstrap; peers echo it */
     bool cannot_write, leaving, halted;
-    uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent last, and from FEATURE_MIN_REPLICAS on */
+    uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent after the progress, from FEATURE_MIN_REPLICAS on */
+    struct node_version version; /* sent last, from release 0.2.0 on */
 
     /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;

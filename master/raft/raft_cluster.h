@@ -12,6 +12,7 @@
 
 #include "master/raft/fsm.h"
 #include "net/addr.h"
+#include "net/cluster/node_version.h"
 
 #define RAFT_MASTERS_MAX  9u
 /* A master that has lost its directory is a member twice until it has caught up. */
@@ -60,6 +61,7 @@ struct raft_member {
     uint64_t last_index;   /* of its log, as last reported */
     uint32_t feature_version; /* the highest that it supports */
     uint8_t min_replicas;     /* its option (MIN_REPLICAS_OPTION()), as last reported */
+    struct node_version version; /* as last reported; zeroed if it has not reported to this process */
 };
 
 struct raft_view {

@@ -254,6 +254,7 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->last_index = s->progress.last_index;
     out->feature_version = s->understood;
     out->min_replicas = s->min_replicas;
+    out->version = s->version;
 }
 
 static void fill_leader(const struct node *n, struct status_report *t, const struct peer_status *self, struct raft_view *v)

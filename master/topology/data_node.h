@@ -11,6 +11,7 @@
 #include "master/topology/node_claim.h"
 #include "master/topology/rejected_replica.h"
 #include "net/addr.h"
+#include "net/cluster/node_version.h"
 #include "net/grpc/grpc.h"
 #include "net/http/cluster_key.h"
 
@@ -80,6 +81,7 @@ struct data_node {
     char id[ADDR_TEXT_MAX];        /* its own name, or url */
     char data_center[TOPOLOGY_NAME_MAX + 1];
     char rack[TOPOLOGY_NAME_MAX + 1];
+    struct node_version version;   /* as of its last registration */
     struct node_uuid *uuids; /* of its directories: topology_set_uuids() */
     uint32_t uuid_count;
     struct disk_report *disks; /* see disk_report.h; or NULL */

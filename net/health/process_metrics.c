@@ -26,7 +26,7 @@ void process_metrics(struct text_buffer *out)
     struct process_memory memory = process_memory();
     struct metric_family f = metric_family(out, METRIC_GAUGE, "SeaweedFS_build_info", "Version and platform of this binary.");
 
-    metric_put(f, LABELS("commit", "", "goarch", ARCH_NAME, "goos", "linux", "sizelimit", "8000GB",
+    metric_put(f, LABELS("commit", version_commit, "goarch", ARCH_NAME, "goos", "linux", "sizelimit", "8000GB",
                          "version", (DFS_NAME_AND_VERSION)), 1);
     f = metric_family(out, METRIC_COUNTER, "process_cpu_seconds_total", "User and system CPU time.");
     metric_put_seconds(f, NULL, process_cpu_ns());

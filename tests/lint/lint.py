@@ -76,7 +76,7 @@ DIRECTORY_MAY_INCLUDE = {
     'net': {'net/sys', 'net/text'},
     'net/auth': {'net', 'net/grpc/grpc.h', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
     'net/client': {'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/http', 'net/pb', 'net/sys', 'net/text'},
-    'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text'},
+    'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text', 'net/version.h'},
     'net/grpc': {'net', 'net/auth/proof.h', 'net/cluster', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
     'net/health': {'net', 'net/auth/gate.h', 'net/auth/security_notes.h', 'net/cluster/journal_register.h', 'net/sys/log.h',
                    'net/sys/process.h', 'net/text', 'net/tls/setup.h'},

@@ -10,6 +10,7 @@
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
+#include "net/version.h"
 #include "volume/base/node.h"
 #include "volume/heartbeat/disk_reports.h"
 #include "volume/sets/sets_lifecycle.h"
@@ -139,6 +140,8 @@ static void fill_node(MasterPb__Heartbeat *m, const struct heartbeat_deps *deps)
     m->data_center = pb_text(deps->node->o.data_center);
     m->rack = pb_text(deps->node->o.rack);
     m->id = pb_text(deps->node->o.id);
+    m->release = pb_text(DFS_VERSION);
+    m->commit = pb_text(version_commit);
 }
 
 static MasterPb__Leadership leadership_message(const struct heartbeat_leadership *a)
