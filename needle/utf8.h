@@ -3,6 +3,7 @@
 #define DFS_NEEDLE_UTF8_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 /* Length of the character at p, of n > 0 bytes; 0 when there is no valid one. */
 static inline size_t utf8_length(const unsigned char *p, size_t n)
@@ -19,6 +20,16 @@ static inline size_t utf8_length(const unsigned char *p, size_t n)
         (p[0] == 0xf4 && p[1] >= 0x90))
         return 0;
     return len;
+}
+
+/* The code point of the valid character at p, whose utf8_length() is `length`. */
+static inline uint32_t utf8_decode(const unsigned char *p, size_t length)
+{
+    uint32_t c = length == 1 ? p[0] : p[0] & (0x7fu >> length);
+
+    for (size_t i = 1; i < length; i++)
+        c = c << 6 | (p[i] & 0x3fu);
+    return c;
 }
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "net/text/printable.h"
 
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,:/@%+"
 #define COMMAND_START ": dfs "
@@ -26,10 +27,32 @@ static void put(struct writer *w, const char *text, size_t n)
     w->length += n;
 }
 
+/* The quoting $'...' of bash, zsh and POSIX.1-2024, which can spell any byte. */
+static void put_escaped_word(struct writer *w, const char *word)
+{
+    char escape[8];
+
+    put(w, "$'", 2);
+    for (size_t n; *word != '\0'; word += n) {
+        n = *word == '\'' || *word == '\\' ? 0 : printable_length(bytes_str(word));
+        if (n > 0) {
+            put(w, word, n);
+        } else {
+            put(w, escape, (size_t)snprintf(escape, sizeof escape, "\\%03o", (unsigned char)*word));
+            n = 1;
+        }
+    }
+    put(w, "'", 1);
+}
+
 static void put_word(struct writer *w, const char *word)
 {
     if (word[0] != '\0' && word[strspn(word, PLAIN_CHARACTERS)] == '\0') {
         put(w, word, strlen(word));
+        return;
+    }
+    if (!printable_is_all(bytes_str(word))) {
+        put_escaped_word(w, word);
         return;
     }
     put(w, "'", 1);
@@ -75,10 +98,10 @@ void advice_print(FILE *out, const char *line, size_t length)
     size_t head = start != NULL ? (size_t)(start - line) + strlen(COMMAND_START) : length;
     bool is_command = start != NULL && line[length - 1] != '.';
 
-    fwrite(line, 1, head, out);
+    printable_write(out, bytes_of(line, head));
     if (is_command && given.config_dir != NULL)
         fputs(advice_command("-config_dir %s ", given.config_dir).text, out);
-    fwrite(line + head, 1, length - head, out);
+    printable_write(out, bytes_of(line + head, length - head));
     if (is_command && given.security_file != NULL)
         fputs(advice_command(" -security %s", given.security_file).text, out);
 }

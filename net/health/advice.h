@@ -19,7 +19,8 @@ struct advice_command advice_command(const char *fmt, ...) __attribute__((format
  * may be NULL.  Borrowed for the life of the process.  Call before any thread starts. */
 void advice_set_security_file(const char *path);
 void advice_set_config_dir(const char *path);
-/* Prints one line of a server's text, without a newline.  A suggested command in it gets those options. */
+/* Prints one line of a server's text, without a newline, and escapes what is not printable.  A suggested command in it gets
+ * those options. */
 void advice_print(FILE *out, const char *line, size_t length);
 
 #endif
