@@ -8,131 +8,24 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/admin/tool.h"
-#include "cli/cert.h"
+#include "cli/commands.h"
 #include "cli/config_check.h"
-#include "cli/dfs_server.h"
 #include "cli/help.h"
-#include "cli/journal/journal_tool.h"
-#include "cli/nbd/disk_commands.h"
-#include "cli/s3/check.h"
-#include "cli/s3/s3_commands.h"
-#include "cli/s3/s3_undo.h"
-#include "cli/undo/undo.h"
 #include "cli/version.h"
 #include "conf/config.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
-#include "conf/key_file.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
 #include "conf/seaweedfs_options.h"
 #include "conf/security.h"
 #include "conf/settings_file.h"
-#include "master/raft/seed.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
-
-static int run_command(struct config *c, enum command_id cmd, int argc, char **argv)
-{
-    benchmark_version_text = version_text();
-    switch (cmd) {
-    case CMD_SERVER:
-        return daemons_run(c, c->common.run_master, c->common.run_volume);
-    case CMD_MASTER:
-        return daemons_run(c, true, false);
-    case CMD_VOLUME:
-        return daemons_run(c, false, true);
-    case CMD_NBD:
-    case CMD_S3:
-        return daemons_run(c, false, false);
-    case CMD_CONFIG: /* reading was all */
-        return 0;
-    case CMD_BENCHMARK:
-        return benchmark_run(&c->bench);
-    case CMD_OBJECTS:
-        return mode_objects(&c->mode, argc, argv);
-    case CMD_CLEANUP:
-        return mode_cleanup(&c->mode, argc, argv);
-    case CMD_MIX:
-        return mode_mix(&c->mode, argc, argv);
-    case CMD_RECORDS:
-        return mode_records(&c->mode, argc, argv);
-    case CMD_BENCHMARK_S3:
-        return mode_s3(&c->mode, argc, argv);
-    case CMD_AGENT:
-        return mode_agent(&c->mode, argc, argv);
-    case CMD_PLOT:
-        return plot_main(&c->plot, argc, argv);
-    case CMD_UPLOAD:
-        return tool_upload(&c->tool, argc, argv);
-    case CMD_DOWNLOAD:
-        return tool_download(&c->tool, argc, argv);
-    case CMD_DELETE:
-        return tool_delete(&c->tool, argc, argv);
-    case CMD_NBD_CREATE:
-    case CMD_NBD_LS:
-    case CMD_NBD_INFO:
-    case CMD_NBD_RESIZE:
-    case CMD_NBD_RELEASE:
-    case CMD_NBD_RM:
-    case CMD_NBD_SNAPSHOT:
-    case CMD_NBD_CLONE:
-        return disk_command(cmd, &c->tool, argc, argv);
-    case CMD_S3_KEY:
-        return tool_s3_key(&c->tool, argc, argv);
-    case CMD_S3_ALLOW:
-        return tool_s3_allow(&c->tool, argc, argv);
-    case CMD_S3_BUCKET:
-        return tool_s3_bucket(&c->tool, argc, argv);
-    case CMD_UNDO:
-        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : tool_undo(&c->tool, argc, argv);
-    case CMD_PURGE:
-        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : tool_purge(&c->tool, argc, argv);
-    case CMD_KEY:
-        return key_command(c->common.key_file, argc, argv);
-    case CMD_STATUS:
-        return tool_status(&c->tool);
-    case CMD_CLUSTER:
-        return tool_cluster(&c->tool, argc, argv);
-    case CMD_BALANCE:
-        return tool_balance(&c->tool);
-    case CMD_DRAIN:
-        return tool_drain(&c->tool, argc, argv);
-    case CMD_ACCEPT:
-        return tool_accept(&c->tool, argc, argv);
-    case CMD_JOURNAL_CHECK:
-        return tool_journal_check(&c->tool, argc, argv);
-    case CMD_JOURNAL_REBUILD:
-        return tool_journal_rebuild(&c->tool, s3_check_after_restore);
-    case CMD_JOURNAL_ACCEPT:
-        return tool_journal_accept(&c->tool, argc, argv);
-    case CMD_JOURNAL_UNPIN:
-        return tool_journal_unpin(&c->tool, argc, argv);
-    case CMD_BACKUP:
-        return tool_backup(&c->files, argc, argv);
-    case CMD_RESTORE:
-        return restore_main(&c->files, master_seed, saved_journals_for_restore, argc, argv);
-    case CMD_CHECK:
-    case CMD_FIX:
-        return check_main(&c->files, cmd == CMD_FIX, argc, argv);
-    case CMD_EXPORT:
-        return export_main(&c->files, argc, argv);
-    case CMD_SHOW:
-        return show_main(&c->files, argc, argv);
-    case CMD_CERT:
-        return cert_main(c->common.cert_days, argc, argv);
-    case CMD_S3_CHECK:
-        return tool_s3_check(&c->tool);
-    case CMD_COUNT:
-        break;
-    }
-    return EXIT_USAGE;
-}
 
 /* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.
  * Commands that change something do not guess their store.  Those that show disks prefer the masters of the node's gateway. */
@@ -190,7 +83,7 @@ static int command_main(enum command_id cmd, int argc, char **argv)
         fprintf(stderr, "dfs: cannot start the thread that reloads certificates\n");
         rc = 1;
     } else {
-        rc = run_command(&c, cmd, argc - rest, argv + rest);
+        rc = command_run(&c, cmd, argc - rest, argv + rest);
     }
     config_release(&c);
     return rc;

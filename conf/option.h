@@ -102,6 +102,10 @@ typedef __uint128_t option_scope;
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
+/* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
+#define IN_DRY_RUN \
+    (IN(UNDO) | IN(PURGE) | \
+     IN(ACCEPT))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

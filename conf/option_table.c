@@ -648,10 +648,8 @@ const struct option option_table[] = {
      "Act on all S3 objects whose keys begin with the KEY of s3://BUCKET/KEY.", NULL},
     {"all", NULL, IN(PURGE), OPTION_BOOL, TOOL(purge_all), 0, 0, 0, NULL, "false", NULL, "Act on all volumes of the cluster.",
      NULL},
-    {"dry", "dryRun", IN(UNDO) | IN(PURGE), OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
+    {"dryRun", "dry,dry-run", IN_DRY_RUN, OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
      "Print what would be done, and change nothing.", NULL},
-    {"dryRun", NULL, IN(ACCEPT), OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
-     "Print which writes may be lost and which deleted files may reappear, and change nothing.", NULL},
     {"file", NULL, IN(KEY), OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "Path of the cluster key file.",
      NULL},
 

@@ -3,10 +3,14 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 /* The tools run on one thread. */
 static char complaint[1024];
@@ -17,7 +21,16 @@ int tool_complain(const char *tool, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(complaint, sizeof complaint, fmt, ap);
     va_end(ap);
-    fprintf(stderr, "dfs %s: %s\n", tool, complaint);
+    char *line = NULL;
+    size_t length = 0;
+    FILE *memory = open_memstream(&line, &length), *out = memory != NULL ? memory : stderr;
+
+    fprintf(out, "dfs %s: ", tool);
+    advice_print(out, complaint, strlen(complaint));
+    fputc('\n', out);
+    if (memory != NULL && fclose(memory) == 0)
+        fwrite(line, 1, length, stderr); /* in one write, so that the lines of several commands do not mix */
+    free(line);
     return 1;
 }
 
@@ -30,6 +43,37 @@ int tool_usage(const char *tool, const char *why)
 const char *tool_last_complaint(void)
 {
     return complaint;
+}
+
+int tool_usagef(const char *tool, const char *fmt, ...)
+{
+    char why[sizeof complaint];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(why, sizeof why, fmt, ap);
+    va_end(ap);
+    return tool_usage(tool, why);
+}
+
+int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX])
+{
+    struct addr a;
+
+    if (addr_parse(bytes_str(text), &a) != 0)
+        return tool_usagef(tool, "'%.100s' is not a server: write host:port, as `dfs node ls` shows it", text);
+    addr_format(&a, out);
+    return 0;
+}
+
+int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out)
+{
+    uint64_t id;
+
+    if (!bytes_u64(bytes_str(text), &id) || id == 0 || id > UINT32_MAX)
+        return tool_usagef(tool, "'%.100s' is not a volume id: write a number that `dfs volume ls` shows", text);
+    *out = (uint32_t)id;
+    return 0;
 }
 
 struct sync_client *tool_client(const char *tool, const struct tool_options *o)

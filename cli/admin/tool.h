@@ -18,7 +18,7 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv);
 int tool_balance(const struct tool_options *o);
 int tool_repair(const struct tool_options *o);
 /* dfs cluster scrub SERVER ID, and clear-disk SERVER ID; argv holds those two words.  They return the exit status. */
-int tool_scrub(const struct tool_options *o, int argc, char **argv);
+int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv);
 int tool_clear_disk(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 int tool_accept(const struct tool_options *o, int argc, char **argv);

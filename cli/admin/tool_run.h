@@ -5,11 +5,16 @@
 #include "cli/admin/tool.h"
 #include "net/client/sync_client.h"
 
-/* One line on standard error: "dfs upload: cannot ...".  Returns 1, the exit status. */
+/* One line on standard error: "dfs upload: cannot ...", with unprintable bytes escaped.  Returns 1, the exit status. */
 int tool_complain(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
 /* The same for a wrong command line.  Returns 2. */
 int tool_usage(const char *tool, const char *why);
+int tool_usagef(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* Parse a word of the command line: "host:port", which is normalized, or a volume id.  They return 0, or 2 after an error message. */
+int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX]);
+int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out);
 
 /* The last such line, without the tool's name; "" when there was none.  Valid until the next. */
 const char *tool_last_complaint(void);

@@ -1,0 +1,105 @@
+/* Maps each command to the function that runs it. */
+#include "cli/commands.h"
+
+#include "cli/admin/tool.h"
+#include "cli/cert.h"
+#include "cli/dfs_server.h"
+#include "cli/journal/journal_tool.h"
+#include "cli/nbd/disk_commands.h"
+#include "cli/s3/check.h"
+#include "cli/s3/s3_commands.h"
+#include "cli/s3/s3_undo.h"
+#include "cli/undo/undo.h"
+#include "cli/version.h"
+#include "conf/key_file.h"
+#include "master/raft/seed.h"
+#include "needle/check.h"
+
+/* The commands that need only the options of a tool and their arguments. */
+static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, char **argv) = {
+    [CMD_UPLOAD] = tool_upload,
+    [CMD_DOWNLOAD] = tool_download,
+    [CMD_DELETE] = tool_delete,
+    [CMD_S3_KEY] = tool_s3_key,
+    [CMD_S3_ALLOW] = tool_s3_allow,
+    [CMD_S3_BUCKET] = tool_s3_bucket,
+    [CMD_CLUSTER] = tool_cluster,
+    [CMD_DRAIN] = tool_drain,
+    [CMD_ACCEPT] = tool_accept,
+    [CMD_JOURNAL_CHECK] = tool_journal_check,
+    [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
+    [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
+};
+
+int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
+{
+    benchmark_version_text = version_text();
+    switch (cmd) {
+    case CMD_SERVER:
+        return daemons_run(c, c->common.run_master, c->common.run_volume);
+    case CMD_MASTER:
+        return daemons_run(c, true, false);
+    case CMD_VOLUME:
+        return daemons_run(c, false, true);
+    case CMD_NBD:
+    case CMD_S3:
+        return daemons_run(c, false, false);
+    case CMD_CONFIG: /* reading was all */
+        return 0;
+    case CMD_BENCHMARK:
+        return benchmark_run(&c->bench);
+    case CMD_OBJECTS:
+        return mode_objects(&c->mode, argc, argv);
+    case CMD_CLEANUP:
+        return mode_cleanup(&c->mode, argc, argv);
+    case CMD_MIX:
+        return mode_mix(&c->mode, argc, argv);
+    case CMD_RECORDS:
+        return mode_records(&c->mode, argc, argv);
+    case CMD_BENCHMARK_S3:
+        return mode_s3(&c->mode, argc, argv);
+    case CMD_AGENT:
+        return mode_agent(&c->mode, argc, argv);
+    case CMD_PLOT:
+        return plot_main(&c->plot, argc, argv);
+    case CMD_NBD_CREATE:
+    case CMD_NBD_LS:
+    case CMD_NBD_INFO:
+    case CMD_NBD_RESIZE:
+    case CMD_NBD_RELEASE:
+    case CMD_NBD_RM:
+    case CMD_NBD_SNAPSHOT:
+    case CMD_NBD_CLONE:
+        return disk_command(cmd, &c->tool, argc, argv);
+    case CMD_UNDO:
+        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : tool_undo(&c->tool, argc, argv);
+    case CMD_PURGE:
+        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : tool_purge(&c->tool, argc, argv);
+    case CMD_KEY:
+        return key_command(c->common.key_file, argc, argv);
+    case CMD_STATUS:
+        return tool_status(&c->tool);
+    case CMD_BALANCE:
+        return tool_balance(&c->tool);
+    case CMD_JOURNAL_REBUILD:
+        return tool_journal_rebuild(&c->tool, s3_check_after_restore);
+    case CMD_BACKUP:
+        return tool_backup(&c->files, argc, argv);
+    case CMD_RESTORE:
+        return restore_main(&c->files, master_seed, saved_journals_for_restore, argc, argv);
+    case CMD_CHECK:
+    case CMD_FIX:
+        return check_main(&c->files, cmd == CMD_FIX, argc, argv);
+    case CMD_EXPORT:
+        return export_main(&c->files, argc, argv);
+    case CMD_SHOW:
+        return show_main(&c->files, argc, argv);
+    case CMD_CERT:
+        return cert_main(c->common.cert_days, argc, argv);
+    case CMD_S3_CHECK:
+        return tool_s3_check(&c->tool);
+    default:
+        CHECK(tools[cmd] != NULL);
+        return tools[cmd](&c->tool, argc, argv);
+    }
+}
