@@ -37,7 +37,7 @@ struct search {
     bool online, offline; /* it has volumes on servers that are up; it had some on one that went down */
 };
 
-static uint64_t hash_of(struct volume_layout *l)
+uint64_t collection_hash_of(struct volume_layout *l)
 {
     if (l->collection_hash == 0)
         l->collection_hash = fsm_collection_hash(l->collection);
@@ -56,7 +56,7 @@ bool collection_layout_exists(const struct master_server *m, struct volume_layou
     /* All sets are searched only when that volume has been deleted or written off. */
     if (a->feature_version >= FEATURE_SETS &&
         (!fsm_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0))
-        l->offline_volume_id = fsm_sets_in_collection(&a->sets, hash_of(l));
+        l->offline_volume_id = fsm_sets_in_collection(&a->sets, collection_hash_of(l));
     return l->offline_volume_id != 0;
 }
 
@@ -64,7 +64,7 @@ static int match_hash(struct volume_layout *l, void *arg)
 {
     struct search *s = arg;
 
-    s->name = hash_of(l) == s->hash ? l->collection : NULL;
+    s->name = collection_hash_of(l) == s->hash ? l->collection : NULL;
     return s->name != NULL;
 }
 

@@ -177,6 +177,8 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
 int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
 /* Whether the layout is to be listed: it has volumes, even if their servers are down. */
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
+/* The fsm_collection_hash() of the layout's collection, which is computed once. */
+uint64_t collection_hash_of(struct volume_layout *l);
 /* The name that the log knows only by this fsm_collection_hash(), valid for the current step of the loop.  NULL: no server has
  * reported it since this master started. */
 const char *collection_name_of(struct master_server *m, uint64_t hash);

@@ -140,12 +140,28 @@ static void check_placement(const struct cluster_check *e)
     if (c->doubled.count > 0)
         finding_say(f.what, "A server has a duplicate replica.");
     advise(e, &f, &c->doubled);
-    if (!repairing)
+    if (!repairing && (f.what[0] != '\0' || c->with[TRAIT_CONVERTING] == 0 || c->with[TRAIT_BLOCKED] + c->with[TRAIT_WAITING] > 0))
         say_repair(e, &f);
     if (f.what[0] == '\0' && f.doing[0] != '\0')
         finding_say(f.what, "Changes to replica sets are pending.");
     if (f.what[0] != '\0')
         findings_add(e->out, &f);
+}
+
+/* Every volume keeps the replicas of its old replication until it has those of the new one, so this is normally a note. */
+static void check_conversions(const struct cluster_check *e)
+{
+    const struct stats_conversions *c = &e->stats->conversions;
+    struct finding f = finding_of(FINDING_CONVERSION, c->at_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+
+    if (c->collections == 0)
+        return;
+    for (uint32_t i = 0; i < c->left.count; i++)
+        finding_say(f.what, "%s", c->left.first[i]);
+    say_count(f.what, c->collections - c->left.count, "more collection is", "more collections are", "being converted");
+    finding_say(f.doing, "Each volume stays in use, with its old replication, until it has the replicas that the policy asks for.");
+    advise(e, &f, &c->waits);
+    findings_add(e->out, &f);
 }
 
 static void check_expected_back(const struct cluster_check *e)
@@ -172,5 +188,6 @@ void check_replicas(const struct cluster_check *e)
     check_corrupt(e);
     check_consistency(e);
     check_placement(e);
+    check_conversions(e);
     check_expected_back(e);
 }

@@ -17,7 +17,7 @@ static const struct {
     {TRAIT_MISPLACED, "Misplaced", "misplaced"},    {TRAIT_INCONSISTENT, "Differing", "differing"},
     {TRAIT_UNVERIFIED, "Unchecked", "unchecked"},   {TRAIT_MOVING, "Moving", "moving"},
     {TRAIT_WAITING, "Waiting", "waiting"},          {TRAIT_BLOCKED, "Blocked", "blocked"},
-    {TRAIT_DEGRADED, "Degraded", "degraded"},
+    {TRAIT_DEGRADED, "Degraded", "degraded"},      {TRAIT_CONVERTING, "Converting", "converting"},
 };
 
 static bool has_lone_server(const struct master_server *m)
@@ -111,6 +111,7 @@ void replica_status_metrics(const struct master_server *m, struct text_buffer *o
     if (!planner_ready(m->repair))
         return;
     gauges_print(&m->repair->gauges, out);
+    conversions_print_metrics(m->repair, out);
     f = metric_family(out, METRIC_GAUGE, "dfs_master_volumes", "Volumes, by the state of their replicas.");
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         metric_put(f, LABELS("state", shown[i].label), c->with[shown[i].trait]);

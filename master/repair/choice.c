@@ -81,7 +81,8 @@ static struct choice last_resort(const struct choice *c)
     const struct topo_volume *v = c->volume->set_view.volume;
     struct choice wider = *c;
 
-    wider.any_disk_type = v != NULL && v->layout->topology->disk_types.last != DISK_TYPE_HDD && !v->layout->type_requested;
+    wider.any_disk_type = v != NULL && v->layout->topology->disk_types.last != DISK_TYPE_HDD && !v->layout->type_requested &&
+                          c->volume->converting != CONVERTING_DISK_TYPE;
     return wider;
 }
 

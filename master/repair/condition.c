@@ -41,6 +41,8 @@ bool replica_is_absent(const struct replica_view *c)
 
 uint8_t condition_disk_type(const struct condition *v)
 {
+    if (v->wanted_disk_type != DISK_TYPE_ANY)
+        return v->wanted_disk_type;
     return v->set_view.volume != NULL ? v->set_view.volume->layout->disk_type : DISK_TYPE_ANY;
 }
 
@@ -105,6 +107,8 @@ void condition_judge(struct condition *v)
 
     v->full = v->backfilling = 0;
     v->bytes = 0;
+    v->converting = CONVERTING_NOTHING;
+    v->wanted_disk_type = DISK_TYPE_ANY;
     v->shares_host = v->legacy = v->brought = false;
     v->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
     replica_placement_from_byte(s->set.replication, &v->rp);
@@ -124,6 +128,14 @@ void condition_judge(struct condition *v)
         v->traits |= TRAIT(DEGRADED);
     if (set_view_has_expired(s))
         v->traits = 0;
+}
+
+bool condition_members_have(const struct condition *v, uint8_t replication)
+{
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && replica_placement_to_byte(c->replica->placement) != replication)
+            return false;
+    return true;
 }
 
 bool condition_is_checked(const struct condition *v)

@@ -5,6 +5,14 @@
 #include "master/sets/set_view.h"
 #include "master/topology/placement.h"
 
+/* The stages in which a volume is converted to its collection's policy (conversion.h). */
+enum converting {
+    CONVERTING_NOTHING,
+    CONVERTING_PLACEMENT, /* it gets the replicas that the new replication needs, and still has the old one */
+    CONVERTING_SETTING,   /* its members store the new replication */
+    CONVERTING_DISK_TYPE, /* its replicas leave the disks of other types */
+};
+
 struct condition {
     struct set_view set_view;
     struct replica_placement rp;
@@ -15,6 +23,9 @@ struct condition {
     bool legacy;            /* a full member that is up does not support generations */
     bool brought;           /* an operator has made one of its replicas */
     bool unmanaged;
+    /* Only conversion_aim() sets these two; otherwise they are CONVERTING_NOTHING and DISK_TYPE_ANY. */
+    enum converting converting;
+    uint8_t wanted_disk_type;
 };
 
 /* Fills in the rest from v->set_view. */
@@ -34,6 +45,8 @@ bool replica_is_absent(const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */
 bool replica_is_lost(const struct replica_view *c);
 
+/* Whether every member that serves has reported that replication (replica_placement_to_byte()). */
+bool condition_members_have(const struct condition *v, uint8_t replication);
 /* Whether all full members are up, and were verified to be equal. */
 bool condition_is_checked(const struct condition *v);
 /* Why that replica may hold data that the other full members lack, as a static string; NULL if it does not. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/repair/conversion.h"
 #include "master/repair/drain.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
@@ -285,6 +286,7 @@ void count_volume(struct repair *r, uint32_t volume_id)
         c.in_sums |= count_expected(&r->round.repair_stats.expected, &v);
         c.traits = (uint16_t)update_work_item(r, &c, &v);
         c.urgency = urgency_of(r, &v, c.traits);
+        conversion_count(r, &c, &v);
         count_traits(&r->round.repair_stats, c.traits);
         if (v.set_view.volume != NULL)
             gauges_add(&r->round.gauges, v.set_view.volume, c.traits);

@@ -23,6 +23,7 @@ static const struct {
     [EVENT_REPAIRED] = {"repaired ", "corrupt record", "corrupt records", " from intact replicas", true, false},
     [EVENT_MADE] = {"rebuilt ", "missing replica", "missing replicas", "", true, true},
     [EVENT_MOVED] = {"took over ", "replica", "replicas", "", true, true},
+    [EVENT_CONVERTED] = {"received ", "replica", "replicas", " for the policy of a collection", true, true},
     [EVENT_STUCK] = {"failed ", "time", "times", " to create a replica", true, true},
     [EVENT_QUARANTINED] = {"quarantined ", "replica", "replicas", " that the cluster no longer needs", true, true},
     [EVENT_DRAINED] = {"was drained", NULL, NULL, "", false, false},

@@ -6,8 +6,10 @@
 
 #include "master/master.h"
 #include "master/repair/condition.h"
+#include "master/repair/conversion_progress.h"
 #include "master/repair/gauges.h"
 #include "master/repair/history.h"
+#include "master/repair/reconfigure.h"
 #include "master/repair/repair_nodes.h"
 #include "master/repair/repair_stats.h"
 #include "master/sets/controller.h"
@@ -15,6 +17,7 @@
 /* Urgency 1 to 3 is the number of replicas that an under-replicated volume has left; 3 includes more. */
 #define URGENCY_NONE 0u
 #define URGENCY_LEAST 4u
+#define URGENCY_CONVERSION 5u /* after every repair and drain */
 
 /* An entry of the work queue: a volume that was touched, or is not healthy. */
 struct work_item {
@@ -25,6 +28,8 @@ struct work_item {
     bool touched;                /* since it was counted */
     bool under_replicated;       /* when its last backfill was started */
     bool in_sums;                /* stays queued although healthy: each round must count it */
+    bool converting;             /* it is being converted to its collection's policy */
+    bool conversion_waits;       /* its last step could not do that */
     uint16_t traits;             /* as it was counted */
     uint16_t outcome;            /* traits that its last step has added */
     uint32_t rest_rounds;        /* for which that outcome stands */
@@ -33,6 +38,7 @@ struct work_item {
     uint64_t under_replicated_ms; /* since when; 0 = it is not */
     uint64_t held_ms;             /* when it was discovered, or an operator deleted or copied a replica; 0 = not lately */
     uint64_t retry_ms;            /* no backfill starts before this */
+    struct reconfiguration reconfiguration;
     struct data_node *asked;      /* the target of its last backfill */
     struct data_node *failed;    /* where the last one failed */
     struct data_node *from, *to; /* its move in a balance */
@@ -65,12 +71,14 @@ struct repair {
     struct repair_nodes repair_nodes;
     uint64_t repaired_records;
     LIST_HEAD(, unmanaged_repair) unmanaged_repairs;
+    uint32_t configure_calls; /* in flight */
 
     /* Everything below is reset with each leader epoch. */
     uint64_t leader_epoch; /* 0 while the controller is not active */
     uint64_t leader_epoch_ms;
     struct id_table work_items;
     struct balance balance;
+    struct conversions conversions;
     struct round round;
     struct repair_stats repair_stats; /* these two: of the last round, once `counted` */
     struct gauges gauges;

@@ -6,6 +6,7 @@
 
 #include "master/lookup.h"
 #include "master/repair/balance.h"
+#include "master/repair/conversion.h"
 #include "master/repair/count.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
@@ -58,6 +59,7 @@ static void note_backfilled(struct repair *r, struct work_item *c, const char *u
     c->failures = 0;
     planner_note(r, (struct event){!planned              ? EVENT_CAUGHT_UP
                                    : c->under_replicated ? EVENT_MADE
+                                   : c->converting       ? EVENT_CONVERTED
                                                          : EVENT_MOVED,
                                    url, c->volume_id, 1, NULL});
 }
@@ -112,6 +114,7 @@ static void begin_round(struct repair *r)
     r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->repair_stats.locked && lock == NULL);
     if (r->round.whole)
         r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;
+    conversions_begin_round(r);
 }
 
 static void count_next(struct repair *r)
@@ -147,7 +150,7 @@ static void act_on(struct repair *r, struct work_item *c)
     if (c->rest_rounds > 0) {
         c->rest_rounds--;
     } else if (planner_look(r, c->volume_id, &v) && v.full > 0) {
-        c->outcome = (uint16_t)step_take(r, c, &v);
+        c->outcome = (uint16_t)(c->converting ? conversion_step(r, c, &v) : step_take(r, c, &v, &r->round.repair_stats.blocked));
         count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
     }
     count_traits(&r->round.repair_stats, c->outcome & ~(unsigned)c->traits);
@@ -173,6 +176,7 @@ static void measure_rate(struct repair *r)
 static void end_round(struct repair *r)
 {
     measure_rate(r);
+    conversions_end_round(r);
     r->repair_stats = r->round.repair_stats;
     r->gauges = r->round.gauges;
     r->counted = true;
@@ -192,7 +196,7 @@ static void act_next(struct repair *r)
     r->round.cursor = c != NULL ? c->volume_id : 0;
     if (c != NULL && c->urgency == r->round.urgency)
         act_on(r, c);
-    else if (c == NULL && r->round.urgency++ == URGENCY_LEAST)
+    else if (c == NULL && r->round.urgency++ == URGENCY_CONVERSION)
         end_round(r);
 }
 
@@ -242,6 +246,7 @@ void repair_update(struct repair *r)
         return;
     unmanaged_repairs_cancel(r);
     id_table_release(&r->work_items);
+    conversions_release(&r->conversions);
     memset((char *)r + offsetof(struct repair, leader_epoch), 0, sizeof *r - offsetof(struct repair, leader_epoch));
     r->leader_epoch = leader_epoch;
     r->leader_epoch_ms = planner_now_ms(r);
@@ -269,6 +274,7 @@ void repair_free(struct repair *r)
         return;
     loop_timer_release(&r->timer);
     id_table_release(&r->work_items);
+    conversions_release(&r->conversions);
     repair_nodes_release(&r->repair_nodes);
     free(r);
 }

@@ -14,7 +14,8 @@ bool repair_stats_settled(const struct repair_stats *c)
 bool repair_stats_needs_operator(const struct repair_stats *c)
 {
     return c->with[TRAIT_UNAVAILABLE] > 0 || c->with[TRAIT_BLOCKED] > 0 || c->corrupt_records > 0 || c->doubled.count > 0 ||
-           (c->mass_failure_servers > 0 && c->with[TRAIT_WAITING] > 0) || (c->locked && c->with[TRAIT_UNDER_REPLICATED] > 0);
+           c->conversions.needs_operator || (c->mass_failure_servers > 0 && c->with[TRAIT_WAITING] > 0) ||
+           (c->locked && c->with[TRAIT_UNDER_REPLICATED] > 0);
 }
 
 void repair_stats_keep_example(void *examples, const char *text)

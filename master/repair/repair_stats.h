@@ -27,6 +27,7 @@ enum trait {
     TRAIT_CHANGING, /* a change of its set is in flight */
     TRAIT_CORRUPT,
     TRAIT_DEGRADED, /* under-replicated, but -minReplicas lets it accept puts */
+    TRAIT_CONVERTING, /* it does not follow its collection's policy yet */
     TRAITS,
 };
 #define TRAIT(name) (1u << TRAIT_##name)
@@ -49,6 +50,13 @@ struct stats_examples {
     uint32_t count;
 };
 
+struct stats_conversions {
+    uint32_t collections;              /* that have volumes left to convert */
+    struct stats_examples left, waits; /* what the first few have left, and why some of their volumes wait */
+    bool needs_operator;
+    bool at_risk; /* until the operator acts, a volume lacks a replica that its policy asks for */
+};
+
 struct repair_stats {
     uint64_t began_ms; /* loop time at which its round began */
     uint32_t volumes;
@@ -66,6 +74,7 @@ struct repair_stats {
     struct stats_servers drained;   /* each with what is left on it */
     struct stats_server expected;   /* an offline server that fully replicated volumes wait for */
     struct stats_examples unavailable, blocked, corrupt, doubled;
+    struct stats_conversions conversions;
 };
 
 /* Whether every volume has all its replicas, verified and correctly placed. */

@@ -24,6 +24,7 @@ struct step {
     const struct condition *volume;
     uint32_t id;
     struct reporter blocked;
+    const struct stats_examples *examples; /* what `blocked` has stored */
 };
 
 static unsigned begin_backfill_on(const struct step *s, struct data_node *target);
@@ -95,10 +96,8 @@ static bool is_in_other_hands(const struct step *s)
 
     if (fsm_plan(raft_cluster_fsm(m->raft), s->id) != NULL || job_on_volume(&m->jobs, set_view->volume) != NULL)
         return true;
-    FOREACH_REPLICA (c, set_view)
-        if (replica_serves(c) && replica_placement_to_byte(c->replica->placement) != set_view->set.replication)
-            return s->volume->full >= set_view->wanted;
-    return false;
+    return s->volume->converting == CONVERTING_NOTHING && s->volume->full >= set_view->wanted &&
+           !condition_members_have(s->volume, set_view->set.replication);
 }
 
 /* ---- retiring a replica ---- */
@@ -271,7 +270,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
     if (rc != 0)
         return 0;
     s->work_item->asked = target;
-    s->work_item->under_replicated = v->full < v->set_view.wanted;
+    s->work_item->under_replicated = v->full < v->set_view.wanted && v->converting == CONVERTING_NOTHING;
     planner_book(v, target, 0);
     return TRAIT(BACKFILLING);
 }
@@ -282,6 +281,8 @@ static struct data_node *search(const struct step *s, struct choice *choice, str
     struct data_node *target = rules_forbid_backfill(&v->set_view) ? NULL : choice_target(s->repair, choice, goal);
 
     s->repair->round.searches++;
+    if (v->converting != CONVERTING_NOTHING && goal->count < v->set_view.wanted) /* a conversion begins only if it can end */
+        return NULL;
     if (target != NULL || !unmanaged_repair_is_safe(s->repair, v))
         return target;
     choice->by_volume_copy = true;
@@ -348,7 +349,7 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return trim(s, now);
     if (awaits_absent_server(s))
         return TRAIT(WAITING);
-    if (s->repair->round.repair_stats.blocked.count < STATS_EXAMPLES_MAX)
+    if (s->examples->count < STATS_EXAMPLES_MAX)
         choice_say_missing(s->repair, choice, &goal, &s->blocked);
     else
         c->rest_rounds = 2 * s->repair->work_items.count / SEARCHES_MAX;
@@ -391,14 +392,17 @@ static unsigned decide(const struct step *s)
     return trim(s, &now);
 }
 
-unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v)
+unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v, struct stats_examples *blocked)
 {
-    struct step s = {r, c, v, c->volume_id, planner_speaker(r, &r->round.repair_stats.blocked)};
+    struct step s = {r, c, v, c->volume_id, planner_speaker(r, blocked), blocked};
 
-    if ((v->traits & TRAIT(CHANGING)) != 0 || abandon_stuck_backfill(&s) || unmanaged_repair_watch(r, v))
+    if ((v->traits & TRAIT(CHANGING)) != 0 || abandon_stuck_backfill(&s) || unmanaged_repair_watch(r, v) ||
+        reconfigure_is_pending(r, &c->reconfiguration, v))
         return TRAIT(CHANGING);
     if (r->round.repair_stats.locked || r->master->draining || is_in_other_hands(&s))
         return 0;
+    if (v->converting == CONVERTING_SETTING)
+        return reconfigure_step(r, &c->reconfiguration, v, &s.blocked);
     if (c->to != NULL && v->traits == 0)
         return begin_move(&s, &(struct choice){.volume = v, .work_item = c});
     return decide(&s);

@@ -6,7 +6,7 @@
 
 #define MASS_FAILURE_GUARD_MS 3600000u
 
-/* v must have a serving full member.  Returns the traits that only the attempt reveals; reasons go into the round's statistics. */
-unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v);
+/* v must have a serving full member.  Returns the traits that only the attempt reveals; reasons go into `blocked`. */
+unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v, struct stats_examples *blocked);
 
 #endif

@@ -31,6 +31,8 @@ bool unmanaged_member_is_listed(const struct condition *v, const struct replica_
 
 bool unmanaged_repair_is_safe(const struct repair *r, const struct condition *v)
 {
+    if (v->converting != CONVERTING_NOTHING) /* it lacks replicas only by its policy, and still accepts writes */
+        return false;
     if (!v->unmanaged || v->full == 0 || v->full >= v->set_view.wanted)
         return false;
     FOREACH_REPLICA (c, &v->set_view)

@@ -1,0 +1,250 @@
+/* Chooses the next step of a volume's conversion.  The planner takes that step on a copy of the volume's condition, in which the
+ * policy stands for the volume's settings.  Invariant:
+ *   a volume's replication changes only when its in-sync members already contain an exact placement for the new one. */
+#include "master/repair/conversion.h"
+
+#include <stdio.h>
+
+#include "master/repair/step.h"
+
+/* Repair is due whatever the policy says. */
+#define NEEDS_REPAIR (TRAIT(UNDER_REPLICATED) | TRAIT(UNAVAILABLE) | TRAIT(MISPLACED))
+/* With one of these, a volume that matches its policy still has replicas to retire. */
+#define UNFINISHED (TRAIT(OVER_REPLICATED) | TRAIT(BACKFILLING) | TRAIT(CHANGING))
+
+static const struct collection_policy *policy_of(const struct repair *r, const struct condition *v)
+{
+    return fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, v->set_view.collection);
+}
+
+/* DISK_TYPE_ANY if the policy names no type, or one that no server has reported. */
+static uint8_t type_of(const struct collection_policy *p, const struct disk_types *types)
+{
+    uint8_t type;
+
+    return policy_sets(p, POLICY_DISK) && disk_types_find(types, bytes_str(p->disk), &type) ? type : DISK_TYPE_ANY;
+}
+
+bool conversion_disk_type(const struct repair *r, const struct condition *v, uint8_t *out)
+{
+    uint8_t type = type_of(policy_of(r, v), &r->master->topology.disk_types);
+
+    if (type != DISK_TYPE_ANY)
+        *out = type;
+    return type != DISK_TYPE_ANY;
+}
+
+/* ---- what a volume wants ---- */
+
+static bool is_placed(const struct condition *v, struct replica_placement rp)
+{
+    struct data_node *nodes[VIEW_REPLICAS_MAX];
+    uint32_t count = 0;
+
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && !c->draining)
+            nodes[count++] = c->node;
+    return placement_best(rp, nodes, count, count).count == replica_placement_copies(rp);
+}
+
+enum converting conversion_stage(const struct collection_policy *p, const struct disk_types *types, const struct condition *v)
+{
+    uint8_t type = type_of(p, types);
+
+    if (policy_sets(p, POLICY_REPLICATION)) {
+        uint8_t replication = replica_placement_to_byte(p->replication);
+
+        if (v->set_view.set.replication != replication)
+            return is_placed(v, p->replication) ? CONVERTING_SETTING : CONVERTING_PLACEMENT;
+        if (!condition_members_have(v, replication)) /* one was offline, or still being backfilled, when the others changed */
+            return CONVERTING_SETTING;
+    }
+    FOREACH_REPLICA (c, &v->set_view)
+        if (policy_sets(p, POLICY_DISK) && replica_serves(c) && c->replica->disk_type != type)
+            return CONVERTING_DISK_TYPE;
+    return CONVERTING_NOTHING;
+}
+
+void conversion_aim(const struct collection_policy *p, const struct disk_types *types, const struct condition *v,
+                    struct condition *out)
+{
+    enum converting stage = conversion_stage(p, types, v);
+    struct set_view *s = &out->set_view;
+    uint8_t type = type_of(p, types);
+
+    *s = v->set_view;
+    if (policy_sets(p, POLICY_REPLICATION)) {
+        s->set.replication = s->replication = replica_placement_to_byte(p->replication);
+        s->wanted = replica_placement_copies(p->replication);
+    }
+    for (struct replica_view *c = s->replicas; stage == CONVERTING_DISK_TYPE && c < s->replicas + s->count; c++)
+        c->draining |= replica_serves(c) && c->replica->disk_type != type;
+    condition_judge(out);
+    out->converting = stage;
+    out->wanted_disk_type = type;
+}
+
+/* ---- counting ---- */
+
+static void note_wait(struct repair *r, struct work_item *c, const struct condition *v, enum conversion_wait wait, const char *why)
+{
+    const struct collection_policy *p = policy_of(r, v);
+    bool fewer = policy_sets(p, POLICY_REPLICATION) && v->full <= replica_placement_copies(p->replication) &&
+                 !is_placed(v, p->replication);
+
+    c->conversion_waits = true;
+    conversions_note_wait(&r->conversions, v->set_view.collection, wait, fewer, why);
+}
+
+static void note_obstacle(struct repair *r, struct work_item *c, const struct condition *v, enum conversion_wait wait,
+                          const char *before, const char *name, const char *after)
+{
+    char why[STATS_EXAMPLE_BYTES];
+
+    snprintf(why, sizeof why, "Volume %u %s%s%s.", c->volume_id, before, name, after);
+    note_wait(r, c, v, wait, why);
+}
+
+static void note_repair(struct repair *r, struct work_item *c, const struct condition *v)
+{
+    FOREACH_REPLICA (copy, &v->set_view) {
+        if (replica_is_absent(copy) && copy->away_ms != 0) {
+            note_obstacle(r, c, v, CONVERSION_SERVER_DOWN, "has a replica on ", copy->url, ", which is offline");
+            return;
+        }
+    }
+    note_obstacle(r, c, v, CONVERSION_REPAIR, "must be repaired first", "", "");
+}
+
+/* A volume that the scan can find again (conversions_begin_round()) stays queued only while it has its turn. */
+static bool stays_converting(const struct repair *r, const struct work_item *c, const struct condition *v, bool found_by_scan)
+{
+    const struct collection_policy *p = policy_of(r, v);
+
+    if (reconfigure_is_pending(r, &c->reconfiguration, v))
+        return true;
+    if (conversion_stage(p, &r->master->topology.disk_types, v) != CONVERTING_NOTHING)
+        return c->traits != 0 || !found_by_scan ||
+               (c->converting && (c->conversion_waits || r->conversions.active < CONVERSIONS_ACTIVE_MAX));
+    if (!policy_sets(p, POLICY_REPLICATION | POLICY_DISK) || (c->traits & (NEEDS_REPAIR | TRAIT(MOVING))) != 0)
+        return false;
+    /* An excess replica that a new leader finds may be the rest of a conversion. */
+    return (c->converting && (c->traits & UNFINISHED) != 0) || (!r->counted && (c->traits & TRAIT(OVER_REPLICATED)) != 0);
+}
+
+void conversion_count(struct repair *r, struct work_item *c, const struct condition *v)
+{
+    const struct topo_volume *volume = v->set_view.volume;
+    bool in_layout = volume != NULL && conversion_layout_differs(policy_of(r, v), volume->layout);
+
+    c->converting = !set_view_has_expired(&v->set_view) && stays_converting(r, c, v, in_layout);
+    if (!c->converting) {
+        c->conversion_waits = false;
+        c->reconfiguration = (struct reconfiguration){0};
+        return;
+    }
+    if (!in_layout)
+        conversions_add(&r->conversions, v->set_view.collection, 1, v->bytes);
+    if (v->full == 0)
+        note_repair(r, c, v);
+    r->conversions.active += !c->conversion_waits && (c->traits & NEEDS_REPAIR) == 0;
+    if ((c->traits & (NEEDS_REPAIR | TRAIT(MOVING))) == 0)
+        c->urgency = URGENCY_CONVERSION;
+    c->traits = (uint16_t)((c->traits & ~TRAIT(OVER_REPLICATED)) | TRAIT(CONVERTING));
+}
+
+/* ---- a step ---- */
+
+/* Records why the volume cannot be converted as it is, if that is so. */
+static bool is_hindered(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)
+{
+    const struct set_view *s = &v->set_view;
+
+    /* A legacy replica takes no part in a backfill, so it could not be joined or left without rejecting or missing writes. */
+    FOREACH_REPLICA (copy, s) {
+        if (copy->role == ROLE_FULL && copy->legacy) {
+            note_obstacle(r, c, v, CONVERSION_OLD_SERVER, "has a replica on ", copy->url,
+                          ", which runs SeaweedFS or an older dfs. Upgrade that server");
+            return true;
+        }
+    }
+    if (aim->converting == CONVERTING_DISK_TYPE && aim->wanted_disk_type == DISK_TYPE_ANY) {
+        note_obstacle(r, c, v, CONVERSION_NO_ROOM, "needs a disk of type '", disk_type_shown(policy_of(r, v)->disk),
+                      "', which no server has");
+        return true;
+    }
+    /* The members of an unmanaged set were never compared.  A set of one replica would stop expecting one that may know more. */
+    if ((v->unmanaged && s->set.count > 1) || (s->set.flags & SET_IS_UNCONFIRMED) != 0 ||
+        (aim->set_view.wanted == 1 && s->unverified && v->full + v->backfilling < s->set.count)) {
+        note_repair(r, c, v);
+        return true;
+    }
+    return false;
+}
+
+/* Why the step toward the policy was not taken.  `said` is the planner's sentence, if it has one. */
+static void note_outcome(struct repair *r, struct work_item *c, const struct condition *v, const struct stats_examples *said)
+{
+    bool failing = c->failures > 0 || c->reconfiguration.failures > 0;
+    enum conversion_wait wait = r->master->topology.nodes_away > 0 ? CONVERSION_SERVER_DOWN : CONVERSION_NO_ROOM;
+
+    if (said->count == 0)
+        note_repair(r, c, v);
+    else
+        note_wait(r, c, v, failing ? CONVERSION_FAILING : wait, said->first[0]);
+}
+
+static unsigned repair_step(struct repair *r, struct work_item *c, const struct condition *v)
+{
+    return step_take(r, c, v, &r->round.repair_stats.blocked);
+}
+
+static unsigned step_toward(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)
+{
+    struct stats_examples said = {.count = 0};
+    unsigned outcome = step_take(r, c, aim, &said);
+    bool has_begun = aim->converting != CONVERTING_DISK_TYPE && v->full + v->backfilling > v->set_view.wanted;
+
+    if ((outcome & (TRAIT(BLOCKED) | TRAIT(WAITING))) == 0)
+        return outcome & (TRAIT(BACKFILLING) | TRAIT(CHANGING));
+    note_outcome(r, c, v, &said);
+    /* The replicas that it has gained are kept, unless a drain would have to wait for the conversion. */
+    return (v->traits & NEEDS_REPAIR) != 0 || (has_begun && (v->traits & TRAIT(MOVING)) == 0) ? 0 : repair_step(r, c, v);
+}
+
+static unsigned choose_step(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)
+{
+    unsigned outcome;
+
+    if (aim->converting == CONVERTING_NOTHING || c->to != NULL || is_hindered(r, c, v, aim))
+        return repair_step(r, c, v);
+    if ((v->traits & NEEDS_REPAIR) == 0 || aim->converting == CONVERTING_SETTING)
+        return step_toward(r, c, v, aim);
+    outcome = repair_step(r, c, v);
+    if ((outcome & TRAIT(BLOCKED)) != 0) /* the new replication may be possible where the old one is not */
+        return outcome | step_toward(r, c, v, aim);
+    note_repair(r, c, v);
+    return outcome;
+}
+
+unsigned conversion_step(struct repair *r, struct work_item *c, const struct condition *v)
+{
+    struct condition aim;
+    unsigned outcome;
+
+    conversion_aim(policy_of(r, v), &r->master->topology.disk_types, v, &aim);
+    if (!v->brought && (v->traits & NEEDS_REPAIR) == 0) /* no replica is missing that the repair delay could wait for */
+        c->held_ms = 0;
+    c->conversion_waits = false;
+    outcome = choose_step(r, c, v, &aim);
+    if (r->round.repair_stats.locked)
+        note_obstacle(r, c, v, CONVERSION_LOCKED, "is left alone while ", r->round.repair_stats.locked_by,
+                      " holds the lock of `weed shell`");
+    else if (!c->conversion_waits && (outcome & TRAIT(BLOCKED)) != 0)
+        note_repair(r, c, v);
+    if (!c->conversion_waits)
+        conversions_note_progress(&r->conversions, v->set_view.collection);
+    else if (v->traits == 0 && c->failures + c->reconfiguration.failures == 0) /* the next volume gets its turn */
+        c->converting = false;
+    return outcome;
+}

@@ -1,0 +1,102 @@
+/* Sends VolumeConfigure to the members of a volume, and retries with exponential backoff. */
+#include "master/repair/reconfigure.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/repair/planner.h"
+#include "net/pb/volume.pb-c.h"
+#include "net/sys/log.h"
+
+/* Each call flushes two files, so few run at once in the whole cluster. */
+#define CALLS_MAX 16u
+#define CALL_MS   10000u
+/* A server sends a heartbeat as soon as it has stored the value. */
+#define REPORTED_MS         2000u
+#define RETRY_MS            500ull
+#define RETRY_DOUBLINGS_MAX 7u
+/* A server rejects the call while it vacuums the volume, so the first failures are not reported. */
+#define FAILURES_TOLD 3u
+
+struct configure_call {
+    struct repair *repair;
+    uint32_t volume_id;
+    const struct data_node *node;
+};
+
+bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration *state, const struct condition *v)
+{
+    return state->until_ms > planner_now_ms(r) && !condition_members_have(v, state->replication);
+}
+
+static void note_failure(const struct configure_call *call, struct reconfiguration *state, struct bytes why)
+{
+    struct repair *r = call->repair;
+
+    snprintf(r->conversions.failure, sizeof r->conversions.failure, "%.100s did not change the replication of volume %u: %.*s.",
+             call->node->url, call->volume_id, BYTES_SHOWN(why, 200));
+    if (state->retry_ms > planner_now_ms(r)) /* the calls to several members are one attempt */
+        return;
+    state->until_ms = planner_now_ms(r) + REPORTED_MS;
+    state->retry_ms = state->until_ms + (RETRY_MS << state->failures);
+    state->failures += state->failures < RETRY_DOUBLINGS_MAX;
+    if (state->failures == FAILURES_TOLD)
+        log_warning("%s", r->conversions.failure);
+}
+
+static void on_configured(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct configure_call *call = arg;
+    struct repair *r = call->repair;
+    struct work_item *c = id_table_find(&r->work_items, call->volume_id);
+
+    if (status == GRPC_OK)
+        message = bytes_str(((const VolumeServerPb__VolumeConfigureResponse *)response)->error);
+    if (c != NULL && (status != GRPC_OK || message.n > 0))
+        note_failure(call, &c->reconfiguration, message);
+    if (c != NULL)
+        planner_wake(r);
+    r->configure_calls--;
+    free(call);
+}
+
+static bool call_member(struct repair *r, const struct condition *v, struct data_node *n)
+{
+    VolumeServerPb__VolumeConfigureRequest request = VOLUME_SERVER_PB__VOLUME_CONFIGURE_REQUEST__INIT;
+    struct configure_call *call = malloc(sizeof *call);
+    char replication[4];
+
+    if (call == NULL)
+        return false;
+    *call = (struct configure_call){r, v->set_view.set.volume_id, n};
+    replica_placement_format(v->rp, replication);
+    request.volume_id = call->volume_id;
+    request.replication = replication;
+    if (data_node_call(n, r->master->loop, "/volume_server_pb.VolumeServer/VolumeConfigure", &request.base,
+                       &volume_server_pb__volume_configure_response__descriptor, CALL_MS, on_configured, call) != 0) {
+        free(call);
+        return false;
+    }
+    r->configure_calls++;
+    return true;
+}
+
+unsigned reconfigure_step(struct repair *r, struct reconfiguration *state, const struct condition *v,
+                          const struct reporter *blocked)
+{
+    uint8_t replication = replica_placement_to_byte(v->rp);
+    bool may_call = state->retry_ms <= planner_now_ms(r) && r->configure_calls < CALLS_MAX &&
+                    (v->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
+
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (!may_call || !replica_serves(c) || replica_placement_to_byte(c->replica->placement) == replication ||
+            !call_member(r, v, c->node))
+            continue;
+        state->replication = replication;
+        state->until_ms = planner_now_ms(r) + CALL_MS + REPORTED_MS;
+    }
+    if (state->failures < FAILURES_TOLD || condition_members_have(v, replication))
+        return TRAIT(CHANGING);
+    reportf(blocked, "%s", r->conversions.failure);
+    return TRAIT(BLOCKED);
+}
