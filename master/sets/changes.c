@@ -54,6 +54,7 @@ static void log_moves(const struct batch *b)
         [CAUSE_PLANNED] = "is being backfilled",
         [CAUSE_BACKFILLED] = "is a full member",
         [CAUSE_ACCEPTED] = "is accepted as it is",
+        [CAUSE_MOVED] = "has moved to another data directory",
         [CAUSE_CREATED_DEGRADED] = "belongs to a new volume that is under-replicated",
     };
 
@@ -62,7 +63,7 @@ static void log_moves(const struct batch *b)
         uint32_t count = 0;
 
         for (const struct move *m = b->moves; m < b->moves + b->move_count; m++)
-            if (m->cause == cause && count++ == 0)
+            if (m->cause == cause && !(cause == CAUSE_MOVED && m->to == ROLE_OUTSIDE) && count++ == 0)
                 first = m;
         if (first == NULL || texts[cause] == NULL)
             continue;
@@ -181,6 +182,8 @@ static void add_move(struct batch *b, const struct set_view *s, const struct dec
     if (m.from == m.to)
         return;
     m.cause = c != NULL ? v->causes[c - s->replicas] : m.to == ROLE_BACKFILLING ? CAUSE_PLANNED : CAUSE_DISCOVERED;
+    if (v->follows_move)
+        m.cause = CAUSE_MOVED;
     soft_state_location(b->controller, location)->outs += m.from == ROLE_FULL;
     b->moves[b->move_count++] = m;
 }

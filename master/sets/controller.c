@@ -75,6 +75,8 @@ static void give_order(const struct set_view *s, const struct replica_view *c, D
     if (note == NULL || (c->elsewhere && kind == DFS_PB__ORDER_KIND__ORDER_NONE))
         return;
     note->retiring &= kind != DFS_PB__ORDER_KIND__ORDER_NONE; /* it is needed after all */
+    if (kind != note->move_order) /* the move is no longer possible */
+        note->move_order = DFS_PB__ORDER_KIND__ORDER_NONE;
     updates_add_order(note, kind, note->report.generation > s->set.generation ? note->report.generation : s->set.generation);
 }
 

@@ -25,6 +25,7 @@ enum set_cause {
     CAUSE_PLANNED,      /* FILL by controller_backfill() */
     CAUSE_BACKFILLED,   /* IN */
     CAUSE_ACCEPTED,
+    CAUSE_MOVED,        /* by controller_move(): the source leaves the set, and the target takes its place */
     CAUSE_CREATED_DEGRADED, /* a new volume has fewer replicas than it wants, and no other is on its way */
 };
 
@@ -69,6 +70,12 @@ int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t locat
 /* The replica steps down, goes OUT, and is quarantined.  To retire a full member, as many others must remain as the replication
  * asks for; for a backfilling one or one outside the set, one suffices.  Not for a legacy replica. */
 int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location);
+/* Has a member's server move it to another of its data directories, `to`.  The server then continues without a leader, and
+ * replica_view.move shows its state.  Returns 0 also if that move is running, and DFS_EBUSY if another one is.  DFS_EDENIED:
+ * rules_why_no_move() has a reason.  DFS_EUNSUPPORTED: the server is too old.  DFS_EINVAL: `to` is not another directory of it. */
+int controller_move(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t to);
+/* Cancels the member's move, unless its server has already switched to the target, and clears MOVE_FAILED. */
+int controller_cancel_move(struct controller *k, uint32_t volume_id, uint32_t location);
 /* Forgets an expected or backfilling replica, or an offline member of an unmanaged set that is not its last.  The files stay. */
 int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t location);
 /* Makes that replica, whose server must be live, a full member, and takes all offline members OUT.  DFS_EBUSY while they may

@@ -6,6 +6,7 @@
 #include "master/sets/member_history.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 
 void controller_watch(struct controller *k, const struct controller_watch *w)
 {
@@ -87,6 +88,52 @@ int controller_retire(struct controller *k, uint32_t volume_id, uint32_t locatio
         soft_state_touch(k, volume_id);
     }
     return rc;
+}
+
+/* The ids start from the clock, because the server may remember one from an earlier leader. */
+static void request_move_order(struct controller *k, struct replica_note *c, DfsPb__OrderKind kind, uint32_t to)
+{
+    if (k->last_move_id == 0)
+        k->last_move_id = (uint32_t)(clock_wall_ns() >> 10);
+    c->move_id = ++k->last_move_id;
+    c->move_to = to;
+    c->move_order = (uint8_t)kind;
+    c->order = DFS_PB__ORDER_KIND__ORDER_NONE; /* an order of the same kind is sent again */
+    soft_state_touch(k, c->volume_id);
+}
+
+int controller_move(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t to)
+{
+    struct set_view s;
+    const struct replica_view *c = set_view_get(k, volume_id, &s) ? set_view_replica(&s, from) : NULL;
+
+    if (c == NULL || to == 0 || to > k->fsm->location_count)
+        return DFS_ENOTFOUND;
+    if (c->move == MOVE_RUNNING)
+        return c->move_to == to ? 0 : DFS_EBUSY;
+    if (replica_report_says_switched(c->report)) /* its server has yet to learn that the last move has ended */
+        return DFS_EBUSY;
+    if (c->heard && !c->supports_moves)
+        return DFS_EUNSUPPORTED;
+    if (c->heard && (to == from || soft_state_location(k, to)->owner != c->node->session))
+        return DFS_EINVAL;
+    int rc = ask(k, volume_id, from, rules_move);
+
+    if (rc == 0)
+        request_move_order(k, soft_state_find(c->node->session, volume_id), DFS_PB__ORDER_KIND__ORDER_MOVE, to);
+    return rc;
+}
+
+int controller_cancel_move(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    struct set_view s;
+    const struct replica_view *c = set_view_get(k, volume_id, &s) ? set_view_replica(&s, location) : NULL;
+
+    if (c == NULL)
+        return DFS_ENOTFOUND;
+    if (c->move != MOVE_NONE && c->move_order != DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
+        request_move_order(k, soft_state_find(c->node->session, volume_id), DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE, 0);
+    return 0;
 }
 
 int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t location)

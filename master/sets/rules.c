@@ -1,7 +1,8 @@
 /* The rules that derive a volume's next replica set.  Invariants, checked in conclude():
  * - A set that is not deleted has a full member.
  * - A full member leaves a managed set only when it has stepped down or no lease covers it.
- * - A replica becomes a full member of a managed set only when it was backfilled in this generation, or an operator accepts it. */
+ * - A replica becomes a full member of a managed set only when it was backfilled in this generation, or an operator accepts it.
+ * - A local move is the exception to both: it replaces the location of a full member, and changes nothing else. */
 #include "master/sets/rules.h"
 
 #include <string.h>
@@ -154,7 +155,7 @@ static void conclude(const struct set_view *s, struct decision *v)
         return;
     v->set.generation = erased ? 0 : s->set.generation + (s->set.flags & SET_IS_UNCONFIRMED ? RULES_LEAP : 1);
     CHECK(set_record_is_valid(&v->set));
-    if (s->set.generation != 0 && !((s->set.flags | v->set.flags) & (SET_IS_UNMANAGED | SET_IS_DELETED)))
+    if (s->set.generation != 0 && !((s->set.flags | v->set.flags) & (SET_IS_UNMANAGED | SET_IS_DELETED)) && !v->follows_move)
         check_managed(s, v);
 }
 
@@ -251,8 +252,9 @@ static bool may_join(const struct set_view *s, struct decision *v, const struct 
 {
     if (!(v->set.flags & SET_WAS_MANAGED) || (c->role == ROLE_OUTSIDE && c->brought))
         return true;
-    if (s->wanted == 1) /* moved there manually */
-        return c->report->generation == 0 && s->set.count == 1 && (s->replicas[0].missing || s->replicas[0].dir_gone);
+    if (s->wanted == 1) /* moved there manually, and not left by a local move */
+        return c->report->generation == 0 && !c->draining && !replica_report_says_switched(c->report) && s->set.count == 1 &&
+               (s->replicas[0].missing || s->replicas[0].dir_gone);
     if (count_staying(s) >= s->wanted || !is_even(s, c))
         return false;
     v->again |= !c->settled;
@@ -420,7 +422,7 @@ static void create_set(const struct set_view *s, struct decision *v)
 
 static bool was_put_there(const struct replica_view *c)
 {
-    return c->role == ROLE_OUTSIDE && (c->report->generation == 0 || c->brought);
+    return c->role == ROLE_OUTSIDE && ((c->report->generation == 0 && !replica_report_says_switched(c->report)) || c->brought);
 }
 
 /* A replica that neither the set nor its own server knows as a former member was added since, and revives the volume. */
@@ -635,6 +637,56 @@ static void judge_managed(const struct set_view *s, struct decision *v)
     take_out_after_the_end(s, v);
 }
 
+/* ---- local moves ---- */
+
+const char *rules_why_no_move(const struct set_view *s, uint32_t location)
+{
+    const struct replica_view *c = set_view_replica(s, location);
+
+    if (c == NULL || c->role != ROLE_FULL)
+        return "the replica is not an in-sync member of its replica set";
+    if (!stays(s, c) || !c->reported || c->retiring)
+        return "the replica is not being served";
+    if (s->set.flags & SET_IS_UNCONFIRMED)
+        return "its replica set is unconfirmed";
+    if ((s->set.flags & SET_IS_UNMANAGED) && (s->wanted > 1 || set_record_count(&s->set, ROLE_FULL) > 1))
+        return "its replica set is unmanaged and has several replicas";
+    if (set_record_count(&s->set, ROLE_BACKFILLING) > 0)
+        return "a replica of the volume is being backfilled";
+    return count_staying(s) < set_record_count(&s->set, ROLE_FULL) ? "another replica of the volume is offline" : NULL;
+}
+
+/* The target takes the position of the source, which need not be fenced: its server has stopped serving it.  A report for an older
+ * generation is void, because the source may have been served again while the target was missing. */
+static bool follow_move(const struct set_view *s, struct decision *v)
+{
+    FOREACH_REPLICA (c, s) {
+        const struct replica_report *r = c->report;
+
+        if (!replica_report_says_switched(r) || r->move_generation != s->set.generation || c->move_to == 0 || !is_of_use(c) ||
+            has_stepped_down(s, c) || c->restored || set_record_role(&s->set, r->move_from) != ROLE_FULL ||
+            set_record_role(&s->set, c->move_to) <= ROLE_BACKFILLING)
+            continue;
+        set_record_put(&v->set, c->move_to, ROLE_OUTSIDE);
+        for (struct set_member *m = v->set.members; m < v->set.members + v->set.count; m++)
+            if (m->location == r->move_from)
+                m->location = c->move_to;
+        v->follows_move = true;
+        return true;
+    }
+    return false;
+}
+
+static void order_moves(const struct set_view *s, struct decision *v)
+{
+    FOREACH_REPLICA (c, s) {
+        bool possible = c->move_order != ORDER(MOVE) || rules_why_no_move(s, c->location) == NULL;
+
+        if (possible && v->orders[c - s->replicas] == ORDER(NONE))
+            v->orders[c - s->replicas] = (uint8_t)c->move_order;
+    }
+}
+
 /* ---- all sets ---- */
 
 static void order_retirements(const struct set_view *s, struct decision *v)
@@ -682,9 +734,10 @@ void rules_judge(const struct set_view *s, struct decision *out)
         if (!all_have_reported(s))
             return;
         set_flag(out, SET_IS_UNCONFIRMED, false);
-    } else {
+    } else if (!follow_move(s, out)) {
         (s->set.flags & SET_IS_UNMANAGED ? judge_unmanaged : judge_managed)(s, out);
         order_retirements(s, out);
+        order_moves(s, out);
     }
     conclude(s, out);
 }
@@ -752,6 +805,21 @@ int rules_retire(const struct set_view *s, uint32_t location, struct decision *o
             return DFS_EDENIED;
     }
     conclude(s, out);
+    return 0;
+}
+
+/* A single replica gets a new generation first, which its server stores in the source directory.  Files that the source keeps
+ * through a crash are then known to be stale, and the target of an earlier move can no longer take its place. */
+int rules_move(const struct set_view *s, uint32_t location, struct decision *out)
+{
+    if (rules_why_no_move(s, location) != NULL)
+        return DFS_EDENIED;
+    begin(s, out);
+    if (s->set.flags & SET_IS_UNMANAGED) {
+        set_flag(out, SET_IS_PUBLISHED | SET_WAS_MANAGED, true);
+        out->changes = true;
+        conclude(s, out);
+    }
     return 0;
 }
 

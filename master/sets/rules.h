@@ -13,6 +13,7 @@ struct decision {
     bool changes;
     struct set_record set; /* with its next generation, if it changes */
     bool again;            /* the decision may change with time alone */
+    bool follows_move;     /* the only change is that a member's location is replaced by the target of its move */
     /* Indexed like the view's replicas: */
     uint8_t causes[VIEW_REPLICAS_MAX]; /* enum set_cause */
     uint8_t orders[VIEW_REPLICAS_MAX]; /* DfsPb__OrderKind, for the present generation */
@@ -30,12 +31,15 @@ bool rules_is_ahead(const struct set_view *s, uint32_t generation);
  * catch up.  So backfill is forbidden beside a legacy member, and while the set would still need an offline member, because the
  * log does not say whether that one is legacy.  Such a set gets its replicas by VolumeCopy. */
 bool rules_forbid_backfill(const struct set_view *s);
+/* Why the member at that location cannot begin a local move now, as a clause; NULL if it can. */
+const char *rules_why_no_move(const struct set_view *s, uint32_t location);
 /* Adopts such a newer set, of which a server has reported the generation, the members and SET_IS_UNMANAGED. */
 void rules_adopt(const struct set_view *s, const struct set_record *told, struct decision *out);
 
 /* The decisions behind the controller.h functions of the same names, with the same errors. */
 int rules_backfill(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_retire(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_move(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_abandon(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_accept(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_write_off(const struct set_view *s, struct decision *out);

@@ -240,6 +240,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
     a->background_bytes_per_s = b->background_bytes_per_s;
     a->reports_needs_out = b->reports_needs_out != 0;
+    a->supports_moves = b->supports_moves != 0;
     a->node->supports_degraded_writes = b->supports_degraded_writes != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;

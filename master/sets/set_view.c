@@ -6,11 +6,29 @@
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
 
+/* The target of the move that the server has reported; 0 = none. */
+static uint32_t move_target(const struct replica_note *note)
+{
+    const struct session *a = note->session;
+    bool known = note->report.move_state != DFS_PB__MOVE_STATE__MOVE_STATE_NONE && note->report.move_dir < a->location_count;
+
+    return known ? a->locations[note->report.move_dir] : 0;
+}
+
+/* Whether the set names the target of a move already.  The server reports the source until it has learned of that. */
+static bool has_followed_move(const struct set_view *s, const struct replica_note *note)
+{
+    return note != NULL && replica_report_says_switched(&note->report) && set_record_role(&s->set, move_target(note)) == ROLE_FULL;
+}
+
 /* The location of the server's replica; 0 = not known. */
-static uint32_t location_of(const struct session *a, const struct replica_note *note, const struct replica *r)
+static uint32_t location_of(const struct set_view *s, const struct session *a, const struct replica_note *note,
+                            const struct replica *r)
 {
     if (a == NULL || a->location_count == 0)
         return 0;
+    if (has_followed_move(s, note))
+        return move_target(note);
     if (r != NULL && r->located && (note == NULL || replica_report_says_gone(&note->report)))
         return a->locations[r->disk_id < a->location_count ? r->disk_id : 0];
     if (note != NULL)
@@ -18,14 +36,28 @@ static uint32_t location_of(const struct session *a, const struct replica_note *
     return a->location_count == 1 ? a->locations[0] : 0;
 }
 
+static void add_move(const struct set_view *s, struct replica_view *c, const struct replica_note *note)
+{
+    bool requested = note->move_order == DFS_PB__ORDER_KIND__ORDER_MOVE;
+
+    c->move_order = note->move_order;
+    if (requested && !replica_report_says_switched(c->report))
+        c->move_to = note->move_to;
+    else if (!has_followed_move(s, note))
+        c->move_to = move_target(note);
+    if (c->move_to != 0)
+        c->move = !requested && c->report->move_state == DFS_PB__MOVE_STATE__MOVE_STATE_FAILED ? MOVE_FAILED : MOVE_RUNNING;
+}
+
 static void add_reports(struct set_view *s, struct replica_view *c, const struct session *a)
 {
     const struct replica_note *note = soft_state_find(a, s->set.volume_id);
     const struct replica *r = s->volume != NULL ? topo_volume_replica(s->volume, a->node) : NULL;
-    uint32_t location = location_of(a, note, r);
+    uint32_t location = location_of(s, a, note, r);
 
     c->node = a->node;
     c->reports_needs_out = a->reports_needs_out;
+    c->supports_moves = a->supports_moves;
     c->supports_degraded_writes = a->node->supports_degraded_writes;
     c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
@@ -43,6 +75,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
     c->brought = note->brought;
     c->out_deferred = note->out_deferred;
     c->returned = member_history_was_stopped(a->controller, s->set.volume_id, c->location);
+    add_move(s, c, note);
     s->unverified &= !(note->known_good && c->role == ROLE_FULL);
 }
 
@@ -105,11 +138,11 @@ static void add_those_outside(struct controller *k, struct set_view *s)
         const struct replica *r = &s->volume->replicas[i];
         const struct session *a = r->node->session;
 
-        add_if_outside(k, s, location_of(a, a != NULL ? soft_state_find(a, id) : NULL, r));
+        add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
     }
     for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
         if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
-            add_if_outside(k, s, location_of(c->session, c, NULL));
+            add_if_outside(k, s, location_of(s, c->session, c, NULL));
 }
 
 /* The volume's properties come from its full members; without a set, from any replica. */

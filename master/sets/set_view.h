@@ -22,7 +22,18 @@ struct replica_report {
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
     char *why;              /* or NULL */
     uint64_t *corrupt_keys; /* REPORT_KEYS_MAX of them, 0 = none; or NULL */
+
+    /* its MoveReport */
+    uint8_t move_state; /* DfsPb__MoveState */
+    uint8_t move_dir;
+    bool move_unreadable;
+    uint32_t move_from; /* a location; 0 = unknown */
+    uint32_t move_generation;
+    char *move_why; /* or NULL */
 };
+
+/* The state of a local move (controller_move()).  MOVE_RUNNING lasts from the request until the set names the target. */
+enum move_state { MOVE_NONE, MOVE_RUNNING, MOVE_FAILED };
 
 struct replica_view {
     uint32_t location;
@@ -33,6 +44,9 @@ struct replica_view {
     const struct replica_report *report; /* never NULL; zeros if its server is offline or has not reported it */
     uint64_t away_ms;                    /* loop time since its server is not live, at the earliest when this leader took over; 0 =
                                           * live */
+    enum move_state move;
+    uint32_t move_to;                    /* the target location, unless MOVE_NONE */
+    DfsPb__OrderKind move_order;         /* ORDER_MOVE or ORDER_CANCEL_MOVE, until its server has acknowledged it */
     bool heard;                          /* live: its server is up, responds, has reported all its sets, and is not stopping */
     bool legacy;                         /* its server is up and does not support generations */
     bool missing;                        /* its server has listed all its volumes, and not this one */
@@ -47,6 +61,7 @@ struct replica_view {
     bool stopped;                     /* fenced because its server is down or stopping, not because it hangs */
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
     bool supports_degraded_writes;    /* its server has announced that it follows -minReplicas */
+    bool supports_moves;              /* its server has announced that it follows ORDER_MOVE */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
     bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */
@@ -74,6 +89,11 @@ struct set_view {
 static inline bool replica_report_says_gone(const struct replica_report *r)
 {
     return r->state == DFS_PB__REPLICA_STATE__REPLICA_ABSENT || r->state == DFS_PB__REPLICA_STATE__REPLICA_DELETED;
+}
+
+static inline bool replica_report_says_switched(const struct replica_report *r)
+{
+    return r->move_state == DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED;
 }
 
 /* The replica at that location, or NULL. */

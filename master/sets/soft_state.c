@@ -180,6 +180,23 @@ static void release_report(struct replica_report *r)
 {
     free(r->why);
     free(r->corrupt_keys);
+    free(r->move_why);
+}
+
+static void note_move(struct replica_note *c, const DfsPb__MoveReport *m)
+{
+    const struct session *a = c->session;
+
+    if (m->id == c->move_id)
+        c->move_order = DFS_PB__ORDER_KIND__ORDER_NONE;
+    if (m->to_dir_index >= DATA_NODE_UUIDS_MAX || (unsigned)m->state > DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED)
+        return;
+    c->report.move_state = (uint8_t)m->state;
+    c->report.move_dir = (uint8_t)m->to_dir_index;
+    c->report.move_unreadable = m->unreadable;
+    c->report.move_from = m->from_uuid[0] != '\0' ? locations_find(a->controller->locations, m->from_uuid, a->node->url) : 0;
+    c->report.move_generation = m->generation;
+    c->report.move_why = m->why[0] != '\0' ? strndup(m->why, WHY_BYTES_MAX) : NULL;
 }
 
 bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
@@ -210,6 +227,8 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
     };
     if (c->report.corrupt_keys != NULL)
         memcpy(c->report.corrupt_keys, r->corrupt_keys, min_u64(r->n_corrupt_keys, REPORT_KEYS_MAX) * sizeof(uint64_t));
+    if (r->move != NULL)
+        note_move(c, r->move);
     soft_state_touch(a->controller, r->volume_id);
     return true;
 }

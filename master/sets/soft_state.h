@@ -36,7 +36,7 @@ struct session {
     bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
-    bool reports_needs_out;
+    bool reports_needs_out, supports_moves;
     bool pinged, silent;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
@@ -56,6 +56,8 @@ struct replica_note {
     uint32_t order_generation;
     uint8_t order; /* DfsPb__OrderKind: the last one */
     uint8_t dir;
+    uint8_t move_order; /* DfsPb__OrderKind: a request to start or cancel a move, until the server reports move_id */
+    uint32_t move_id, move_to;
     bool retiring, brought;
     bool known_good;   /* member_history.h */
     bool out_deferred; /* set_view.h */
@@ -106,6 +108,7 @@ struct controller {
     bool short_of_memory; /* state is incomplete: no lease is granted until it is rebuilt */
     bool unbound;         /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
+    uint32_t last_move_id;
     struct loop_timer work, tick;
 
     struct id_table volumes; /* of volume_note */

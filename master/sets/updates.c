@@ -262,6 +262,22 @@ static void grant_lease(struct session *a, DfsPb__SetUpdate *message)
     message->min_replicas = a->controller->fsm->min_replicas;
 }
 
+/* A source that cannot be written keeps its files, without a generation.  Only its peers, or the drain, tell them from files that
+ * an operator has put there (may_join() in rules.c). */
+static void describe_move(const struct replica_note *c, DfsPb__ReplicaOrder *order)
+{
+    const struct session *a = c->session;
+    const struct fsm *fsm = a->controller->fsm;
+    struct set_record set;
+
+    order->move_id = c->move_id;
+    if (c->order != DFS_PB__ORDER_KIND__ORDER_MOVE || c->dir >= a->location_count)
+        return;
+    fsm_sets_find(&fsm->sets, c->volume_id, &set);
+    order->to_uuid = pb_text(fsm->locations[c->move_to - 1].uuid);
+    order->source_may_remain = !(set.flags & SET_IS_UNMANAGED) || fsm->locations[a->locations[c->dir] - 1].use != LOCATION_IN_USE;
+}
+
 static void add_orders(struct session *a, struct update *l)
 {
     size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
@@ -277,6 +293,7 @@ static void add_orders(struct session *a, struct update *l)
         order->volume_id = c->volume_id;
         order->generation = c->order_generation;
         order->kind = c->order;
+        describe_move(c, order);
         l->message.n_orders++;
     }
 }
