@@ -70,6 +70,11 @@ enum command_id {
     CMD_BALANCE,
     CMD_DRAIN,
     CMD_ACCEPT,
+    CMD_SEAL,
+    CMD_UNSEAL,
+    CMD_COLLECTION_RM,
+    CMD_SCRUB,
+    CMD_VACUUM,
     CMD_JOURNAL_CHECK,
     CMD_JOURNAL_REBUILD,
     CMD_JOURNAL_ACCEPT,
@@ -97,14 +102,15 @@ typedef __uint128_t option_scope;
 #define IN_GATEWAYS (IN(NBD) | IN(S3))
 #define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
 #define IN_TOOLS (IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
-#define IN_ADMIN (IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
+#define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
+#define IN_ADMIN (IN_MAINTENANCE | IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
 #define IN_DRY_RUN \
-    (IN(UNDO) | IN(PURGE) | \
+    (IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
      IN(ACCEPT))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))

@@ -1,5 +1,6 @@
 /* The one table of options, and the table of commands. */
 #include <stddef.h>
+#include <stdlib.h>
 
 #include "conf/config.h"
 #include "conf/duration.h"
@@ -48,6 +49,14 @@ static const char *check_ttl(const char *value)
 static const char *check_collection(const char *value)
 {
     return name_is_safe(bytes_str(value)) ? NULL : "must consist of letters, digits, '_', '-' and '.'";
+}
+
+static const char *check_ratio(const char *value)
+{
+    char *end;
+    double ratio = strtod(value, &end);
+
+    return *end == '\0' && ratio >= 0 && ratio <= 1 ? NULL : "must be a number from 0 to 1, such as 0.3";
 }
 
 static const char *check_run_name(const char *value)
@@ -642,6 +651,16 @@ const struct option option_table[] = {
      "Wait until the server can be stopped. The masters continue the drain either way.", NULL},
     {"collection", NULL, IN(UNDO) | IN(PURGE), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
      "Act on the volumes of this collection instead of on single files.", NULL},
+    {"collection", NULL, IN(SCRUB) | IN(VACUUM), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
+     "Act only on the volumes of this collection.", NULL},
+    {"node", NULL, IN(SCRUB), OPTION_TEXT, TOOL(node), 0, 0, 0, NULL, "", "host:port", "Scrub only the replicas on this server.",
+     NULL},
+    {"garbageThreshold", NULL, IN(VACUUM), OPTION_TEXT, TOOL(garbage_threshold), 0, 0, 0, NULL, "", "ratio",
+     "Vacuum the replicas with at least this share of garbage, from 0 to 1. The default is 0 for named volumes, and otherwise the "
+     "masters' -garbageThreshold.",
+     check_ratio},
+    {"wait", NULL, IN(SCRUB) | IN(VACUUM), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
+     "Show the progress until the work is done.", NULL},
     {"since", NULL, IN(UNDO), OPTION_TEXT, TOOL(since), 0, 0, 0, NULL, "", "time",
      "Restore what was deleted, overwritten or dropped since this time, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d.", NULL},
     {"prefix", NULL, IN(UNDO) | IN(PURGE), OPTION_BOOL, TOOL(is_prefix), 0, 0, 0, NULL, "false", NULL,
@@ -803,6 +822,14 @@ const struct command command_table[CMD_COUNT] = {
                    "dfs volume drain -master 127.0.0.1:9333 127.0.0.1:8080", true},
     [CMD_ACCEPT] = {"volume accept", "ID SERVER", "continue with a stale replica of a volume whose other replicas are lost",
                     "dfs volume accept -master 127.0.0.1:9333 7 127.0.0.1:8080", true},
+    [CMD_SEAL] = {"volume seal", "ID ...", "stop writes to volumes; reads and deletes go on", "dfs volume seal 7", true},
+    [CMD_UNSEAL] = {"volume unseal", "ID ...", "let sealed or read-only volumes take writes again", "dfs volume unseal 7", true},
+    [CMD_COLLECTION_RM] = {"collection rm", "NAME", "move a collection with all its files to the trash",
+                           "dfs collection rm photos -dryRun", true},
+    [CMD_SCRUB] = {"scrub", "[ID ...]", "verify the checksums of volumes now, and repair corrupt records",
+                   "dfs scrub -collection photos", true},
+    [CMD_VACUUM] = {"vacuum", "[ID ...]", "rewrite volumes without their deleted files", "dfs vacuum -garbageThreshold 0.1 -dryRun",
+                    true},
     [CMD_JOURNAL_CHECK] = {"journal check", "[NAME ...]", "verify virtual disks and S3 partitions, and clean up after crashes",
                            "dfs journal check -master 127.0.0.1:9333", true},
     [CMD_JOURNAL_REBUILD] = {"journal rebuild", NULL, "find disks and S3 buckets after the masters' state was lost or restored",

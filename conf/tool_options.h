@@ -21,6 +21,8 @@ struct tool_options {
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;
     bool purge_all;
+    bool names_collection;   /* -collection is given, which may name the default collection "" */
+    const char *node, *garbage_threshold; /* scrub; vacuum */
     bool is_prefix;          /* undo, purge: of S3 keys */
     bool use_public_url;
     bool fsync, overwrite, allow_stale;

@@ -226,11 +226,9 @@ static void on_logged(void *arg, int rc, const char *why)
     end_step(d);
 }
 
-int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w)
+int collection_may_delete(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
-    char text[COLLECTION_NAME_MAX + 1];
-    struct deletion *d;
-    int rc, found = name.n == 0 ? DFS_EINVAL : collection_find(m, name, text);
+    int found = name.n == 0 ? DFS_EINVAL : collection_find(m, name, text);
 
     if (found == DFS_EINVAL)
         return found;
@@ -240,6 +238,17 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return DFS_EAGAIN;
     if (found != 0 && !fsm_sets_in_collection(&raft_cluster_fsm(m->raft)->sets, fsm_collection_hash(text)))
         return found;
+    return 0;
+}
+
+int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w)
+{
+    char text[COLLECTION_NAME_MAX + 1];
+    struct deletion *d;
+    int rc = collection_may_delete(m, name, text);
+
+    if (rc != 0)
+        return rc;
     d = calloc(1, sizeof *d);
     if (d == NULL)
         return DFS_ENOMEM;

@@ -18,6 +18,7 @@
 #include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
+#include "master/vacuum/vacuum_tally.h"
 #include "net/auth/gate.h"
 #include "net/chunkq.h"
 #include "net/http/http_client.h"
@@ -52,6 +53,7 @@ struct vacuum_history {
     uint32_t result_count;
     uint64_t started_s, looked_at, vacuumed; /* of the last run */
     bool any_failing; /* false: no volume has a vacuum_backoff */
+    struct vacuum_tallies tallies;
 };
 
 enum master_count {
@@ -156,6 +158,8 @@ void heartbeat_take_over(struct master_server *m);
  * when a run is under way.  Only on the leader.
  * DFS_ECANCELLED when the master is stopping, DFS_EINVAL, DFS_ENOMEM. */
 int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w);
+/* The same with the threshold of a new tally, in which the run counts until it marks the tally as done or unused. */
+int vacuum_start_tallied(struct master_server *m, uint32_t only_volume, const char *collection, struct vacuum_tally *tally);
 /* The last run and the volumes whose vacuum fails, for /dir/status: a JSON value. */
 void vacuum_status(struct master_server *m, struct jsonw *w);
 
@@ -167,6 +171,8 @@ void status_collection(struct master_server *m, const char *name, bool detail, s
 void master_metrics(struct master_server *m, struct text_buffer *out);
 
 /* ---- collection.c ---- */
+/* Returns 0 if collection_delete() would begin, or else its error.  Writes the name as text, unless it returns DFS_EINVAL. */
+int collection_may_delete(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
 /* Deletes every volume of it on every server; w->fn is called when this has returned 0, never inside.  DFS_ENOTFOUND; DFS_EAGAIN:
  * not all servers have told what they have; DFS_EUNAVAILABLE: its only server is down; DFS_EBUSY, DFS_EINVAL, DFS_ENOMEM;
  * DFS_EDENIED: it holds journals. */

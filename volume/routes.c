@@ -10,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "volume/health/admin_requests.h"
+#include "volume/health/scrub_run.h"
 #include "volume/health/volume_status.h"
 #include "volume/http/phases.h"
 #include "volume/read/handlers_read.h"
@@ -115,6 +116,7 @@ static const struct route routes[] = {
     {"/delete", PERM_BATCH, MAIN, ANY & ~(1 << HTTP_HEAD), delete_batch, NULL},
     {"/submit", PERM_WRITE, MAIN, WRITES, submit_file, NULL},
     {"/scrub", PERM_ADMIN, MAIN, WRITES, scrub_request, NULL},
+    {"/scrub/run", PERM_ADMIN, MAIN, WRITES, scrub_run_request, NULL},
     {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
     {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
     {"/admin/", PERM_PUBLIC, MAIN, ANY, NULL, reply_no_admin},

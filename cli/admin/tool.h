@@ -22,5 +22,13 @@ int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv);
 int tool_clear_disk(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 int tool_accept(const struct tool_options *o, int argc, char **argv);
+/* argv: volume ids, or none for -collection or for all volumes.  They fail if errors or corrupt records remain. */
+int tool_scrub(const struct tool_options *o, int argc, char **argv);
+int tool_vacuum(const struct tool_options *o, int argc, char **argv);
+/* argv: volume ids.  They fail if a replica is offline, after changing the others. */
+int tool_seal(const struct tool_options *o, int argc, char **argv);
+int tool_unseal(const struct tool_options *o, int argc, char **argv);
+/* argv: the name of a collection. */
+int tool_collection_rm(const struct tool_options *o, int argc, char **argv);
 
 #endif

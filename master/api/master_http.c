@@ -317,19 +317,12 @@ static void on_vacuumed(struct job_waiter *w, int rc, const char *why)
 
 static void run_vacuum(struct master_req *q)
 {
-    struct bytes text = http_params_get(&q->params, "garbageThreshold");
     double threshold = q->master->options.garbage_threshold;
     uint64_t only = 0;
-    char *end;
     int rc;
 
-    if (text.n != 0) {
-        threshold = strtod(text.p, &end);
-        if (*end != '\0' || !(threshold >= 0 && threshold <= 1)) {
-            http_reply_error(q->http, 406, "garbageThreshold must be a number from 0 to 1");
-            return;
-        }
-    }
+    if (!master_req_garbage_threshold(q, &threshold))
+        return;
     if (http_params_u64(&q->params, "volumeId", 0, &only) != 0 || only > UINT32_MAX) {
         http_reply_error(q->http, 406, "volumeId must be a number");
         return;
@@ -392,12 +385,15 @@ static const struct master_route routes[] = {
     {"/vol/sets", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
     {"/vol/grow", PERM_ADMIN, 0, BY_LEADER_ONCE, run_grow},
     {"/vol/vacuum", PERM_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
+    {"/vol/vacuum/run", PERM_ADMIN, 0, BY_LEADER, master_vacuum_run},
+    {"/vol/seal", PERM_ADMIN, 0, BY_LEADER_LONG, master_seal},
     {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, master_repair},
     {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, master_balance},
     {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, master_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
     {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
+    {"/col/rm", PERM_ADMIN, 0, BY_LEADER_ONCE, master_collection_remove},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
     {"/delete", PERM_DELETE, 0, BY_LEADER_ONCE, batch_delete},
     {"/collection/info", PERM_CLIENT, 0, BY_LEADER, run_collection_info},

@@ -66,6 +66,14 @@ void master_balance(struct master_req *q);
 void master_drain(struct master_req *q);
 void master_accept(struct master_req *q);
 
+/* ---- maintenance_http.c ---- */
+/* Replaces *threshold if the request has a garbageThreshold.  Returns false after responding with an error. */
+bool master_req_garbage_threshold(struct master_req *q, double *threshold);
+/* /vol/vacuum/run, /vol/seal and /col/rm, on the leader. */
+void master_vacuum_run(struct master_req *q);
+void master_seal(struct master_req *q);
+void master_collection_remove(struct master_req *q);
+
 /* ---- journal_http.c ---- */
 /* /journal, on the leader. */
 void master_journal(struct master_req *q);

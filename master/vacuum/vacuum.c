@@ -38,6 +38,7 @@ struct vacuum_scope {
     bool any_collection;
     char collection[COLLECTION_NAME_MAX + 1];
     bool asked_for; /* on request, not periodic */
+    struct vacuum_tally *tally; /* or NULL */
 };
 
 struct vacuum_replica {
@@ -104,11 +105,36 @@ static void leave_volume(struct vacuum_try *t)
         job_end(&t->beside, 0, "");
 }
 
+static bool is_dry_run(const struct vacuum_run *r)
+{
+    return r->scope.tally != NULL && r->scope.tally->is_dry_run;
+}
+
+static void add_to_tally(struct vacuum_tally *tally, const struct vacuum_try *t)
+{
+    bool is_chosen = false, is_committed = false;
+
+    for (uint32_t i = 0; i < t->replica_count; i++) {
+        is_chosen |= t->replicas[i].progress != LEFT_ALONE;
+        is_committed |= t->replicas[i].progress == COMMITTED;
+    }
+    tally->checked++;
+    if (t->failed)
+        vacuum_tally_failure(tally, t->volume_id, t->why);
+    else if (is_committed || (is_chosen && tally->is_dry_run))
+        tally->vacuumed++;
+    else if (is_chosen)
+        tally->skipped++;
+}
+
 /* Done with this volume; the next one in a fresh step of the loop, so that no stack grows and assigns get their turn. */
 static void end_volume(struct vacuum_try *t)
 {
-    bool counts = !t->again && !t->run->given_up;
+    struct vacuum_tally *tally = t->run->scope.tally;
+    bool counts = !t->again && !t->run->given_up && !is_dry_run(t->run);
 
+    if (tally != NULL && !t->again)
+        add_to_tally(tally, t);
     if (counts && t->failed)
         vacuum_history_failed(t->run->master, t->volume_id, t->why);
     else if (counts)
@@ -184,9 +210,11 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
     } else {
         const VolumeServerPb__VacuumVolumeCommitResponse *resp =
             (const VolumeServerPb__VacuumVolumeCommitResponse *)response;
+        uint64_t before = size_before(known, rep->garbage, resp->volume_size);
 
-        vacuum_history_done(t->run->master, t->volume_id, rep->garbage, size_before(known, rep->garbage, resp->volume_size),
-                            resp->volume_size);
+        vacuum_history_done(t->run->master, t->volume_id, rep->garbage, before, resp->volume_size);
+        if (t->run->scope.tally != NULL && before > resp->volume_size)
+            t->run->scope.tally->garbage_bytes += before - resp->volume_size;
         if (known != NULL) {
             struct replica now = *known;
 
@@ -305,6 +333,18 @@ static void start_compact(struct vacuum_try *t)
 
 /* ---- check ---- */
 
+static void count_garbage(const struct vacuum_try *t)
+{
+    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+
+    for (const struct vacuum_replica *rep = t->replicas; v != NULL && rep < t->replicas + t->replica_count; rep++) {
+        const struct replica *known = topo_volume_replica(v, rep->node);
+
+        if (known != NULL && rep->progress == CHOSEN && rep->garbage <= 1)
+            t->run->scope.tally->garbage_bytes += (uint64_t)(rep->garbage * (double)known->size_bytes);
+    }
+}
+
 static void checked(struct vacuum_try *t)
 {
     bool any = false;
@@ -317,7 +357,9 @@ static void checked(struct vacuum_try *t)
         rep->progress = CHOSEN;
         any = true;
     }
-    if (any)
+    if (is_dry_run(t->run))
+        count_garbage(t);
+    if (any && !is_dry_run(t->run))
         start_compact(t);
     else
         end_volume(t);
@@ -453,6 +495,8 @@ static void start_tries(struct vacuum_run *r)
             if (t == NULL)
                 continue;
             start_check(t, v);
+        } else if (v != NULL && r->scope.tally != NULL) {
+            r->scope.tally->skipped++;
         }
         r->ids[i] = r->ids[r->id_at++];
     }
@@ -500,6 +544,8 @@ static void start_run(struct job *j)
 
     h->started_s = clock_wall_s();
     h->looked_at = h->vacuumed = 0;
+    if (r->scope.tally != NULL)
+        r->scope.tally->has_started = true;
     on_next(r);
 }
 
@@ -507,6 +553,10 @@ static void free_run(struct job *j)
 {
     struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
 
+    if (r->scope.tally != NULL && r->scanned && r->rc == 0 && !is_over(r))
+        r->scope.tally->is_done = true;
+    else if (r->scope.tally != NULL)
+        r->scope.tally->id = 0; /* the client's next request starts it again */
     for (uint32_t i = 0; i < TRIES_MAX; i++) {
         leave_volume(&r->tries[i]);
         loop_timer_release(&r->tries[i].end_timer);
@@ -539,7 +589,7 @@ static const struct job_kind vacuum_kind = {
 static bool same_scope(const struct vacuum_scope *a, const struct vacuum_scope *b)
 {
     return a->threshold == b->threshold && a->only_volume == b->only_volume && a->any_collection == b->any_collection &&
-           a->asked_for == b->asked_for && strcmp(a->collection, b->collection) == 0;
+           a->asked_for == b->asked_for && a->tally == b->tally && strcmp(a->collection, b->collection) == 0;
 }
 
 /* A queued run with the same scope, which all such requests share. */
@@ -593,6 +643,21 @@ int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume
     if (w != NULL)
         job_wait(&r->job, w);
     return 0;
+}
+
+int vacuum_start_tallied(struct master_server *m, uint32_t only_volume, const char *collection, struct vacuum_tally *tally)
+{
+    struct vacuum_scope scope = {.threshold = tally->threshold,
+                                 .only_volume = only_volume,
+                                 .any_collection = collection == NULL,
+                                 .asked_for = true,
+                                 .tally = tally};
+
+    if (m->draining)
+        return DFS_ECANCELLED;
+    if (collection_name_text(bytes_str(collection), scope.collection) != 0)
+        return DFS_EINVAL;
+    return new_run(m, &scope) != NULL ? 0 : DFS_ENOMEM;
 }
 
 void vacuum_status(struct master_server *m, struct jsonw *w)

@@ -336,6 +336,8 @@ static void end_pass(struct scrub *s, const struct pass_state *t, int rc)
     s->dirs[j->volume.location_index].unsaved = true;
     if (rc == 0)
         note_outcome_locked(s, e, t);
+    else if (j->pass.part == NULL && (rc == DFS_EIO || rc == DFS_EUNAVAILABLE))
+        e->failed_ms = t->began_wall_ms;
     if (rc != 0 || j->order->corrupt > 0 || j->pass.needs_all)
         plan_retry(e, t, rc);
     else
@@ -437,6 +439,32 @@ static uint32_t step(void *arg, uint32_t disk)
 }
 
 /* ---- status and metrics ---- */
+
+void scrub_follow(struct scrub *s, const struct volume_info *v, uint64_t since_ms, struct scrub_progress *p)
+{
+    struct scrub_entry *e;
+
+    pthread_mutex_lock(&s->lock);
+    e = entry_locked(s, v);
+    if (e != NULL && is_in_use(s, e)) {
+        bool has_passed = e->scrubbed_ms >= since_ms, has_failed = !has_passed && e->failed_ms >= since_ms;
+
+        p->volumes++;
+        p->bytes += v->dat_bytes;
+        p->unreadable += has_failed;
+        p->corrupt += has_passed ? e->report.corrupt : 0;
+        p->repaired += e->report.repaired;
+        if (p->faulty_id == 0 && (has_failed || (has_passed && e->report.corrupt > 0)))
+            p->faulty_id = v->id;
+        if (!has_passed && !has_failed) {
+            p->volumes_left++;
+            p->bytes_left += v->dat_bytes;
+            if (!e->running)
+                due_within(&e->all_due_ms, 0);
+        }
+    }
+    pthread_mutex_unlock(&s->lock);
+}
 
 static void put_entry(struct jsonw *w, const struct scrub_entry *e)
 {

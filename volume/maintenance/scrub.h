@@ -38,6 +38,18 @@ void scrub_free(struct scrub *s);
 
 /* Queues the volume for a scrub. Returns false if it is not on this server. Any thread; does not block. */
 bool scrub_soon(struct scrub *s, uint32_t volume_id);
+
+struct scrub_progress {
+    uint64_t volumes, bytes, volumes_left, bytes_left;
+    uint64_t unreadable; /* volumes whose pass has failed */
+    uint64_t corrupt;    /* records that the finished passes could not repair */
+    uint64_t repaired;   /* records that any pass has repaired since the server started */
+    uint32_t faulty_id;  /* one of the volumes that are unreadable or have corrupt records; 0 = none */
+};
+/* Adds the volume to *p, and queues it unless a pass has begun at since_ms (Unix time) or later.  A replica that is being
+ * backfilled or retired is ignored.  Any thread; does not block. */
+void scrub_follow(struct scrub *s, const struct volume_info *v, uint64_t since_ms, struct scrub_progress *p);
+
 /* Adds "Scrub" to an object, and samples to /metrics.  Any thread. */
 void scrub_status(struct scrub *s, struct jsonw *w);
 void scrub_metrics(struct scrub *s, struct text_buffer *out);

@@ -24,6 +24,7 @@ struct scrub_entry {
 
     uint64_t all_due_ms, part_due_ms; /* of the monotonic clock; 0 = not due */
     uint32_t setbacks;                /* consecutive passes that failed or left errors */
+    uint64_t failed_ms;               /* Unix time at which the last whole pass that failed began; 0 = none */
     struct scrub_part part;
     struct scrub_report report;
     bool running;

@@ -1,0 +1,204 @@
+/* dfs scrub asks the volume servers to verify their replicas now, and follows their progress. */
+#include <string.h>
+
+#include "cli/admin/named_volumes.h"
+#include "cli/admin/tool_run.h"
+#include "net/sys/clock.h"
+#include "net/text/reporter.h"
+#include "net/text/text_buffer.h"
+
+#define TOOL "scrub"
+#define POLL_FIRST_MS 100u
+#define POLL_EVERY_MS 2000u
+#define PROGRESS_EVERY_MS 5000u
+
+struct scrub_run {
+    struct admin admin;
+    const char *volumes; /* a comma list, or NULL */
+    /* An object with a member for each server: its latest response, and "Error" if it has stopped responding. */
+    json_t *servers;
+};
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+    json_int_t n = json_integer_value(json_object_get(object, key));
+
+    return n > 0 ? (uint64_t)n : 0;
+}
+
+static uint64_t sum_of(const struct scrub_run *r, const char *key)
+{
+    const char *server;
+    const json_t *state;
+    uint64_t sum = 0;
+
+    json_object_foreach(r->servers, server, state)
+        sum += number_of(state, key);
+    return sum;
+}
+
+/* ---- which servers ---- */
+
+static int add_servers(struct scrub_run *r)
+{
+    const struct tool_options *o = r->admin.options;
+    char after[ADDR_TEXT_MAX] = "";
+
+    do {
+        struct admin_target target = admin_target("/node/ls");
+        const json_t *node;
+        size_t i;
+
+        admin_target_text(&target, "node", o->node[0] != '\0' ? o->node : NULL);
+        admin_target_text(&target, "after", after[0] != '\0' ? after : NULL);
+        json_t *page = admin_get(&r->admin, &target);
+
+        if (page == NULL)
+            return 1;
+        json_array_foreach(json_object_get(page, "Nodes"), i, node)
+            if (strcmp(survey_text(node, "Role"), "volume") == 0)
+                json_object_set_new(r->servers, survey_text(node, "Node"), json_object());
+        snprintf(after, sizeof after, "%s", survey_text(page, "Next"));
+        json_decref(page);
+    } while (after[0] != '\0');
+    return json_object_size(r->servers) > 0 ? 0 : tool_complain(TOOL, "no volume server is known to the masters");
+}
+
+/* ---- progress ---- */
+
+static bool is_finished(const json_t *state)
+{
+    return json_object_get(state, "Error") != NULL || json_is_true(json_object_get(state, "Done"));
+}
+
+/* The first call starts the scrub.  A server that restarts meanwhile gets as much time to return as the masters do. */
+static void poll_server(struct scrub_run *r, const char *server, json_t *state)
+{
+    const struct tool_options *o = r->admin.options;
+    struct admin_target target = admin_target("/scrub/run");
+    uint64_t responded_ms = number_of(state, "RespondedMs");
+
+    admin_target_text(&target, "volumes", r->volumes);
+    admin_target_text(&target, "collection", o->names_collection ? o->collection : NULL);
+    if (responded_ms != 0) {
+        admin_target_number(&target, "since", number_of(state, "Since"));
+        admin_target_number(&target, "lastVolumeId", number_of(state, "LastVolumeId"));
+    }
+    json_t *response = admin_call(&r->admin, &(struct admin_request){.server = server, .method = HTTP_POST, .target = &target});
+
+    if (response != NULL) {
+        json_object_update_new(state, response);
+        json_object_set_new(state, "RespondedMs", json_integer((json_int_t)clock_mono_ms()));
+    } else if (responded_ms == 0 || clock_mono_ms() - responded_ms > ADMIN_PATIENCE_MS) {
+        json_t *error = json_string(r->admin.error);
+
+        json_object_set_new(state, "Error", error != NULL ? error : json_string("invalid response"));
+    }
+}
+
+/* Returns whether all servers have finished. */
+static bool poll_servers(struct scrub_run *r)
+{
+    const char *server;
+    json_t *state;
+    bool all = true;
+
+    json_object_foreach(r->servers, server, state) {
+        if (!is_finished(state))
+            poll_server(r, server, state);
+        all &= is_finished(state);
+    }
+    return all;
+}
+
+static void print_progress(const struct scrub_run *r)
+{
+    if (r->admin.options->json)
+        return;
+    printf("Scrubbing: %s of %s left, %s.\n", phrase_number(sum_of(r, "VolumesLeft")).text,
+           phrase_count(sum_of(r, "Volumes"), "replica", "replicas").text, phrase_bytes(sum_of(r, "BytesLeft")).text);
+    fflush(stdout);
+}
+
+/* ---- result ---- */
+
+/* Returns whether the server has a problem. */
+static bool print_problem(const char *server, const json_t *state)
+{
+    uint64_t corrupt = number_of(state, "Corrupt"), unreadable = number_of(state, "Unreadable");
+
+    if (json_object_get(state, "Error") != NULL)
+        return tool_complain(TOOL, "%s is not scrubbed: %s", server, survey_text(state, "Error"));
+    if (corrupt == 0 && unreadable == 0)
+        return false;
+    return tool_complain(TOOL, "%s has %s and %s, as in volume %u; for details: dfs status", server,
+                         phrase_count(corrupt, "corrupt record", "corrupt records").text,
+                         phrase_count(unreadable, "unreadable volume", "unreadable volumes").text,
+                         (uint32_t)number_of(state, "FaultyVolumeId"));
+}
+
+static int print_result(struct scrub_run *r, uint64_t repaired_before, bool is_done)
+{
+    uint64_t repaired = sum_of(r, "Repaired");
+    const char *server;
+    json_t *state;
+    int status = 0;
+
+    json_object_foreach(r->servers, server, state) {
+        json_object_del(state, "RespondedMs");
+        status |= print_problem(server, state);
+    }
+    if (r->admin.options->json)
+        survey_print_json(json_pack("{sbsO}", "Done", is_done, "Servers", r->servers));
+    else if (!is_done)
+        print_progress(r);
+    else
+        printf("Scrubbed %s with %s: %s repaired, %s corrupt.\n",
+               phrase_count(sum_of(r, "Volumes") - sum_of(r, "VolumesLeft") - sum_of(r, "Unreadable"), "replica", "replicas").text,
+               phrase_bytes(sum_of(r, "Bytes") - sum_of(r, "BytesLeft")).text,
+               phrase_count(repaired > repaired_before ? repaired - repaired_before : 0, "record", "records").text,
+               phrase_number(sum_of(r, "Corrupt")).text);
+    return status;
+}
+
+static int follow(struct scrub_run *r)
+{
+    uint64_t printed_ms = clock_mono_ms(), pause_ms = POLL_FIRST_MS;
+    bool is_done;
+
+    r->admin.is_quiet = true;
+    is_done = poll_servers(r);
+    uint64_t repaired_before = sum_of(r, "Repaired");
+
+    while (!is_done && r->admin.options->wait) {
+        if (clock_mono_ms() - printed_ms >= PROGRESS_EVERY_MS) {
+            print_progress(r);
+            printed_ms = clock_mono_ms();
+        }
+        clock_sleep_ms((uint32_t)pause_ms);
+        pause_ms = min_u64(2 * pause_ms, POLL_EVERY_MS);
+        is_done = poll_servers(r);
+    }
+    return print_result(r, repaired_before, is_done);
+}
+
+int tool_scrub(const struct tool_options *o, int argc, char **argv)
+{
+    struct text_buffer volumes = {0};
+    struct scrub_run r = {0};
+    int status = named_volumes_open(&r.admin, TOOL, o, argc, argv);
+
+    if (status != 0)
+        return status;
+    for (int i = 0; i < argc; i++)
+        text_printf(&volumes, "%s%s", i > 0 ? "," : "", argv[i]);
+    r.volumes = volumes.data;
+    r.servers = json_object();
+    status = r.servers == NULL || volumes.failed ? tool_complain(TOOL, "out of memory") : add_servers(&r);
+    if (status == 0)
+        status = follow(&r);
+    json_decref(r.servers);
+    text_release(&volumes);
+    admin_close(&r.admin);
+    return status;
+}
