@@ -8,13 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/admin/survey.h"
 #include "cli/commands.h"
 #include "cli/config_check.h"
 #include "cli/help.h"
 #include "cli/version.h"
 #include "conf/config.h"
 #include "conf/config_error.h"
-#include "conf/ini.h"
+#include "conf/find_masters.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
 #include "conf/seaweedfs_options.h"
@@ -27,29 +28,6 @@
 
 #define EXIT_USAGE 2
 
-/* On a node, a bare `dfs status` asks that node's masters: at the default address it would find nobody, and raise an alarm.
- * Commands that change something do not guess their store.  Those that show disks prefer the masters of the node's gateway. */
-static void take_masters_of_node(struct config *c, enum command_id cmd)
-{
-    const char *path = ini_find(""), *masters = NULL;
-    struct config node;
-
-    if (path == NULL || access(path, R_OK) != 0 || config_origin(c, "master", IN_ADMIN)->value != NULL)
-        return;
-    if (config_init(&node) == 0) {
-        node.again = true; /* its folders are not looked at */
-        int rc = ini_read(&node, CMD_SERVER, path);
-
-        if (rc == 0 && cmd != CMD_STATUS && config_origin(&node, "master", IN(NBD))->value != NULL)
-            masters = config_keep(c, node.nbd.core.masters, strlen(node.nbd.core.masters));
-        else if (rc == 0 && config_finish(&node, CMD_SERVER) == 0)
-            masters = config_keep(c, node.volume.masters, strlen(node.volume.masters));
-    }
-    if (masters != NULL)
-        c->tool.server = masters;
-    config_release(&node);
-}
-
 static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
     int rc = option_parse(c, cmd, argc, argv, rest);
@@ -58,8 +36,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         exit(0);
     if (rc == 0)
         rc = config_finish(c, cmd);
-    if (rc == 0 && (cmd == CMD_STATUS || cmd == CMD_NBD_LS || cmd == CMD_NBD_INFO))
-        take_masters_of_node(c, cmd);
+    if (rc == 0)
+        rc = find_masters(c, cmd);
     if (rc == 0 && c->common.security_file[0] != '\0')
         advice_set_security_file(c->common.security_file);
     return rc != 0 ? rc : security_start(c, cmd);
@@ -84,6 +62,8 @@ static int command_main(enum command_id cmd, int argc, char **argv)
         rc = 1;
     } else {
         rc = command_run(&c, cmd, argc - rest, argv + rest);
+        if (rc == 1 && (command_scope(cmd) & IN_ADMIN) == 0) /* those say it in their own error */
+            survey_explain_failure(command_table[cmd].name, &c.tool);
     }
     config_release(&c);
     return rc;
@@ -95,9 +75,9 @@ static int no_command(const char *of, const char *name)
     const char *near = command_nearest(of, name);
 
     if (near != NULL)
-        fprintf(stderr, "dfs: unknown command '%s'; did you mean %s?\n", name, near);
+        config_error(NULL, NULL, "unknown command '%.100s'; did you mean %s?", name, near);
     else
-        fprintf(stderr, "dfs: unknown command '%s'; `dfs help` lists the commands\n", name);
+        config_error(NULL, NULL, "unknown command '%.100s'; `dfs help` lists the commands", name);
     return EXIT_USAGE;
 }
 
@@ -109,7 +89,14 @@ static bool is_help(const char *word)
 /* For words that name no command.  The first may still begin several commands, as `journal` does. */
 static int no_command_or_group(int argc, char **argv, bool wants_help)
 {
+    char both[OPTION_NAME_MAX + 1];
+
     wants_help |= argc > 1 && is_help(argv[1]);
+    if (!wants_help && argc > 1 && argv[1][0] != '-') {
+        snprintf(both, sizeof both, "%s %s", argv[0], argv[1]);
+        if (command_is_group(argv[0]) || (command_nearest("", argv[0]) == NULL && command_nearest("", both) != NULL))
+            return no_command("", both);
+    }
     if (help_group(wants_help ? stdout : stderr, argv[0]))
         return wants_help ? 0 : EXIT_USAGE;
     return no_command("", argv[0]);
@@ -199,6 +186,7 @@ static int run(int argc, char **argv)
 int main(int argc, char **argv)
 {
     reserve_standard_files();
+    setlinebuf(stderr); /* a message that is built in pieces still goes out in one write */
     signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
     return after_output(run(argc, argv));
 }

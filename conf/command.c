@@ -68,21 +68,40 @@ static const char *behind(const char *name, const char *of)
     return strncmp(name, of, n) == 0 && name[n] == ' ' ? name + n + 1 : NULL;
 }
 
-const char *command_nearest(const char *of, const char *word)
+bool command_is_group(const char *word)
 {
-    const char *near = NULL;
+    for (int i = 0; word[0] != '\0' && i < CMD_COUNT; i++)
+        if (behind(command_table[i].name, word) != NULL)
+            return true;
+    return false;
+}
+
+/* Returns the command that is most like the word, or -1.  Among equally near ones a harmless one wins. */
+static int find_nearest(const char *of, const char *word)
+{
     unsigned best = 2 + (unsigned)(strnlen(word, OPTION_NAME_MAX) / 3);
+    int near = -1;
 
     for (int i = 0; i < CMD_COUNT; i++) {
         const char *name = behind(command_table[i].name, of);
         unsigned d = name != NULL ? name_distance(word, name) : UINT_MAX;
 
         if (name != NULL && strlen(word) >= ABBREVIATION_MIN && strncmp(name, word, strlen(word)) == 0)
-            return command_table[i].name;
-        if (d <= best && name != NULL && d < strlen(name)) {
-            near = command_table[i].name;
-            best = d - (d > 0);
-        }
+            d = d > 0;
+        if (name == NULL || d > best || d >= strlen(name))
+            continue;
+        if (near < 0 || d < best || (command_is_destructive(near) && !command_is_destructive(i)))
+            near = i;
+        best = d;
     }
     return near;
+}
+
+const char *command_nearest(const char *of, const char *word)
+{
+    int near = find_nearest(of, word);
+
+    if (near < 0 || (command_is_destructive(near) && strcmp(behind(command_table[near].name, of), word) != 0))
+        return NULL;
+    return command_table[near].name;
 }

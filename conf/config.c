@@ -381,6 +381,11 @@ static int list_masters(struct config *c)
     return c->volume.masters != NULL ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
+int config_list_masters(struct config *c)
+{
+    return own_address_choose(c, CMD_SERVER) != 0 ? -1 : list_masters(c);
+}
+
 static int finish_server(struct config *c)
 {
     if (!c->common.run_master && !c->common.run_volume)

@@ -91,6 +91,10 @@ struct config {
 /* All defaults.  0 or -1; config_release() follows either. */
 int config_init(struct config *c);
 
+/* Sets c->volume.masters to the masters that `dfs server` would use by default, without config_finish() and its checks.  Returns 0,
+ * or -1 after an error message. */
+int config_list_masters(struct config *c);
+
 /* Of the option of that name whose row has all the bits of `scope`, which must exist. */
 struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope);
 

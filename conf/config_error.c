@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/sys/log.h"
+#include "net/text/printable.h"
 
 #define TEXT_BYTES 10000u
 
@@ -38,10 +39,13 @@ int config_error(const char *command, const char *where, const char *fmt, ...)
     va_end(ap);
     if (!is_new(crc32c(0, text, strlen(text))))
         return -1;
-    if (to_log)
+    if (to_log) {
         log_warning("%s", text);
-    else
-        fprintf(stderr, "dfs%s%s: %s\n", command != NULL ? " " : "", command != NULL ? command : "", text);
+        return -1;
+    }
+    fprintf(stderr, "dfs%s%s: ", command != NULL ? " " : "", command != NULL ? command : "");
+    printable_write(stderr, bytes_str(text));
+    fputc('\n', stderr);
     return -1;
 }
 

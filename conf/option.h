@@ -151,6 +151,13 @@ static inline option_scope command_scope(enum command_id cmd)
     return (option_scope)1 << cmd | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN_GATEWAYS : 0);
 }
 
+/* Whether the command deletes, overwrites or moves data or keys, or can do so. */
+static inline bool command_is_destructive(int cmd)
+{
+    return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | IN(DELETE) | IN(NBD_RM) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(FIX) |
+                                                   IN(RESTORE) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN))) != 0;
+}
+
 static inline bool command_is_gateway(int cmd)
 {
     return cmd == CMD_NBD || cmd == CMD_S3;
@@ -164,8 +171,11 @@ static inline bool command_is_daemon(int cmd)
 
 /* The command that argv begins with: of two words when there is one of that name.  *words is how many it took.  -1: none. */
 int command_find(int argc, char *const *argv, int *words);
+/* Whether the word is the first of some command of two words. */
+bool command_is_group(const char *word);
 /* For a word that names no command, or, where `of` is a command, none of its modes: the name that is most like it, static
- * ("benchmark objects" for "benchmark" and "objcts"); NULL when none is much like it.  of: "" = the first word. */
+ * ("benchmark objects" for "benchmark" and "objcts"); NULL when none is much like it, or when that one is destructive and the word
+ * is not its exact name.  of: "" = the first word. */
 const char *command_nearest(const char *of, const char *word);
 
 /* How many letters are to be put in, left out or changed to make the one of the other, in either case; UINT_MAX for what is

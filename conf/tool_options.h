@@ -7,6 +7,7 @@
 
 struct tool_options {
     const char *server;      /* masters, comma list */
+    const char *unreadable_conf; /* the dfs.ini that `server` could not be taken from for lack of permission; or NULL */
     const char *dir;         /* upload: directory to walk, or "" */
     const char *into;        /* download: target directory; separate from `dir`, whose default differs */
     const char *list;        /* download: a file with what upload has printed, or "" */

@@ -1,4 +1,5 @@
 /* dfs status: prints the findings of the best-informed master. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,15 +62,18 @@ static void add_own_findings(const struct tool_options *o, const struct surveyed
 }
 
 /* best: it responded to /cluster/status, but fetching its findings failed with rc; or NULL. */
-static void report_no_response(const struct survey *s, const struct surveyed *best, int rc, struct report *l)
+static void report_no_response(const struct tool_options *o, const struct survey *s, const struct surveyed *best, int rc,
+                               struct report *l)
 {
     struct finding f = finding_of(FINDING_NO_MASTER, SEVERITY_UNREADABLE, "");
     uint64_t now_s = clock_wall_s();
+    char advice[SURVEY_ADVICE_MAX];
 
     if (best == NULL) {
         finding_say(f.what, "No master responds, so the state of the cluster is unknown. The first one tried was %s: %s.",
                     s->masters[0].name, s->masters[0].error);
-        finding_say(f.advice, "Start the masters, or name them with -master.");
+        survey_advise(o, advice);
+        finding_say(f.advice, "%c%s.", toupper((unsigned char)advice[0]), advice + 1);
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
         finding_say(f.what, "%s does not report the health of the cluster: %s.", best->name,
@@ -95,7 +99,7 @@ static int fetch_report(const struct tool_options *o, struct report *l)
     rc = best != NULL ? fetch(o, best, &l->now) : DFS_EUNAVAILABLE;
     snprintf(l->source, sizeof l->source, "%s", rc == 0 ? best->name : "");
     if (rc != 0)
-        report_no_response(s, best, rc, l);
+        report_no_response(o, s, best, rc, l);
     for (uint32_t i = 0; rc == 0 && i < s->count; i++)
         if (&s->masters[i] != best)
             add_own_findings(o, &s->masters[i], best, l);

@@ -36,6 +36,36 @@ int survey_masters(const char *tool, const struct tool_options *o, struct survey
     return rc != 0;
 }
 
+void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])
+{
+    if (o->unreadable_conf == NULL)
+        snprintf(out, SURVEY_ADVICE_MAX, "start the masters, or name them with -master or DFS_MASTER");
+    else
+        snprintf(out, SURVEY_ADVICE_MAX,
+                 "this user may not read %.200s, which names the masters: run dfs as root or as a member of that file's group, or "
+                 "set DFS_MASTER",
+                 o->unreadable_conf);
+}
+
+static void report_no_master(const char *tool, const struct tool_options *o, const struct survey *s)
+{
+    char advice[SURVEY_ADVICE_MAX];
+
+    survey_advise(o, advice);
+    tool_complain(tool, "no master responds (%s: %s); %s", s->masters[0].name, s->masters[0].error, advice);
+}
+
+void survey_explain_failure(const char *tool, const struct tool_options *o)
+{
+    struct survey *s;
+
+    if (o->unreadable_conf == NULL || survey_take(o->server, o->status_timeout_ms, &s) != 0)
+        return;
+    if (survey_best(s) == NULL)
+        report_no_master(tool, o, s);
+    survey_free(s);
+}
+
 int survey_group(const char *tool, const struct tool_options *o, struct survey **out)
 {
     struct survey *s = NULL;
@@ -50,8 +80,7 @@ int survey_group(const char *tool, const struct tool_options *o, struct survey *
         return 0;
     }
     if (best == NULL)
-        tool_complain(tool, "no master responds (%s: %s): start them, or name them with -master", s->masters[0].name,
-                      s->masters[0].error);
+        report_no_master(tool, o, s);
     else
         tool_complain(tool, "%s reports no Raft cluster: it is a master of SeaweedFS, or of an older dfs", best->name);
     survey_free(s);

@@ -11,6 +11,13 @@
 int survey_masters(const char *tool, const struct tool_options *o, struct survey **out);
 /* The same, but it is an error unless survey_best() is a master of a Raft cluster. */
 int survey_group(const char *tool, const struct tool_options *o, struct survey **out);
+
+#define SURVEY_ADVICE_MAX 400u
+/* What the user should do when no master responds: one sentence in lower case, without a period. */
+void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX]);
+/* For a command that has failed: prints a line if the cause may be that this user cannot read dfs.ini. */
+void survey_explain_failure(const char *tool, const struct tool_options *o);
+
 /* Returns the first master whose admin port is reachable from here, and sets *out to that port.  NULL if there is none. */
 const struct surveyed *survey_find_admin_port(const struct survey *s, struct sync_client *c, struct addr *out);
 

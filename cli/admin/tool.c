@@ -3,7 +3,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cli/admin/tool_run.h"
@@ -21,16 +20,9 @@ int tool_complain(const char *tool, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(complaint, sizeof complaint, fmt, ap);
     va_end(ap);
-    char *line = NULL;
-    size_t length = 0;
-    FILE *memory = open_memstream(&line, &length), *out = memory != NULL ? memory : stderr;
-
-    fprintf(out, "dfs %s: ", tool);
-    advice_print(out, complaint, strlen(complaint));
-    fputc('\n', out);
-    if (memory != NULL && fclose(memory) == 0)
-        fwrite(line, 1, length, stderr); /* in one write, so that the lines of several commands do not mix */
-    free(line);
+    fprintf(stderr, "dfs %s: ", tool);
+    advice_print(stderr, complaint, strlen(complaint));
+    fputc('\n', stderr);
     return 1;
 }
 

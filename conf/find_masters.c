@@ -1,0 +1,88 @@
+/* Reads the configuration of the local daemons to learn which cluster this node belongs to. */
+#include "conf/find_masters.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "conf/config.h"
+#include "conf/config_error.h"
+#include "conf/environment.h"
+#include "conf/ini.h"
+
+#define VARIABLE "DFS_MASTER"
+
+/* Returns the command's -master, which `dfs benchmark` calls -server, or NULL. */
+static const struct option *masters_option(enum command_id cmd)
+{
+    for (const struct option *o = option_table; !command_is_daemon(cmd) && o < option_table + option_count; o++)
+        if (option_applies(o, cmd) && (strcmp(o->name, "master") == 0 || strcmp(o->name, "server") == 0))
+            return o;
+    return NULL;
+}
+
+static bool is_set(const struct config *node, const char *name, option_scope scope)
+{
+    return config_origin(node, name, scope)->value != NULL;
+}
+
+/* Returns NULL if the node's configuration says nothing about its masters.  The commands of a gateway prefer its masters. */
+static const char *masters_of_node(struct config *node, enum command_id cmd)
+{
+    const char *of_nbd = is_set(node, "master", IN(NBD)) ? node->nbd.core.masters : NULL;
+    const char *of_s3 = is_set(node, "master", IN(S3)) ? node->s3.core.masters : NULL;
+    bool has_master = is_set(node, "peers", IN(MASTER)) || is_set(node, "port", IN(MASTER));
+
+    if (of_nbd != NULL && (command_scope(cmd) & IN_DISKS) != 0)
+        return of_nbd;
+    if (of_s3 != NULL && (command_scope(cmd) & IN_S3_TOOLS) != 0)
+        return of_s3;
+    if (is_set(node, "master", IN(VOLUME)))
+        return node->volume.masters;
+    if (!has_master && (of_nbd != NULL || of_s3 != NULL))
+        return of_nbd != NULL ? of_nbd : of_s3;
+    if (!has_master && !is_set(node, "ip", IN_DAEMONS) && !is_set(node, "ip.bind", IN_DAEMONS))
+        return NULL;
+    return config_list_masters(node) == 0 ? node->volume.masters : NULL;
+}
+
+/* A mistake in another line is reported, but must not send the command to a different cluster. */
+static int take_from_node(struct config *c, enum command_id cmd, const char *path, const char **out)
+{
+    struct config node;
+    const char *masters;
+
+    if (config_init(&node) != 0)
+        return -1;
+    node.again = true; /* its directories are not looked at */
+    if (path != NULL)
+        (void)ini_read(&node, CMD_SERVER, path);
+    (void)environment_read(&node, CMD_SERVER);
+    masters = masters_of_node(&node, cmd);
+    *out = masters != NULL ? config_keep(c, masters, strlen(masters)) : NULL;
+    config_release(&node);
+    return masters == NULL || *out != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+}
+
+int find_masters(struct config *c, enum command_id cmd)
+{
+    const struct option *o = masters_option(cmd);
+    const char *masters = getenv(VARIABLE), *path = ini_find(""), *why;
+
+    if (o == NULL || c->given[o - option_table].value != NULL)
+        return 0;
+    if (masters != NULL && masters[0] != '\0') {
+        if ((why = o->check(masters)) != NULL)
+            return config_error(command_table[cmd].name, VARIABLE, "'%.200s' %s", masters, why);
+    } else if (access(path != NULL ? path : INI_OF_SERVICE, R_OK) != 0 && errno == EACCES) {
+        c->tool.unreadable_conf = path != NULL ? path : INI_OF_SERVICE;
+        return 0;
+    } else if (take_from_node(c, cmd, path, &masters) != 0) {
+        return -1;
+    }
+    /* Not through the option, because the masters that a benchmark run has saved take precedence over these. */
+    if (masters != NULL)
+        c->tool.server = c->files.masters = c->bench.server = c->mode.masters = masters;
+    return 0;
+}
