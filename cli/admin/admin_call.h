@@ -26,6 +26,7 @@ struct admin_target {
     char text[ADMIN_TARGET_MAX];
 };
 
+/* A target without a query yet. */
 struct admin_target admin_target(const char *path);
 /* Each appends one parameter: an escaped text, which is left out if it is NULL; a number; "true", or nothing. */
 void admin_target_text(struct admin_target *t, const char *key, const char *value);

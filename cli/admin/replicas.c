@@ -44,7 +44,8 @@ static bool is_number(const char *word)
 }
 
 /* argv: a volume server, and the number that is the value of `key`. */
-static int ask_volume_server(const struct tool_options *o, const char *path, const char *key, const char *done, int argc, char **argv)
+static int ask_volume_server(const struct tool_options *o, const char *path, const char *key, const char *done, int argc,
+                             char **argv)
 {
     struct admin_target target = admin_target(path);
     struct addr server;
