@@ -154,8 +154,10 @@ static inline option_scope command_scope(enum command_id cmd)
 /* Whether the command deletes, overwrites or moves data or keys, or can do so. */
 static inline bool command_is_destructive(int cmd)
 {
-    return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | IN(DELETE) | IN(NBD_RM) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(FIX) |
-                                                   IN(RESTORE) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN))) != 0;
+    option_scope others = IN(DELETE) | IN(NBD_RM) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(FIX) | IN(RESTORE) | IN(JOURNAL_ACCEPT) |
+                          IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
+
+    return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | others)) != 0;
 }
 
 static inline bool command_is_gateway(int cmd)

@@ -572,7 +572,8 @@ const struct option option_table[] = {
 
     /* tools */
     {"master", "server", IN_TOOLS | IN_ADMIN | IN_JOURNALS, OPTION_TEXT, TOOL(server), 0, 0, 0, NULL, "127.0.0.1:9333",
-     "host:port[,host:port]", "Addresses of the masters, if DFS_MASTER or this node's dfs.ini does not name the right ones.", check_addresses},
+     "host:port[,host:port]", "Addresses of the masters. If omitted, DFS_MASTER or this node's dfs.ini names them.",
+     check_addresses},
     {"dir", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "dir",
      "Upload all files in this directory and its subdirectories.", NULL},
     {"include", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(include), 0, 0, 0, NULL, "", "pattern",

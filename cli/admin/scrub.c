@@ -78,7 +78,7 @@ static void poll_server(struct scrub_run *r, const char *server, json_t *state)
     struct admin_target target = admin_target("/scrub/run");
     uint64_t responded_ms = number_of(state, "RespondedMs");
 
-    admin_target_text(&target, "volumes", r->volumes);
+    admin_target_text(&target, "volumeId", r->volumes);
     admin_target_text(&target, "collection", o->names_collection ? o->collection : NULL);
     if (responded_ms != 0) {
         admin_target_number(&target, "since", number_of(state, "Since"));

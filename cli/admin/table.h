@@ -45,8 +45,8 @@ void table_begin(struct table *t, FILE *out, const struct table_column *columns,
 void table_text(struct table *t, const char *text);
 /* The same for a formatted text, which is truncated to 1 KB. */
 void table_printf(struct table *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* A name that a user has chosen.  It is enclosed in double quotes if it is empty or "-", or has a blank, a double quote, a backslash
- * or a byte that is not printable.  Double quotes and backslashes are then escaped. */
+/* A name that a user has chosen.  It is enclosed in double quotes if it is empty or "-", or has a blank, a double quote, a
+ * backslash or a byte that is not printable.  Double quotes and backslashes are then escaped. */
 void table_name(struct table *t, struct bytes name);
 void table_number(struct table *t, uint64_t n);
 /* A size as one word, such as "48.0MiB", so that a row can be split at its blanks. */
@@ -54,7 +54,7 @@ void table_bytes(struct table *t, uint64_t bytes);
 
 /* Prints the complete rows now, for a caller that may have to wait for the next ones.  Call it between rows. */
 void table_flush(struct table *t);
-/* Prints the remaining rows and frees the batch.  Returns 0, or DFS_ENOMEM if rows were lost.  The caller checks `out` for errors. */
+/* Prints the remaining rows and frees the batch.  Returns 0, or DFS_ENOMEM if rows were lost.  Errors of `out` stay in it. */
 int table_end(struct table *t);
 
 #endif

@@ -12,7 +12,7 @@ int tool_complain(const char *tool, const char *fmt, ...) __attribute__((format(
 int tool_usage(const char *tool, const char *why);
 int tool_usagef(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Parse a word of the command line: "host:port", which is normalized, or a volume id.  They return 0, or 2 after an error message. */
+/* Parse a word of the command line: "host:port", which is normalized, or a volume id.  They return 0, or 2 after a message. */
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX]);
 int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out);
 

@@ -1,5 +1,5 @@
-/* The requests of `dfs vacuum`, `dfs volume seal|unseal` and `dfs collection rm`.  Each may be repeated, and changes nothing without
- * apply=true. */
+/* The requests of `dfs vacuum`, `dfs volume seal|unseal` and `dfs collection rm`.  Each may be repeated, and changes nothing
+ * without apply=true. */
 #include <stdlib.h>
 
 #include "master/api/master_req.h"
@@ -291,5 +291,6 @@ void master_collection_remove(struct master_req *q)
     else if (rc == DFS_EINVAL || rc == DFS_ENOTFOUND || rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE)
         reject_collection(q, name, rc);
     else
-        http_reply_error(q->http, rc == DFS_EDENIED ? 409 : 503, "collection '%s' cannot be removed now: %s", text, dfs_err_text(rc));
+        http_reply_error(q->http, rc == DFS_EDENIED ? 409 : 503, "collection '%s' cannot be removed now: %s", text,
+                         dfs_err_text(rc));
 }

@@ -15,7 +15,8 @@ from kit.system import free_port, run, temp_dir
 o = arguments(__doc__)
 TOOLS = (['status'], ['cluster', 'status'], ['upload', 'dfs.ini'], ['node', 'ls'], ['vacuum'], ['nbd', 'ls'], ['backup', 'saved'],
          ['benchmark', '-n=1', '-c=1'], ['purge', '-all', '-dryRun'])
-DESTRUCTIVE = ('rm', 'delete', 'purge', 'undo', 'vacuum', 'fix', 'restore', 'balance', 'collection rm', 'collection set', 'nbd rm', 'volume drain',
+DESTRUCTIVE = ('rm', 'delete', 'purge', 'undo', 'vacuum', 'fix', 'restore', 'balance', 'collection rm', 'collection set', 'nbd rm',
+               'volume drain',
                'volume move', 'volume accept', 'disk drain', 'disk replace', 'journal accept', 'benchmark cleanup')
 
 
@@ -74,7 +75,8 @@ def typos_are_not_pointed_to_destructive_commands(c):
         status, text = dfs(directory, *typo.split())
         meant = re.search(r'did you mean ([a-z0-9 ]+)\?', text)
         c.ok(typo, status == 2 and text.count('\n') == 1 and not (meant and meant[1] in DESTRUCTIVE), text)
-    for typo, meant in (('stauts', 'status'), ('colection ls', 'collection ls'), ('collection lss', 'collection ls'), ('volume lss', 'volume ls')):
+    for typo, meant in (('stauts', 'status'), ('colection ls', 'collection ls'), ('collection lss', 'collection ls'),
+                        ('volume lss', 'volume ls')):
         text = dfs(directory, *typo.split())[1]
         c.ok(f'{typo} is pointed to {meant}', f'did you mean {meant}?' in text, text)
     c.equal('an unknown command stays text', dfs(directory, 'a\033[2J\nb')[1].partition(';')[0], r"dfs: unknown command 'a\x1b[2J\x0ab'")

@@ -4,33 +4,44 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/fid.h"
+#include "net/addr.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
-#include "volume/engine/tools/choice.h"
-#include "volume/engine/tools/tools.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"
 
 struct scrub_run {
-    const char *volumes;     /* "" for all */
+    struct bytes volumes;    /* a comma list of ids; empty for all */
     struct bytes collection; /* p is NULL for all */
     uint64_t since_ms;
     uint64_t last_volume_id; /* volumes that are created during the run must not prolong it */
 };
 
+static int is_volume(struct bytes text, void *arg)
+{
+    uint32_t id;
+
+    return volume_id_parse(text, &id) != 0 ? DFS_EINVAL : id == *(const uint32_t *)arg;
+}
+
+/* Returns 1 or 0, or DFS_EINVAL if the list is invalid. */
+static int list_has(struct bytes list, uint32_t id)
+{
+    return addr_list_each(list, is_volume, &id);
+}
+
 static bool parse_run(const struct http_params *params, struct scrub_run *run)
 {
-    struct bytes volumes = http_params_get(params, "volumes");
-
-    run->volumes = volumes.n > 0 ? volumes.p : "";
+    run->volumes = http_params_get(params, "volumeId");
     run->collection = http_params_get(params, "collection");
-    return volume_choice_check(run->volumes) == NULL && http_params_u64(params, "since", run->since_ms, &run->since_ms) == 0 &&
+    return list_has(run->volumes, 0) == 0 && http_params_u64(params, "since", run->since_ms, &run->since_ms) == 0 &&
            run->since_ms > 0 && http_params_u64(params, "lastVolumeId", run->last_volume_id, &run->last_volume_id) == 0;
 }
 
 static bool is_chosen(const struct scrub_run *run, const struct volume_info *v)
 {
-    return v->id <= run->last_volume_id && volume_choice_has(run->volumes, v->id) &&
+    return v->id <= run->last_volume_id && (run->volumes.n == 0 || list_has(run->volumes, v->id) > 0) &&
            (run->collection.p == NULL || collection_name_is(run->collection, v->collection));
 }
 
@@ -87,13 +98,13 @@ static void follow_run(struct http_req *r, const struct health_sources *s, struc
 
 void scrub_run_request(struct http_req *r, const struct health_sources *s)
 {
-    struct scrub_run run = {.volumes = "", .since_ms = clock_wall_ns() / 1000000, .last_volume_id = UINT32_MAX};
+    struct scrub_run run = {.since_ms = clock_wall_ns() / 1000000, .last_volume_id = UINT32_MAX};
     struct http_params *params;
 
     if (vs_params(r, &params) != 0)
         return;
     if (params != NULL && !parse_run(params, &run))
-        vs_reply_error(r, 400, "volumes must be a list such as 3,7-12, and since and lastVolumeId must be numbers");
+        vs_reply_error(r, 400, "volumeId must be a list such as 3,7, and since and lastVolumeId must be numbers");
     else
         follow_run(r, s, &run);
     if (params != NULL)
