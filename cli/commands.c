@@ -94,7 +94,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return restore_main(&c->files, master_seed, saved_journals_for_restore, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:
-        return check_main(&c->files, cmd == CMD_FIX, argc, argv);
+        return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);
     case CMD_EXPORT:
         return export_main(&c->files, argc, argv);
     case CMD_SHOW:

@@ -110,7 +110,8 @@ typedef __uint128_t option_scope;
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
 #define IN_DRY_RUN \
-    (IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
+    (IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
+     IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
      IN(ACCEPT))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
@@ -154,8 +155,7 @@ static inline option_scope command_scope(enum command_id cmd)
 /* Whether the command deletes, overwrites or moves data or keys, or can do so. */
 static inline bool command_is_destructive(int cmd)
 {
-    option_scope others = IN(DELETE) | IN(NBD_RM) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(FIX) | IN(RESTORE) | IN(JOURNAL_ACCEPT) |
-                          IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
+    option_scope others = IN(DELETE) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
 
     return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | others)) != 0;
 }

@@ -270,6 +270,23 @@ static bool is_journal_name(const char *text)
     return disk_name_parse(text, &name) && name.snapshot[0] == '\0';
 }
 
+/* Which writes are unavailable is known only to a holder that recovers the journal, and taking it would fence its gateway. */
+static int preview_accept(struct journal_admin *a, const char *name)
+{
+    struct register_call call;
+    int rc = journal_admin_get(a, 0, name, &call);
+
+    if (rc == DFS_ENOTFOUND && journal_is_partition(name))
+        printf("Partition '%s' has no register, and would continue empty.\n", name);
+    else if (rc == DFS_ENOTFOUND)
+        return tool_complain("journal accept", "there is no %s", journal_label(name, 0).text);
+    else if (rc != 0)
+        return tool_complain("journal accept", "%s", a->error);
+    else
+        printf("Would take %s, and give up its first unavailable write and all later ones.\n", journal_label(name, 0).text);
+    return 0;
+}
+
 int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
 {
     struct journal_admin a;
@@ -279,6 +296,11 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
         return tool_usage("journal accept", "name one disk, or one partition such as s3/0");
     if (journal_admin_open(&a, "journal accept", o->server, o->timeout_ms) != 0)
         return tool_complain("journal accept", "%s", a.error);
+    if (o->dry_run) {
+        status = preview_accept(&a, argv[0]);
+        journal_admin_close(&a);
+        return status;
+    }
     struct journal_open_options options = {.name = argv[0], .force = o->force, .accept_loss = true};
     int rc = journal_admin_hold(&a, &options, NULL, 0);
     bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(argv[0]);

@@ -297,11 +297,34 @@ static void finish_interrupted_removals(struct invocation *v)
     free(all);
 }
 
+static int preview_removal(struct invocation *v)
+{
+    struct root_read r = {0};
+    struct journal_pin pin;
+    uint32_t snapshots = 0;
+    int rc = v->name.snapshot[0] != '\0' ? find_snapshot(v, &r.id, &pin) : read_disk(v, &r);
+
+    for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++)
+        snapshots += pin_is_snapshot(r.root.pins.v[i].name);
+    if (snapshots > 0 && !v->options->with_snapshots)
+        rc = journal_admin_fail(&v->admin, DFS_EEXIST, "cannot remove '%s': it has snapshots; -snapshots removes them too",
+                                v->subject);
+    else if (rc == 0 && v->name.snapshot[0] != '\0')
+        printf("would remove '%s'\n", v->subject);
+    else if (rc == 0)
+        printf("would remove '%s', with %s of data and %s%s\n", v->subject, phrase_bytes(r.reg.usage.live_bytes).text,
+               phrase_count(snapshots, "snapshot", "snapshots").text, r.reg.holder != 0 ? ", unless it has clients" : "");
+    root_read_release(&r);
+    return rc;
+}
+
 static int remove_subject(struct invocation *v)
 {
     char why[sizeof v->admin.error];
     int rc;
 
+    if (v->options->dry_run)
+        return preview_removal(v);
     v->admin.removes_damaged = v->options->is_damaged;
     rc = v->name.snapshot[0] != '\0' ? remove_snapshot(v) : remove_disk(v);
     memcpy(why, v->admin.error, sizeof why);

@@ -583,7 +583,10 @@ static int run_check(const struct tool_options *o, bool is_restore)
 
 int tool_s3_check(const struct tool_options *o)
 {
-    return run_check(o, false);
+    struct tool_options own = *o;
+
+    own.apply &= !o->dry_run;
+    return run_check(&own, false);
 }
 
 int s3_check_after_restore(const struct tool_options *o)

@@ -168,6 +168,7 @@ for what, spoil in DAMAGE.items():
     spoil(directory / NAME)
     before, rot = tree(directory), what == 'rot'
     dfs(f'{what}: check', 1, fid if rot else 'dfs fix', 'check', directory)
+    dfs(f'{what}: a dry run of fix', 1, fid if rot else 'dfs fix', 'fix', '-dryRun', directory)
     dfs(f'{what}: show', 0, 'WRONG' if rot else 'correct', 'show', directory, fid)
     c.ok(f'{what}: export has the rest', export(directory) == (1, {k: v for k, v in WANT.items() if not (rot and fid in k)}))
     c.ok(f'{what}: they change nothing', tree(directory) == before)

@@ -171,6 +171,8 @@ def a_snapshot_of_a_busy_disk_has_every_earlier_write(c):
     fails(c, 1, "there is no snapshot 'busy@t'", 'rm', 'busy@t')
     fails(c, 1, "there is no snapshot 'busy@t'", 'clone', 'busy@t', 'new')
     fails(c, 1, '-snapshots', 'rm', 'busy')
+    fails(c, 1, '-snapshots', 'rm', '-dryRun', 'busy')
+    c.ok('a dry run of rm names the disk', "would remove 'busy'" in disks.run('rm', '-snapshots', '-dryRun', 'busy')[1])
     disks.must('rm', '-snapshots', 'busy')
 
 

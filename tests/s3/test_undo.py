@@ -161,6 +161,7 @@ def the_check_finds_lost_and_stray_needles(c):
     status, output = server.command('s3', 'check', '-json')
     found = [(x['Kind'], x.get('Bucket'), x.get('Key'), x['Fid']) for x in json.loads(output)['Findings']]
     c.equal('both are named', (status, found), (1, [('Missing', b, 'large', lost), ('Orphans', None, None, stray)]))
+    c.equal('a dry run reports them too', server.command('s3', 'check', '-repair', '-dryRun')[0], 1)
     c.ok('the orphan is not deleted unasked', stray in stored_needles(server))
     status, output = server.command('s3', 'check', '-repair')
     c.ok('-repair deletes it, and still reports the loss', status == 1 and stray not in stored_needles(server) and
