@@ -128,7 +128,8 @@ ends('an unknown command', 2, ['serve'], 'did you mean server')
 ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help` lists the commands')
 ends('help for an unknown command', 2, ['help', 'downlaod'], 'did you mean download')
 ends('help for an unknown mode', 2, ['help', 'benchmark', 'objcts'], 'did you mean benchmark objects')
-for words, status in (['journal', '-h'], 0), (['help', 'journal'], 0), (['journal'], 2), (['journal', 'chek'], 2):
+ends('a mistyped command of a group', 2, ['journal', 'chek'], 'did you mean journal check')
+for words, status in (['journal', '-h'], 0), (['help', 'journal'], 0), (['journal'], 2):
     got, text = run([o.dfs, *words])
     c.ok(' '.join(words) + ' lists the commands of that group', got == status and 'journal unpin' in text and 'nbd' not in text, text)
 c.equal('unknown command', run([o.dfs])[0], 2)
