@@ -6,59 +6,17 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/text/json_scan.h"
 
 /* ---- finding values ---- */
-
-static bool is_between_values(char c)
-{
-    return (unsigned char)c <= ' ' || c == ',' || c == ':';
-}
-
-/* Consumes the next value or name. The result is empty at a closing bracket and at the end. */
-static struct bytes next_value(struct bytes *text)
-{
-    size_t n = 0, depth = 0;
-    while (text->n > 0 && is_between_values(text->p[0]))
-        *text = bytes_of(text->p + 1, text->n - 1);
-    for (bool quoted = false, ended = false; n < text->n && !ended; n++) {
-        char c = text->p[n];
-        bool closes = c == '}' || c == ']';
-        if (quoted) {
-            n += c == '\\' && n + 1 < text->n;
-            quoted = c != '"';
-            ended = !quoted && depth == 0;
-        } else if (depth == 0 && (closes || is_between_values(c))) {
-            break;
-        } else if (closes) {
-            ended = --depth == 0;
-        } else {
-            quoted = c == '"';
-            depth += c == '{' || c == '[';
-        }
-    }
-    struct bytes value = bytes_of(text->p, n);
-    if (n > 0)
-        *text = bytes_of(text->p + n, text->n - n);
-    return value;
-}
-
-static struct bytes member(struct bytes inside, struct bytes name)
-{
-    for (struct bytes key = next_value(&inside); key.n >= 2; key = next_value(&inside)) {
-        struct bytes value = next_value(&inside);
-        if (bytes_eq(bytes_of(key.p + 1, key.n - 2), name))
-            return value;
-    }
-    return BYTES_NONE;
-}
 
 static struct bytes element(struct bytes inside, struct bytes digits)
 {
     if (digits.n == 0 || strspn(digits.p, "0123456789") != digits.n)
         return BYTES_NONE;
-    struct bytes value = next_value(&inside);
+    struct bytes value = json_scan_next(&inside);
     for (unsigned long i = strtoul(digits.p, NULL, 10); i > 0 && value.n > 0; i--)
-        value = next_value(&inside);
+        value = json_scan_next(&inside);
     return value;
 }
 
@@ -66,7 +24,7 @@ static struct bytes value_at(struct bytes value, const char *path)
 {
     while (value.n > 0 && (value.p[0] == '{' || value.p[0] == '[')) {
         struct bytes step = bytes_of(path, strcspn(path, ".")), inside = bytes_of(value.p + 1, value.n - 1);
-        value = value.p[0] == '{' ? member(inside, step) : element(inside, step);
+        value = value.p[0] == '{' ? json_scan_member(inside, step) : element(inside, step);
         if (path[step.n] == '\0')
             return value;
         path += step.n + 1;
@@ -164,7 +122,7 @@ static bool is_bounded(const struct json_query *q)
 int json_query_run(const struct json_query *q, struct bytes text, char **out, size_t *n)
 {
     struct result r = {.max = q->bytes_max, .rc = is_bounded(q) ? 0 : DFS_ETOOBIG};
-    for (struct bytes document = next_value(&text); document.n > 0 && r.rc == 0; document = next_value(&text))
+    for (struct bytes document = json_scan_next(&text); document.n > 0 && r.rc == 0; document = json_scan_next(&text))
         if (passes(&q->filter, document))
             put_selections(&r, q, document);
     if (r.rc != 0) {
