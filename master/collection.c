@@ -70,8 +70,11 @@ static int match_hash(struct volume_layout *l, void *arg)
 
 const char *collection_name_of(struct master_server *m, uint64_t hash)
 {
+    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, hash);
     struct search s = {.hash = hash};
 
+    if (policy != NULL)
+        return policy->collection;
     volume_layout_each(&m->topology, match_hash, &s);
     return s.name;
 }

@@ -85,6 +85,7 @@ struct master_server {
     struct repair *repair;
     struct health *health;
     struct master_page *page;
+    struct inventory *inventory;
     struct http_server *http, *http_admin, *http_metrics;
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
@@ -186,7 +187,7 @@ bool collection_layout_exists(const struct master_server *m, struct volume_layou
 /* The fsm_collection_hash() of the layout's collection, which is computed once. */
 uint64_t collection_hash_of(struct volume_layout *l);
 /* The name that the log knows only by this fsm_collection_hash(), valid for the current step of the loop.  NULL: no server has
- * reported it since this master started. */
+ * reported it since this master started, and it has no policy. */
 const char *collection_name_of(struct master_server *m, uint64_t hash);
 
 /* ---- master_grpc.c ---- */

@@ -11,6 +11,7 @@
 #include "master/health/page.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
+#include "master/inventory/inventory.h"
 #include "master/master.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
@@ -362,6 +363,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = master_page_new(m, &m->page);
     if (rc == 0)
+        rc = inventory_new(m, &m->inventory);
+    if (rc == 0)
         rc = start_client(m);
     if (rc == 0)
         rc = start_http(m);
@@ -461,6 +464,7 @@ void master_server_free(struct master_server *m)
     jobs_release(&m->jobs);
     health_stop(m->health);
     master_page_stop(m->page);
+    inventory_stop(m->inventory);
     work_pool_free(m->metrics_pool);
     http_server_free(m->http);
     http_server_free(m->http_admin);
@@ -470,6 +474,7 @@ void master_server_free(struct master_server *m)
     loop_run_posted(m->loop); /* names that were being looked up */
     controller_free(m->controller);
     master_page_free(m->page);
+    inventory_free(m->inventory);
     health_free(m->health);
     repair_free(m->repair);
     plans_release(&m->grower.plans);

@@ -11,6 +11,7 @@
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
+#include "master/inventory/inventory.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/sets/listing.h"
@@ -78,6 +79,26 @@ static void run_vol_sets(struct master_req *q)
     jsonw_init(&w, master_req_pretty(q));
     listing_json(q->master->controller, first, one.n != 0 ? first : UINT32_MAX, &w);
     master_reply_json(q, 200, &w);
+}
+
+static void run_node_ls(struct master_req *q)
+{
+    inventory_serve(q->master->inventory, &inventory_nodes, q->http, &q->params);
+}
+
+static void run_disk_ls(struct master_req *q)
+{
+    inventory_serve(q->master->inventory, &inventory_disks, q->http, &q->params);
+}
+
+static void run_volume_ls(struct master_req *q)
+{
+    inventory_serve(q->master->inventory, &inventory_volumes, q->http, &q->params);
+}
+
+static void run_collection_ls(struct master_req *q)
+{
+    inventory_serve(q->master->inventory, &inventory_collections, q->http, &q->params);
 }
 
 static void run_cluster_status(struct master_req *q)
@@ -383,6 +404,10 @@ static const struct master_route routes[] = {
     {"/dir/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
     {"/vol/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
     {"/vol/sets", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
+    {"/node/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_node_ls},
+    {"/disk/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_disk_ls},
+    {"/vol/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_volume_ls},
+    {"/col/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_collection_ls},
     {"/vol/grow", PERM_ADMIN, 0, BY_LEADER_ONCE, run_grow},
     {"/vol/vacuum", PERM_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
     {"/vol/vacuum/run", PERM_ADMIN, 0, BY_LEADER, master_vacuum_run},

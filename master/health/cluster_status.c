@@ -122,14 +122,16 @@ void cluster_status_json(const struct master_server *m, struct jsonw *w)
 
 static void write_members(const struct raft_view *v, struct text_buffer *out)
 {
-    text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th></tr>");
+    text_printf(out, "<table><tr><th>Master</th><th>State</th><th class='amount'>Log entries</th><th>Version</th></tr>");
     for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
         bool well = member->up && !member->cannot_write;
 
         text_printf(out, "<tr class='%s'><td>", html_class(well ? SEVERITY_FINE : SEVERITY_AT_RISK));
         html_server(out, master_name(member->address).text);
-        text_printf(out, "</td><td class='state'>%s</td><td class='amount'>%" PRIu64 "</td></tr>", member_state(v, member),
+        text_printf(out, "</td><td class='state'>%s</td><td class='amount'>%" PRIu64 "</td>", member_state(v, member),
                     member->last_index);
+        html_text(out, "<td>", member->version.release[0] != '\0' ? node_version_describe(&member->version).text : "",
+                  "</td></tr>");
     }
     text_printf(out, "</table>");
 }

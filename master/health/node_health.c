@@ -69,3 +69,33 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
     }
     free(report);
 }
+
+const char *node_health_words(const struct finding *f)
+{
+    static const char *const words[FINDING_KINDS] = {
+        [FINDING_SERVER_DOWN] = "not responding", [FINDING_DIRECTORY_MISSING] = "directory missing",
+        [FINDING_BROKEN] = "damaged volumes", [FINDING_CORRUPT] = "corrupt records", [FINDING_STALE] = "stale replicas",
+        [FINDING_DISK_FULL] = "disk full", [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",
+        [FINDING_SPACE] = "filling up", [FINDING_CERTIFICATE] = "certificate expiring", [FINDING_UNREACHABLE] = "network fault",
+    };
+
+    return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
+}
+
+const char *node_health_problem(const struct data_node *n)
+{
+    const struct finding *worst = node_health_is_current(n) && n->health->count > 0 ? n->health->list : NULL;
+
+    return worst != NULL && worst->severity != SEVERITY_FINE ? node_health_words(worst) : NULL;
+}
+
+bool node_health_has_read_only_fault(const struct data_node *n)
+{
+    for (uint32_t i = 0; node_health_is_current(n) && i < n->health->count; i++) {
+        const struct finding *f = &n->health->list[i];
+
+        if (f->severity != SEVERITY_FINE && (f->kind == FINDING_READ_ONLY || f->kind == FINDING_BROKEN))
+            return true;
+    }
+    return false;
+}

@@ -34,4 +34,17 @@ bool node_health_is_current(const struct data_node *n);
 /* Stores the health report of a heartbeat; one that cannot be parsed is ignored. */
 void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
 
+/* Whether the server is registered, but has stopped responding. */
+static inline bool node_health_is_unresponsive(const struct data_node *n)
+{
+    return n->health != NULL && n->health->down_s != 0;
+}
+
+/* Names a finding about a server in a few words, such as "disk full".  Static. */
+const char *node_health_words(const struct finding *f);
+/* The same for the worst problem that the server itself reports; NULL if it reports none. */
+const char *node_health_problem(const struct data_node *n);
+/* Whether the server reports that a fault has made some of its volumes read-only or unreadable. */
+bool node_health_has_read_only_fault(const struct data_node *n);
+
 #endif

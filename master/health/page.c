@@ -20,6 +20,7 @@
 struct reader {
     struct http_req *r;
     struct view view;
+    struct collection_table collections;
     struct volume_walk walk;
     STAILQ_ENTRY(reader) entry;
 };
@@ -69,7 +70,7 @@ static void respond(struct master_page *p, struct reader *reader)
     struct table servers;
     struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
                       .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .locations = &servers,
-                      .volumes = &reader->walk.table, .documents = documents};
+                      .collections = &reader->collections.table, .volumes = &reader->walk.table, .documents = documents};
 
     page_table_of_servers(m, f.view, &servers);
     frame_begin(&f, &text);
@@ -85,13 +86,20 @@ static void respond(struct master_page *p, struct reader *reader)
     table_release(&servers);
 }
 
+static void release_tables(struct reader *reader)
+{
+    collection_walk_release(&reader->collections.walk);
+    table_release(&reader->collections.table);
+    table_release(&reader->walk.table);
+}
+
 static void dismiss_first(struct master_page *p)
 {
     struct reader *first = STAILQ_FIRST(&p->waiting);
 
     STAILQ_REMOVE_HEAD(&p->waiting, entry);
     p->waiting_count--;
-    table_release(&first->walk.table);
+    release_tables(first);
     http_req_drop(first->r);
 }
 
@@ -100,7 +108,8 @@ static bool advance(struct master_page *p, struct reader *reader)
 {
     if (reader->r->dead)
         return true;
-    if (!page_table_of_volumes(p->master, &reader->view, &reader->walk))
+    if (!page_table_of_collections(p->master, &reader->view, &reader->collections) ||
+        !page_table_of_volumes(p->master, &reader->view, &reader->walk))
         return false;
     respond(p, reader);
     return true;
@@ -127,7 +136,7 @@ void master_page_serve(struct master_page *p, struct http_req *r)
     reader->r = r;
     view_parse(&reader->view, r->head.query);
     if (advance(p, reader)) {
-        table_release(&reader->walk.table);
+        release_tables(reader);
         return;
     }
     http_req_hold(r);

@@ -6,27 +6,36 @@
 
 #include "master/health/health.h"
 #include "master/health/node_health.h"
+#include "master/inventory/inventory.h"
 #include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
 #include "master/topology/volume_layout.h"
 #include "net/page/html.h"
+#include "net/sys/clock.h"
 
 #define SETS_PER_STEP 1024u
 #define STATE_MAX 128u
+#define POLICY_TEXT_MAX 256u
 
 static const struct table_spec servers_spec = {
-    "servers", "Servers", "Address, rack or state", VIEW_LOCATIONS,
+    "servers", "Servers", "Address, rack, state, version", VIEW_LOCATIONS,
     {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
      {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Free", COLUMN_BYTES},
-     {"Disks used", COLUMN_PERCENT}},
+     {"Disks used", COLUMN_PERCENT}, {"Version", COLUMN_TEXT}},
 };
 
 static const struct table_spec volumes_spec = {
     "volumes", "Volumes", "Id, collection, server", VIEW_VOLUMES,
     {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
      {"Servers", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+};
+
+static const struct table_spec collections_spec = {
+    "collections", "Collections", "Name, state or replication", VIEW_COLLECTIONS,
+    {{"Collection", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Used by", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
+     {"Volumes", COLUMN_COUNT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Stored", COLUMN_BYTES}, {"Policy", COLUMN_TEXT}},
 };
 
 /* ---- servers ---- */
@@ -42,18 +51,6 @@ static const struct finding *worst_finding(const struct findings *all, const str
     return all->left_out > 0 && n->up && own != NULL && own->report_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
 }
 
-static const char *state_of_finding(const struct finding *f)
-{
-    static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "not responding", [FINDING_DIRECTORY_MISSING] = "directory missing",
-        [FINDING_BROKEN] = "damaged volumes", [FINDING_CORRUPT] = "corrupt records", [FINDING_STALE] = "stale replicas",
-        [FINDING_DISK_FULL] = "disk full", [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",
-        [FINDING_SPACE] = "filling up", [FINDING_CERTIFICATE] = "certificate expiring", [FINDING_UNREACHABLE] = "network fault",
-    };
-
-    return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
-}
-
 static enum severity server_state(const struct master_server *m, const struct data_node *n, char out[STATE_MAX])
 {
     const struct findings *all = health_findings(m);
@@ -65,7 +62,7 @@ static enum severity server_state(const struct master_server *m, const struct da
     else if (!n->up)
         state = "down";
     else if (f != NULL && f->severity != SEVERITY_FINE)
-        state = state_of_finding(f);
+        state = node_health_words(f);
     if (n->up && n->rejected.count > 0)
         snprintf(out, STATE_MAX, "%s; %u volumes accepted and %u rejected; see /dir/status", state, n->volume_count,
                  n->rejected.count);
@@ -78,13 +75,15 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
 {
     table_init(out, &servers_spec, view);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        struct node_version_text version = node_version_describe(&n->version);
         char state[STATE_MAX];
         struct table_row row = {
             .severity = server_state(m, n, state),
             .unmeasured = !n->up,
             .cells = {{.text = n->url}, {.text = state}, {.text = n->data_center}, {.text = n->rack}, {.number = n->volume_count},
                       {.number = data_node_free_slots(n)}, {.number = n->stored_bytes}, {.number = n->disk_free_bytes},
-                      {.number = percent_used(n->disk_free_bytes, n->disk_total_bytes)}},
+                      {.number = percent_used(n->disk_free_bytes, n->disk_total_bytes)},
+                      {.text = n->up || n->away ? version.text : ""}},
         };
 
         table_offer(out, &row);
@@ -123,7 +122,7 @@ static uint32_t replicas_online(const struct topo_volume *v)
     uint32_t online = 0;
 
     for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++)
-        online += r->node->health == NULL || r->node->health->down_s == 0;
+        online += !node_health_is_unresponsive(r->node);
     return online;
 }
 
@@ -213,4 +212,79 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
         i += t->layout_count / 64; /* the search for its collection's name walks the layouts */
     }
     return false;
+}
+
+/* ---- collections ---- */
+
+static void add_word(char *list, size_t size, const char *word)
+{
+    size_t used = strlen(list);
+
+    snprintf(list + used, size - used, "%s%s", used > 0 ? ", " : "", word);
+}
+
+static void describe_policy(const struct collection_policy *p, char out[POLICY_TEXT_MAX])
+{
+    char word[POLICY_TEXT_MAX], value[TTL_TEXT_MAX];
+
+    out[0] = '\0';
+    if (policy_sets(p, POLICY_REPLICATION)) {
+        replica_placement_format(p->replication, value);
+        snprintf(word, sizeof word, "replication %s", value);
+        add_word(out, POLICY_TEXT_MAX, word);
+    }
+    if (policy_sets(p, POLICY_DISK)) {
+        snprintf(word, sizeof word, "disk %s", disk_type_shown(p->disk));
+        add_word(out, POLICY_TEXT_MAX, word);
+    }
+    if (policy_sets(p, POLICY_TTL)) {
+        snprintf(word, sizeof word, "ttl %.*s", (int)ttl_format(p->ttl, value), value);
+        add_word(out, POLICY_TEXT_MAX, word);
+    }
+    if (policy_sets(p, POLICY_QUOTA)) {
+        snprintf(word, sizeof word, "quota %s", phrase_bytes(p->quota_bytes).text);
+        add_word(out, POLICY_TEXT_MAX, word);
+    }
+}
+
+static void offer_collection(struct table *table, const struct collection_entry *e)
+{
+    bool is_offline = (e->states & (1u << COLLECTION_UNAVAILABLE | 1u << COLLECTION_PARTLY_UNAVAILABLE)) != 0;
+    const char *name = e->name == NULL ? "?" : e->name[0] == '\0' ? "\"\"" : e->name;
+    const char *used_by = e->role == COLLECTION_USER ? "" : e->role == COLLECTION_S3 ? "S3" : "virtual disks and S3";
+    char state[STATE_MAX] = "", replications[STATE_MAX] = "", policy[POLICY_TEXT_MAX];
+    struct table_row row = {
+        .severity = is_offline ? SEVERITY_UNREADABLE : e->states & 1u << COLLECTION_OVER_QUOTA ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .cells = {{.text = name}, {.text = state}, {.text = used_by}, {.text = replications},
+                  {.number = e->usage.volumes + e->offline_volumes}, {.number = e->usage.files}, {.number = e->live_bytes},
+                  {.number = e->usage.disk_bytes}, {.text = policy}},
+    };
+
+    for (unsigned i = 0; collection_state_names[i] != NULL; i++)
+        if (e->states & 1u << i)
+            add_word(state, sizeof state, collection_state_names[i]);
+    for (uint32_t i = 0; i < e->replication_count; i++)
+        add_word(replications, sizeof replications, e->replications[i]);
+    describe_policy(e->policy, policy);
+    table_offer(table, &row);
+}
+
+bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c)
+{
+    uint64_t until_ns = clock_mono_ns() + INVENTORY_SLICE_NS;
+    struct collection_entry e;
+
+    if (c->table.spec == NULL) {
+        table_init(&c->table, &collections_spec, view);
+        collection_walk_init(&c->walk, 0, UINT64_MAX);
+    }
+    while (!c->is_complete && clock_mono_ns() < until_ns) {
+        enum walk_result result = collection_walk_step(&c->walk, m, &e);
+
+        if (result == WALK_ENTRY)
+            offer_collection(&c->table, &e);
+        c->table.failed |= result == WALK_OUT_OF_MEMORY;
+        c->is_complete = result == WALK_DONE || result == WALK_OUT_OF_MEMORY;
+    }
+    return c->is_complete;
 }

@@ -1,7 +1,8 @@
-/* The tables of servers and volumes on the master's web page.  Belongs to the master's loop. */
+/* The tables of servers, volumes and collections on the master's web page.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PAGE_TABLES_H
 #define DFS_MASTER_HEALTH_PAGE_TABLES_H
 
+#include "master/inventory/collection_walk.h"
 #include "net/page/table.h"
 
 struct master_server;
@@ -12,9 +13,18 @@ struct volume_walk {
     uint32_t bucket_count, cursor, set_id;
 };
 
+/* Zeroed, it is at its start.  The caller releases the table and the walk. */
+struct collection_table {
+    struct table table;
+    struct collection_walk walk;
+    bool is_complete;
+};
+
 /* Builds the table; the caller releases it. */
 void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out);
 /* Adds about a thousand more volumes; true when all are in.  Anything may change between calls. */
 bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
+/* Adds collections for one slice of time; true when all are in. */
+bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c);
 
 #endif

@@ -31,12 +31,19 @@ static bool grow(struct repair_nodes *ds)
     return true;
 }
 
+struct repair_node *repair_nodes_find(const struct repair_nodes *ds, const char *url)
+{
+    struct repair_node **found = tfind(url, &ds->by_url, order_by_text);
+
+    return found != NULL ? *found : NULL;
+}
+
 struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url)
 {
-    struct repair_node **found = tfind(url, &ds->by_url, order_by_text), *d;
+    struct repair_node *d = repair_nodes_find(ds, url);
 
-    if (found != NULL)
-        return *found;
+    if (d != NULL)
+        return d;
     d = ds->count < ds->cap || grow(ds) ? calloc(1, sizeof *d) : NULL;
     if (d == NULL)
         return NULL;

@@ -61,6 +61,8 @@ struct repair_nodes {
     void *by_url;
 };
 
+/* NULL if there is none. */
+struct repair_node *repair_nodes_find(const struct repair_nodes *ds, const char *url);
 /* Find or create; NULL if out of memory. */
 struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url);
 struct repair_node *repair_nodes_of(struct repair_nodes *ds, struct data_node *n);

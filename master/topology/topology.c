@@ -115,6 +115,7 @@ void topology_release(struct topology *t)
         t->nodes = n->next;
         data_node_free(n);
     }
+    id_table_release(&t->ids);
     id_table_release(&t->work);
     free(t->buckets);
     free(t->layouts);
@@ -325,8 +326,10 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     if (t->volume_count >= TOPOLOGY_VOLUMES_MAX)
         return DFS_ENOSPC;
     v = calloc(1, sizeof *v + inline_count * sizeof *v->replicas);
-    if (v == NULL)
+    if (v == NULL || id_table_get(&t->ids, r->id, sizeof r->id) == NULL) {
+        free(v);
         return DFS_ENOMEM;
+    }
     if (t->volume_count >= t->bucket_count)
         grow_table(t);
     v->id = r->id;
@@ -352,6 +355,7 @@ static void remove_volume(struct topology *t, struct topo_volume *v)
         at = &(*at)->next;
     }
     *at = v->next;
+    id_table_remove(&t->ids, v->id);
     t->volume_count--;
     volume_layout_remove(v->layout, v);
     v->layout->volume_count--;

@@ -117,6 +117,7 @@ struct topology {
     struct data_node *rejected;   /* those of which a replica was ever rejected */
     struct topo_volume **buckets;
     uint32_t bucket_count, volume_count;
+    struct id_table ids;            /* of all volumes, for walks in ascending order; a row is only the id */
     struct id_table work;           /* of volume_work */
     struct volume_layout **layouts; /* hash table of chains */
     uint32_t layout_count;

@@ -38,11 +38,15 @@ static void write_head(const struct frame *f, struct text_buffer *out)
     html_text(out, "", f->server, "</title></head>\n");
     text_printf(out, "<body><header><h1>dfs %s ", f->role);
     html_text(out, "<span>", f->server, "</span></h1>");
+    text_printf(out, "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> ", f->locations->spec->id,
+                f->locations->spec->title);
+    if (f->collections != NULL)
+        text_printf(out, "<a href='#%s'>%s</a> ", f->collections->spec->id, f->collections->spec->title);
     text_printf(out,
-                "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> <a href='#%s'>%s</a> "
+                "<a href='#%s'>%s</a> "
                 "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
                 "<p id='lost' class='grave' role='alert'></p><main>",
-                f->locations->spec->id, f->locations->spec->title, f->volumes->spec->id, f->volumes->spec->title);
+                f->volumes->spec->id, f->volumes->spec->title);
 }
 
 /* ---- health ---- */
@@ -141,6 +145,8 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
     write_capacity(&f->findings->capacity, f->now_s, out);
     table_write(f->locations, out);
     charts_write(f->timeline, f->view, f->now_s, out);
+    if (f->collections != NULL)
+        table_write(f->collections, out);
     table_write(f->volumes, out);
     text_printf(out, "<div id='more' data-live>");
 }

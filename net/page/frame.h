@@ -16,6 +16,7 @@ struct frame {
     const char *caveat; /* what the findings do not cover; or NULL */
     struct timeline *timeline;
     struct table *locations, *volumes;
+    struct table *collections;    /* or NULL */
     const char *const *documents; /* paths of its JSON documents, ending with NULL */
 };
 

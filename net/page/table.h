@@ -6,7 +6,7 @@
 #include "net/health/findings.h"
 #include "net/page/view.h"
 
-#define TABLE_COLUMNS_MAX 9u
+#define TABLE_COLUMNS_MAX 10u
 #define TABLE_ROWS_FIRST 20u
 #define TABLE_ROWS_MAX 2000u
 

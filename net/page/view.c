@@ -11,7 +11,7 @@ const char *view_name(unsigned choice)
 {
     static const char *const names[VIEW_CHOICES] = {
         "placeFind", "placeSort", "placeRows", "find", "sort", "rows", "diskFind", "diskSort", "diskRows",
-        "partitionFind", "partitionSort", "partitionRows", "span"};
+        "partitionFind", "partitionSort", "partitionRows", "collectionFind", "collectionSort", "collectionRows", "span"};
 
     return names[choice];
 }

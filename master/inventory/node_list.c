@@ -1,0 +1,287 @@
+/* /node/ls and /disk/ls: the masters, and the volume servers or their data directories in the order of the servers' addresses. */
+#include <stdio.h>
+
+#include "master/health/node_health.h"
+#include "master/health/raft_findings.h"
+#include "master/inventory/inventory.h"
+#include "master/inventory/list_page.h"
+#include "master/inventory/selection.h"
+#include "master/repair/planner.h"
+#include "master/topology/disk_report.h"
+
+enum node_state {
+    NODE_UP, NODE_STARTING, NODE_UNRESPONSIVE, NODE_DOWN, NODE_REJECTED,
+    NODE_LEADER, NODE_STANDBY, NODE_MAINTENANCE, NODE_DRAINING, NODE_DRAINED,
+};
+
+static const char *const node_states[] = {
+    "up", "starting", "unresponsive", "down", "rejected", "leader", "standby", "maintenance", "draining", "drained", NULL,
+};
+
+/* The states of a report come first. */
+enum disk_entry_state { DISK_DOWN = DISK_REPORT_UNKNOWN + 1, DISK_DRAINING, DISK_DRAINED };
+
+static const char *const disk_states[] = {
+    [DISK_REPORT_OK] = "ok",           [DISK_REPORT_LOADING] = "loading", [DISK_REPORT_FULL] = "full",
+    [DISK_REPORT_READ_ONLY] = "read-only", [DISK_REPORT_STALLED] = "stalled", [DISK_REPORT_FAILED] = "failed",
+    [DISK_REPORT_MISSING] = "missing", [DISK_REPORT_UNKNOWN] = "unknown", [DISK_DOWN] = "down",
+    [DISK_DRAINING] = "draining",      [DISK_DRAINED] = "drained",        NULL,
+};
+
+/* ---- the walk over the volume servers ---- */
+
+/* A pass offers the addresses of all servers to the selection, and then writes those that were selected. */
+struct server_walk {
+    struct selection urls;
+    char after[ADDR_TEXT_MAX];
+    uint32_t node, location, written; /* indexes into topology.node_array, fsm.locations and urls.rows */
+};
+
+static int order_by_address(const void *a, const void *b)
+{
+    return strverscmp(a, b);
+}
+
+static void begin_walk(struct list_page *p)
+{
+    struct bytes after = http_params_get(p->params, "after");
+    struct server_walk *w = p->walk;
+
+    w->urls = (struct selection){.order = order_by_address, .row_bytes = ADDR_TEXT_MAX, .limit = p->limit + 1};
+    snprintf(w->after, sizeof w->after, "%.*s", BYTES_SHOWN(after, ADDR_TEXT_MAX - 1));
+}
+
+static void release_walk(struct list_page *p)
+{
+    selection_clear(&((struct server_walk *)p->walk)->urls);
+}
+
+static void offer(struct list_page *p, const char *url, const struct data_node *n)
+{
+    struct server_walk *w = p->walk;
+
+    if (list_page_wants_server(p, url, n) && order_by_address(url, w->after) > 0)
+        selection_get(&w->urls, url, strlen(url));
+}
+
+/* Whether a server that has never registered with this master is missed.  The log also has servers that were given up long ago. */
+static bool is_missed(struct master_server *m, const struct fsm_location *location)
+{
+    const struct repair_node *d;
+
+    if (location->use == LOCATION_REPLACED || topology_node_at(&m->topology, bytes_str(location->server)) != NULL)
+        return false;
+    if (!controller_is_active(m->controller))
+        return location->use == LOCATION_IN_USE && m->topology.nodes_up < sequencer_servers(m->sequencer);
+    d = repair_nodes_find(&m->repair->repair_nodes, location->server);
+    return d != NULL && d->last.absent > 0;
+}
+
+/* put() gets NULL for a server that is known only from the log. */
+static bool step_walk(struct list_page *p, void (*put)(struct list_page *p, const char *url, const struct data_node *n))
+{
+    const struct fsm *fsm = raft_cluster_fsm(p->master->raft);
+    struct topology *t = &p->master->topology;
+    struct server_walk *w = p->walk;
+
+    if (w->written == 0 && w->node < t->node_count) {
+        const struct data_node *n = t->node_array[w->node++];
+
+        offer(p, n->url, n);
+    } else if (w->written == 0 && w->location < fsm->location_count) {
+        const struct fsm_location *location = &fsm->locations[w->location++];
+
+        if (is_missed(p->master, location))
+            offer(p, location->server, NULL);
+    } else if (w->urls.failed) {
+        list_page_fail(p, 503, "out of memory");
+    } else if (w->written == w->urls.count) {
+        if (!w->urls.has_more)
+            return true;
+        selection_clear(&w->urls);
+        w->node = w->location = w->written = 0;
+    } else if (list_page_is_full(p) && w->after[0] != '\0') {
+        memcpy(p->next, w->after, sizeof p->next);
+        return true;
+    } else {
+        memcpy(w->after, w->urls.rows[w->written++], sizeof w->after);
+        put(p, w->after, topology_node_at(t, bytes_str(w->after)));
+    }
+    return false;
+}
+
+/* ---- nodes ---- */
+
+static void put_version(struct jsonw *w, const struct node_version *v)
+{
+    jsonw_put_str(w, "Program", v->release[0] != '\0' ? "dfs" : "SeaweedFS");
+    jsonw_put_str(w, "Release", v->release);
+    jsonw_put_str(w, "Commit", v->commit);
+}
+
+static void put_master(struct list_page *p, const struct raft_view *v, const struct raft_member *m)
+{
+    uint32_t states = STATE_BIT(m->up ? NODE_UP : NODE_DOWN);
+
+    if (!m->voter || (m->up && member_leads(v, m)))
+        states |= STATE_BIT(m->voter ? NODE_LEADER : NODE_STANDBY);
+    if ((states & p->states) == 0)
+        return;
+    list_page_add(p);
+    jsonw_put_str(&p->w, "Node", master_name(m->address).text);
+    jsonw_put_str(&p->w, "Role", "master");
+    list_page_put_states(p, states);
+    if (m->up && m->cannot_write)
+        jsonw_put_str(&p->w, "Problem", "cannot write its log");
+    if (m->version.release[0] != '\0')
+        put_version(&p->w, &m->version);
+    jsonw_object_end(&p->w);
+}
+
+static void begin_nodes(struct list_page *p)
+{
+    const struct raft_view *v = raft_view(p->master->raft);
+    struct server_walk *w = p->walk;
+
+    begin_walk(p);
+    if (w->after[0] != '\0' || !placement_filter_empty(&p->where))
+        return;
+    for (uint32_t i = 0; i < v->member_count; i++)
+        put_master(p, v, &v->members[i]);
+}
+
+static uint32_t states_of_server(const struct master_server *m, const struct data_node *n)
+{
+    uint32_t states;
+
+    if (n == NULL)
+        return STATE_BIT(NODE_DOWN);
+    if (!n->up)
+        states = STATE_BIT(data_node_is_rejected(n, loop_now_ms(m->loop)) ? NODE_REJECTED : NODE_DOWN);
+    else
+        states = STATE_BIT(node_health_is_unresponsive(n) ? NODE_UNRESPONSIVE : n->loading ? NODE_STARTING : NODE_UP);
+    if (n->maintenance)
+        states |= STATE_BIT(NODE_MAINTENANCE);
+    if (n->draining) {
+        uint32_t left = n->volume_count + (n->repair_node != NULL ? n->repair_node->last.to_drain : 0);
+
+        states |= STATE_BIT(left > 0 || n->loading ? NODE_DRAINING : NODE_DRAINED);
+    }
+    return states;
+}
+
+/* Directories on one device share its space, but the sums of a heartbeat count it for each of them. */
+static void put_space(struct jsonw *w, const struct data_node *n)
+{
+    uint64_t total_bytes = 0, free_bytes = 0;
+
+    for (const struct disk_report *d = n->disks; d != NULL && d < n->disks + n->disk_count; d++) {
+        const struct disk_report *first = n->disks;
+
+        while (first < d && (first->device != d->device || first->total_bytes == 0))
+            first++;
+        total_bytes += first == d ? d->total_bytes : 0;
+        free_bytes += first == d ? d->free_bytes : 0;
+    }
+    jsonw_put_u64(w, "TotalBytes", n->disk_count > 0 ? total_bytes : n->disk_total_bytes);
+    jsonw_put_u64(w, "FreeBytes", n->disk_count > 0 ? free_bytes : n->disk_free_bytes);
+}
+
+static void put_server(struct list_page *p, const char *url, const struct data_node *n)
+{
+    uint32_t states = states_of_server(p->master, n);
+    struct jsonw *w = &p->w;
+
+    if ((states & p->states) == 0)
+        return;
+    list_page_add(p);
+    jsonw_put_str(w, "Node", url);
+    jsonw_put_str(w, "Role", "volume");
+    list_page_put_states(p, states);
+    if (n != NULL && node_health_problem(n) != NULL)
+        jsonw_put_str(w, "Problem", node_health_problem(n));
+    if (n != NULL && (n->up || n->away)) { /* a rejected server has never registered */
+        put_version(w, &n->version);
+        jsonw_put_str(w, "DataCenter", n->data_center);
+        jsonw_put_str(w, "Rack", n->rack);
+    }
+    if (n != NULL && n->disk_count + n->uuid_count > 0)
+        jsonw_put_u64(w, "Disks", n->disk_count > 0 ? n->disk_count : n->uuid_count);
+    if (n != NULL && n->up) {
+        jsonw_put_u64(w, "Volumes", n->volume_count);
+        jsonw_put_u64(w, "FreeSlots", data_node_free_slots(n));
+        jsonw_put_u64(w, "StoredBytes", n->stored_bytes);
+        put_space(w, n);
+    }
+    jsonw_object_end(w);
+}
+
+static bool step_nodes(struct list_page *p)
+{
+    return step_walk(p, put_server);
+}
+
+const struct list_kind inventory_nodes = {
+    "Nodes", node_states, false, sizeof(struct server_walk), begin_nodes, step_nodes, release_walk,
+};
+
+/* ---- disks ---- */
+
+static bool is_draining(struct master_server *m, const struct data_node *n, const char *uuid)
+{
+    uint32_t number = master_leads(m) && uuid[0] != '\0' ? locations_find(&m->grower.plans.locations, uuid, n->url) : 0;
+
+    return number != 0 && raft_cluster_fsm(m->raft)->locations[number - 1].use == LOCATION_DRAINING;
+}
+
+/* d->path is NULL for a server that reports only the uuids of its directories. */
+static void put_disk(struct list_page *p, const struct data_node *n, const struct disk_report *d)
+{
+    uint32_t states = STATE_BIT(n->up ? (unsigned)d->state : DISK_DOWN);
+    struct jsonw *w = &p->w;
+
+    if (is_draining(p->master, n, d->uuid)) {
+        bool is_empty = d->path != NULL ? d->volumes == 0 && d->state != DISK_REPORT_LOADING : n->volume_count == 0;
+
+        states |= STATE_BIT(is_empty ? DISK_DRAINED : DISK_DRAINING);
+    }
+    if ((states & p->states) == 0 || (p->disk_type != DISK_TYPE_ANY && d->disk_type != p->disk_type))
+        return;
+    list_page_add(p);
+    jsonw_put_str(w, "Node", n->url);
+    jsonw_put_u64(w, "Disk", d->number);
+    jsonw_put_str(w, "Uuid", d->uuid);
+    list_page_put_states(p, states);
+    if (d->path != NULL) {
+        jsonw_put_str(w, "Path", d->path);
+        jsonw_put_str(w, "DiskType", disk_types_shown(&p->master->topology.disk_types, d->disk_type));
+        jsonw_put_u64(w, "Volumes", d->volumes);
+        jsonw_put_u64(w, "FreeSlots", d->free_slots);
+        jsonw_put_u64(w, "TotalBytes", d->total_bytes);
+        jsonw_put_u64(w, "FreeBytes", d->free_bytes);
+        jsonw_put_u64(w, "TrashBytes", d->trash_bytes);
+    }
+    jsonw_object_end(w);
+}
+
+static void put_disks(struct list_page *p, const char *url, const struct data_node *n)
+{
+    (void)url;
+    for (uint32_t i = 0; n != NULL && i < n->disk_count; i++)
+        put_disk(p, n, &n->disks[i]);
+    for (uint32_t i = 0; n != NULL && n->disk_count == 0 && i < n->uuid_count; i++) {
+        struct disk_report d = {.number = i, .state = DISK_REPORT_UNKNOWN, .disk_type = n->uuids[i].disk_type};
+
+        memcpy(d.uuid, n->uuids[i].text, sizeof d.uuid);
+        put_disk(p, n, &d);
+    }
+}
+
+static bool step_disks(struct list_page *p)
+{
+    return step_walk(p, put_disks);
+}
+
+const struct list_kind inventory_disks = {
+    "Disks", disk_states, false, sizeof(struct server_walk), begin_walk, step_disks, release_walk,
+};

@@ -1,0 +1,334 @@
+/* /vol/ls: the volumes in the order of their ids, including those that only the replica sets know. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/health/node_health.h"
+#include "master/inventory/inventory.h"
+#include "master/inventory/list_page.h"
+#include "master/repair/planner.h"
+#include "master/topology/disk_report.h"
+#include "master/topology/volume_layout.h"
+#include "needle/fid.h"
+#include "needle/order.h"
+
+#define IDS_MAX 4096u
+/* A request ends after this many volumes, even if the filter has let none of them pass. */
+#define EXAMINED_MAX 200000u
+
+enum volume_state {
+    WRITABLE, FULL, SEALED, READ_ONLY, UNAVAILABLE,
+    UNDER_REPLICATED, OVER_REPLICATED, MISPLACED, BACKFILLING, MOVING, INCONSISTENT, CORRUPT,
+};
+
+static const char *const state_names[] = {
+    "writable", "full", "sealed", "read-only", "unavailable",
+    "under-replicated", "over-replicated", "misplaced", "backfilling", "moving", "inconsistent", "corrupt", NULL,
+};
+
+struct volume_walk {
+    uint32_t after, examined;
+    bool by_collection;
+    char collection[COLLECTION_NAME_MAX + 1];
+    uint64_t collection_hash;
+    uint32_t ids[IDS_MAX], id_count; /* the parameter volumeId, sorted */
+};
+
+struct replica_entry {
+    const char *url;
+    const struct data_node *node;  /* up or down; NULL if it has never registered with this master */
+    const struct replica *replica; /* NULL if no heartbeat lists it */
+    const char *state;
+};
+
+/* Its pointers are valid for the current step of the loop. */
+struct volume_entry {
+    uint32_t id, states;
+    const struct topo_volume *volume; /* NULL if no heartbeat lists it */
+    uint64_t collection_hash;         /* only without `volume` */
+    struct replica_placement placement;
+    const char *not_writable;
+    uint32_t count, serving;
+    struct replica_entry replicas[VIEW_REPLICAS_MAX];
+};
+
+static const char replica_ok[] = "ok";
+
+/* ---- the state of a volume ---- */
+
+/* Heartbeats go on listing the replicas of a missing directory, as read-only. */
+static bool is_in_missing_directory(const struct replica *r)
+{
+    const struct disk_report *disk = r != NULL && r->read_only ? data_node_disk(r->node, r->disk_id) : NULL;
+
+    return disk != NULL && disk->state == DISK_REPORT_MISSING;
+}
+
+static void add_replica(struct volume_entry *e, struct replica_entry r)
+{
+    if (is_in_missing_directory(r.replica))
+        r.state = "lost";
+    e->serving += r.state == replica_ok;
+    e->replicas[e->count++] = r;
+}
+
+static void describe_from_heartbeats(struct volume_entry *e)
+{
+    const struct topo_volume *v = e->volume;
+    uint32_t listed = topo_volume_named(v);
+
+    e->count = e->serving = 0;
+    for (uint32_t i = 0; i < v->replica_count && i < VIEW_REPLICAS_MAX; i++) {
+        const struct data_node *n = v->replicas[i].node;
+        const char *state = i >= listed ? "unused" : node_health_is_unresponsive(n) ? "offline" : replica_ok;
+
+        add_replica(e, (struct replica_entry){n->url, n, &v->replicas[i], state});
+    }
+}
+
+static const char *member_state(const struct replica_view *c)
+{
+    if (replica_serves(c))
+        return replica_ok;
+    if (replica_is_lost(c) || (c->role == ROLE_FULL && c->missing))
+        return "lost";
+    if (c->role == ROLE_OUTSIDE)
+        return "unused";
+    if (c->node == NULL || !(c->heard || c->legacy))
+        return "offline";
+    return c->role == ROLE_BACKFILLING ? "backfilling" : "stale";
+}
+
+static uint32_t states_of_traits(unsigned traits)
+{
+    static const struct {
+        enum trait trait;
+        enum volume_state state;
+    } same[] = {{TRAIT_OVER_REPLICATED, OVER_REPLICATED}, {TRAIT_MISPLACED, MISPLACED},       {TRAIT_BACKFILLING, BACKFILLING},
+                {TRAIT_MOVING, MOVING},                   {TRAIT_INCONSISTENT, INCONSISTENT}, {TRAIT_CORRUPT, CORRUPT}};
+    uint32_t states = 0;
+
+    for (size_t i = 0; i < sizeof same / sizeof *same; i++)
+        states |= (traits >> same[i].trait & 1u) << same[i].state;
+    return states;
+}
+
+/* Returns false, with e unchanged, if the volume has no set or is not expected to exist. */
+static bool describe_from_set(struct master_server *m, struct volume_entry *e, const struct work_item *item)
+{
+    struct condition v;
+
+    if (!planner_look(m->repair, e->id, &v) || v.set_view.being_made || set_view_has_expired(&v.set_view))
+        return false;
+    e->collection_hash = v.set_view.collection;
+    if (e->volume == NULL)
+        e->placement = v.rp;
+    e->count = e->serving = 0;
+    FOREACH_REPLICA (c, &v.set_view) {
+        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
+
+        add_replica(e, (struct replica_entry){c->url, n, c->replica, member_state(c)});
+    }
+    e->states = states_of_traits(v.traits | (item != NULL ? item->traits & TRAIT(MOVING) : 0));
+    return true;
+}
+
+/* A heartbeat does not say why a replica rejects deletes.  It was sealed, unless its server has found a fault that does that. */
+static bool is_sealed(const struct replica *r)
+{
+    const struct disk_report *disk = data_node_disk(r->node, r->disk_id);
+
+    return r->read_only && !r->can_delete && (disk == NULL || disk->state <= DISK_REPORT_FULL) &&
+           !node_health_has_read_only_fault(r->node);
+}
+
+static enum volume_state access_of(const struct topology *t, struct volume_entry *e)
+{
+    const struct topo_volume *v = e->volume;
+
+    if (v == NULL || e->serving == 0)
+        return UNAVAILABLE;
+    e->not_writable = volume_layout_why_not(t, v);
+    if (e->not_writable == NULL)
+        return WRITABLE;
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        if (is_sealed(&v->replicas[i]))
+            return SEALED;
+    return topo_volume_size(v) >= t->size_limit_bytes ? FULL : READ_ONLY;
+}
+
+/* Returns false if there is no such volume.  The replica set is slower to read, and adds nothing about a healthy volume. */
+static bool describe(struct master_server *m, const struct topo_volume *v, uint32_t id, struct volume_entry *e)
+{
+    bool has_sets = v != NULL ? planner_ready(m->repair) : controller_is_active(m->controller);
+    const struct work_item *item = has_sets ? id_table_find(&m->repair->work_items, id) : NULL;
+
+    e->id = id;
+    e->volume = v;
+    e->states = 0;
+    e->not_writable = NULL;
+    if (v == NULL && (!has_sets || !describe_from_set(m, e, item)))
+        return false;
+    if (v != NULL) {
+        e->placement = v->layout->placement;
+        describe_from_heartbeats(e);
+        if (has_sets && (item != NULL || e->serving != e->count || e->count != replica_placement_copies(e->placement)))
+            describe_from_set(m, e, item);
+    }
+    e->states |= STATE_BIT(access_of(&m->topology, e));
+    if (e->serving > 0 && e->serving < replica_placement_copies(e->placement))
+        e->states |= STATE_BIT(UNDER_REPLICATED);
+    return true;
+}
+
+/* ---- filters ---- */
+
+static bool replica_matches(const struct list_page *p, const struct replica_entry *r)
+{
+    if (p->disk_type != DISK_TYPE_ANY && (r->replica == NULL || r->replica->disk_type != p->disk_type))
+        return false;
+    return list_page_wants_server(p, r->url, r->node);
+}
+
+static bool matches(const struct list_page *p, const struct volume_entry *e)
+{
+    const struct volume_walk *w = p->walk;
+
+    if ((e->states & p->states) == 0 || (w->by_collection && e->volume == NULL && e->collection_hash != w->collection_hash))
+        return false;
+    for (uint32_t i = 0; i < e->count; i++)
+        if (replica_matches(p, &e->replicas[i]))
+            return true;
+    return false;
+}
+
+/* ---- JSON ---- */
+
+static void put_contents(struct jsonw *w, const struct topology *t, const struct topo_volume *v)
+{
+    const struct replica *largest = v->replicas;
+    char ttl[TTL_TEXT_MAX];
+
+    for (uint32_t i = 1; i < topo_volume_named(v); i++)
+        if (v->replicas[i].size_bytes > largest->size_bytes)
+            largest = &v->replicas[i];
+    jsonw_put_str(w, "DiskType", disk_types_shown(&t->disk_types, v->layout->disk_type));
+    jsonw_put_string(w, "Ttl", bytes_of(ttl, ttl_format(v->layout->ttl, ttl)));
+    jsonw_put_u64(w, "Bytes", largest->size_bytes);
+    jsonw_put_u64(w, "GarbageBytes", min_u64(largest->deleted_bytes, largest->size_bytes));
+    jsonw_put_u64(w, "Files", replica_live_files(largest));
+}
+
+/* NULL if the name is not known. */
+static const char *collection_of(const struct list_page *p, const struct volume_entry *e)
+{
+    const struct volume_walk *w = p->walk;
+
+    if (e->volume != NULL)
+        return e->volume->layout->collection;
+    return w->by_collection ? w->collection : collection_name_of(p->master, e->collection_hash);
+}
+
+static void put_volume(struct list_page *p, const struct volume_entry *e)
+{
+    const char *collection = collection_of(p, e);
+    struct jsonw *w = &p->w;
+    char replication[4];
+
+    list_page_add(p);
+    jsonw_put_u64(w, "Id", e->id);
+    if (collection != NULL)
+        jsonw_put_str(w, "Collection", collection);
+    list_page_put_states(p, e->states);
+    if (e->not_writable != NULL && (e->states & STATE_BIT(READ_ONLY)) != 0)
+        jsonw_put_str(w, "NotWritable", e->not_writable);
+    replica_placement_format(e->placement, replication);
+    jsonw_put_str(w, "Replication", replication);
+    if (e->volume != NULL)
+        put_contents(w, &p->master->topology, e->volume);
+    jsonw_put_array(w, "Replicas");
+    for (const struct replica_entry *r = e->replicas; r < e->replicas + e->count; r++) {
+        jsonw_object(w);
+        jsonw_put_str(w, "Node", r->url);
+        if (r->replica != NULL && r->replica->located)
+            jsonw_put_u64(w, "Disk", r->replica->disk_id);
+        jsonw_put_str(w, "State", r->state);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+    jsonw_object_end(w);
+}
+
+/* ---- the walk ---- */
+
+static void read_ids(struct list_page *p, struct volume_walk *w)
+{
+    for (struct bytes rest = http_params_get(p->params, "volumeId"); rest.n > 0 && p->status == 0;) {
+        struct bytes word = list_page_next_item(&rest);
+
+        if (w->id_count == IDS_MAX)
+            list_page_fail(p, 400, "at most %u volume ids can be listed at once", IDS_MAX);
+        else if (volume_id_parse(word, &w->ids[w->id_count++]) != 0)
+            list_page_fail(p, 400, "'%.*s' is not a volume id", BYTES_SHOWN(word, 100));
+    }
+    qsort(w->ids, w->id_count, sizeof *w->ids, order_by_u32);
+}
+
+static void begin(struct list_page *p)
+{
+    struct bytes collection = http_params_get(p->params, "collection");
+    struct volume_walk *w = p->walk;
+    uint64_t after = 0;
+
+    if (http_params_u64(p->params, "after", 0, &after) != 0 || after > UINT32_MAX)
+        list_page_fail(p, 400, "after must be a volume id");
+    w->after = (uint32_t)after;
+    read_ids(p, w);
+    w->by_collection = collection.p != NULL;
+    if (w->by_collection && collection_name_text(collection, w->collection) != 0)
+        list_page_fail(p, 400, "'%.*s' is not a valid collection name", BYTES_SHOWN(collection, 100));
+    else
+        w->collection_hash = fsm_collection_hash(w->collection);
+}
+
+/* Returns the least id above w->after that may be a volume, or 0. */
+static uint32_t next_id(const struct master_server *m, const struct volume_walk *w)
+{
+    const uint32_t *reported, *logged;
+
+    if (w->id_count > 0) {
+        uint32_t at = w->after < UINT32_MAX ? lower_bound_u32(w->ids, sizeof *w->ids, w->id_count, w->after + 1) : w->id_count;
+
+        return at < w->id_count ? w->ids[at] : 0;
+    }
+    reported = id_table_next(&m->topology.ids, w->after);
+    if (reported != NULL && *reported == w->after + 1)
+        return *reported;
+    logged = id_table_next(&raft_cluster_fsm(m->raft)->sets.rows, w->after);
+    if (reported == NULL)
+        return logged != NULL ? *logged : 0;
+    return logged != NULL && *logged < *reported ? *logged : *reported;
+}
+
+static bool step(struct list_page *p)
+{
+    struct volume_walk *w = p->walk;
+    uint32_t id = next_id(p->master, w);
+    const struct topo_volume *v;
+    struct volume_entry e;
+
+    if (id == 0)
+        return true;
+    if (list_page_is_full(p) || w->examined++ == EXAMINED_MAX) {
+        snprintf(p->next, sizeof p->next, "%u", w->after);
+        return true;
+    }
+    w->after = id;
+    v = topology_find(&p->master->topology, id);
+    if (v != NULL && w->by_collection && strcmp(v->layout->collection, w->collection) != 0)
+        return false;
+    if (describe(p->master, v, id, &e) && matches(p, &e))
+        put_volume(p, &e);
+    return false;
+}
+
+const struct list_kind inventory_volumes = {"Volumes", state_names, true, sizeof(struct volume_walk), begin, step, NULL};
