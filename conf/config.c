@@ -590,6 +590,8 @@ int config_finish(struct config *c, int cmd)
         return finish_nbd(c, cmd);
     if (cmd == CMD_SCRUB || cmd == CMD_VACUUM)
         c->tool.names_collection = config_given(c, "collection", IN(SCRUB));
+    if (cmd == CMD_VOLUME_LS)
+        c->tool.names_collection = config_given(c, "collection", IN(VOLUME_LS));
     if (cmd == CMD_S3_BUCKET) {
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));

@@ -5,6 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The choices of `collection ls -sort`. */
+enum collection_order { ORDER_SIZE, ORDER_STORED, ORDER_FILES, ORDER_VOLUMES, ORDER_QUOTA, ORDER_NAME };
+
 struct tool_options {
     const char *server;      /* masters, comma list */
     const char *unreadable_conf; /* the dfs.ini that `server` could not be taken from for lack of permission; or NULL */
@@ -14,6 +17,8 @@ struct tool_options {
     const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */
     const char *replication, *collection, *data_center, *ttl, *disk;
     uint64_t max_bytes;      /* upload: larger files are cut into chunks of this size; 0 = never */
+    const char *rack, *state; /* filters of the lists, or "" */
+    int sort;                /* collection ls: enum collection_order */
     const char *since;       /* undo */
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
@@ -23,7 +28,7 @@ struct tool_options {
     uint64_t quota_bytes;
     bool purge_all;
     bool names_collection;   /* -collection is given, which may name the default collection "" */
-    const char *node, *garbage_threshold; /* scrub; vacuum */
+    const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */
     bool is_prefix;          /* undo, purge: of S3 keys */
     bool use_public_url;
     bool fsync, overwrite, allow_stale;

@@ -11,6 +11,11 @@ int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
 /* Returns 0 if the cluster is healthy, 1 if data is at risk, and 2 if some data is unreadable. */
 int tool_status(const struct tool_options *o);
+/* The lists.  argv: nothing (node); at most one server (disk); volume ids; at most one name (collection). */
+int tool_node_ls(const struct tool_options *o, int argc, char **argv);
+int tool_disk_ls(const struct tool_options *o, int argc, char **argv);
+int tool_volume_ls(const struct tool_options *o, int argc, char **argv);
+int tool_collection_ls(const struct tool_options *o, int argc, char **argv);
 /* argv: "status", "repair", or "remove", "add" or "transfer" and a master.  The status of a cluster that works but needs an
  * operator is 3. */
 int tool_cluster(const struct tool_options *o, int argc, char **argv);
