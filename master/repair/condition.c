@@ -111,7 +111,7 @@ void condition_judge(struct condition *v)
     v->wanted_disk_type = DISK_TYPE_ANY;
     v->shares_host = v->legacy = v->brought = false;
     v->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
-    replica_placement_from_byte(s->set.replication, &v->rp);
+    replica_placement_from_byte(s->replication, &v->rp);
     FOREACH_REPLICA (c, s) {
         v->brought |= c->brought;
         v->backfilling += replica_is_backfilling(c);

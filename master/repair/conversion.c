@@ -126,7 +126,9 @@ static bool stays_converting(const struct repair *r, const struct work_item *c, 
     if (conversion_stage(p, &r->master->topology.disk_types, v) != CONVERTING_NOTHING)
         return c->traits != 0 || !found_by_scan ||
                (c->converting && (c->conversion_waits || r->conversions.active < CONVERSIONS_ACTIVE_MAX));
-    if (!policy_sets(p, POLICY_REPLICATION | POLICY_DISK) || (c->traits & (NEEDS_REPAIR | TRAIT(MOVING))) != 0)
+    if ((c->traits & NEEDS_REPAIR) != 0) /* its layout may differ until it is repaired, and the progress must say why */
+        return found_by_scan;
+    if (!policy_sets(p, POLICY_REPLICATION | POLICY_DISK) || (c->traits & TRAIT(MOVING)) != 0)
         return false;
     /* An excess replica that a new leader finds may be the rest of a conversion. */
     return (c->converting && (c->traits & UNFINISHED) != 0) || (!r->counted && (c->traits & TRAIT(OVER_REPLICATED)) != 0);
@@ -235,12 +237,14 @@ unsigned conversion_step(struct repair *r, struct work_item *c, const struct con
     conversion_aim(policy_of(r, v), &r->master->topology.disk_types, v, &aim);
     if (!v->brought && (v->traits & NEEDS_REPAIR) == 0) /* no replica is missing that the repair delay could wait for */
         c->held_ms = 0;
+    if (aim.converting != CONVERTING_SETTING)
+        c->reconfiguration.failures = 0;
     c->conversion_waits = false;
     outcome = choose_step(r, c, v, &aim);
     if (r->round.repair_stats.locked)
         note_obstacle(r, c, v, CONVERSION_LOCKED, "is left alone while ", r->round.repair_stats.locked_by,
                       " holds the lock of `weed shell`");
-    else if (!c->conversion_waits && (outcome & TRAIT(BLOCKED)) != 0)
+    else if (!c->conversion_waits && (outcome & (TRAIT(BLOCKED) | TRAIT(WAITING))) != 0)
         note_repair(r, c, v);
     if (!c->conversion_waits)
         conversions_note_progress(&r->conversions, v->set_view.collection);

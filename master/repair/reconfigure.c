@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "master/repair/planner.h"
+#include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
@@ -15,7 +16,7 @@
 #define REPORTED_MS         2000u
 #define RETRY_MS            500ull
 #define RETRY_DOUBLINGS_MAX 7u
-/* A server rejects the call while it vacuums the volume, so the first failures are not reported. */
+/* After this many consecutive failures, the status asks for an operator. */
 #define FAILURES_TOLD 3u
 
 struct configure_call {
@@ -29,6 +30,14 @@ bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration
     return state->until_ms > planner_now_ms(r) && !condition_members_have(v, state->replication);
 }
 
+/* A server rejects the call for as long as it vacuums the volume.  Its response has only a text. */
+static bool is_busy(struct bytes why)
+{
+    struct bytes busy = bytes_str(dfs_err_text(DFS_EBUSY));
+
+    return why.n >= busy.n && bytes_eq(bytes_of(why.p + why.n - busy.n, busy.n), busy);
+}
+
 static void note_failure(const struct configure_call *call, struct reconfiguration *state, struct bytes why)
 {
     struct repair *r = call->repair;
@@ -39,7 +48,7 @@ static void note_failure(const struct configure_call *call, struct reconfigurati
         return;
     state->until_ms = planner_now_ms(r) + REPORTED_MS;
     state->retry_ms = state->until_ms + (RETRY_MS << state->failures);
-    state->failures += state->failures < RETRY_DOUBLINGS_MAX;
+    state->failures = is_busy(why) ? 0 : state->failures + (state->failures < RETRY_DOUBLINGS_MAX);
     if (state->failures == FAILURES_TOLD)
         log_warning("%s", r->conversions.failure);
 }

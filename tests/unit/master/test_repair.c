@@ -43,7 +43,7 @@ static const struct condition *volume_of(const char *letters)
     static struct replica replicas[SERVERS];
     static struct condition v;
 
-    v.set_view = (struct set_view){.set = {.generation = GENERATION, .replication = 1}, .wanted = 2};
+    v.set_view = (struct set_view){.set = {.generation = GENERATION, .replication = 1}, .replication = 1, .wanted = 2};
     v.set_view.set.flags = strchr(letters, 'W') != NULL ? SET_IS_UNMANAGED : 0;
     for (uint32_t i = 0; letters[i] != '\0'; i++) {
         char c = letters[i];
