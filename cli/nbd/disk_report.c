@@ -213,7 +213,8 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
 
     printf("name:         %s\nid:           %016" PRIx64 "\n", disk->reg.name, disk->reg.id);
     printf("size:         %s (%" PRIu64 " bytes)\n", phrase_bytes(usage->size_bytes).text, usage->size_bytes);
-    printf("replication:  %s\n", disk->root.replication[0] != '\0' ? disk->root.replication : "the masters' default");
+    printf("replication:  %s, unless a collection's policy overrides it\n",
+           disk->root.replication[0] != '\0' ? disk->root.replication : "the masters' default");
     if (disk->root.parent_id != 0)
         printf("parent:       %s\n", label_of_id(all, disk->root.parent_id, "missing").text);
     print_holder(disk);

@@ -194,7 +194,8 @@ static void check_replication(const struct cluster_check *e)
                 "Volumes of the collections '%s', '%s' or '%s' have replication 000, so S3 objects, or the names in whole "
                 "buckets, are lost with any one of the servers that store them.",
                 j->log_collection, j->data_collection, j->s3_collection);
-    finding_say(f.advice, "Set -defaultReplication on the masters. Volumes that exist already keep their replication.");
+    finding_say(f.advice, "Raise the replication of each, which also converts the existing volumes: %s",
+                advice_command("dfs collection set COLLECTION -replication 001 -master %s", e->master->self).text);
     findings_add(e->out, &f);
 }
 

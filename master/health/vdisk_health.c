@@ -114,7 +114,8 @@ static void check_replication(const struct cluster_check *e)
                 "Volumes of the collections '%s' and '%s' have replication 000, so a virtual disk in them is lost with any one "
                 "of the servers that store it.",
                 registers.log_collection, registers.data_collection);
-    finding_say(f.advice, "Set -defaultReplication on the masters, or create disks with -replication, and copy the old disks.");
+    finding_say(f.advice, "Raise the replication of both, which also converts the existing disks: %s",
+                advice_command("dfs collection set COLLECTION -replication 001 -master %s", e->master->self).text);
     findings_add(e->out, &f);
 }
 
