@@ -35,6 +35,8 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_SCRUB] = tool_scrub,
     [CMD_VACUUM] = tool_vacuum,
     [CMD_ACCEPT] = tool_accept,
+    [CMD_DISK_REPLACE] = tool_disk_replace,
+    [CMD_DISK_CLEAR] = tool_disk_clear,
     [CMD_JOURNAL_CHECK] = tool_journal_check,
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,

@@ -15,6 +15,7 @@
 #include "cli/notify.h"
 #include "cli/reload.h"
 #include "conf/security.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk_monitor.h"
@@ -89,19 +90,25 @@ int daemon_prepare(const struct config *c)
     return rc != 0 ? -1 : 0;
 }
 
-static void on_hang_up(struct daemon *d)
+static void on_reloaded(struct reload *r)
 {
-    const char *access_log;
+    struct daemon *d = CONTAINER_OF(r, struct daemon, reload);
+    const char *access_log = reload_current(r)->common.access_log;
 
-    log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
-    if (!d->stopping)
-        reload_options(&d->reload, d->calls.tune, d->calls.arg);
-    access_log = reload_current(&d->reload)->common.access_log;
     if (log_access_open(access_log) != 0)
         log_warning("cannot reopen -accessLog '%s': still writing to the previous file", access_log);
-    security_reload(d->config);
+    security_reload(d->config, reload_current(r));
     if (!d->stopping)
-        notify("STATUS=%s", d->reload.status);
+        notify("STATUS=%s", r->status);
+}
+
+static void on_hang_up(struct daemon *d)
+{
+    log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
+    if (d->stopping)
+        on_reloaded(&d->reload);
+    else
+        reload_options(&d->reload);
 }
 
 /* A stop joins threads, and one that waits for a disk that hangs would never end.  What was acknowledged is as safe as after a
@@ -149,7 +156,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         log_info("signal %u: stopping", info.ssi_signo);
         notify("STOPPING=1");
         limit_stop(d);
-        d->calls.stop(d->calls.arg);
+        d->calls.stop(d->calls.reload.arg);
     }
 }
 
@@ -178,7 +185,7 @@ int daemon_new(struct loop *loop, const struct config *c, struct daemon_calls ca
     d->loop = loop;
     d->config = c;
     d->calls = calls;
-    d->reload.started = c;
+    d->reload = (struct reload){.started = c, .loop = loop, .calls = calls.reload, .ended = on_reloaded};
     taken_signals(&set);
     d->signal_fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
     if (d->signal_fd == -1)
@@ -235,7 +242,7 @@ void daemon_free(struct daemon *d)
     if (d->pid_written && d->config->common.pid_file[0] != '\0')
         unlink(d->config->common.pid_file);
     watchdog_release(&d->watchdog);
-    config_release(&d->reload.latest);
+    reload_release(&d->reload);
     event_del(&d->event);
     close(d->signal_fd);
     free(d);

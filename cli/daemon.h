@@ -2,6 +2,7 @@
 #ifndef DFS_CLI_DAEMON_H
 #define DFS_CLI_DAEMON_H
 
+#include "cli/reload.h"
 #include "conf/config.h"
 #include "net/sys/loop.h"
 
@@ -12,9 +13,8 @@ struct daemon;
 int daemon_prepare(const struct config *c);
 
 struct daemon_calls {
-    void (*stop)(void *arg);                         /* SIGTERM or SIGINT, once; a second signal ends the process at once */
-    void (*tune)(const struct config *c, void *arg); /* the options reloaded at SIGHUP; borrowed for the call */
-    void *arg;
+    void (*stop)(void *arg);    /* SIGTERM or SIGINT, once; a second signal ends the process at once */
+    struct reload_calls reload; /* SIGHUP; stop() gets the same argument */
 };
 
 /* Handles signals on the loop.  SIGHUP also reopens the log and reloads keys.  DFS_ENOMEM, DFS_EIO. */

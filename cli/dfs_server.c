@@ -138,6 +138,11 @@ static void on_tune(const struct config *c, void *arg)
         volume_server_tune(p->volume, &c->volume);
 }
 
+static void on_change_dirs(struct dir_reload *r, void *arg)
+{
+    volume_server_reload_dirs(((struct process *)arg)->volume, r);
+}
+
 static void show_more_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
@@ -180,8 +185,13 @@ static int start_master(struct process *p, bool with_volume)
 
 static int start_volume(struct process *p)
 {
-    int rc = volume_server_new(&p->config->volume, p->main_loop, &p->volume);
+    const struct config *c = p->config;
+    struct volume_options o = c->volume;
 
+    o.state_dirs[0] = p->master != NULL ? c->master.dir : NULL;
+    o.state_dirs[1] = config_runs_nbd(c, c->cmd) ? c->nbd.core.dir : NULL;
+    o.state_dirs[2] = config_runs_s3(c, c->cmd) ? c->s3.core.dir : NULL;
+    int rc = volume_server_new(&o, p->main_loop, &p->volume);
     if (rc == 0)
         rc = volume_server_start(p->volume);
     if (rc == 0)
@@ -219,6 +229,7 @@ static bool serves_tls(void)
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
 {
     struct process p = {.config = c, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
+    struct daemon_calls calls = {on_stop, {with_volume ? on_change_dirs : NULL, on_tune, &p}};
     bool master_started = false;
     int rc;
 
@@ -232,7 +243,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         return 1;
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
-        rc = daemon_new(p.main_loop, c, (struct daemon_calls){on_stop, on_tune, &p}, &p.daemon);
+        rc = daemon_new(p.main_loop, c, calls, &p.daemon);
     if (rc == 0 && with_master)
         rc = start_master(&p, with_volume);
     master_started = rc == 0 && with_master;

@@ -7,6 +7,8 @@
 
 #include "conf/config_error.h"
 #include "conf/ini.h"
+#include "conf/security.h"
+#include "needle/check.h"
 #include "net/sys/log.h"
 
 /* A pipe, or a file that was moved away, would be read as "all defaults". */
@@ -50,6 +52,42 @@ static bool is_of_absent_gateway(const struct config *c, const struct option *o)
     return (o->scope == IN(NBD) && !config_runs_nbd(c, c->cmd)) || (o->scope == IN(S3) && !config_runs_s3(c, c->cmd));
 }
 
+/* Whether the option has a value for each data directory, of which only those of new directories take effect at a reload. */
+static bool is_per_directory(const struct option *o)
+{
+    return (o->scope & IN(VOLUME)) != 0 &&
+           (strcmp(o->name, "max") == 0 || strcmp(o->name, "disk") == 0 || strcmp(o->name, "minFreeSpace") == 0);
+}
+
+/* Of a process without a volume server, `dir` is only the master's directory. */
+static bool is_live(const struct reload *r, const struct option *o)
+{
+    return (o->scope & LIVE) != 0 && (r->calls.change_dirs != NULL || strcmp(o->name, "dir") != 0);
+}
+
+static bool has_changed(const struct reload *r, const struct config *c, const struct option *o)
+{
+    if (r->calls.change_dirs != NULL && is_per_directory(o))
+        return strcmp(o->name, "max") == 0 ? r->keeps_max : strcmp(o->name, "disk") == 0 ? r->keeps_disk_type : r->keeps_min_free;
+    return !is_of_absent_gateway(r->started, o) && differs(is_live(r, o) ? reload_current(r) : r->started, c, o);
+}
+
+/* A reload never turns a protection off: see security_reload(). */
+static bool is_empty_allowlist(const struct config *c, const struct option *o)
+{
+    return strcmp(o->name, "whiteList") == 0 && option_value(c, o)[0] == '\0';
+}
+
+static int check_allowlist(const struct reload *r)
+{
+    const char *had = config_origin(reload_current(r), "whiteList", IN_DAEMONS)->value;
+    const struct option_origin *now = config_origin(&r->next, "whiteList", IN_DAEMONS);
+
+    if (now->value == NULL || (had != NULL && strcmp(now->value, had) == 0))
+        return 0;
+    return security_check_allowlist(now->value, now->where);
+}
+
 static void log_changes(struct reload *r, const struct config *c)
 {
     char name[OPTION_NAME_MAX + 1];
@@ -57,10 +95,10 @@ static void log_changes(struct reload *r, const struct config *c)
 
     snprintf(r->status, sizeof r->status, "options reloaded");
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
-        bool live = (o->scope & LIVE) != 0;
+        bool live = is_live(r, o) && !is_empty_allowlist(c, o);
         size_t n = strlen(r->status);
 
-        if (is_of_absent_gateway(r->started, o) || !differs(live ? reload_current(r) : r->started, c, o))
+        if (!has_changed(r, c, o))
             continue;
         option_spelling(o, c->cmd, name, sizeof name);
         if (live) {
@@ -74,21 +112,128 @@ static void log_changes(struct reload *r, const struct config *c)
     log_info("options reloaded");
 }
 
-void reload_options(struct reload *r, void (*tune)(const struct config *c, void *arg), void *arg)
-{
-    struct config c;
-    int rc = reread_options(r->started, &c);
+/* ---- data directories ---- */
 
-    sodium_stackzero(SETTINGS_STACK_BYTES);
-    if (rc != 0) {
+static bool have_dirs_changed(const struct reload *r)
+{
+    const struct common_options *a = &reload_current(r)->common, *b = &r->next.common;
+
+    return strcmp(a->dir, b->dir) != 0 || strcmp(a->max, b->max) != 0 || strcmp(a->disk, b->disk) != 0 ||
+           strcmp(a->min_free, b->min_free) != 0;
+}
+
+static bool is_default_dir(const struct config *c, option_scope scope)
+{
+    const char *value = config_origin(c, "dir", scope)->value;
+
+    return value == NULL || value[0] == '\0';
+}
+
+/* These directories lie in the first data directory unless they are set.  The next start would not find them in another one. */
+static const char *moved_state_dir(const struct config *started, const struct config *c)
+{
+    if (started->cmd != CMD_SERVER)
+        return NULL;
+    if (started->common.run_master && is_default_dir(c, IN(MASTER)) && strcmp(started->master.dir, c->master.dir) != 0)
+        return started->master.dir;
+    if (started->common.run_nbd && c->common.run_nbd && is_default_dir(c, IN(NBD)) &&
+        strcmp(started->nbd.core.dir, c->nbd.core.dir) != 0)
+        return started->nbd.core.dir;
+    if (started->common.run_s3 && c->common.run_s3 && is_default_dir(c, IN(S3)) &&
+        strcmp(started->s3.core.dir, c->s3.core.dir) != 0)
+        return started->s3.core.dir;
+    return NULL;
+}
+
+static bool check_dirs(const struct reload *r, char *why, size_t cap)
+{
+    const struct config *c = &r->next;
+    const char *state_dir = moved_state_dir(r->started, c);
+    uint32_t types = 1;
+
+    for (const char *p = c->common.disk; *p != '\0'; p++)
+        types += *p == ',';
+    if (state_dir != NULL)
+        snprintf(why, cap, "the first data directory holds the state of the master or a gateway: keep it first, or set their `dir` "
+                           "to '%s'", state_dir);
+    else if (types != 1 && types != c->volume.dir_count)
+        snprintf(why, cap, "option 'disk' names %u disk types for %u directories", types, c->volume.dir_count);
+    else
+        return true;
+    return false;
+}
+
+/* ---- a reload ---- */
+
+static void reject(struct reload *r, const char *why)
+{
+    if (why != NULL)
+        log_error("options not reloaded: %s", why);
+    else
         log_error("options not reloaded: the previous values stay in effect");
-        snprintf(r->status, sizeof r->status, "options not reloaded: see the log for the reason");
-        config_release(&c);
+    snprintf(r->status, sizeof r->status, "options not reloaded: %s", why != NULL ? why : "see the log for the reason");
+    for (char *p = r->status; (p = strchr(p, '\n')) != NULL;) /* systemd reads one assignment from each line */
+        *p = ' ';
+    config_release(&r->next);
+    r->next = (struct config){0};
+}
+
+static void apply(struct reload *r)
+{
+    log_threshold = (enum log_level)r->next.common.log_level;
+    r->calls.tune(&r->next, r->calls.arg);
+    log_changes(r, &r->next);
+    config_release(&r->latest);
+    r->latest = r->next;
+    r->next = (struct config){0};
+}
+
+static void on_dirs_changed(struct dir_reload *dirs)
+{
+    struct reload *r = CONTAINER_OF(dirs, struct reload, dirs);
+
+    r->busy = false;
+    if (dirs->why[0] != '\0') {
+        reject(r, dirs->why);
+    } else {
+        r->keeps_max = dirs->keeps_max;
+        r->keeps_disk_type = dirs->keeps_disk_type;
+        r->keeps_min_free = dirs->keeps_min_free;
+        apply(r);
+    }
+    r->ended(r);
+    if (r->again)
+        reload_options(r);
+}
+
+void reload_options(struct reload *r)
+{
+    r->again = r->busy;
+    if (r->busy) {
+        log_warning("the previous reload is still waiting for a disk: the options are read again when it has ended");
+        r->ended(r);
         return;
     }
-    log_threshold = (enum log_level)c.common.log_level;
-    tune(&c, arg);
-    log_changes(r, &c);
+    int rc = reread_options(r->started, &r->next);
+
+    sodium_stackzero(SETTINGS_STACK_BYTES);
+    if (rc != 0 || check_allowlist(r) != 0) {
+        reject(r, NULL);
+    } else if (r->calls.change_dirs == NULL || !have_dirs_changed(r)) {
+        apply(r);
+    } else if (!check_dirs(r, r->dirs.why, sizeof r->dirs.why)) {
+        reject(r, r->dirs.why);
+    } else {
+        r->busy = true;
+        r->dirs = (struct dir_reload){.options = &r->next.volume, .loop = r->loop, .done = on_dirs_changed};
+        r->calls.change_dirs(&r->dirs, r->calls.arg);
+        return;
+    }
+    r->ended(r);
+}
+
+void reload_release(struct reload *r)
+{
     config_release(&r->latest);
-    r->latest = c;
+    config_release(&r->next);
 }

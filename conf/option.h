@@ -79,6 +79,8 @@ enum command_id {
     CMD_COLLECTION_RM,
     CMD_SCRUB,
     CMD_VACUUM,
+    CMD_DISK_REPLACE,
+    CMD_DISK_CLEAR,
     CMD_JOURNAL_CHECK,
     CMD_JOURNAL_REBUILD,
     CMD_JOURNAL_ACCEPT,
@@ -108,7 +110,8 @@ typedef __uint128_t option_scope;
 #define IN_TOOLS (IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
 #define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
-#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
+#define IN_DISK_SWAP (IN(DISK_REPLACE) | IN(DISK_CLEAR))
+#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
@@ -117,7 +120,7 @@ typedef __uint128_t option_scope;
 #define IN_DRY_RUN \
     (IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
      IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
-     IN(ACCEPT))
+     IN(ACCEPT) | IN(DISK_REPLACE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

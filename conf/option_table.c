@@ -115,8 +115,9 @@ static const char *check_domain(const char *value)
 
 const struct option option_table[] = {
     /* where and who */
-    {"dir", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(dir), 0, 0, 0, NULL, "./data", "dir[,dir]",
-     "Data directories, usually one per disk. Missing directories are created.", NULL},
+    {"dir", NULL, SHARED | IN(VOLUME) | LIVE, OPTION_TEXT, COMMON(dir), 0, 0, 0, NULL, "./data", "dir[,dir]",
+     "Data directories, usually one per disk. A start creates missing ones. A reload adds existing ones, and removes those that "
+     "are drained or have failed.", NULL},
     {"ip", NULL, IN_DAEMONS | IN(S3), OPTION_TEXT, COMMON(ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Address that this node advertises. It is detected if set to 0.0.0.0, or if only -ip.bind is given.", NULL},
     {"ip.bind", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(ip_bind), 0, 0, 0, NULL, "", "address",
@@ -127,7 +128,7 @@ const struct option option_table[] = {
      "Data center of this node, for replica placement.", NULL},
     {"rack", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
      "Rack of this node, for replica placement.", NULL},
-    {"whiteList", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
+    {"whiteList", NULL, IN_DAEMONS | LIVE, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
      "Allowlist of clients that may write, delete and administer. The cluster's own servers are always allowed. If empty, "
      "everyone is.", NULL},
     {"idleTimeout", NULL, IN_DAEMONS, OPTION_U32, COMMON(idle_timeout_s), 0, 1, 86400, NULL, "30", "s",
@@ -655,6 +656,10 @@ const struct option option_table[] = {
      "List only the entries that show one of these comma-separated words under STATE.", NULL},
     {"sort", NULL, IN(COLLECTION_LS), OPTION_CHOICE, TOOL(sort), 0, 0, 0, "size|stored|files|volumes|quota|name", "size", NULL,
      "Order of the list. The greatest amount comes first; quota sorts by the share that is used.", NULL},
+    {"force", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Release the disk although it is not drained, or may hold the only current replica of a volume. Files may then be lost.", NULL},
+    {"wait", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
+     "Wait until the new disk is in use. The server takes it into use either way.", NULL},
     {"watch", NULL, IN(STATUS), OPTION_BOOL, TOOL(watch), 0, 0, 0, NULL, "false", NULL,
      "Refresh every 2 s until interrupted. If the output is a pipe, print only changes.", NULL},
     {"now", NULL, IN(CLUSTER), OPTION_BOOL, TOOL(now), 0, 0, 0, NULL, "false", NULL,
@@ -851,6 +856,10 @@ const struct command command_table[CMD_COUNT] = {
                    "dfs scrub -collection photos", true},
     [CMD_VACUUM] = {"vacuum", "[ID ...]", "rewrite volumes without their deleted files", "dfs vacuum -garbageThreshold 0.1 -dryRun",
                     true},
+    [CMD_DISK_REPLACE] = {"disk replace", "SERVER DIR", "swap a drained or failed disk while its server runs",
+                          "dfs disk replace 127.0.0.1:8080 /mnt/disk2/dfs", true},
+    [CMD_DISK_CLEAR] = {"disk clear", "SERVER DIR", "return a failed disk to service, or cancel its replacement",
+                        "dfs disk clear 127.0.0.1:8080 /mnt/disk2/dfs", true},
     [CMD_JOURNAL_CHECK] = {"journal check", "[NAME ...]", "verify virtual disks and S3 partitions, and clean up after crashes",
                            "dfs journal check -master 127.0.0.1:9333", true},
     [CMD_JOURNAL_REBUILD] = {"journal rebuild", NULL, "find disks and S3 buckets after the masters' state was lost or restored",

@@ -23,7 +23,6 @@
 
 static struct {
     enum command_id cmd;
-    const char *option_list; /* -whiteList alone */
 } started;
 
 static char *white_list;            /* in effect, from join_allowlists() */
@@ -111,11 +110,29 @@ static int add_addresses(struct security_settings *s, const struct setting *sett
         setting->where, setting->name);
 }
 
+int security_check_allowlist(const char *text, const char *where)
+{
+    struct whitelist list;
+
+    whitelist_init(&list);
+    bool valid = whitelist_add(&list, bytes_str(text), NULL) == 0 && (list.n > 0 || text[0] == '\0');
+    whitelist_release(&list);
+    return valid ? 0
+                 : config_error(NULL, where, "whiteList is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16");
+}
+
+static const char *allowlist_option(const struct config *c)
+{
+    const char *value = config_origin(c, "whiteList", IN_DAEMONS)->value;
+
+    return value != NULL ? value : "";
+}
+
 /* Checks -whiteList and guard.white_list.  *out is their union, with a comma before each entry; the caller frees it in any case. */
 static int join_allowlists(struct security_settings *s, const struct config *c, char **out)
 {
     const char *where = config_origin(c, "whiteList", IN_DAEMONS)->where;
-    const struct setting option = {"-whiteList", started.option_list, where != NULL ? where : "command line", 0};
+    const struct setting option = {"-whiteList", allowlist_option(c), where != NULL ? where : "command line", 0};
     bool from_ini = c->ini_path != NULL && strncmp(option.where, c->ini_path, strlen(c->ini_path)) == 0;
     size_t n;
     FILE *f = open_memstream(out, &n);
@@ -130,7 +147,6 @@ static int init_allowlist(struct security_settings *s, struct config *c)
 {
     if (!is_server())
         return 0;
-    started.option_list = c->common.white_list;
     free(white_list);
     white_list = NULL;
     if (join_allowlists(s, c, &white_list) != 0)
@@ -147,7 +163,7 @@ static void reload_allowlist(char **next)
         return;
     int rc = (*next)[0] != '\0' ? gate_replace_allowlist(*next) : DFS_EINVAL;
     if (rc != 0) {
-        log_warning("guard.white_list is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "emptying it requires a restart");
+        log_warning("the allowlist is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "emptying it requires a restart");
         return;
     }
     free(white_list);
@@ -287,12 +303,13 @@ void security_show(const struct config *c, setting_show_fn *show)
     sodium_free(r);
 }
 
-void security_reload(const struct config *c)
+void security_reload(const struct config *c, const struct config *current)
 {
     struct reading *r = sodium_malloc(sizeof *r);
     char *list = NULL;
 
-    if (r != NULL && read_all(r, c) == 0 && join_allowlists(&r->settings, c, &list) == 0 && apply(&r->settings, c, true) == 0) {
+    if (r != NULL && read_all(r, c) == 0 && join_allowlists(&r->settings, current, &list) == 0 &&
+        apply(&r->settings, c, true) == 0) {
         reload_allowlist(&list);
         security_log();
         log_info("security settings reloaded");

@@ -127,9 +127,14 @@ uint32_t locations_enter(struct locations *p, struct data_node *n)
         return 0;
     if (n->location != 0)
         return n->location;
-    n->location = enter_dir(p, n, n->uuid_count > 0 ? n->uuids[0].text : "", n->url);
-    for (uint32_t i = 1; i < n->uuid_count; i++)
-        enter_dir(p, n, n->uuids[i].text, n->url);
+    uint32_t first = 0;
+
+    while (first + 1 < n->uuid_count && n->uuids[first].placeholder)
+        first++;
+    n->location = enter_dir(p, n, n->uuid_count > 0 ? n->uuids[first].text : "", n->url);
+    for (uint32_t i = first + 1; i < n->uuid_count; i++)
+        if (!n->uuids[i].placeholder) /* on a single server it would later be reported as lost */
+            enter_dir(p, n, n->uuids[i].text, n->url);
     return n->location;
 }
 
@@ -179,21 +184,35 @@ bool locations_is_lost(const struct locations *p, const struct fsm_location *loc
            topology_uuid_owner(p->topology, NULL, bytes_str(location->uuid)) == NULL;
 }
 
+/* Returns whether the location is lost, and an entry was proposed for it. */
+static bool give_up(struct locations *p, const struct fsm_location *location)
+{
+    struct entry e = {.op = ENTRY_LOCATION, .location = *location};
+    struct known_location *k = locations_is_lost(p, location) ? get(p, key_of(location)) : NULL;
+
+    e.location.use = LOCATION_REPLACED;
+    if (k == NULL || p->proposed >= LOCATIONS_PROPOSED_MAX || raft_cluster_propose(p->raft, &e, on_entered, p) != 0)
+        return false;
+    k->proposed_at = NULL;
+    p->proposed++;
+    return true;
+}
+
+void locations_give_up(struct locations *p, const char *uuid, const char *server)
+{
+    uint32_t number = uuid[0] != '\0' ? locations_find(p, uuid, server) : 0;
+    const struct fsm_location *location = number != 0 ? &raft_cluster_fsm(p->raft)->locations[number - 1] : NULL;
+
+    if (location != NULL && strcmp(location->server, server) == 0)
+        (void)give_up(p, location);
+}
+
 uint32_t locations_give_up_lost(struct locations *p)
 {
     const struct fsm *a = raft_cluster_fsm(p->raft);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < a->location_count && p->proposed < LOCATIONS_PROPOSED_MAX && load(p); i++) {
-        struct entry e = {.op = ENTRY_LOCATION, .location = a->locations[i]};
-        struct known_location *k = locations_is_lost(p, &e.location) ? get(p, key_of(&e.location)) : NULL;
-
-        e.location.use = LOCATION_REPLACED;
-        if (k == NULL || raft_cluster_propose(p->raft, &e, on_entered, p) != 0)
-            continue;
-        k->proposed_at = NULL;
-        p->proposed++;
-        count++;
-    }
+    for (uint32_t i = 0; i < a->location_count && load(p); i++)
+        count += give_up(p, &a->locations[i]);
     return count;
 }

@@ -118,6 +118,7 @@ static const struct route routes[] = {
     {"/scrub", PERM_ADMIN, MAIN, WRITES, scrub_request, NULL},
     {"/scrub/run", PERM_ADMIN, MAIN, WRITES, scrub_run_request, NULL},
     {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
+    {"/disk/replace", PERM_ADMIN, MAIN, WRITES, disk_replace_request, NULL},
     {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
     {"/admin/", PERM_PUBLIC, MAIN, ANY, NULL, reply_no_admin},
     {"", PERM_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},

@@ -18,6 +18,7 @@
 #include "net/version.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
+#include "volume/disks/disks.h"
 #include "volume/engine/store_health.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
@@ -75,6 +76,7 @@ struct volume_server {
     struct auto_vacuum *auto_vacuum;
     struct repairer *repairer;
     struct heartbeat *heartbeat;
+    struct disks *disks;
     struct health_sources health;
     struct call_deps calls;
     struct rpc_server *grpc;
@@ -221,7 +223,8 @@ static int open_store(struct volume_server *s)
     so.manages_trash = true;
     so.trash_ns = (uint64_t)(o->undo_days * 86400e9);
     so.vacuum_bytes_per_s = o->vacuum_bytes_per_s;
-    return store_open(&so, &s->store);
+    int rc = disks_new(&so, &s->disks);
+    return rc != 0 ? rc : store_open(&so, &s->store);
 }
 
 static int new_loops(struct volume_server *s)
@@ -303,7 +306,8 @@ static int new_heartbeat(struct volume_server *s)
 static int new_health(struct volume_server *s)
 {
     s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
-                                        s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL};
+                                        s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL,
+                                        s->disks};
     int rc = health_check_new(&s->health, &s->health.health_check);
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
@@ -529,6 +533,7 @@ static void on_control_start(struct loop_msg *msg)
     sets_start(s->sets);
     heartbeat_start(s->heartbeat);
     health_check_start(s->health.health_check);
+    disks_watch(s->disks);
     loop_timer_set(&s->maintain_timer, MAINTAIN_EVERY_MS);
     sem_post(ready);
 }
@@ -564,6 +569,9 @@ int volume_server_start(struct volume_server *s)
         rc = store_load_start(s->store);
     if (rc == 0)
         rc = scrub_start(s->scrub);
+    if (rc == 0)
+        rc = disks_start(s->disks, &(struct disks_deps){&s->node, s->control, s->store, s->fence, s->sets, s->scrub, s->auto_vacuum,
+                                                        s->heartbeat});
     if (rc != 0) {
         log_error("cannot start loading volumes: %s", dfs_err_text(rc));
         return rc;
@@ -683,6 +691,11 @@ void volume_server_tune(struct volume_server *s, const struct volume_options *o)
     scrub_set_days(s->scrub, o->scrub_days);
 }
 
+void volume_server_reload_dirs(struct volume_server *s, struct dir_reload *r)
+{
+    disks_reload(s->disks, r);
+}
+
 void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg)
 {
     s->drained = done;
@@ -738,6 +751,7 @@ void volume_server_free(struct volume_server *s)
     if (s == NULL)
         return;
     atomic_store(&s->node.stopping, true);
+    disks_stop(s->disks);
     budget_stop(s->budget);
     auto_vacuum_stop(s->auto_vacuum);
     in_flight_close(&s->data.uploads);
@@ -756,6 +770,7 @@ void volume_server_free(struct volume_server *s)
         loop_run_posted(s->control); /* ends of calls that the store was busy with */
     loop_timer_release(&s->maintain_timer);
     loop_timer_release(&s->drain_timer);
+    disks_free(s->disks);
     timeline_free(s->health.timeline);
     health_check_free(s->health.health_check);
     heartbeat_free(s->heartbeat);

@@ -7,6 +7,7 @@
 #define DFS_VOLUME_VOLUME_SERVER_H
 
 #include "net/sys/loop.h"
+#include "volume/base/dir_reload.h"
 #include "volume/base/options.h"
 
 /* All defaults; no folder. */
@@ -26,6 +27,10 @@ int volume_server_start(struct volume_server *s);
 
 /* Takes those options that can change while it runs; o is borrowed for the call.  Accept loop's thread. */
 void volume_server_tune(struct volume_server *s, const struct volume_options *o);
+
+/* Adds and removes data directories so that they match r->options, or changes nothing.  The work runs on another thread.  r is
+ * borrowed until r->done() is called.  Accept loop's thread. */
+void volume_server_reload_dirs(struct volume_server *s, struct dir_reload *r);
 
 /* Leaves the master, stops accepting, lets requests in flight end (at most pre_stop_s).  `done` is called once, on the accept
  * loop, perhaps before this returns.  Accept loop's thread. */

@@ -227,7 +227,7 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 && strcmp(argv[0], "scrub") == 0)
         return tool_cluster_scrub(o, argc - 1, argv + 1);
     if (argc > 0 && strcmp(argv[0], "clear-disk") == 0)
-        return tool_clear_disk(o, argc - 1, argv + 1);
+        return tool_disk_clear(o, argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
         struct command command = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
         struct addr a;

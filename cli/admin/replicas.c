@@ -43,35 +43,23 @@ static bool is_number(const char *word)
     return word[0] != '\0' && word[strspn(word, "0123456789")] == '\0';
 }
 
-/* argv: a volume server, and the number that is the value of `key`. */
-static int ask_volume_server(const struct tool_options *o, const char *path, const char *key, const char *done, int argc,
-                             char **argv)
+int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv)
 {
-    struct admin_target target = admin_target(path);
+    struct admin_target target = admin_target("/scrub");
     struct addr server;
     struct admin a;
 
     if (argc != 2 || addr_parse(bytes_str(argv[0]), &server) != 0 || !is_number(argv[1]))
-        return tool_usage("cluster", "name a volume server as host:port, and a volume or a disk by its number");
+        return tool_usage("cluster", "name a volume server as host:port, and a volume by its number");
     if (admin_open_for_servers(&a, "cluster", o) != 0)
         return 1;
-    admin_target_text(&target, key, argv[1]);
+    admin_target_text(&target, "volumeId", argv[1]);
     json_t *response = admin_call(&a, &(struct admin_request){.server = argv[0], .method = HTTP_POST, .target = &target});
 
     if (response != NULL && !o->json)
-        printf("%s %s %s.\n", argv[0], done, argv[1]);
+        printf("%s is scrubbing volume %s.\n", argv[0], argv[1]);
     admin_close(&a);
     return admin_print(&a, response);
-}
-
-int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv)
-{
-    return ask_volume_server(o, "/scrub", "volumeId", "is scrubbing volume", argc, argv);
-}
-
-int tool_clear_disk(const struct tool_options *o, int argc, char **argv)
-{
-    return ask_volume_server(o, "/disk/clear", "diskId", "has cleared the failure of disk", argc, argv);
 }
 
 static enum admin_progress judge_drain(const json_t *response)

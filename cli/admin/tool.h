@@ -22,9 +22,10 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv);
 /* Admin requests about replicas; they print the leader's response.  argv: a server (drain); a volume and a server (accept). */
 int tool_balance(const struct tool_options *o);
 int tool_repair(const struct tool_options *o);
-/* dfs cluster scrub SERVER ID, and clear-disk SERVER ID; argv holds those two words.  They return the exit status. */
+/* dfs cluster scrub SERVER ID, and dfs disk clear|replace SERVER DIR; argv holds those two words.  They return the exit status. */
 int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv);
-int tool_clear_disk(const struct tool_options *o, int argc, char **argv);
+int tool_disk_clear(const struct tool_options *o, int argc, char **argv);
+int tool_disk_replace(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 int tool_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: volume ids, or none for -collection or for all volumes.  They fail if errors or corrupt records remain. */

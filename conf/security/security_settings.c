@@ -134,7 +134,7 @@ void security_settings_show(struct security_settings *s, setting_show_fn *show)
         const struct setting *v = setting_of(s, r);
 
         if (v->text[0] != '\0')
-            show(r->name, r->kind == SECRET ? OPTION_HIDDEN : v->text, r->kind != SWITCH && v != &s->options.white_list, v->where);
+            show(r->name, r->kind == SECRET ? OPTION_HIDDEN : v->text, r->kind != SWITCH, v->where);
     }
 }
 

@@ -371,7 +371,7 @@ static uint32_t count_disks(const struct data_node *n, uint8_t disk_type)
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
-        count += disk_type == DISK_TYPE_ANY || n->uuids[i].disk_type == disk_type;
+        count += !n->uuids[i].placeholder && (disk_type == DISK_TYPE_ANY || n->uuids[i].disk_type == disk_type);
     return count != 0 ? count : 1;
 }
 

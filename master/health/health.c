@@ -104,6 +104,8 @@ static bool directories_are_logged(struct master_server *m)
         for (uint32_t i = 0; n->up && i < n->uuid_count; i++) {
             uint32_t number = locations_find(places, n->uuids[i].text, n->url);
 
+            if (n->uuids[i].placeholder)
+                continue;
             if (number == 0 || raft_cluster_fsm(m->raft)->locations[number - 1].use == LOCATION_REPLACED)
                 return false;
         }

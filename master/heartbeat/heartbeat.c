@@ -133,6 +133,43 @@ static void check_legacy_nodes(struct master_server *m, const struct grpc_call *
     heartbeat_tell_news(m);
 }
 
+static void take_uuids(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    for (struct node_uuid *u = n->uuids; u < n->uuids + n->uuid_count; u++) {
+        u->placeholder = hb->n_disks > 0;
+        for (size_t i = 0; i < hb->n_disks; i++)
+            u->placeholder &= strcmp(hb->disks[i]->uuid, u->text) != 0;
+    }
+    n->location = 0;
+}
+
+/* A running server adds and releases directories, always with a new uuid in that position.  Returns whether it is still ours. */
+static bool follow_directories(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    bool has_news = false;
+
+    for (size_t i = 0; hb->n_disks > 0 && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
+        const struct data_node *owner = topology_uuid_owner(&m->topology, NULL, bytes_str(hb->location_uuids[i]));
+
+        if (owner != NULL && owner != n) { /* its next stream decides which of the two servers is rejected */
+            grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "another server has a data directory that this one has added");
+            node_down(m, n, "it has added a data directory of another server");
+            return false;
+        }
+        has_news |= owner == NULL && strlen(hb->location_uuids[i]) == DATA_NODE_UUID_BYTES;
+    }
+    if (has_news) {
+        log_info("volume server %s has changed its data directories", n->url);
+        take_uuids(m, n, hb);
+        controller_server_changed(m->controller, n);
+        health_invalidate(m);
+    }
+    for (size_t i = 0; master_leads(m) && i < hb->n_released_uuids && i < DATA_NODE_UUIDS_MAX; i++)
+        locations_give_up(&m->grower.plans.locations, hb->released_uuids[i], n->url);
+    return true;
+}
+
 /* The first beat of a stream: who is it? */
 static struct data_node *bind_node(struct master_server *m, struct grpc_call *call, const MasterPb__Heartbeat *hb)
 {
@@ -171,13 +208,12 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->vacuum = (struct node_vacuum){.itself = false};
     n->fencing_token = master_fencing_token;
     n->token_arg = m;
-    n->location = 0;
     data_node_allocation_worked(n);
     copy_public_url(n, hb->public_url);
     copy_name(n->id, sizeof n->id, hb->id, n->url);
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
-    topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    take_uuids(m, n, hb);
     bool is_dfs = hb->keeps_sets || grpc_call_is_legacy(call);
     n->version = is_dfs ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
     n->keeps_sets = hb->keeps_sets;
@@ -423,7 +459,7 @@ static void take_message(struct grpc_call *call, struct bytes message)
         n = bind_node(m, call, hb);
     if (n != NULL && hb->health_check.len > 0)
         node_health_take(n, bytes_of(hb->health_check.data, hb->health_check.len), hb->peer_list, m->loop);
-    else if (n != NULL && review(m, n, hb))
+    else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb))
         take_heartbeat(m, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }

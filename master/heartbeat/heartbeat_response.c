@@ -41,6 +41,7 @@ void heartbeat_response_send(struct master_server *m, struct data_node *n)
     resp.takes_updates = true;
     resp.no_legacy_proofs = !m->has_legacy_nodes;
     resp.keeps_sets = n->keeps_sets;
+    resp.follows_directories = true;
     resp.preallocate = m->options.volume_preallocate;
     resp.log_collection = pb_text(announced_journals(m)->log_collection);
     resp.data_collection = pb_text(announced_journals(m)->data_collection);

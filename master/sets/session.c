@@ -87,8 +87,12 @@ bool session_bind(struct session *a)
 
     if (a->location_count > 0)
         return true;
-    if (k->locations->proposed < LOCATIONS_PROPOSED_MAX && raft_view(k->raft)->trouble[0] == '\0')
+    if (k->locations->proposed < LOCATIONS_PROPOSED_MAX && raft_view(k->raft)->trouble[0] == '\0') {
         locations_enter(k->locations, n);
+        for (uint32_t i = 0; i < n->uuid_count; i++)
+            if (n->uuids[i].placeholder)
+                locations_enter_absent(k->locations, n->uuids[i].text, n->url);
+    }
     for (uint32_t i = 0; i < count; i++) {
         a->locations[i] = locations_find(k->locations, n->uuid_count > 0 ? n->uuids[i].text : "", n->url);
         if (a->locations[i] == 0 || strcmp(k->fsm->locations[a->locations[i] - 1].server, n->url) != 0)

@@ -47,6 +47,7 @@ enum node_membership {
 typedef int data_node_token_fn(const void *arg, struct fencing_token *out);
 
 struct node_uuid {
+    bool placeholder; /* no directory has this uuid: it stands for one that the server has released */
     char text[DATA_NODE_UUID_BYTES + 1];
     struct data_node *node;
     uint64_t room_bytes; /* for a new replica; reported by servers that support sets */

@@ -378,13 +378,18 @@ static void end_thread(struct disk_monitor *m, struct monitor_thread *t)
     t->started = false;
 }
 
+void disk_monitor_stop(struct disk_monitor *m)
+{
+    end_thread(m, &m->prober); /* first, so that a probe that hangs is still noticed */
+    end_thread(m, &m->judge);
+    set_hangs(m, false);
+}
+
 void disk_monitor_free(struct disk_monitor *m)
 {
     if (m == NULL)
         return;
-    end_thread(m, &m->prober); /* first, so that a probe that hangs is still noticed */
-    end_thread(m, &m->judge);
-    set_hangs(m, false);
+    disk_monitor_stop(m);
     pthread_cond_destroy(&m->wake);
     pthread_mutex_destroy(&m->lock);
     free(m);

@@ -29,7 +29,9 @@ struct disk_monitor_options {
 int disk_monitor_new(const struct disk_monitor_options *o, struct disk_monitor **out);
 /* Starts the threads.  DFS_ENOTHREAD. */
 int disk_monitor_start(struct disk_monitor *m);
-/* Blocks for as long as a probe hangs.  NULL is allowed. */
+/* Ends the threads, and closes the file of the probe.  Blocks for as long as a probe hangs. */
+void disk_monitor_stop(struct disk_monitor *m);
+/* Stops it first.  NULL is allowed. */
 void disk_monitor_free(struct disk_monitor *m);
 
 /* ---- any thread; none of these blocks ---- */

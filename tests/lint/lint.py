@@ -45,8 +45,8 @@ MAY_INCLUDE = {
 }
 # The directories of the volume server, the lowest first.  Each may use those before it and the engine, never those after it.
 SERVER_ORDER = [*(f'volume/{part}' for part in (
-    'base', 'sets', 'http', 'replica', 'read', 'write', 'legacy', 'maintenance', 'repair', 'heartbeat', 'health', 'grpc',
-    'undelete')), 'volume']
+    'base', 'sets', 'http', 'replica', 'read', 'write', 'legacy', 'maintenance', 'repair', 'heartbeat', 'disks', 'health',
+    'grpc', 'undelete')), 'volume']
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
@@ -56,6 +56,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
+    'location/store_directories',
     'trash/trash',
     'store_quarantine',
     'store_replica',
@@ -190,6 +191,7 @@ DOORS = {
                                   'files in memory, for the process that scales a picture'),
     'volume/read/image_sandbox.c': (['fopen'], '/proc/self/oom_score_adj'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
+    'net/sys/mounts.c': (['realpath'], 'finding the mount of a data directory'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'cli/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),

@@ -238,7 +238,7 @@ def an_operator_clears_it(c):
             found = [f for f in server.get('/health').get('Findings', []) if f['Kind'] == 'disk_failed']
             return found and re.search(r'returns to service in \d\d s', found[0]['Doing']) and found[0]['Advice']
         disk.set('EIO write .dat')
-        command = re.search(r': dfs (cluster clear-disk .*)', s.wait('a long hold-down time', long_hold_down))[1]
+        command = re.search(r': dfs (disk clear .*)', s.wait('a long hold-down time', long_hold_down))[1]
         disk.fix()
         c.equal('the advice works', (run([o.dfs, *shlex.split(command)])[0], server.write(fid, b'y')), (0, 201))
         for query in '', '?diskId=1', '?diskId=x':

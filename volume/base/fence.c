@@ -116,6 +116,14 @@ void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id)
     pthread_mutex_unlock(&f->lock);
 }
 
+void fence_add_dir(struct fence *f)
+{
+    pthread_mutex_lock(&f->lock);
+    f->dirty |= f->belongs;
+    pthread_mutex_unlock(&f->lock);
+    fence_keep(f);
+}
+
 struct fencing_token fence_known(struct fence *f)
 {
     struct fencing_token m = {.term = 0};

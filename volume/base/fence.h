@@ -40,5 +40,7 @@ bool fence_is_dirty(struct fence *f);
 void fence_keep(struct fence *f);
 /* The same, but only if the cluster or the term has changed. A new volume id is not worth waiting for. */
 void fence_keep_term(struct fence *f);
+/* Records the cluster and the term in a directory that was added to the store.  Blocks. */
+void fence_add_dir(struct fence *f);
 
 #endif

@@ -36,6 +36,8 @@ enum volume_compress {
 };
 
 /* Every option of the daemon.  Strings are borrowed for the server's life and never NULL after volume_options_init(). */
+#define VOLUME_STATE_DIRS 3
+
 struct volume_options {
     /* identity and addresses */
     const char *ip;         /* -ip: the advertised address; "127.0.0.1" */
@@ -59,6 +61,7 @@ struct volume_options {
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* -max, one each; 0 = automatic */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
     uint32_t dir_count;
+    const char *state_dirs[VOLUME_STATE_DIRS]; /* of the master and the gateways in this process, or NULL */
     const char *dir_idx;    /* -dir.idx: indexes found there are moved beside their volumes; "" = none */
     enum needle_map_kind index_kind; /* -index */
     uint32_t leveldb_cache_bytes;    /* each volume; by -index leveldb, leveldbMedium, leveldbLarge */

@@ -17,7 +17,7 @@
 static uint64_t reserve_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
     const struct store_options *o = &loc->shared->options;
-    const struct min_free *keep = &o->min_free[loc->index];
+    const struct min_free *keep = &loc->min_free;
     uint64_t bytes = keep->bytes > o->stage_bytes ? keep->bytes : o->stage_bytes;
 
     return bytes + (uint64_t)((double)space->total_bytes * keep->percent / 100);

@@ -50,5 +50,6 @@ void store_set_size_limit(struct store *s, uint64_t bytes)
     if (atomic_exchange(&s->shared.size_limit_bytes, bytes) == bytes || atomic_load(&s->shared.stopping))
         return;
     for (uint32_t i = 0; i < s->location_count; i++)
-        store_post_size_limit(s->locations[i]);
+        if (!disk_location_is_released(s->locations[i]))
+            store_post_size_limit(s->locations[i]);
 }

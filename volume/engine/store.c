@@ -56,17 +56,38 @@ static int check_options(const struct store_options *o)
     return 0;
 }
 
+static int open_location(struct store *s, const struct store_options *o, uint32_t index)
+{
+    struct dir_spec spec = {o->dirs[index], o->max_volumes[index], o->disk_types[index], o->min_free[index]};
+    struct disk_location *loc;
+    char why[DIR_WHY_MAX];
+    bool released = o->released_uuids[index] != NULL;
+    int rc = released ? disk_location_new_released(s, &spec, index, o->released_uuids[index], &loc)
+                      : disk_location_open(s, &spec, &loc, why);
+
+    if (rc != 0) {
+        log_error("%s", released ? dfs_err_text(rc) : why);
+        return rc;
+    }
+    rc = released ? 0 : disk_location_start(loc, index);
+    if (rc == 0)
+        s->locations[index] = loc;
+    else
+        store_dir_discard(loc);
+    return rc;
+}
+
 static int open_locations(struct store *s, const struct store_options *o)
 {
     for (uint32_t i = 0; i < o->dir_count; i++) {
-        int rc = disk_location_open(s, i, o->dirs[i], o->max_volumes[i], &s->locations[i]);
+        int rc = open_location(s, o, i);
 
         if (rc != 0)
             return rc;
         s->location_count = i + 1;
     }
     for (uint32_t i = 0; i < s->location_count; i++) {
-        int rc = disk_location_list(s->locations[i]);
+        int rc = disk_location_is_released(s->locations[i]) ? 0 : disk_location_list(s->locations[i]);
 
         if (rc != 0)
             return rc;
@@ -183,7 +204,8 @@ void store_stop(struct store *s)
         disk_location_join_calls(s->locations[i]);
     close_volumes(s); /* those that it was just making or mounting */
     for (uint32_t i = 0; i < s->location_count; i++)
-        disk_location_stop(s->locations[i]);
+        for (struct disk_location *loc = s->locations[i]; loc != NULL; loc = loc->former)
+            disk_location_stop(loc);
 }
 
 void store_free(struct store *s)
@@ -195,7 +217,10 @@ void store_free(struct store *s)
     store_table_release(s);
     shared_release(&s->shared);
     for (uint32_t i = 0; i < s->location_count; i++)
-        disk_location_free(s->locations[i]);
+        for (struct disk_location *loc = s->locations[i], *former; loc != NULL; loc = former) {
+            former = loc->former;
+            disk_location_free(loc);
+        }
     free(s->taken);
     chunk_pool_free(s->chunks);
     pthread_cond_destroy(&s->loaded);

@@ -22,6 +22,7 @@
 #include "volume/engine/volume_info.h"
 
 #define STORE_LOCATIONS_MAX 64
+#define STORE_UUID_MAX 40
 
 /* What a folder's disk keeps free of puts: the larger of the two. */
 struct min_free {
@@ -42,6 +43,8 @@ struct store_options {
     const char *dirs[STORE_LOCATIONS_MAX]; /* borrowed for store_open() */
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* 0 = by free space: disk_location_max_volumes() */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* canonical: disk_type_name() */
+    /* If not NULL, the directory with that id was released and its replacement is awaited: the path is not opened.  Borrowed. */
+    const char *released_uuids[STORE_LOCATIONS_MAX];
     uint32_t dir_count;
     const char *dir_idx;          /* location/location_import.h; NULL = none; must outlive the store */
     enum needle_map_kind index_kind;
@@ -138,7 +141,15 @@ bool store_has_shards(struct store *s, uint32_t id);
 /* The greatest id in any folder, served or not; 0 = none.  Any thread. */
 uint32_t store_max_volume_id(struct store *s);
 
+/* location/store_directories.h has the transitions.  From DIR_CLOSING on, a directory counts as released. */
+enum dir_state { DIR_IN_USE, DIR_JOINING, DIR_FENCED, DIR_CLOSING, DIR_CLOSED };
+
 struct location_info {
+    enum dir_state state;
+    bool released; /* it is then also offline, has no figures, and its uuid is a placeholder that belongs to no directory */
+    bool awaited;  /* it is released, and a new disk is expected at its path */
+    const char *released_uuid; /* of the last directory that was released from this slot, or NULL */
+    struct min_free min_free;
     const char *dir;          /* absolute; lives as long as the store */
     const char *dir_as_given;
     const char *uuid;
@@ -155,6 +166,12 @@ struct location_info {
     const struct metric_histogram *queue_seconds; /* that those reads, and all writes, waited for their turn */
     uint64_t stalled_ns;                          /* for so long flushes are under way, and none has ended */
 };
+/* Whether status documents and metrics show it.  A directory that was removed from -dir is not shown. */
+static inline bool location_is_listed(const struct location_info *l)
+{
+    return !l->released || l->awaited;
+}
+/* The number of slots, including those of released directories.  It never decreases.  Any thread. */
 uint32_t store_location_count(const struct store *s);
 /* The canonical disk type of a directory, "" for hdd; valid as long as the store.  Any thread. */
 const char *store_disk_type(const struct store *s, uint32_t index);

@@ -132,6 +132,8 @@ static void explain_no_slot(struct store *s, char reason[256])
     for (uint32_t i = 0; i < s->location_count; i++) {
         struct disk_location *loc = s->locations[i];
 
+        if (disk_location_is_released(loc))
+            continue;
         if (atomic_load(&loc->offline))
             offline++;
         else if (disk_location_no_write(loc) != 0)
@@ -144,7 +146,7 @@ static void explain_no_slot(struct store *s, char reason[256])
     (void)snprintf(reason, 256,
                    "no slot for a volume: of %" PRIu32 " data directories %" PRIu32 " have all slots taken, %" PRIu32
                    " are low on space, %" PRIu32 " are missing",
-                   s->location_count, full, low, offline);
+                   full + low + offline + failed, full, low, offline);
     if (failed > 0)
         (void)snprintf(reason + strlen(reason), 256 - strlen(reason), ", %" PRIu32 " have a stalled or failed disk", failed);
 }
@@ -224,8 +226,8 @@ int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id
     struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes};
     bool tried[STORE_LOCATIONS_MAX] = {false};
 
-    for (uint32_t i = 0; disk_type != NULL && i < s->location_count; i++)
-        tried[i] = strcmp(store_disk_type(s, i), disk_type) != 0;
+    for (uint32_t i = 0; disk_type != NULL && i < STORE_LOCATIONS_MAX; i++)
+        tried[i] = i >= s->location_count || strcmp(store_disk_type(s, i), disk_type) != 0;
     return allocate(s, a, tried, reason);
 }
 
@@ -358,7 +360,7 @@ static int set_copies_aside(const struct volume *v)
         char base[VOLUME_PATH_MAX], path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
         struct stat st;
 
-        if (loc == v->location || disk_location_path(loc, name, base) != 0)
+        if (loc == v->location || disk_location_is_released(loc) || disk_location_path(loc, name, base) != 0)
             continue;
         if (disk_monitor_hangs(loc->monitor)) { /* its last listing has to do */
             rc = store_has_unserved(loc->store, v->id) ? DFS_EUNAVAILABLE : 0;
@@ -516,7 +518,8 @@ static int find_unmounted(struct store *s, uint32_t volume_id, struct volume **o
     for (uint32_t i = 0; i < s->location_count; i++) {
         struct disk_location *loc = s->locations[i];
         struct volume *found;
-        int rc = disk_monitor_hangs(loc->monitor) ? DFS_ENOTFOUND : disk_location_add(loc, volume_id, &found);
+        bool usable = loc->state == DIR_IN_USE && !disk_monitor_hangs(loc->monitor);
+        int rc = !usable ? DFS_ENOTFOUND : disk_location_add(loc, volume_id, &found);
 
         if (rc != 0 && rc != DFS_ENOTFOUND && v == NULL)
             return rc;

@@ -9,8 +9,11 @@
 #include "volume/engine/store_replica.h"
 
 /* ---- disks; any thread ---- */
-/* Returns the index of the first data directory on the same device. That index identifies the disk. */
+/* Returns a number below STORE_LOCATIONS_MAX that identifies the directory's device, and stays the same while the directory is in
+ * use. After a start, it is the index of the first directory on that device. */
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
+/* Whether no directory with a lower index uses the same device. */
+bool store_is_first_on_disk(const struct store *s, uint32_t dir_index);
 /* Returns a counter that increases whenever a client's write is throttled on the disk, or a read from it is slow. */
 uint64_t store_disk_contention(struct store *s, uint32_t disk);
 

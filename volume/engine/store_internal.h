@@ -32,8 +32,8 @@ struct store {
     struct store_shared shared;
     struct chunk_pool *chunks;
     struct work_pool *admin;
-    uint32_t location_count;
-    struct disk_location *locations[STORE_LOCATIONS_MAX];
+    _Atomic uint32_t location_count; /* these two are read without a lock: location/store_directories.h */
+    _Atomic(struct disk_location *) locations[STORE_LOCATIONS_MAX];
     _Atomic(struct volume_table *) table; /* read without a lock; changed under the lock */
 
     pthread_mutex_t lock;
@@ -55,7 +55,8 @@ struct store {
 /* ---- store_table.c: volume id to volume ---- */
 int store_table_init(struct store *s);
 void store_table_release(struct store *s); /* nobody reads any more; drops the references */
-/* Takes over the caller's reference.  DFS_EEXIST, DFS_ENOMEM (the reference stays the caller's). */
+/* Takes over the caller's reference.  DFS_EEXIST, DFS_ENOMEM, DFS_EUNAVAILABLE for a fenced or released
+ * directory (the reference stays the caller's). */
 int store_table_add(struct store *s, struct volume *v);
 /* Drops the table's reference once no thread can be looking.  False when another (or no) volume has the id. */
 bool store_table_remove(struct store *s, struct volume *v);
@@ -64,6 +65,12 @@ int store_volumes(struct store *s, struct volume ***out, uint32_t *count);
 void store_volumes_free(struct volume **list, uint32_t count);
 /* Gives every volume the role of its collection.  The caller holds the store's lock. */
 void store_table_assign_roles_locked(struct store *s);
+
+/* ---- store_load.c ---- */
+/* Starts the loader of a directory that was added.  DFS_ENOTHREAD. */
+int store_load_directory(struct disk_location *loc);
+/* Whether store_load_wait() would wait.  Any thread. */
+bool store_is_opening(struct store *s);
 
 /* ---- location_journals.c ---- */
 /* Reads the names that the data directories have saved.  Call it before the volumes are loaded.  Blocks. */

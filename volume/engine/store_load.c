@@ -53,7 +53,7 @@ static void load_all(struct disk_location *loc)
     }
     atomic_store(&loc->to_load, count);
     for (uint32_t i = 0; i < count; i++) {
-        if (!atomic_load(&loc->shared->stopping) && volume_load(list[i]) != 0)
+        if (!atomic_load(&loc->shared->stopping) && !disk_location_is_released(loc) && volume_load(list[i]) != 0)
             broken++; /* the reason is in the log; the other volumes are still opened */
         rows += atomic_load_explicit(&list[i]->idx_rows_replayed, memory_order_relaxed);
         atomic_fetch_add(&loc->loaded, 1);
@@ -87,10 +87,27 @@ static void *loader_main(void *arg)
 
 static int start_loader(struct disk_location *loc)
 {
+    if (disk_location_is_released(loc)) {
+        location_loaded(loc->store);
+        return 0;
+    }
     if (pthread_create(&loc->loader, NULL, loader_main, loc) != 0)
         return DFS_ENOTHREAD;
     loc->loader_started = true;
     return 0;
+}
+
+int store_load_directory(struct disk_location *loc)
+{
+    struct store *s = loc->store;
+
+    pthread_mutex_lock(&s->lock);
+    s->loading_locations++;
+    pthread_mutex_unlock(&s->lock);
+    int rc = start_loader(loc);
+    if (rc != 0)
+        location_loaded(s);
+    return rc;
 }
 
 /* ---- all directories ---- */
@@ -126,6 +143,14 @@ bool store_loading(const struct store *s)
     loading = w->loading_locations > 0;
     pthread_mutex_unlock(&w->lock);
     return loading;
+}
+
+bool store_is_opening(struct store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    bool opening = s->loading_locations > 0 || s->rebuilds > 0;
+    pthread_mutex_unlock(&s->lock);
+    return opening;
 }
 
 void store_load_wait(struct store *s)

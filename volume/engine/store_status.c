@@ -108,15 +108,30 @@ uint32_t store_location_count(const struct store *s)
 
 const char *store_disk_type(const struct store *s, uint32_t index)
 {
-    return s->shared.options.disk_types[index];
+    return s->locations[index]->disk_type;
 }
 
 bool store_has_disk_type(const struct store *s, const char *disk_type)
 {
     for (uint32_t i = 0; i < s->location_count; i++)
-        if (strcmp(store_disk_type(s, i), disk_type) == 0)
+        if (strcmp(store_disk_type(s, i), disk_type) == 0 && !disk_location_is_released(s->locations[i]))
             return true;
     return false;
+}
+
+static struct location_info released_info(const struct disk_location *loc, enum dir_state state)
+{
+    return (struct location_info){
+        .state = state,
+        .released = true,
+        .awaited = loc->awaited,
+        .released_uuid = loc->uuid,
+        .min_free = loc->min_free,
+        .dir = loc->dir,
+        .dir_as_given = loc->dir_as_given,
+        .uuid = loc->placeholder_uuid,
+        .offline = true,
+    };
 }
 
 void store_location_info(struct store *s, uint32_t index, struct location_info *out)
@@ -124,11 +139,19 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
     struct disk_location *loc = s->locations[index];
     struct writeback_stats wb = {0};
     struct disk_space space;
+    enum dir_state state = loc->state;
 
+    if (state >= DIR_CLOSING) {
+        *out = released_info(loc, state);
+        return;
+    }
     disk_location_space(loc, &space);
     if (loc->writeback != NULL)
         writeback_stats(loc->writeback, &wb);
     *out = (struct location_info){
+        .state = state,
+        .released_uuid = loc->former != NULL ? loc->former->uuid : NULL,
+        .min_free = loc->min_free,
         .dir = loc->dir,
         .dir_as_given = loc->dir_as_given,
         .uuid = loc->uuid,
@@ -293,7 +316,7 @@ void store_metrics(struct store *s, struct text_buffer *out)
     struct location_info locations[STORE_LOCATIONS_MAX];
     struct collection_sums *sums;
     struct volume_info *infos;
-    uint32_t count;
+    uint32_t count, dirs = 0;
 
     if (store_snapshot(s, &infos, &count) != 0)
         return;
@@ -302,10 +325,12 @@ void store_metrics(struct store *s, struct text_buffer *out)
         collection_metrics(out, sums, sum_collections(infos, count, sums));
     free(sums);
     free(infos);
-    for (uint32_t i = 0; i < s->location_count; i++)
-        store_location_info(s, i, &locations[i]);
-    location_metrics(out, locations, s->location_count);
-    pacing_metrics(out, locations, s->location_count);
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        store_location_info(s, i, &locations[dirs]);
+        dirs += location_is_listed(&locations[dirs]);
+    }
+    location_metrics(out, locations, dirs);
+    pacing_metrics(out, locations, dirs);
     vacuum_metrics(s, out);
     metric_put_counter(out, "SeaweedFS_volumeServer_storage_io_error_total", "Disk operations that failed with EIO.",
                        disk_io_errors());

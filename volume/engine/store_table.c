@@ -144,7 +144,10 @@ int store_table_add(struct store *s, struct volume *v)
     int rc;
 
     pthread_mutex_lock(&s->lock);
-    rc = table_get(table_of(s), v->id, NULL) != NULL ? DFS_EEXIST : make_room_locked(s);
+    if (v->location->state >= DIR_FENCED)
+        rc = DFS_EUNAVAILABLE;
+    else
+        rc = table_get(table_of(s), v->id, NULL) != NULL ? DFS_EEXIST : make_room_locked(s);
     if (rc == 0) {
         digest_state_set_guard(v->digest_state, key_table_get(&s->guards, v->id));
         assign_role_locked(s, v);

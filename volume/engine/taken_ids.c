@@ -165,6 +165,13 @@ void taken_ids_look(struct store *s, uint32_t id)
         (void)disk_location_run(s->locations[i], &job, &(struct look){.loc = s->locations[i], .id = id});
 }
 
+void taken_ids_forget(struct store *s, uint32_t location_index)
+{
+    pthread_mutex_lock(&s->lock);
+    remember(s, &(struct look){.loc = s->locations[location_index]});
+    pthread_mutex_unlock(&s->lock);
+}
+
 int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count)
 {
     struct taken_id *copy;

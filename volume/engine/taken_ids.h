@@ -10,5 +10,7 @@
 
 /* Rescans all directories for files with this id (0 = any). An unreadable directory keeps its previous results. Blocks. */
 void taken_ids_look(struct store *s, uint32_t id);
+/* Forgets the results for a directory that is released. Any thread. */
+void taken_ids_forget(struct store *s, uint32_t location_index);
 
 #endif

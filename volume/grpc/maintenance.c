@@ -13,11 +13,13 @@
 
 #define FILE_BYTES_MAX 256u
 
-/* Where SeaweedFS keeps it. */
-static const char *file_path(struct volume_node *node, struct store *store, char path[PATH_MAX])
+/* SeaweedFS keeps it in the first directory. A reload can change which one that is, so a start uses the newest file of any. */
+static const char *file_path(struct volume_node *node, struct store *store, uint32_t index, char path[PATH_MAX])
 {
     struct location_info location;
-    store_location_info(store, 0, &location);
+    do
+        store_location_info(store, index++, &location);
+    while (location.released && index < store_location_count(store));
     snprintf(path, PATH_MAX, "%s/state.pb", node->o.dir_idx[0] != '\0' ? node->o.dir_idx : location.dir);
     return path;
 }
@@ -29,18 +31,24 @@ static void take(struct volume_node *node, bool on, uint32_t version)
         log_info("maintenance mode is %s", on ? "on: new data is rejected" : "off");
 }
 
-void maintenance_load(struct volume_node *node, struct store *store)
+static void load(struct volume_node *node, struct store *store, uint32_t index)
 {
     char path[PATH_MAX], *packed = NULL;
     size_t n = 0;
-    int rc = disk_read_file(file_path(node, store, path), FILE_BYTES_MAX, &packed, &n);
+    int rc = disk_read_file(file_path(node, store, index, path), FILE_BYTES_MAX, &packed, &n);
     VolumeServerPb__VolumeServerState *m = rc == 0 ? volume_server_pb__volume_server_state__unpack(NULL, n, (void *)packed) : NULL;
-    if (m != NULL)
+    if (m != NULL && (index == 0 || m->version > atomic_load(&node->state_version)))
         take(node, m->maintenance != 0, m->version);
-    else if (rc != DFS_ENOTFOUND)
+    else if (m == NULL && rc != DFS_ENOTFOUND)
         log_warning("cannot read '%s', so maintenance mode is off: %s", path, dfs_err_text(rc != 0 ? rc : DFS_ECORRUPT));
     volume_server_pb__volume_server_state__free_unpacked(m, NULL);
     free(packed);
+}
+
+void maintenance_load(struct volume_node *node, struct store *store)
+{
+    for (uint32_t i = 0; i < (node->o.dir_idx[0] != '\0' ? 1 : store_location_count(store)); i++)
+        load(node, store, i);
 }
 
 VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *node)
@@ -57,7 +65,7 @@ static void save(struct volume_node *node, struct store *store)
     VolumeServerPb__VolumeServerState m = maintenance_state(node);
     uint8_t packed[FILE_BYTES_MAX];
     char path[PATH_MAX];
-    int rc = disk_replace_file(file_path(node, store, path), packed, protobuf_c_message_pack(&m.base, packed));
+    int rc = disk_replace_file(file_path(node, store, 0, path), packed, protobuf_c_message_pack(&m.base, packed));
     if (rc != 0)
         log_warning("cannot write '%s', so the change will not survive a restart: %s", path, dfs_err_text(rc));
 }

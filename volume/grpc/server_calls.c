@@ -16,9 +16,11 @@
 static int server_status(struct rpc *c)
 {
     struct location_info locations[STORE_LOCATIONS_MAX];
-    uint32_t location_count = store_location_count(deps_of(c)->store);
-    for (uint32_t i = 0; i < location_count; i++)
-        store_location_info(deps_of(c)->store, i, &locations[i]);
+    uint32_t location_count = 0;
+    for (uint32_t i = 0; i < store_location_count(deps_of(c)->store); i++) {
+        store_location_info(deps_of(c)->store, i, &locations[location_count]);
+        location_count += location_is_listed(&locations[location_count]);
+    }
     VolumeServerPb__VolumeServerStatusResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_STATUS_RESPONSE__INIT;
     VolumeServerPb__DiskStatus disk[STORE_LOCATIONS_MAX], *disks[STORE_LOCATIONS_MAX];
     VolumeServerPb__MemStatus mem = VOLUME_SERVER_PB__MEM_STATUS__INIT;

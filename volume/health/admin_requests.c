@@ -1,4 +1,4 @@
-/* The HTTP requests by which an operator returns a failed disk to service, or starts a scrub. */
+/* The HTTP requests by which an operator returns a failed disk to service, replaces it, or starts a scrub. */
 #include "volume/health/admin_requests.h"
 
 #include <inttypes.h>
@@ -6,37 +6,18 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/sys/disk_monitor.h"
-#include "volume/engine/store_health.h"
+#include "volume/disks/disks.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"
 
 void disk_clear_request(struct http_req *r, const struct health_sources *s)
 {
-    struct store *store = s->store;
-    char cause[DISK_STATUS_TEXT_MAX];
-    struct location_info info;
-    struct http_params *params;
-    uint64_t id = UINT64_MAX;
-    int rc = 0;
+    disks_clear_request(s->disks, r);
+}
 
-    if (vs_params(r, &params) != 0)
-        return;
-    if (params != NULL) {
-        rc = http_params_u64(params, "diskId", UINT64_MAX, &id);
-        http_params_release(params);
-    }
-    if (rc != 0 || id >= store_location_count(store)) {
-        vs_reply_error(r, 400, "diskId must be the position of a directory in -dir, from 0 to %" PRIu32,
-                       store_location_count(store) - 1);
-        return;
-    }
-    store_clear_disk(store, (uint32_t)id);
-    store_location_info(store, (uint32_t)id, &info);
-    if (info.disk.state != DISK_HEALTHY)
-        vs_reply_error(r, 409, "the disk still hangs: %s", disk_status_text(&info.disk, cause));
-    else
-        vs_reply_json(r, 200, BYTES_LIT("{\"health\":\"healthy\"}"));
+void disk_replace_request(struct http_req *r, const struct health_sources *s)
+{
+    disks_replace_request(s->disks, r);
 }
 
 static int order_all(const struct health_sources *s, uint32_t *ordered)

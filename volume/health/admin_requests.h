@@ -7,6 +7,8 @@ struct http_req;
 
 /* POST /disk/clear?diskId=N returns a failed disk to service. */
 void disk_clear_request(struct http_req *r, const struct health_sources *s);
+/* POST /disk/replace. */
+void disk_replace_request(struct http_req *r, const struct health_sources *s);
 /* POST /scrub[?volumeId=N] queues one volume, or all, for a scrub. */
 void scrub_request(struct http_req *r, const struct health_sources *s);
 

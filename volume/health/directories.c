@@ -27,6 +27,23 @@ static void add(const struct visit *v, struct finding *f)
     findings_add(v->out, f);
 }
 
+static struct advice_command replace_command(const struct visit *v)
+{
+    return advice_command("dfs disk replace %s %s", v->server, v->location.dir);
+}
+
+static void report_awaited(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The disk of '%s' on %s is being replaced.", v->location.dir_as_given, v->server);
+    finding_say(f.doing, v->location.state == DIR_CLOSED ? "The server has released it, and waits for the new disk."
+                                                         : "The server is closing its files.");
+    finding_say(f.advice, "Mount the new disk, and create the empty directory. To see what the server waits for: %s",
+                replace_command(v).text);
+    add(v, &f);
+}
+
 static void report_missing(const struct visit *v)
 {
     const struct dir_health *h = v->health;
@@ -40,12 +57,12 @@ static void report_missing(const struct visit *v)
     if (h->volumes > h->sole_volumes)
         finding_say(f.doing, "Reads of %s go to other replicas, if there are any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
-    finding_say(f.advice,
-                "Check the disk (dmesg, findmnt) and mount it again. If it has failed, replace it and restart the server.");
+    finding_say(f.advice, "Check the disk (dmesg, findmnt) and mount it again. If it has failed, replace it: %s",
+                replace_command(v).text);
     add(v, &f);
 }
 
-static void report_disk(const struct visit *v, uint32_t index)
+static void report_disk(const struct visit *v)
 {
     const struct dir_health *h = v->health;
     const struct disk_status *d = &h->disk;
@@ -64,11 +81,12 @@ static void report_disk(const struct visit *v, uint32_t index)
     else
         finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
                              "if another replica and a suitable server exist.", d->error == 0 ? " after -repairDelay" : "");
-    finding_say(f.advice, "Check the disk (dmesg, smartctl). If it is lost, replace it or remove it from -dir, "
-                          "and restart the server.");
-    if (d->state == DISK_FAILED && !d->hangs)
+    finding_say(f.advice, "Check the disk (dmesg, smartctl).");
+    if (d->recover_ms > 0)
         finding_say(f.advice, "If it has been fixed, return it to service now: %s",
-                    advice_command("dfs cluster clear-disk %s %u", v->server, index).text);
+                    advice_command("dfs disk clear %s %s", v->server, v->location.dir).text);
+    else
+        finding_say(f.advice, "If it is lost, replace it: %s", replace_command(v).text);
     add(v, &f);
 }
 
@@ -101,7 +119,7 @@ static void report_cannot_create(const struct visit *v, int error)
 
 static void advise_more_space(const struct visit *v, struct finding *f)
 {
-    finding_say(f->advice, "Free some space there, add a directory to -dir, or add a server and run: %s",
+    finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
                 advice_command("dfs balance -apply -master %s", v->masters).text);
 }
 
@@ -173,8 +191,12 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     struct visit v = {.health = h, .server = s->node->self_url, .masters = s->node->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.location);
+    if (v.location.awaited)
+        report_awaited(&v);
+    if (v.location.released || v.location.uuid != h->uuid)
+        return;
     if (h->disk.state != DISK_HEALTHY)
-        report_disk(&v, index);
+        report_disk(&v);
     if (h->gone)
         report_missing(&v);
     if (h->gone || h->disk.state != DISK_HEALTHY)
@@ -185,8 +207,8 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
         report_full(&v);
     else if (h->disk.create_error != 0)
         report_cannot_create(&v, h->disk.create_error);
-    if (store_disk_of(s->store, index) == index && v.location.total_bytes > 0)
-        check_space(&v, s->node->o.min_free[index]);
+    if (store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
+        check_space(&v, v.location.min_free);
     if (v.location.flush_seconds != NULL)
         check_speed(&v);
 }

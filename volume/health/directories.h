@@ -11,6 +11,7 @@ struct health_sources;
 
 /* Zeroed at first. */
 struct dir_health {
+    const char *uuid; /* of the directory that the other fields describe */
     struct usage_trend fill;
     struct latency_trend flushes, reads, queue;
     struct log_gate slow_gate;

@@ -27,7 +27,7 @@ struct health_check {
     pthread_mutex_t lock; /* of these two; the control loop, which alone writes them, reads without it */
     struct findings shown;
     uint32_t unreadable;
-    struct dir_health dirs[];
+    struct dir_health dirs[STORE_LOCATIONS_MAX];
 };
 
 /* ---- a round ---- */
@@ -155,7 +155,7 @@ void health_check_brief(struct health_check *c, char out[FINDINGS_BRIEF_MAX])
 
 int health_check_new(const struct health_sources *s, struct health_check **out)
 {
-    struct health_check *c = calloc(1, sizeof *c + store_location_count(s->store) * sizeof *c->dirs);
+    struct health_check *c = calloc(1, sizeof *c);
 
     if (c == NULL || peer_probes_new(s, on_peer_news, c, &c->peers) != 0) {
         free(c);

@@ -122,7 +122,8 @@ static int fill_tables(const struct health_sources *s, const struct findings *fi
         struct location_info dir;
 
         store_location_info(s->store, i, &dir);
-        offer_dir(findings, &dir, dirs);
+        if (location_is_listed(&dir))
+            offer_dir(findings, &dir, dirs);
         for (const struct volume_info *v = all; v < all + count; v++)
             if (v->location_index == i)
                 offer_volume(s, v, dir.dir_as_given, volumes);

@@ -17,6 +17,7 @@ struct health_sources {
     struct data_path *data;
     struct health_check *health_check;
     struct timeline *timeline;
+    struct disks *disks;
 };
 
 #endif

@@ -189,6 +189,8 @@ static void note_dirs(const struct health_sources *s, struct dir_health *dirs)
         struct location_info dir;
 
         store_location_info(s->store, i, &dir);
+        if (dirs[i].uuid != dir.uuid)
+            dirs[i] = (struct dir_health){.uuid = dir.uuid};
         dirs[i].gone = dir.offline;
         dirs[i].disk = dir.disk;
         dirs[i].volumes = dirs[i].sole_volumes = 0;

@@ -131,6 +131,8 @@ static void put_disks(struct jsonw *w, const struct health_sources *s, bool old_
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
         store_location_info(s->store, i, &loc);
+        if (!location_is_listed(&loc))
+            continue;
         uint64_t used = loc.total_bytes > loc.free_bytes ? loc.total_bytes - loc.free_bytes : 0;
         double percent = loc.total_bytes > 0 ? 100.0 * (double)loc.free_bytes / (double)loc.total_bytes : 0;
         jsonw_object(w);

@@ -26,11 +26,13 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_repo
         struct location_info loc;
 
         store_location_info(s, i, &loc);
+        if (!location_is_listed(&loc))
+            continue;
         label_text(bytes_str(loc.dir), storage->paths[i], sizeof storage->paths[i]); /* a string must be valid UTF-8 */
         master_pb__disk_report__init(r);
         r->number = i;
         r->device = store_disk_of(s, i);
-        r->uuid = pb_text(loc.uuid != NULL ? loc.uuid : "");
+        r->uuid = pb_text(loc.uuid != NULL && !loc.released ? loc.uuid : "");
         r->path = storage->paths[i];
         r->disk_type = pb_text(store_disk_type(s, i));
         r->state = state_of(&loc);

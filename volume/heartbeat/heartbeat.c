@@ -30,6 +30,7 @@ struct master {
         bool needs_full;
         bool has_health_check;
         bool takes_updates;   /* it does not need the full list in every heartbeat */
+        bool follows_dirs;    /* it notices when this server's directories change */
         bool taken;           /* it has accepted this server */
         bool member;          /* it belongs to a cluster, so its lookup responses are meaningful */
         bool keeps_sets;      /* it can distinguish a partial replica from a complete one */
@@ -457,6 +458,7 @@ static void take_role(struct master *m, const MasterPb__HeartbeatResponse *r)
         log_info("connected to master %s:%u, volume size limit %" PRIu64 " MB", m->link.addr.host, m->link.addr.port,
                  r->volume_size_limit >> 20);
     st->taken = true;
+    st->follows_dirs = r->follows_directories;
     st->keeps_sets = m->h->sets_known = r->keeps_sets;
     st->member = g == NULL || g->member;
     m->backoff_ms = 0;
@@ -562,6 +564,17 @@ static const struct master_link_ops link_ops = {
 bool heartbeat_connected(const struct heartbeat *h)
 {
     return h != NULL && atomic_load(&h->connected);
+}
+
+void heartbeat_directories_changed(struct heartbeat *h)
+{
+    for (uint32_t i = 0; !h->stopped && i < h->count; i++) {
+        struct master *m = h->masters[i];
+        m->stream.needs_full = true;
+        if (m->link.state == LINK_UP && !m->stream.follows_dirs)
+            on_down(&m->link, false);
+    }
+    send_heartbeats(h, false);
 }
 
 bool heartbeat_has_leader(const struct heartbeat *h)

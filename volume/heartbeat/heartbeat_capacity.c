@@ -63,12 +63,15 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
     for (uint32_t i = 0; i < store_location_count(s); i++) {
         struct heartbeat_disk *d = out->by_type;
         struct location_info loc;
+        const char *type = store_disk_type(s, i);
 
-        while (d->type != NULL && strcmp(d->type, store_disk_type(s, i)) != 0)
+        store_location_info(s, i, &loc);
+        if (loc.released)
+            continue;
+        while (d->type != NULL && strcmp(d->type, type) != 0)
             d++;
         out->count += d->type == NULL;
-        store_location_info(s, i, &loc);
-        d->type = store_disk_type(s, i);
+        d->type = type;
         d->slots += loc.volumes + loc.free_slots;
         d->total_bytes += loc.total_bytes;
         d->free_bytes += loc.free_bytes + loc.trash_bytes;
@@ -79,6 +82,8 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
 static void why_not(const struct location_info *loc, char *out, size_t cap)
 {
     out[0] = '\0';
+    if (loc->state != DIR_IN_USE)
+        return;
     if (loc->disk.state != DISK_HEALTHY)
         (void)snprintf(out, cap, "the disk of '%.100s' has %s", loc->dir_as_given, disk_state_name(loc->disk.state));
     else if (loc->offline)

@@ -238,6 +238,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     VolumeServerPb__VolumeServerState state = VOLUME_SERVER_PB__VOLUME_SERVER_STATE__INIT;
     MasterPb__Leadership leadership = leadership_message(now->leadership);
     char *uuids[STORE_LOCATIONS_MAX], *clusters[STORE_LOCATIONS_MAX], *disk_types[STORE_LOCATIONS_MAX];
+    char *released[STORE_LOCATIONS_MAX];
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
     uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
     MasterPb__DuplicateOf duplicate = MASTER_PB__DUPLICATE_OF__INIT;
@@ -261,12 +262,17 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
             disk_types[m.n_location_disk_types++] = pb_text(store_disk_type(deps->store, i));
             room[m.n_location_room_bytes++] = loc.free_slots > 0 && !loc.low_space && !loc.offline ? loc.free_bytes : 0;
         }
+        if (loc.released_uuid != NULL)
+            released[m.n_released_uuids++] = pb_text(loc.released_uuid);
+        if (loc.released)
+            continue;
         store_cluster(deps->store, i, &marks[i]);
         clusters[m.n_cluster_ids++] = marks[i].id;
         if (marks[i].volume_id > m.known_volume_id)
             m.known_volume_id = marks[i].volume_id;
     }
     m.location_uuids = uuids;
+    m.released_uuids = released;
     m.location_disk_types = disk_types;
     m.location_room_bytes = room;
     m.location_newest_ns = newest_ns;

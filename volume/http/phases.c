@@ -64,13 +64,13 @@ void phases_received(struct http_req *r, uint64_t now_ns)
         p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
 }
 
-static const char *dir_name(struct data_path *s, uint32_t slot)
+static struct location_info dir_of(struct data_path *s, uint32_t slot)
 {
     struct location_info location = {.dir_as_given = ""};
 
     if (slot > 0)
         store_location_info(s->store, slot - 1, &location);
-    return location.dir_as_given;
+    return location;
 }
 
 /* A file is named without its cookie, which would let the log's readers fetch it. */
@@ -95,7 +95,7 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
         between = ",";
     }
     if (p->slot > 0)
-        text_printf(&t, "; directory '%s'", dir_name(vs_of(r), p->slot));
+        text_printf(&t, "; directory '%s'", dir_of(vs_of(r), p->slot).dir_as_given);
     if (more > 0)
         text_printf(&t, " (%" PRIu64 " more not shown)", more);
     if (!t.failed)
@@ -160,7 +160,10 @@ void phases_metrics(struct data_path *s, struct text_buffer *out)
     struct metric_family f = metric_family(out, METRIC_COUNTER, "dfs_volume_slow_requests_total",
                                            "Requests slower than -slowMs, by directory and by their longest phase.");
 
-    for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++)
-        for (enum phase k = 0; k < PHASES; k++)
-            metric_put(f, LABELS("name", dir_name(s, slot), "phase", names[k]), atomic_load(&s->slow.count[slot][k]));
+    for (uint32_t slot = 0; slot <= store_location_count(s->store); slot++) {
+        struct location_info dir = dir_of(s, slot);
+
+        for (enum phase k = 0; k < PHASES && location_is_listed(&dir); k++)
+            metric_put(f, LABELS("name", dir.dir_as_given, "phase", names[k]), atomic_load(&s->slow.count[slot][k]));
+    }
 }

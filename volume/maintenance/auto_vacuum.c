@@ -527,6 +527,13 @@ int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **ou
     return rc;
 }
 
+int auto_vacuum_add_disks(struct auto_vacuum *w)
+{
+    int rc = disk_threads_add(w->disk_threads);
+
+    return rc != 0 ? rc : disk_threads_add(w->reclaim_threads);
+}
+
 void auto_vacuum_stop(struct auto_vacuum *w)
 {
     if (w == NULL)

@@ -23,6 +23,8 @@ struct auto_vacuum_deps {
 
 /* Starts its threads, which do nothing before auto_vacuum_follow().  DFS_ENOMEM, DFS_ENOTHREAD. */
 int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **out);
+/* Starts the threads for disks that were added to the store.  DFS_ENOTHREAD. */
+int auto_vacuum_add_disks(struct auto_vacuum *w);
 /* Ends the threads, once the server is stopping. Both functions accept NULL. */
 void auto_vacuum_stop(struct auto_vacuum *w);
 void auto_vacuum_free(struct auto_vacuum *w);

@@ -11,16 +11,21 @@
 #define READ_BYTES 4096u
 #define READS_MAX 256u
 
+void dir_watch_add(int fd, struct store *store, uint32_t dir_index)
+{
+    struct location_info location;
+
+    store_location_info(store, dir_index, &location);
+    if (fd >= 0 && !location.released)
+        (void)inotify_add_watch(fd, location.dir, IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_EXCL_UNLINK);
+}
+
 int dir_watch_open(struct store *store)
 {
     int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 
-    for (uint32_t i = 0; fd >= 0 && i < store_location_count(store); i++) {
-        struct location_info location;
-
-        store_location_info(store, i, &location);
-        (void)inotify_add_watch(fd, location.dir, IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_EXCL_UNLINK);
-    }
+    for (uint32_t i = 0; i < store_location_count(store); i++)
+        dir_watch_add(fd, store, i);
     return fd;
 }
 

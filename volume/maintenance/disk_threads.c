@@ -9,6 +9,7 @@
 #include "volume/engine/store_health.h"
 
 struct disk_threads {
+    struct store *store;
     const char *name;
     disk_threads_step_fn *step;
     void *arg;
@@ -16,6 +17,7 @@ struct disk_threads {
     pthread_cond_t ended;
     bool ending;
     uint32_t count;
+    uint64_t started; /* a bit for each disk; a thread stays when its disk is released, and serves the next one with that number */
     struct disk_thread {
         struct disk_threads *disk_threads;
         uint32_t disk;
@@ -48,25 +50,34 @@ static void *work(void *arg)
     return NULL;
 }
 
+int disk_threads_add(struct disk_threads *c)
+{
+    for (uint32_t i = 0; i < store_location_count(c->store); i++) {
+        uint32_t disk = store_disk_of(c->store, i);
+
+        if ((c->started >> disk & 1) != 0)
+            continue;
+        struct disk_thread *h = &c->threads[c->count];
+        *h = (struct disk_thread){.disk_threads = c, .disk = disk};
+        int rc = thread_start(&h->thread, work, h);
+        if (rc != 0)
+            return rc;
+        c->started |= 1ull << disk;
+        c->count++;
+    }
+    return 0;
+}
+
 int disk_threads_start(struct store *store, const char *name, disk_threads_step_fn *step, void *arg, struct disk_threads **out)
 {
     struct disk_threads *c = malloc(sizeof *c);
-    int rc = 0;
 
     if (c == NULL)
         return DFS_ENOMEM;
-    *c = (struct disk_threads){.name = name, .step = step, .arg = arg};
+    *c = (struct disk_threads){.store = store, .name = name, .step = step, .arg = arg};
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->ended, NULL);
-    for (uint32_t i = 0; rc == 0 && i < store_location_count(store); i++) {
-        struct disk_thread *h = &c->threads[c->count];
-
-        if (store_disk_of(store, i) != i)
-            continue;
-        *h = (struct disk_thread){.disk_threads = c, .disk = i};
-        rc = thread_start(&h->thread, work, h);
-        c->count += rc == 0;
-    }
+    int rc = disk_threads_add(c);
     if (rc == 0)
         *out = c;
     else

@@ -38,9 +38,9 @@
 struct scrub_dir {
     struct scrub_state state_table; /* protected by the lock, like the next two */
     bool has_file, unsaved;
-    /* used only by the disk's thread */
-    uint64_t reviewed_ms, saved_ms, suspicions;
-    uint32_t volumes;
+    /* used by the disk's thread; two threads may overlap briefly when another disk takes the slot */
+    _Atomic uint64_t reviewed_ms, saved_ms, suspicions;
+    _Atomic uint32_t volumes;
 };
 
 struct scrub {
@@ -51,8 +51,7 @@ struct scrub {
     _Atomic int watch_fd;
     pthread_mutex_t lock;
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
-    uint32_t dir_count;
-    struct scrub_dir dirs[];
+    struct scrub_dir dirs[STORE_LOCATIONS_MAX];
 };
 
 static uint64_t wall_ms(void)
@@ -83,17 +82,36 @@ static bool state_path(const struct scrub *s, uint32_t dir_index, char path[PATH
     return !info.offline && snprintf(path, PATH_MAX, "%s/" SCRUB_STATE_NAME, info.dir) < PATH_MAX;
 }
 
+static bool is_being_scrubbed(const struct scrub_state *l)
+{
+    for (uint32_t i = 0; i < l->count; i++)
+        if (l->entries[i].running)
+            return true;
+    return false;
+}
+
 static void load(struct scrub *s, uint32_t dir_index)
 {
+    struct scrub_dir *f = &s->dirs[dir_index];
+    struct scrub_state state = {0};
     char path[PATH_MAX], *file = NULL;
     size_t n = 0;
     int rc = state_path(s, dir_index, path) ? disk_read_file(path, SCRUB_STATE_BYTES_MAX, &file, &n) : DFS_ENOTFOUND;
 
     if (rc == 0)
-        rc = scrub_state_decode(bytes_of(file, n), &s->dirs[dir_index].state_table);
+        rc = scrub_state_decode(bytes_of(file, n), &state);
     if (rc != 0 && rc != DFS_ENOTFOUND)
         log_warning("cannot use '%s': %s; all volumes there count as never scrubbed", path, dfs_err_text(rc));
-    s->dirs[dir_index].has_file = rc == 0;
+    pthread_mutex_lock(&s->lock);
+    if (!is_being_scrubbed(&f->state_table)) { /* a pass needs its entry until it ends */
+        struct scrub_state former = f->state_table;
+
+        f->state_table = state;
+        f->has_file = rc == 0;
+        state = former;
+    }
+    pthread_mutex_unlock(&s->lock);
+    free(state.entries);
     free(file);
 }
 
@@ -245,6 +263,8 @@ static void tend(struct scrub *s, uint32_t dir_index)
     struct location_info info;
 
     store_location_info(s->deps.store, dir_index, &info);
+    if (info.state == DIR_JOINING) /* its volumes are not listed yet, and their entries would be forgotten */
+        return;
     if (f->reviewed_ms == 0 || info.volumes != f->volumes || now_ms - f->reviewed_ms >= REVIEW_MS) {
         f->reviewed_ms = now_ms;
         f->volumes = info.volumes;
@@ -405,7 +425,7 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
 {
     struct pick p = {.now_ms = clock_mono_ms()};
 
-    for (uint32_t dir_index = disk; dir_index < s->dir_count; dir_index++) {
+    for (uint32_t dir_index = 0; dir_index < store_location_count(s->deps.store); dir_index++) {
         const struct scrub_state *l = &s->dirs[dir_index].state_table;
 
         for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, dir_index) == disk; i++)
@@ -428,7 +448,7 @@ static uint32_t step(void *arg, uint32_t disk)
     if (store_loading(s->deps.store) || atomic_load(&s->deps.node->stopping))
         return LOOK_MS;
     dir_watch_take(s->watch_fd, on_touched, s);
-    for (uint32_t dir_index = disk; dir_index < s->dir_count; dir_index++)
+    for (uint32_t dir_index = 0; dir_index < store_location_count(s->deps.store); dir_index++)
         if (store_disk_of(s->deps.store, dir_index) == disk)
             tend(s, dir_index);
     pthread_mutex_lock(&s->lock);
@@ -494,7 +514,7 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     jsonw_put_u64(w, "Passes", s->passes);
     jsonw_put_u64(w, "ReadBytes", s->read_bytes);
     jsonw_put_array(w, "Copies");
-    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++)
             put_entry(w, &f->state_table.entries[i]);
     jsonw_array_end(w);
@@ -507,7 +527,7 @@ struct scrub_faults scrub_faults(struct scrub *s)
     struct scrub_faults all = {0};
 
     pthread_mutex_lock(&s->lock);
-    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
             const struct scrub_entry *e = &f->state_table.entries[i];
 
@@ -536,7 +556,7 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
     struct metric_family family;
 
     pthread_mutex_lock(&s->lock);
-    for (const struct scrub_dir *f = s->dirs; f < s->dirs + s->dir_count; f++)
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
             corrupt += f->state_table.entries[i].report.corrupt;
             lagging += s->period_ms != 0 && f->state_table.entries[i].scrubbed_ms + s->period_ms < now_ms;
@@ -565,12 +585,11 @@ void scrub_set_days(struct scrub *s, double days)
 int scrub_new(const struct scrub_deps *deps, struct scrub **out)
 {
     uint32_t count = store_location_count(deps->store);
-    struct scrub *s = calloc(1, sizeof *s + count * sizeof *s->dirs);
+    struct scrub *s = calloc(1, sizeof *s);
 
     if (s == NULL)
         return DFS_ENOMEM;
     s->deps = *deps;
-    s->dir_count = count;
     s->watch_fd = -1;
     scrub_set_days(s, deps->node->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
@@ -583,6 +602,13 @@ int scrub_new(const struct scrub_deps *deps, struct scrub **out)
 int scrub_start(struct scrub *s)
 {
     return disk_threads_start(s->deps.store, "vs-scrub", step, s, &s->disk_threads);
+}
+
+int scrub_add_dir(struct scrub *s, uint32_t dir_index)
+{
+    load(s, dir_index);
+    dir_watch_add(s->watch_fd, s->deps.store, dir_index);
+    return disk_threads_add(s->disk_threads);
 }
 
 void scrub_stop(struct scrub *s)
@@ -598,7 +624,7 @@ void scrub_free(struct scrub *s)
 {
     if (s == NULL)
         return;
-    for (uint32_t i = 0; i < s->dir_count; i++) {
+    for (uint32_t i = 0; i < store_location_count(s->deps.store); i++) {
         if (s->dirs[i].has_file)
             review(s, i, true); /* closing has changed the files */
         save(s, i);

@@ -29,6 +29,8 @@ struct scrub_deps {
 int scrub_new(const struct scrub_deps *deps, struct scrub **out);
 /* Starts the threads, once the store is loading. DFS_ENOMEM, DFS_ENOTHREAD. */
 int scrub_start(struct scrub *s);
+/* Takes on a directory that was added to the store, before its volumes are listed.  Blocks.  DFS_ENOTHREAD. */
+int scrub_add_dir(struct scrub *s, uint32_t dir_index);
 /* Changes -scrubDays. Call it on the thread that called scrub_new(). */
 void scrub_set_days(struct scrub *s, double days);
 /* After budget_stop(): ends the threads.  NULL is allowed. */

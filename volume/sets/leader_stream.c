@@ -117,8 +117,11 @@ static void give_up(struct leader_stream *a, const char *why)
 static uint64_t background_rate(const struct sets_deps *s)
 {
     uint64_t rate = 0;
-    for (uint32_t i = 0; i < store_location_count(s->store); i++)
-        rate += budget_rate(s->budget, i);
+    for (uint32_t i = 0; i < store_location_count(s->store); i++) {
+        struct location_info dir;
+        store_location_info(s->store, i, &dir);
+        rate += dir.released ? 0 : budget_rate(s->budget, i);
+    }
     return rate;
 }
 

@@ -26,7 +26,7 @@ struct contact {
 struct member_location {
     struct member_location *next;
     char uuid[LOCATION_UUID_MAX];
-    uint32_t dir_index; /* index of a local directory, or NOT_OURS */
+    _Atomic uint32_t dir_index; /* index of a local directory, or NOT_OURS; changed under the replica table's lock */
     _Atomic(struct contact *) contact;
     atomic_bool stopped; /* the leader reports its server as stopped */
 };

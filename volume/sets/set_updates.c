@@ -1,6 +1,7 @@
 /* Decodes updates of replica sets, writes them to the set files, and installs them in the table. */
 #include "volume/sets/set_updates.h"
 
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -179,7 +180,7 @@ static void save(struct set_updates *in, uint64_t dirs)
 {
     for (uint32_t i = 0; i < store_location_count(in->table->store); i++) {
         uint64_t bit = 1ull << i;
-        if ((dirs & bit) == 0)
+        if ((dirs & bit) == 0 || in->uuids[i] == NULL)
             continue;
         int rc = save_dir(in, i);
         if (rc != 0 && (in->failed & bit) == 0)
@@ -224,10 +225,148 @@ static void forget_what_is_over(struct replica_table *t)
     pthread_mutex_unlock(&t->lock);
 }
 
+/* ---- directories ---- */
+struct dir_change {
+    struct loop_msg msg;
+    struct set_updates *in;
+    uint32_t dir_index;
+    bool added;
+    const char *uuid;
+    struct set_file file; /* and the result of reading it: */
+    char *body;
+    size_t bytes;
+    int read_rc;
+    int rc;
+    sem_t done;
+};
+
+/* Returns false for a directory that is released. */
+static bool read_dir(struct dir_change *d)
+{
+    struct location_info info;
+    store_location_info(d->in->table->store, d->dir_index, &info);
+    if (info.released)
+        return false;
+    d->uuid = info.uuid;
+    d->file = (struct set_file){.dir = info.dir};
+    d->read_rc = set_file_read(&d->file, &d->body, &d->bytes);
+    return true;
+}
+
+static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__SetFile *kept)
+{
+    struct replica_table *t = in->table;
+    if (kept == NULL || kept->update == NULL)
+        return DFS_ECORRUPT;
+    if (strcmp(kept->dir_uuid, in->uuids[dir_index]) != 0)
+        return DFS_ESTALE;
+    int rc = stage(t, kept->update, UPDATE_FROM_DISK);
+    pthread_mutex_lock(&t->lock);
+    for (size_t i = 0; i < kept->n_partial; i++) {
+        struct local_replica *c = replica_table_find(t, kept->partial[i]);
+        if (c != NULL && (c->coming != NULL || (c->set != NULL && !c->present)))
+            c->partial = c->coming != NULL || members_ours(c->set) >= c->set->full;
+    }
+    t->incomplete |= (uint64_t)(kept->incomplete != 0) << dir_index;
+    t->dirty |= (uint64_t)in->files[dir_index].uneven << dir_index;
+    pthread_mutex_unlock(&t->lock);
+    return rc;
+}
+
+static void load_dir(struct set_updates *in, const struct dir_change *d)
+{
+    int rc = d->read_rc;
+    if (rc == 0) {
+        ProtobufCMessage *kept = grpc_unpack(&dfs_pb__set_file__descriptor, bytes_of(d->body, d->bytes));
+        rc = take_kept(in, d->dir_index, (const DfsPb__SetFile *)kept);
+        protobuf_c_message_free_unpacked(kept, NULL);
+    }
+    if (rc == 0 || rc == DFS_ENOTFOUND)
+        return;
+    pthread_mutex_lock(&in->table->lock);
+    in->table->incomplete |= 1ull << d->dir_index;
+    pthread_mutex_unlock(&in->table->lock);
+    log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to send their replica sets",
+                d->file.dir, rc == DFS_ESTALE ? "it belongs to another directory" : dfs_err_text(rc));
+}
+
+static int add_dir(struct set_updates *in, const struct dir_change *d)
+{
+    struct replica_table *t = in->table;
+    DfsPb__Location self = in->self;
+    struct member_location *p;
+    self.uuid = (char *)(uintptr_t)d->uuid; /* only read */
+    int rc = member_locations_learn(&t->member_locations, &self, true, &p);
+    if (rc != 0)
+        return rc;
+    in->files[d->dir_index] = d->file;
+    pthread_mutex_lock(&t->lock);
+    if (p->dir_index == NOT_OURS)
+        p->dir_index = d->dir_index;
+    p->stopped = false;
+    in->uuids[d->dir_index] = p->uuid;
+    replica_table_refresh_all(t); /* the sets may already name a directory that comes from another server */
+    pthread_mutex_unlock(&t->lock);
+    return 0;
+}
+
+/* Afterwards the table is as if the server had started without the directory. */
+static void remove_dir(struct set_updates *in, uint32_t dir_index)
+{
+    struct replica_table *t = in->table;
+    pthread_mutex_lock(&t->lock);
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
+        uint32_t ours = members_ours(c->set);
+        (void)replica_table_get(t, c->id); /* this notices that the volume is gone */
+        if (!c->present && ours != NOT_OURS && c->set->v[ours]->dir_index == dir_index)
+            local_replica_forget(t, c);
+    }
+    for (struct member_location *p = t->member_locations.first; p != NULL; p = p->next)
+        if (p->dir_index == dir_index)
+            p->dir_index = NOT_OURS;
+    in->uuids[dir_index] = NULL;
+    t->incomplete &= ~(1ull << dir_index);
+    in->failed &= ~(1ull << dir_index);
+    replica_table_refresh_all(t);
+    pthread_mutex_unlock(&t->lock);
+}
+
+static void change_dir(struct set_updates *in, struct dir_change *d)
+{
+    if (!d->added)
+        remove_dir(in, d->dir_index);
+    else if ((d->rc = add_dir(in, d)) == 0)
+        load_dir(in, d);
+}
+
+static void on_dir_change(struct loop_msg *msg)
+{
+    struct dir_change *d = CONTAINER_OF(msg, struct dir_change, msg);
+    d->in->dir_waiting = d;
+    set_updates_wake(d->in);
+}
+
+/* The caller reads the file, so that a new disk that hangs cannot hold up the sets of the other directories. */
+int set_updates_change_dir(struct set_updates *in, uint32_t dir_index, bool added)
+{
+    struct dir_change d = {.msg.run = on_dir_change, .in = in, .dir_index = dir_index, .added = added};
+    if (added && !read_dir(&d))
+        return DFS_EUNAVAILABLE;
+    sem_init(&d.done, 0, 0);
+    loop_post(in->work.loop, &d.msg);
+    while (sem_wait(&d.done) != 0) {
+    }
+    sem_destroy(&d.done);
+    free(d.body);
+    return d.rc;
+}
+
 /* ---- batches ---- */
 static void run_batch(struct work *w)
 {
     struct set_updates *in = CONTAINER_OF(w, struct set_updates, work);
+    if (in->dir_taking != NULL)
+        change_dir(in, in->dir_taking);
     if (in->maintains) {
         forget_what_is_over(in->table);
         member_locations_resolve(&in->table->member_locations);
@@ -255,6 +394,9 @@ static void done_batch(struct work *w)
             in->taken(in->arg, n);
     free_update(in->taking);
     in->taking = NULL;
+    if (in->dir_taking != NULL)
+        sem_post(&in->dir_taking->done);
+    in->dir_taking = NULL;
     in->busy = false;
     set_updates_wake(in);
 }
@@ -262,13 +404,15 @@ static void done_batch(struct work *w)
 void set_updates_wake(struct set_updates *in)
 {
     pthread_mutex_lock(&in->table->lock);
-    bool due = in->waiting != NULL || in->maintenance_due || in->table->dirty != 0;
+    bool due = in->waiting != NULL || in->dir_waiting != NULL || in->maintenance_due || in->table->dirty != 0;
     pthread_mutex_unlock(&in->table->lock);
     if (!due || in->busy || in->pool == NULL)
         return;
     in->taking = in->waiting;
     in->waiting = NULL;
     in->waiting_bytes = 0;
+    in->dir_taking = in->dir_waiting;
+    in->dir_waiting = NULL;
     in->maintains = in->maintenance_due;
     in->maintenance_due = false;
     in->busy = true;
@@ -300,71 +444,28 @@ static void on_maintenance(void *arg)
 }
 
 /* ---- lifecycle ---- */
-static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__SetFile *kept)
-{
-    struct replica_table *t = in->table;
-    if (kept == NULL || kept->update == NULL)
-        return DFS_ECORRUPT;
-    if (strcmp(kept->dir_uuid, in->uuids[dir_index]) != 0)
-        return DFS_ESTALE;
-    int rc = stage(t, kept->update, UPDATE_FROM_DISK);
-    for (size_t i = 0; i < kept->n_partial; i++) {
-        struct local_replica *c = replica_table_find(t, kept->partial[i]);
-        if (c != NULL && c->coming != NULL)
-            c->partial = true;
-    }
-    t->incomplete |= (uint64_t)(kept->incomplete != 0) << dir_index;
-    t->dirty |= (uint64_t)in->files[dir_index].uneven << dir_index;
-    return rc;
-}
-
-static void load_dir(struct set_updates *in, uint32_t dir_index)
-{
-    char *body;
-    size_t bytes;
-    int rc = set_file_read(&in->files[dir_index], &body, &bytes);
-    if (rc == 0) {
-        ProtobufCMessage *kept = grpc_unpack(&dfs_pb__set_file__descriptor, bytes_of(body, bytes));
-        rc = take_kept(in, dir_index, (const DfsPb__SetFile *)kept);
-        protobuf_c_message_free_unpacked(kept, NULL);
-        free(body);
-    }
-    if (rc == 0 || rc == DFS_ENOTFOUND)
-        return;
-    in->table->incomplete |= 1ull << dir_index;
-    log_warning("cannot use '%s/" SET_FILE_NAME "': %s; the volumes there wait for the leader to send their replica sets",
-                in->files[dir_index].dir, rc == DFS_ESTALE ? "it belongs to another directory" : dfs_err_text(rc));
-}
-
-static int add_dir(struct set_updates *in, uint32_t dir_index, DfsPb__Location self)
-{
-    struct location_info info;
-    struct member_location *p;
-    store_location_info(in->table->store, dir_index, &info);
-    self.uuid = (char *)(uintptr_t)info.uuid; /* only read */
-    int rc = member_locations_learn(&in->table->member_locations, &self, true, &p);
-    if (rc != 0)
-        return rc;
-    if (p->dir_index == NOT_OURS)
-        p->dir_index = dir_index;
-    in->uuids[dir_index] = p->uuid;
-    in->files[dir_index].dir = info.dir;
-    return 0;
-}
-
 int set_updates_init(struct set_updates *in, struct replica_table *table, struct loop *control, DfsPb__Location self)
 {
     uint32_t dirs = store_location_count(table->store);
+    struct dir_change found[STORE_LOCATIONS_MAX];
+    int rc = 0;
     in->table = table;
+    in->self = self;
     in->work = (struct work){.loop = control, .run = run_batch, .done = done_batch};
     loop_timer_init(&in->timer, control, on_maintenance, in);
     for (uint32_t i = 0; i < dirs; i++) {
-        int rc = add_dir(in, i, self);
-        if (rc != 0)
-            return rc;
+        found[i] = (struct dir_change){.in = in, .dir_index = i};
+        found[i].added = rc == 0 && read_dir(&found[i]);
+        if (found[i].added)
+            rc = add_dir(in, &found[i]);
     }
-    for (uint32_t i = 0; i < dirs; i++)
-        load_dir(in, i);
+    for (uint32_t i = 0; i < dirs; i++) {
+        if (rc == 0 && found[i].added)
+            load_dir(in, &found[i]);
+        free(found[i].body);
+    }
+    if (rc != 0)
+        return rc;
     install(in);
     save(in, take_dirty(table));
     return work_pool_new("vs-sets", 1, &in->pool);

@@ -16,13 +16,17 @@ struct set_update {
     int rc;          /* 0: all of it is installed */
 };
 
+struct dir_change;
+
 struct set_updates {
     struct replica_table *table;
     void (*taken)(void *arg, const struct set_update *n); /* called for the leader's updates, in order */
     void *arg;
-    char *uuids[STORE_LOCATIONS_MAX]; /* one for each directory */
+    char *uuids[STORE_LOCATIONS_MAX]; /* of each directory, or NULL; changed under the table's lock */
 
     /* private */
+    DfsPb__Location self;
+    struct dir_change *dir_waiting, *dir_taking;
     struct work_pool *pool;
     struct work work;
     struct loop_timer timer;
@@ -42,6 +46,9 @@ void set_updates_start(struct set_updates *in);
 void set_updates_stop(struct set_updates *in);
 /* After the loop's last messages have been run. */
 void set_updates_release(struct set_updates *in);
+
+/* sets_add_dir() and sets_remove_dir().  Any thread but a loop. */
+int set_updates_change_dir(struct set_updates *in, uint32_t dir_index, bool added);
 
 /* Takes ownership of m, which comes from grpc_unpack(), even on failure. DFS_EBUSY: too many updates are pending. DFS_ENOMEM. */
 int set_updates_submit(struct set_updates *in, DfsPb__SetUpdate *m, enum update_source source, uint64_t stream);

@@ -313,8 +313,13 @@ static int get_sets(struct rpc *call)
         unlock(s);
     }
     DfsPb__SetUpdate m = set_list_news(&list);
-    m.dir_uuids = s->set_updates.uuids;
-    m.n_dir_uuids = store_location_count(s->table.store);
+    char *uuids[STORE_LOCATIONS_MAX];
+    m.dir_uuids = uuids;
+    pthread_mutex_lock(&s->table.lock);
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        if (s->set_updates.uuids[i] != NULL)
+            uuids[m.n_dir_uuids++] = s->set_updates.uuids[i];
+    unlock(s);
     int rc = list.failed ? DFS_ENOMEM : rpc_send(call, &m.base);
     set_list_release(&list);
     return rc;
@@ -349,6 +354,25 @@ void sets_mark_duplicate(struct sets *s, bool duplicate)
         replica_table_refresh_all(&s->table);
     }
     unlock(s);
+}
+
+int sets_add_dir(struct sets *s, uint32_t dir_index)
+{
+    return set_updates_change_dir(&s->set_updates, dir_index, true);
+}
+
+void sets_remove_dir(struct sets *s, uint32_t dir_index)
+{
+    (void)set_updates_change_dir(&s->set_updates, dir_index, false);
+}
+
+bool sets_is_dispensable(struct sets *s, uint32_t volume_id)
+{
+    const struct local_replica *c = lock_replica(s, volume_id);
+    const struct members *m = c != NULL && s->table.masters != MASTERS_KEEP_NONE ? c->set : NULL;
+    bool dispensable = m != NULL && members_ours(m) >= m->full;
+    unlock(s);
+    return dispensable;
 }
 
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)

@@ -37,6 +37,14 @@ void sets_mark_duplicate(struct sets *s, bool duplicate);
 /* Gives up the lease permanently, and tells the leader that the server is stopping. `left` is called asynchronously once the
  * leader knows, or after one second. Control loop. */
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg);
+/* Reads the sets of a directory that was added to the store, before its volumes are listed. DFS_ENOMEM. Like the next function, it
+ * waits for the control loop, and only one thread may call it. */
+int sets_add_dir(struct sets *s, uint32_t dir_index);
+/* Forgets a directory whose volumes were removed from the store. */
+void sets_remove_dir(struct sets *s, uint32_t dir_index);
+/* Whether the volume's set is known, and the local replica is not one of its in-sync members. The leader takes a member OUT only
+ * while another one remains, so such a replica has no acknowledged write that exists nowhere else. Any thread. */
+bool sets_is_dispensable(struct sets *s, uint32_t volume_id);
 /* Whether a backfill of the replica has begun and is not complete. Any thread. */
 bool sets_is_partial(struct sets *s, uint32_t volume_id);
 

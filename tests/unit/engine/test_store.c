@@ -345,7 +345,7 @@ static void test_preallocation_at_once(void **state)
     disk_set_ops(&room.ops);
     s = vrig_open(own);
     s->shared.options.stage_bytes = 0;
-    store_options_min_free(&s->shared.options, (struct min_free){.bytes = 20 << 20});
+    s->locations[0]->min_free = (struct min_free){.bytes = 20 << 20};
     atomic_store(&room.free_bytes, 60 << 20); /* the ballast took some */
     for (uint32_t i = 0; i < ARRAY_LEN(all); i++) {
         all[i] = (struct growth){.s = s, .id = i + 1};

@@ -23,7 +23,7 @@ int disk_location_path(const struct disk_location *loc, const char *name, char o
 int disk_location_verify(struct disk_location *loc)
 {
     struct stat st;
-    int rc = disk_stat(loc->dir, &st);
+    int rc = disk_location_is_released(loc) ? DFS_EUNAVAILABLE : disk_stat(loc->dir, &st);
 
     return rc == 0 && st.st_dev == loc->dev && st.st_ino == loc->ino ? 0 : DFS_EUNAVAILABLE;
 }
@@ -101,7 +101,7 @@ uint32_t disk_location_free_slots(struct disk_location *loc)
     uint32_t max = disk_location_max_volumes(loc);
     uint32_t used = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
 
-    if (loc->read_only || atomic_load_explicit(&loc->low_space, memory_order_relaxed) ||
+    if (loc->read_only || loc->state != DIR_IN_USE || atomic_load_explicit(&loc->low_space, memory_order_relaxed) ||
         atomic_load_explicit(&loc->offline, memory_order_relaxed) || disk_location_no_write(loc) != 0)
         return 0;
     return used < max ? max - used : 0;

@@ -16,6 +16,7 @@
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/cluster_mark.h"
 #include "volume/engine/epoch.h"
+#include "volume/engine/location/store_directories.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/trash/trash_guard.h"
 #include "volume/engine/volume.h"
@@ -52,7 +53,18 @@ struct disk_location {
     uint32_t index;
     char dir[VOLUME_PATH_MAX];      /* as opened, absolute */
     char dir_as_given[VOLUME_PATH_MAX];
-    char uuid[40];                  /* vol_dir.uuid */
+    char uuid[STORE_UUID_MAX];      /* vol_dir.uuid */
+    char placeholder_uuid[STORE_UUID_MAX]; /* is reported for the slot once the directory is released */
+    char disk_type[DISK_TYPE_NAME_MAX + 1];
+    struct min_free min_free;
+    uint32_t disk;                  /* store_disk_of() */
+    _Atomic(enum dir_state) state;
+    atomic_bool awaited;
+    struct disk_location *former;   /* had this slot before; freed with the store */
+    struct volume **unlisted;       /* these four: store_directories.c */
+    uint32_t unlisted_count;
+    pthread_t closer;
+    bool closer_started;
     struct cluster_mark cluster;    /* under lock */
     int dir_fd;                     /* O_PATH; identity: device and inode at opening */
     dev_t dev;
@@ -66,8 +78,8 @@ struct disk_location {
     _Atomic uint64_t full_below_bytes; /* free space at which a write has found no room, and a little more; 0 = none did */
     struct disk_monitor *monitor;
     atomic_bool monitored;          /* its threads run: only in a server */
-    pthread_cond_t call_done;       /* these two: location_guard.c, under lock */
-    uint32_t abandoned_calls;
+    pthread_cond_t call_done;       /* these three: location_guard.c, under lock */
+    uint32_t calls, abandoned_calls;
     atomic_bool maintaining;        /* a round of store_maintain() is under way here */
     uint32_t sweep_next;            /* maintenance: the volume whose known records are looked at next */
     uint32_t checkpoint_next;       /* and the one that is the first to get a checkpoint */
@@ -124,6 +136,12 @@ int disk_location_path(const struct disk_location *loc, const char *name, char o
 /* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
 unsigned disk_location_offset_width(struct disk_location *loc);
 
+/* Whether the store has given the directory up, so that nothing at its path may be touched.  Any thread. */
+static inline bool disk_location_is_released(const struct disk_location *loc)
+{
+    return loc->state >= DIR_CLOSING;
+}
+
 /* The bit of enum volume_no_write that the state of the disk adds to all its volumes, or 0.  Any thread. */
 static inline unsigned disk_location_no_write(const struct disk_location *loc)
 {
@@ -135,13 +153,17 @@ static inline unsigned disk_location_no_write(const struct disk_location *loc)
 /* ---- location_guard.c ---- */
 /* store_run_on_disk(). */
 bool disk_location_run(struct disk_location *loc, const struct disk_job *job, void *arg);
-/* Waits for the jobs that went on without their callers. */
+/* Waits for all jobs, including those that went on without their callers. */
 void disk_location_join_calls(struct disk_location *loc);
 
 /* ---- location_open.c ---- */
 /* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */
-int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
-                       struct disk_location **out);
+int disk_location_open(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX]);
+/* Starts the threads of an open directory that is about to take that slot, and checks its space.  A failure is logged. */
+int disk_location_start(struct disk_location *loc, uint32_t index);
+/* Makes the entry of a directory that was released before the start, and had that id.  Touches no file.  DFS_ENOMEM. */
+int disk_location_new_released(struct store *store, const struct dir_spec *spec, uint32_t index, const char *uuid,
+                               struct disk_location **out);
 /* Waits for the loader, and ends the writer. */
 void disk_location_stop(struct disk_location *loc);
 void disk_location_free(struct disk_location *loc);

@@ -15,7 +15,7 @@
 
 static void set_offline(struct disk_location *loc, bool offline)
 {
-    if (atomic_exchange(&loc->offline, offline) == offline)
+    if (disk_location_is_released(loc) || atomic_exchange(&loc->offline, offline) == offline)
         return;
     if (offline)
         log_error("data directory '%s' is missing or was replaced: its volumes are offline", loc->dir_as_given);
@@ -36,7 +36,7 @@ static bool below(const struct min_free *keep, const struct disk_space *space, u
 /* Space is low below the threshold and recovers a quarter above it, so that one vacuum or upload does not make the state flap. */
 static bool is_low(struct disk_location *loc, const struct disk_space *space)
 {
-    return below(&loc->shared->options.min_free[loc->index], space, atomic_load(&loc->low_space) ? 25 : 0) ||
+    return below(&loc->min_free, space, atomic_load(&loc->low_space) ? 25 : 0) ||
            space->free_bytes < atomic_load(&loc->full_below_bytes);
 }
 

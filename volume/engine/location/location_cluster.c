@@ -111,7 +111,7 @@ int store_join_cluster(struct store *s, const struct cluster_mark *m, bool claim
         struct cluster_mark had;
 
         store_cluster(s, i, &had);
-        if (s->locations[i]->read_only || !(had.id[0] == '\0' ? claim_unowned : is_news(m, &had)))
+        if (w.loc->read_only || disk_location_is_released(w.loc) || !(had.id[0] == '\0' ? claim_unowned : is_news(m, &had)))
             continue;
         (void)disk_location_run(w.loc, &job, &w);
         rc = rc != 0 ? rc : w.rc;

@@ -18,6 +18,15 @@ struct guarded_call {
     max_align_t arg[];
 };
 
+static void end_call(struct disk_location *loc, bool abandoned)
+{
+    pthread_mutex_lock(&loc->lock);
+    loc->calls--;
+    loc->abandoned_calls -= abandoned;
+    pthread_cond_broadcast(&loc->call_done);
+    pthread_mutex_unlock(&loc->lock);
+}
+
 static void *call_main(void *arg)
 {
     struct guarded_call *c = arg;
@@ -36,20 +45,19 @@ static void *call_main(void *arg)
     if (c->job.release != NULL)
         c->job.release(c->arg);
     free(c);
-    pthread_mutex_lock(&loc->lock);
-    loc->abandoned_calls--;
-    pthread_cond_broadcast(&loc->call_done);
-    pthread_mutex_unlock(&loc->lock);
+    end_call(loc, true);
     return NULL;
 }
 
-static bool may_start(struct disk_location *loc, const struct disk_job *job)
+static bool begin_call(struct disk_location *loc, const struct disk_job *job)
 {
     pthread_mutex_lock(&loc->lock);
-    uint32_t abandoned = loc->abandoned_calls;
+    bool may_begin = !disk_location_is_released(loc) && !disk_monitor_hangs(loc->monitor) &&
+                     loc->abandoned_calls < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
 
+    loc->calls += may_begin;
     pthread_mutex_unlock(&loc->lock);
-    return !disk_monitor_hangs(loc->monitor) && abandoned < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
+    return may_begin;
 }
 
 /* Returns false if the call was abandoned; its thread then owns it. */
@@ -80,10 +88,10 @@ static bool run_here(const struct disk_job *job, void *arg)
 
 bool disk_location_run(struct disk_location *loc, const struct disk_job *job, void *arg)
 {
-    if (!atomic_load(&loc->monitored))
+    if (!atomic_load(&loc->monitored) && !disk_location_is_released(loc))
         return run_here(job, arg);
     CHECK(loop_current() == NULL);
-    if (!may_start(loc, job)) {
+    if (!begin_call(loc, job)) {
         if (job->release != NULL)
             job->release(arg);
         return false;
@@ -97,7 +105,9 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
     }
     if (c == NULL || thread_start(&thread, call_main, c) != 0) {
         free(c);
-        return run_here(job, arg);
+        job->run(arg);
+        end_call(loc, false);
+        return true;
     }
     if (!wait_for(c)) {
         pthread_detach(thread);
@@ -106,6 +116,7 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
     pthread_join(thread, NULL);
     memcpy(arg, c->arg, job->arg_bytes);
     free(c);
+    end_call(loc, false);
     return true;
 }
 
@@ -117,7 +128,7 @@ bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *j
 void disk_location_join_calls(struct disk_location *loc)
 {
     pthread_mutex_lock(&loc->lock);
-    while (loc->abandoned_calls > 0)
+    while (loc->calls > 0)
         pthread_cond_wait(&loc->call_done, &loc->lock);
     pthread_mutex_unlock(&loc->lock);
 }

@@ -148,7 +148,8 @@ static void load_names(struct disk_location *loc)
 void store_load_gateway_collections(struct store *s)
 {
     for (uint32_t i = 0; i < s->location_count; i++)
-        load_names(s->locations[i]);
+        if (!disk_location_is_released(s->locations[i]))
+            load_names(s->locations[i]);
 }
 
 static void save_names_locked(struct disk_location *loc)

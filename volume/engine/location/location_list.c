@@ -294,7 +294,7 @@ static int on_dat(const char *name, void *arg)
         return 0;
     }
     rc = add_volume(l->loc, id, collection);
-    if (rc == DFS_EEXIST)
+    if (rc == DFS_EEXIST && l->loc->state != DIR_JOINING) /* in a running store, the other one is being served */
         rc = add_if_newer(l->loc, id, collection);
     /* Another one of that id is served, or the name is too long to be told: left alone, and its id is taken. */
     return rc == DFS_EEXIST || rc == DFS_ETOOBIG ? 0 : rc;
@@ -374,7 +374,11 @@ int disk_location_list(struct disk_location *loc)
     struct listing l = {.loc = loc};
     int rc;
 
-    loc->read_only |= sync_names(loc) != 0; /* what is there can be read all the same */
+    rc = sync_names(loc);
+    if (rc != 0 && loc->state == DIR_JOINING) /* other threads already read read_only */
+        return rc;
+    if (rc != 0)
+        loc->read_only = true; /* what is there can be read all the same */
     rc = disk_list(loc->dir, on_side_file, &l);
     if (rc == 0)
         rc = disk_list(loc->dir, on_dat, &l);

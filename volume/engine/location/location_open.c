@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +19,17 @@
 
 /* ---- opening ---- */
 
-static int resolve_dir(struct disk_location *loc, const char *dir)
+int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    (void)vsnprintf(why, DIR_WHY_MAX, fmt, ap);
+    va_end(ap);
+    return rc;
+}
+
+static int resolve_dir(struct disk_location *loc, const char *dir, char why[DIR_WHY_MAX])
 {
     char resolved[PATH_MAX];
     struct stat st;
@@ -27,86 +38,76 @@ static int resolve_dir(struct disk_location *loc, const char *dir)
 
     if (rc == 0 && missing) /* log it, because a disk that failed to mount looks the same */
         log_info("data directory '%s' did not exist and was created", dir);
-    if (rc != 0) {
-        log_error("cannot create data directory '%s': %s", dir, strerror(errno));
-        return rc;
-    }
+    if (rc != 0)
+        return dir_fail(why, rc, "cannot create data directory '%s': %s", dir, strerror(errno));
     if (realpath(dir, resolved) == NULL || strlen(resolved) + COLLECTION_NAME_MAX + VOLUME_SUFFIX_MAX >= VOLUME_PATH_MAX ||
-        strlen(dir) >= sizeof loc->dir_as_given) {
-        log_error("cannot use data directory '%s': %s", dir, strerror(errno == 0 ? ENAMETOOLONG : errno));
-        return DFS_EINVAL;
-    }
+        strlen(dir) >= sizeof loc->dir_as_given)
+        return dir_fail(why, DFS_EINVAL, "cannot use data directory '%s': %s", dir,
+                        strerror(errno == 0 ? ENAMETOOLONG : errno));
     (void)snprintf(loc->dir, sizeof loc->dir, "%s", resolved);
     (void)snprintf(loc->dir_as_given, sizeof loc->dir_as_given, "%s", dir);
     return 0;
 }
 
-static int learn_identity(struct disk_location *loc)
+static int learn_identity(struct disk_location *loc, char why[DIR_WHY_MAX])
 {
     struct stat st;
     int rc = disk_open(loc->dir, O_PATH | O_DIRECTORY, &loc->dir_fd);
 
     if (rc == 0)
         rc = disk_fstat(loc->dir_fd, &st);
-    if (rc != 0) {
-        log_error("cannot open data directory '%s': %s", loc->dir, strerror(errno));
-        return rc;
-    }
+    if (rc != 0)
+        return dir_fail(why, rc, "cannot open data directory '%s': %s", loc->dir, strerror(errno));
     loc->dev = st.st_dev;
     loc->ino = st.st_ino;
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
         const struct disk_location *other = loc->store->locations[i];
 
-        if (other->dev == loc->dev && other->ino == loc->ino) {
-            log_error("data directories '%s' and '%s' are the same directory", other->dir_as_given, loc->dir_as_given);
-            return DFS_EEXIST;
-        }
+        if (other->dev == loc->dev && other->ino == loc->ino && !disk_location_is_released(other))
+            return dir_fail(why, DFS_EEXIST, "data directories '%s' and '%s' are the same directory", other->dir_as_given,
+                            loc->dir_as_given);
     }
     return 0;
 }
 
 /* Handles a directory that is mounted read-only (as the kernel does after an error) or lacks write permission. Reading cannot
  * conflict with another process, but one that writes here is still excluded if its lock is visible. */
-static int serve_read_only(struct disk_location *loc, const char *lock_path)
+static int serve_read_only(struct disk_location *loc, const char *lock_path, char why[DIR_WHY_MAX])
 {
     int err = errno, rc = disk_lock_existing(lock_path, &loc->lock_fd);
 
-    if (rc == DFS_EBUSY) {
-        log_error("data directory '%s' is in use by another process", loc->dir_as_given);
-        return rc;
-    }
+    if (rc == DFS_EBUSY)
+        return dir_fail(why, rc, "data directory '%s' is in use by another process", loc->dir_as_given);
     loc->read_only = true;
-    if (loc->shared->options.look_only)
+    if (loc->shared->options.look_only || loc->store->load_started) /* a running store rejects such a directory */
         return 0;
     log_warning("data directory '%s' cannot be written: %s; its volumes are served read-only until the next start",
                 loc->dir_as_given, strerror(err));
     return 0;
 }
 
-static int take_lock(struct disk_location *loc)
+static int take_lock(struct disk_location *loc, char why[DIR_WHY_MAX])
 {
     char path[VOLUME_PATH_MAX];
     struct stat st;
     int rc = disk_location_path(loc, LOCATION_LOCK_NAME, path);
 
     if (rc == 0 && loc->shared->options.look_only)
-        return serve_read_only(loc, path);
+        return serve_read_only(loc, path, why);
     if (rc == 0 && disk_stat(loc->dir, &st) == 0 && !disk_mode_writable(&st)) { /* root could write, but must not */
         errno = EACCES;
-        return serve_read_only(loc, path);
+        return serve_read_only(loc, path, why);
     }
     if (rc == 0)
         rc = disk_lock(path, &loc->lock_fd);
     if (rc == DFS_EREADONLY)
-        return serve_read_only(loc, path);
+        return serve_read_only(loc, path, why);
     if (rc == DFS_EBUSY)
-        log_error("data directory '%s' is in use by another process", loc->dir_as_given);
-    else if (rc != 0)
-        log_error("cannot lock data directory '%s': %s", loc->dir_as_given, strerror(errno));
-    return rc;
+        return dir_fail(why, rc, "data directory '%s' is in use by another process", loc->dir_as_given);
+    return rc == 0 ? 0 : dir_fail(why, rc, "cannot lock data directory '%s': %s", loc->dir_as_given, strerror(errno));
 }
 
-static bool uuid_of_text(const char *text, size_t n, char out[40])
+static bool uuid_of_text(const char *text, size_t n, char out[STORE_UUID_MAX])
 {
     while (n > 0 && (text[n - 1] == '\n' || text[n - 1] == '\r' || text[n - 1] == ' '))
         n--;
@@ -117,34 +118,39 @@ static bool uuid_of_text(const char *text, size_t n, char out[40])
     return true;
 }
 
+int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX])
+{
+    char file[VOLUME_PATH_MAX + sizeof LOCATION_UUID_NAME], *text = NULL;
+    size_t n = 0;
+
+    (void)snprintf(file, sizeof file, "%s/" LOCATION_UUID_NAME, path);
+    int rc = disk_read_file(file, UUID_FILE_MAX, &text, &n);
+    if (rc == DFS_ETOOBIG || rc == DFS_EINVAL || (rc == 0 && !uuid_of_text(text, n, out)))
+        rc = DFS_ECORRUPT;
+    free(text);
+    return rc;
+}
+
 /* The master uses the directory's UUID to detect that one directory is served twice. */
-static int read_or_make_uuid(struct disk_location *loc)
+static void read_or_make_uuid(struct disk_location *loc)
 {
     char path[VOLUME_PATH_MAX];
-    char *text = NULL;
-    size_t n = 0;
-    int rc = disk_location_path(loc, LOCATION_UUID_NAME, path);
+    int rc = store_dir_read_uuid(loc->dir, loc->uuid), error = errno;
 
     if (rc == 0)
-        rc = disk_read_file(path, UUID_FILE_MAX, &text, &n);
-    if (rc == 0 && uuid_of_text(text, n, loc->uuid)) {
-        free(text);
-        return 0;
-    }
-    free(text);
+        return;
+    (void)disk_location_path(loc, LOCATION_UUID_NAME, path); /* resolve_dir() has left room for it */
     uuid_new(loc->uuid);
-    if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ETOOBIG && rc != DFS_EINVAL) {
-        log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path, strerror(errno));
-        return 0;
+    if (rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT) {
+        log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path, strerror(error));
+        return;
     }
     if (loc->read_only)
-        return 0;
+        return;
     if (rc != DFS_ENOTFOUND)
         log_warning("'%s' does not contain an id: generating a new one", path);
-    rc = disk_replace_file(path, loc->uuid, UUID_BYTES);
-    if (rc != 0) /* a full disk must not keep its volumes from being read */
+    if (disk_replace_file(path, loc->uuid, UUID_BYTES) != 0) /* a full disk must not keep its volumes from being read */
         log_warning("cannot write '%s', so the directory keeps its id only until the next start: %s", path, strerror(errno));
-    return 0;
 }
 
 static void on_disk_change(void *arg)
@@ -195,46 +201,96 @@ static int start_threads(struct disk_location *loc)
     return rc;
 }
 
-int disk_location_open(struct store *store, uint32_t index, const char *dir, uint32_t max_volumes,
-                       struct disk_location **out)
+static struct disk_location *location_new(struct store *store, const struct dir_spec *spec)
 {
     struct disk_location *loc = calloc(1, sizeof *loc);
-    int rc;
 
     if (loc == NULL)
-        return DFS_ENOMEM;
+        return NULL;
     loc->store = store;
     loc->shared = &store->shared;
-    loc->index = index;
     loc->dir_fd = -1;
     loc->lock_fd = -1;
-    loc->max_volumes = max_volumes;
-    loc->max_volumes_auto = max_volumes == 0;
+    loc->max_volumes = spec->max_volumes;
+    loc->max_volumes_auto = spec->max_volumes == 0;
+    loc->min_free = spec->min_free;
+    (void)snprintf(loc->disk_type, sizeof loc->disk_type, "%s", spec->disk_type);
+    uuid_new(loc->placeholder_uuid);
     pthread_mutex_init(&loc->lock, NULL);
     pthread_mutex_init(&loc->vif_lock, NULL);
     pthread_mutex_init(&loc->names_lock, NULL);
     pthread_cond_init(&loc->call_done, NULL);
-    rc = resolve_dir(loc, dir);
+    return loc;
+}
+
+int disk_location_open(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX])
+{
+    struct disk_location *loc = location_new(store, spec);
+    int rc;
+
+    if (loc == NULL)
+        return dir_fail(why, DFS_ENOMEM, "cannot open data directory '%s': out of memory", spec->path);
+    rc = resolve_dir(loc, spec->path, why);
     if (rc == 0)
-        rc = learn_identity(loc);
+        rc = learn_identity(loc, why);
     if (rc == 0)
-        rc = take_lock(loc);
-    if (rc == 0)
-        rc = read_or_make_uuid(loc);
-    if (rc == 0)
-        location_cluster_read(loc);
-    if (rc == 0)
-        rc = new_monitor(loc);
-    if (rc == 0)
-        rc = start_threads(loc);
+        rc = take_lock(loc, why);
     if (rc != 0) {
-        disk_location_stop(loc);
         disk_location_free(loc);
         return rc;
     }
+    read_or_make_uuid(loc);
+    location_cluster_read(loc);
+    *out = loc;
+    return 0;
+}
+
+/* Directories on one device share a number.  A new device gets its directory's index, unless another device has that number. */
+static uint32_t number_of_disk(const struct disk_location *loc)
+{
+    uint64_t used = 0;
+
+    for (uint32_t i = 0; i < loc->store->location_count; i++) {
+        const struct disk_location *other = loc->store->locations[i];
+
+        if (other->dev == loc->dev && !disk_location_is_released(other))
+            return other->disk;
+        used |= (uint64_t)(other->state != DIR_CLOSED) << other->disk;
+    }
+    return (used >> loc->index & 1) == 0 ? loc->index : (uint32_t)__builtin_ctzll(~used);
+}
+
+int disk_location_start(struct disk_location *loc, uint32_t index)
+{
+    int rc = new_monitor(loc);
+
+    loc->index = index;
+    loc->disk = number_of_disk(loc);
+    if (rc == 0)
+        rc = start_threads(loc);
+    if (rc != 0)
+        return rc;
     location_ballast_adopt(loc);
     trash_dir_attach(loc);
     disk_location_check(loc);
+    return 0;
+}
+
+int disk_location_new_released(struct store *store, const struct dir_spec *spec, uint32_t index, const char *uuid,
+                               struct disk_location **out)
+{
+    struct disk_location *loc = location_new(store, spec);
+
+    if (loc == NULL || new_monitor(loc) != 0) {
+        disk_location_free(loc);
+        return DFS_ENOMEM;
+    }
+    loc->index = loc->disk = index;
+    loc->state = DIR_CLOSED;
+    loc->awaited = true;
+    (void)snprintf(loc->uuid, sizeof loc->uuid, "%s", uuid);
+    (void)snprintf(loc->dir, sizeof loc->dir, "%s", spec->path);
+    (void)snprintf(loc->dir_as_given, sizeof loc->dir_as_given, "%s", spec->path);
     *out = loc;
     return 0;
 }
@@ -245,7 +301,9 @@ void disk_location_stop(struct disk_location *loc)
 {
     if (loc->loader_started)
         (void)pthread_join(loc->loader, NULL);
-    loc->loader_started = false;
+    if (loc->closer_started)
+        (void)pthread_join(loc->closer, NULL);
+    loc->loader_started = loc->closer_started = false;
     if (loc->appends != NULL)
         append_queue_stop(loc->appends);
 }

@@ -21,7 +21,7 @@ static const unsigned floor_divisors[RESERVE_LEVELS] = {[RESERVE_NONE] = 1, [RES
 
 static uint64_t floor_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
-    const struct min_free *keep = &loc->shared->options.min_free[loc->index];
+    const struct min_free *keep = &loc->min_free;
     uint64_t configured = max_u64(keep->bytes, (uint64_t)((double)space->total_bytes * keep->percent / 100));
 
     return max_u64(configured, min_u64(FLOOR_BYTES, space->total_bytes / FLOOR_DISK_DIVISOR));

@@ -6,23 +6,27 @@
 
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index)
 {
-    uint32_t first = 0;
-
     CHECK(dir_index < s->location_count);
-    while (s->locations[first]->dev != s->locations[dir_index]->dev)
-        first++;
-    return first;
+    return s->locations[dir_index]->disk;
+}
+
+bool store_is_first_on_disk(const struct store *s, uint32_t dir_index)
+{
+    for (uint32_t i = 0; i < dir_index; i++)
+        if (store_disk_of(s, i) == store_disk_of(s, dir_index) && !disk_location_is_released(s->locations[i]))
+            return false;
+    return true;
 }
 
 uint64_t store_disk_contention(struct store *s, uint32_t disk)
 {
     uint64_t sum = 0;
 
-    for (uint32_t i = disk; i < s->location_count; i++) {
+    for (uint32_t i = 0; i < s->location_count; i++) {
         struct disk_location *loc = s->locations[i];
         struct writeback_stats wb;
 
-        if (loc->dev != s->locations[disk]->dev || loc->writeback == NULL)
+        if (loc->disk != disk || loc->writeback == NULL)
             continue;
         writeback_stats(loc->writeback, &wb);
         sum += wb.paced_ns + atomic_load_explicit(&loc->slow_reads, memory_order_relaxed);
@@ -33,7 +37,7 @@ uint64_t store_disk_contention(struct store *s, uint32_t disk)
 int store_monitor_disks(struct store *s)
 {
     for (uint32_t i = 0; i < s->location_count; i++) {
-        int rc = disk_monitor_start(s->locations[i]->monitor);
+        int rc = disk_location_is_released(s->locations[i]) ? 0 : disk_monitor_start(s->locations[i]->monitor);
 
         if (rc != 0)
             return rc;

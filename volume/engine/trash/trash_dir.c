@@ -100,7 +100,8 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
 {
     char dir[TRASH_PATH_MAX];
     struct stat st;
-    int rc = atomic_load(&loc->has_trash) ? disk_stat(trash_dir_of(loc, dir), &st) : DFS_ENOTFOUND;
+    bool has_trash = atomic_load(&loc->has_trash) && !disk_location_is_released(loc);
+    int rc = has_trash ? disk_stat(trash_dir_of(loc, dir), &st) : DFS_ENOTFOUND;
 
     if (rc == DFS_ENOTFOUND || (rc == 0 && !S_ISDIR(st.st_mode)))
         return 0;
@@ -185,7 +186,7 @@ static bool remove_oldest(dev_t dev)
 /* A directory that was low on space recovers at a quarter above its threshold. */
 static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
 {
-    const struct min_free *keep = &loc->shared->options.min_free[loc->index];
+    const struct min_free *keep = &loc->min_free;
     uint64_t mark = keep->bytes + (uint64_t)((double)space->total_bytes * keep->percent / 100);
 
     return mark + mark / 4 + min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);

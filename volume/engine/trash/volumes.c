@@ -166,7 +166,8 @@ int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *
     int rc = volume_id == 0 ? DFS_EINVAL : each_file(s, volume_id, purge_file, (void *)&files);
 
     for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
-        rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */
+        if (!disk_location_is_released(s->locations[i]))
+            rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */
     if (rc != 0)
         return rc;
     taken_ids_look(s, volume_id); /* the files may have been removed since the last scan */

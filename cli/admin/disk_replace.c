@@ -1,0 +1,152 @@
+/* dfs disk replace and dfs disk clear.  Both call only the volume server, so they work without a leader. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/admin/admin_call.h"
+#include "cli/admin/tool_run.h"
+#include "net/sys/clock.h"
+#include "net/text/printable.h"
+
+#define REPLACE "disk replace"
+#define POLL_EVERY_MS 500u
+
+/* The words SERVER DIR. */
+struct named_disk {
+    char server[ADDR_TEXT_MAX];
+    const char *key, *dir; /* the parameter that names the directory */
+};
+
+static int parse_disk(const char *tool, int argc, char **argv, struct named_disk *out)
+{
+    if (argc != 2 || argv[1][0] == '\0')
+        return tool_usage(tool, "name a volume server as host:port, and a data directory by its path or its number");
+    out->dir = argv[1];
+    out->key = argv[1][strspn(argv[1], "0123456789")] == '\0' ? "diskId" : "dir";
+    return tool_parse_server(tool, argv[0], out->server);
+}
+
+static json_t *post(struct admin *a, const struct named_disk *disk, const struct admin_target *target)
+{
+    return admin_call(a, &(struct admin_request){.server = disk->server, .method = HTTP_POST, .target = target});
+}
+
+static const char *text_of(const json_t *response, const char *key)
+{
+    const char *text = json_string_value(json_object_get(response, key));
+
+    return text != NULL ? text : "";
+}
+
+/* An older server takes an unknown path for a file id, and knows a directory only by its number.  Every 400 of a newer one that
+ * these commands can cause names a "data directory". */
+static int report_failure(const struct admin *a, const struct named_disk *disk, bool is_new_call)
+{
+    bool is_unknown = a->http_status == 404 || a->http_status == 405 ||
+                      (a->http_status == 400 && strstr(a->error, "data directory") == NULL);
+
+    if (is_new_call && is_unknown)
+        return tool_complain(a->tool, "this needs a newer version of dfs on %s", disk->server);
+    return tool_complain(a->tool, "%s", a->error);
+}
+
+/* ---- clear ---- */
+
+int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/disk/clear");
+    struct named_disk disk;
+    struct admin a;
+    int status = parse_disk("disk clear", argc, argv, &disk);
+
+    if (status != 0 || (status = admin_open_for_servers(&a, "disk clear", o)) != 0)
+        return status;
+    a.is_quiet = true;
+    admin_target_text(&target, disk.key, disk.dir);
+    json_t *response = post(&a, &disk, &target);
+
+    if (response != NULL && !o->json) {
+        printf("%s has cleared the failure of disk ", disk.server);
+        printable_write(stdout, bytes_str(disk.dir));
+        printf(".\n");
+    }
+    status = response != NULL ? admin_print(&a, response) : report_failure(&a, &disk, strcmp(disk.key, "dir") == 0);
+    admin_close(&a);
+    return status;
+}
+
+/* ---- replace ---- */
+
+static bool is_pending(const json_t *response)
+{
+    return strcmp(text_of(response, "State"), "closing") == 0 || strcmp(text_of(response, "State"), "released") == 0;
+}
+
+/* Prints each new state until the replacement has ended.  The server may restart meanwhile.  Takes the response. */
+static int follow(struct admin *a, const struct named_disk *disk, const struct admin_target *query, json_t *shown)
+{
+    while (is_pending(shown)) {
+        clock_sleep_ms(POLL_EVERY_MS);
+        json_t *response = post(a, disk, query);
+
+        if (response == NULL && a->http_status != 0 && a->http_status < 500) {
+            json_decref(shown);
+            return tool_complain(REPLACE, "%s", a->error);
+        }
+        if (response == NULL)
+            continue;
+        if (!json_equal(response, shown))
+            (void)admin_print(a, json_incref(response));
+        (void)fflush(stdout);
+        json_decref(shown);
+        shown = response;
+    }
+    bool cancelled = strcmp(text_of(shown, "State"), "in_use") == 0;
+
+    json_decref(shown);
+    return cancelled ? tool_complain(REPLACE, "the replacement was cancelled") : 0;
+}
+
+/* The later calls name the directory by its path and its uuid, because a restart can change its number. */
+static int replace(struct admin *a, const struct named_disk *disk, const json_t *plan)
+{
+    struct admin_target query = admin_target("/disk/replace"), order;
+
+    admin_target_text(&query, "dir", text_of(plan, "Dir"));
+    admin_target_text(&query, "uuid", text_of(plan, "Uuid"));
+    order = query;
+    admin_target_flag(&order, "force", a->options->force);
+    admin_target_flag(&order, "apply", true);
+    json_t *response = post(a, disk, &order);
+
+    if (response == NULL)
+        return tool_complain(REPLACE, "%s", a->error);
+    (void)admin_print(a, json_incref(response));
+    (void)fflush(stdout);
+    if (a->options->wait)
+        return follow(a, disk, &query, response);
+    json_decref(response);
+    return 0;
+}
+
+int tool_disk_replace(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/disk/replace");
+    struct named_disk disk;
+    struct admin a;
+    int status = parse_disk(REPLACE, argc, argv, &disk);
+
+    if (status != 0 || (status = admin_open_for_servers(&a, REPLACE, o)) != 0)
+        return status;
+    a.is_quiet = true;
+    admin_target_text(&target, disk.key, disk.dir);
+    admin_target_flag(&target, "force", o->force);
+    json_t *plan = post(&a, &disk, &target);
+
+    if (plan == NULL)
+        status = report_failure(&a, &disk, true);
+    else
+        status = o->dry_run ? admin_print(&a, json_incref(plan)) : replace(&a, &disk, plan);
+    json_decref(plan);
+    admin_close(&a);
+    return status;
+}

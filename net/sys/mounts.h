@@ -1,0 +1,22 @@
+/* Tells on which mount a path lies, so that the empty mount point of a disk is not mistaken for the disk. */
+#ifndef DFS_NET_SYS_MOUNTS_H
+#define DFS_NET_SYS_MOUNTS_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+#define MOUNTS_CURRENT "/proc/self/mounts"
+#define MOUNTS_CONFIGURED "/etc/fstab"
+
+/* Makes the path absolute, without symbolic links.  Returns false if it does not exist or cannot be reached.  Blocks. */
+bool path_resolve(const char *path, char out[PATH_MAX]);
+/* Whether `path` is `dir` or lies below it, judged by the text alone. */
+bool path_is_within(const char *path, const char *dir);
+
+/* Finds the innermost mount point of the table that contains the resolved path; out is "" if there is none, or if the table cannot
+ * be read.  It does not touch the path, so it also works for a disk that hangs. */
+void mount_point_of(const char *table, const char *resolved, char out[PATH_MAX]);
+/* Returns whether the path belongs on a file system of /etc/fstab that is not mounted; out is then its mount point. */
+bool mount_is_missing(const char *resolved, char out[PATH_MAX]);
+
+#endif

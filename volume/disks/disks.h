@@ -1,0 +1,42 @@
+/* Adds, removes and replaces the data directories of a running server: see DESIGN.md.  All changes run one after the other on one
+ * thread, because they wait for disks. */
+#ifndef DFS_VOLUME_DISKS_DISKS_H
+#define DFS_VOLUME_DISKS_DISKS_H
+
+#include "volume/base/dir_reload.h"
+#include "volume/http/handlers.h"
+
+struct disks;
+
+/* All of it is borrowed until disks_free(). */
+struct disks_deps {
+    const struct volume_node *node;
+    struct loop *control;
+    struct store *store;
+    struct fence *fence;
+    struct sets *sets;
+    struct scrub *scrub;
+    struct auto_vacuum *auto_vacuum;
+    struct heartbeat *heartbeat;
+};
+
+/* Call it before the store is opened.  It finds the directories whose replacement is pending, and sets so->released_uuids for them.
+ * Blocks.  DFS_ENOMEM; *out must be freed after an error too. */
+int disks_new(struct store_options *so, struct disks **out);
+/* Call it after store_load_start(), and before the control loop runs disks_watch().  Blocks.  DFS_ENOMEM, DFS_ENOTHREAD. */
+int disks_start(struct disks *d, const struct disks_deps *deps);
+/* Begins to look for new disks.  Control loop. */
+void disks_watch(struct disks *d);
+/* Waits for the change in progress, and accepts no more.  The control loop must still run.  NULL is allowed. */
+void disks_stop(struct disks *d);
+/* After the control loop has ended, and before it is freed.  NULL is allowed. */
+void disks_free(struct disks *d);
+
+/* volume_server_reload_dirs(). */
+void disks_reload(struct disks *d, struct dir_reload *r);
+
+/* POST /disk/replace and POST /disk/clear.  An HTTP loop. */
+void disks_replace_request(struct disks *d, struct http_req *r);
+void disks_clear_request(struct disks *d, struct http_req *r);
+
+#endif

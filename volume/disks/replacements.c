@@ -1,0 +1,158 @@
+/* Stores the list of pending replacements, and recognizes a new disk. */
+#include "volume/disks/replacements.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/cluster/uuid.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/mounts.h"
+#include "net/text/text_buffer.h"
+#include "volume/engine/store_health.h"
+#include "volume/engine/store_quarantine.h"
+
+#define FILE_BYTES_MAX (STORE_LOCATIONS_MAX * sizeof(struct replacement))
+#define FILE_PATH_MAX (PATH_MAX + sizeof REPLACEMENTS_NAME)
+
+/* ---- reading ---- */
+
+static bool take_text(struct bytes *rest, char *out, size_t cap)
+{
+    const char *end = rest->n > 0 ? memchr(rest->p, '\0', rest->n) : NULL;
+    size_t n = end != NULL ? (size_t)(end - rest->p) + 1 : 0;
+
+    if (n < 2 || n > cap)
+        return false;
+    memcpy(out, rest->p, n);
+    *rest = bytes_of(rest->p + n, rest->n - n);
+    return true;
+}
+
+int replacement_decode(struct bytes file, const char *path, struct replacement *out)
+{
+    while (file.n > 0) {
+        struct replacement r;
+
+        if (!take_text(&file, r.uuid, sizeof r.uuid) || !uuid_is_text(bytes_str(r.uuid)) ||
+            !take_text(&file, r.mount_point, sizeof r.mount_point) || !take_text(&file, r.path, sizeof r.path))
+            return DFS_ECORRUPT;
+        if (strcmp(r.path, path) == 0) {
+            *out = r;
+            return 0;
+        }
+    }
+    return DFS_ENOTFOUND;
+}
+
+static bool is_recorded_in(const char *dir, const char *path, struct replacement *out)
+{
+    char name[FILE_PATH_MAX], *file = NULL;
+    size_t n = 0;
+
+    (void)snprintf(name, sizeof name, "%s/" REPLACEMENTS_NAME, dir);
+    if (disk_read_file(name, FILE_BYTES_MAX, &file, &n) != 0)
+        return false;
+    int rc = replacement_decode(bytes_of(file, n), path, out);
+    if (rc == DFS_ECORRUPT)
+        log_warning("'%s' is corrupt, and is ignored", name);
+    free(file);
+    return rc == 0;
+}
+
+/* A directory that was offline may still have the entry of a replacement that is complete. */
+bool replacement_find(const char *const *dirs, uint32_t count, uint32_t index, struct replacement *out, bool *recorded)
+{
+    char why[DIR_WHY_MAX], uuid[STORE_UUID_MAX];
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (i == index || !is_recorded_in(dirs[i], dirs[index], out))
+            continue;
+        *recorded = true;
+        if (replacement_check(out, why) != 0 || store_dir_read_uuid(out->path, uuid) != 0)
+            return true;
+    }
+    return false;
+}
+
+/* ---- the new disk ---- */
+
+int replacement_check(const struct replacement *r, char why[DIR_WHY_MAX])
+{
+    char resolved[PATH_MAX], mount_point[PATH_MAX], uuid[STORE_UUID_MAX];
+    bool exists = path_resolve(r->path, resolved);
+
+    mount_point_of(MOUNTS_CURRENT, exists ? resolved : r->mount_point, mount_point);
+    if (mount_point[0] == '\0' || (path_is_within(r->mount_point, mount_point) && strcmp(r->mount_point, mount_point) != 0))
+        return dir_fail(why, DFS_ENOTFOUND, "no disk is mounted at '%s'", r->mount_point);
+    if (!exists)
+        return dir_fail(why, DFS_ENOTFOUND, "the directory '%s' does not exist, or cannot be reached", r->path);
+    int rc = store_dir_read_uuid(resolved, uuid);
+    if (rc == 0 && strcmp(uuid, r->uuid) == 0)
+        return dir_fail(why, DFS_EEXIST, "the old disk is still mounted at '%s'", r->mount_point);
+    if (rc != 0 && rc != DFS_ENOTFOUND)
+        return dir_fail(why, DFS_ENOTFOUND, "the disk at '%s' cannot be read: %s", r->mount_point, dfs_err_text(rc));
+    return 0;
+}
+
+/* ---- writing ---- */
+
+struct list_write {
+    struct store *store;
+    uint32_t index;
+    const char *dir;
+    struct text_buffer file;
+    int rc;
+};
+
+static void run_write(void *arg)
+{
+    struct list_write *w = arg;
+    char name[FILE_PATH_MAX];
+
+    (void)snprintf(name, sizeof name, "%s/" REPLACEMENTS_NAME, w->dir);
+    w->rc = store_dir_writable(w->store, w->index);
+    if (w->rc == 0 && w->file.len > 0)
+        w->rc = disk_replace_file(name, w->file.data, w->file.len);
+    else if (w->rc == 0 && (w->rc = disk_unlink(name)) == 0)
+        w->rc = disk_sync_folder(w->dir);
+}
+
+static void end_write(void *arg)
+{
+    text_release(&((struct list_write *)arg)->file);
+}
+
+static bool save_in(struct store *s, uint32_t index, const char *dir, struct replacement *const *list)
+{
+    static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct list_write)};
+    struct list_write w = {.store = s, .index = index, .dir = dir, .rc = DFS_ENOMEM};
+
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        if (list[i] != NULL)
+            text_printf(&w.file, "%s%c%s%c%s%c", list[i]->uuid, '\0', list[i]->mount_point, '\0', list[i]->path, '\0');
+    if (!w.file.failed && !store_run_on_disk(s, index, &job, &w))
+        return false;
+    end_write(&w);
+    return w.rc == 0;
+}
+
+bool replacements_save(struct store *s, struct replacement *const list[STORE_LOCATIONS_MAX], bool *everywhere)
+{
+    bool saved = false;
+
+    *everywhere = true;
+    for (uint32_t i = 0; i < store_location_count(s); i++) {
+        struct location_info dir;
+
+        store_location_info(s, i, &dir);
+        if (dir.state != DIR_IN_USE || dir.read_only)
+            continue;
+        bool ok = save_in(s, i, dir.dir, list);
+        saved |= ok;
+        *everywhere &= ok;
+    }
+    return saved;
+}

@@ -1,0 +1,206 @@
+/* Puts a directory into use or releases it, in the order that the other parts of the server need. */
+#include "volume/disks/slots.h"
+
+#include <semaphore.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/sys/mounts.h"
+#include "volume/base/fence.h"
+#include "volume/base/node.h"
+#include "volume/heartbeat/heartbeat.h"
+#include "volume/maintenance/auto_vacuum.h"
+#include "volume/maintenance/scrub.h"
+#include "volume/sets/sets_lifecycle.h"
+
+bool slots_submit(struct disks *d, struct work *w)
+{
+    pthread_mutex_lock(&d->lock);
+    bool running = d->pool != NULL;
+
+    if (running)
+        work_submit(d->pool, w);
+    pthread_mutex_unlock(&d->lock);
+    return running;
+}
+
+/* ---- the masters ---- */
+
+struct announcement {
+    struct loop_msg msg;
+    struct heartbeat *heartbeat;
+    sem_t sent;
+};
+
+static void on_announce(struct loop_msg *msg)
+{
+    struct announcement *a = CONTAINER_OF(msg, struct announcement, msg);
+
+    heartbeat_directories_changed(a->heartbeat);
+    sem_post(&a->sent);
+}
+
+static void tell_masters(struct disks *d)
+{
+    struct announcement a = {.msg.run = on_announce, .heartbeat = d->deps.heartbeat};
+
+    sem_init(&a.sent, 0, 0);
+    loop_post(d->deps.control, &a.msg);
+    while (sem_wait(&a.sent) != 0) {
+    }
+    sem_destroy(&a.sent);
+}
+
+/* ---- adding ---- */
+
+int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX])
+{
+    struct fencing_token known = fence_known(d->deps.fence);
+    char resolved[PATH_MAX], mount_point[PATH_MAX];
+
+    for (uint32_t i = 0; i < count; i++)
+        if (path_resolve(specs[i].path, resolved) && mount_is_missing(resolved, mount_point))
+            return dir_fail(why, DFS_ENOTFOUND, "the disk of data directory '%s' is not mounted: " MOUNTS_CONFIGURED " lists '%s'",
+                            specs[i].path, mount_point);
+    return store_dirs_open(d->deps.store, specs, count, known.cluster_id, out, why);
+}
+
+/* The replica sets come first, because they decide whether a volume may be served.  The masters must know the directory before
+ * they hear of its volumes. */
+int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const struct dir_spec *spec, char why[DIR_WHY_MAX])
+{
+    struct slot *slot = &d->slots[index];
+    struct location_info dir;
+    int rc = store_dir_publish(loc, index);
+
+    if (rc != 0)
+        return dir_fail(why, rc, "cannot use data directory '%s': %s", spec->path, dfs_err_text(rc));
+    store_location_info(d->deps.store, index, &dir);
+    mount_point_of(MOUNTS_CURRENT, dir.dir, slot->mount_point);
+    slot->max_volumes = spec->max_volumes;
+    rc = sets_add_dir(d->deps.sets, index);
+    if (rc == 0)
+        rc = scrub_add_dir(d->deps.scrub, index);
+    if (rc == 0)
+        rc = auto_vacuum_add_disks(d->deps.auto_vacuum);
+    if (rc == 0) {
+        fence_add_dir(d->deps.fence);
+        tell_masters(d);
+        rc = store_dir_serve(d->deps.store, index);
+    }
+    if (rc != 0) {
+        store_dir_fence(d->deps.store, index, true);
+        (void)slot_release(d, index);
+        return dir_fail(why, rc, "cannot use data directory '%s': %s", spec->path, dfs_err_text(rc));
+    }
+    log_info("data directory '%s' is in use as number %u", dir.dir_as_given, index);
+    d->watching = d->unsaved = true; /* it needs the list of replacements, and may have brought an old one */
+    return 0;
+}
+
+/* ---- releasing ---- */
+
+int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out)
+{
+    struct location_info dir;
+    struct volume_info *all;
+    uint32_t count;
+    int rc = store_snapshot(d->deps.store, &all, &count);
+
+    if (rc != 0)
+        return rc;
+    store_location_info(d->deps.store, index, &dir);
+    *out = (struct slot_contents){.has_failed = dir.offline || dir.disk.state == DISK_FAILED};
+    for (const struct volume_info *v = all; v < all + count; v++) {
+        if (v->location_index != index)
+            continue;
+        out->replicas++;
+        if (!sets_is_dispensable(d->deps.sets, v->id) && out->needed++ == 0)
+            out->needed_id = v->id;
+    }
+    free(all);
+    return 0;
+}
+
+const char *slot_state_dir(const struct disks *d, const struct location_info *dir)
+{
+    for (size_t i = 0; i < VOLUME_STATE_DIRS; i++)
+        if (path_is_within(d->state_dirs[i], dir->dir) || path_is_within(d->state_dirs[i], dir->dir_as_given))
+            return d->state_dirs[i];
+    return NULL;
+}
+
+/* sets_remove_dir() passes through the control loop.  So no heartbeat lists a volume of the directory together with the placeholder
+ * that takes its slot. */
+int slot_release(struct disks *d, uint32_t index)
+{
+    struct location_info dir;
+
+    store_location_info(d->deps.store, index, &dir);
+    int rc = store_dir_unlist(d->deps.store, index);
+    if (rc != 0)
+        return rc;
+    log_at(dir.volumes > 0 || dir.trash_bytes > 0 ? LOG_WARNING : LOG_INFO,
+           "releasing data directory '%s' with %u replicas, and with %llu bytes of trash that `dfs undo` can no longer restore",
+           dir.dir_as_given, dir.volumes, (unsigned long long)dir.trash_bytes);
+    sets_remove_dir(d->deps.sets, index);
+    store_dir_close(d->deps.store, index);
+    tell_masters(d);
+    return 0;
+}
+
+/* ---- replacing ---- */
+
+bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r)
+{
+    bool everywhere;
+
+    free(d->replacements[index]);
+    d->replacements[index] = r;
+    d->slots[index].waits_for[0] = '\0';
+    store_dir_await(d->deps.store, index, r != NULL);
+    bool saved = replacements_save(d->deps.store, d->replacements, &everywhere);
+    d->unsaved = !everywhere;
+    d->watching = true;
+    return saved;
+}
+
+static int open_replacement(struct disks *d, uint32_t index, bool old_disk, char why[DIR_WHY_MAX])
+{
+    const struct replacement *r = d->replacements[index];
+    struct disk_location *loc;
+    struct location_info old;
+
+    store_location_info(d->deps.store, index, &old);
+    if (old.state != DIR_CLOSED)
+        return dir_fail(why, DFS_EBUSY, "files on the old disk are still in use; if it hangs, detach it so that its I/O fails");
+    int rc = replacement_check(r, why);
+    if (old_disk && rc == 0)
+        return dir_fail(why, DFS_ENOTFOUND, "another disk is mounted there");
+    if (rc != (old_disk ? DFS_EEXIST : 0))
+        return rc;
+    struct dir_spec spec = {r->path, d->slots[index].max_volumes, store_disk_type(d->deps.store, index), old.min_free};
+    rc = slots_open(d, &spec, 1, &loc, why);
+    return rc != 0 ? rc : slot_fill(d, index, loc, &spec, why);
+}
+
+int slot_complete_replacement(struct disks *d, uint32_t index, bool old_disk)
+{
+    struct slot *slot = &d->slots[index];
+    char why[DIR_WHY_MAX];
+    int rc = open_replacement(d, index, old_disk, why);
+
+    if (rc == 0) {
+        (void)slot_set_replacement(d, index, NULL);
+        return 0;
+    }
+    store_dir_await(d->deps.store, index, true); /* a directory that failed at the last step now has the slot */
+    if (rc != DFS_EBUSY && strcmp(why, slot->waits_for) != 0)
+        log_info("waiting for the new disk of '%s': %s", d->replacements[index]->path, why);
+    memcpy(slot->waits_for, why, sizeof why);
+    return rc;
+}

@@ -1,0 +1,59 @@
+/* What the files of volume/disks share: the state of each slot of the store, and the steps that put a directory into use and
+ * release it.  Internal.  Except where noted, everything here belongs to the thread of `pool`. */
+#ifndef DFS_VOLUME_DISKS_SLOTS_H
+#define DFS_VOLUME_DISKS_SLOTS_H
+
+#include <pthread.h>
+
+#include "volume/disks/disks.h"
+#include "volume/disks/replacements.h"
+
+struct slot {
+    char mount_point[PATH_MAX]; /* of the directory when it was opened; "" if that is unknown */
+    uint32_t max_volumes;       /* as given */
+    char waits_for[DIR_WHY_MAX]; /* why the new disk of a replacement is not in use yet */
+};
+
+struct disks {
+    struct disks_deps deps;
+    struct slot slots[STORE_LOCATIONS_MAX];
+    struct replacement *replacements[STORE_LOCATIONS_MAX]; /* by slot; NULL = none is pending */
+    bool unsaved;                                          /* some directory has an outdated list of them */
+    uint64_t save_again_ms;                                /* when the list is written next, if so */
+    char state_dirs[VOLUME_STATE_DIRS][PATH_MAX];          /* volume_options.state_dirs, resolved if they existed */
+
+    pthread_mutex_t lock; /* protects `pool`; any thread */
+    struct work_pool *pool;
+    atomic_bool watching; /* there is work for `watch` */
+    struct loop_timer timer; /* these two: control loop */
+    struct work watch;
+};
+
+/* Returns false if the server is starting or stopping.  Any thread. */
+bool slots_submit(struct disks *d, struct work *w);
+
+/* store_dirs_open(), after checking that the disks are mounted. */
+int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX]);
+/* Puts an open directory into a slot and into use, and tells all parts of the server.  Takes ownership of loc. */
+int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const struct dir_spec *spec, char why[DIR_WHY_MAX]);
+
+/* What would be given up with a directory. */
+struct slot_contents {
+    bool has_failed;   /* its disk has failed or is missing */
+    uint32_t replicas;
+    uint32_t needed;   /* those that may be the only current replica of their volume */
+    uint32_t needed_id; /* one of these */
+};
+/* DFS_ENOMEM. */
+int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out);
+/* Returns the master's or a gateway's directory if it lies in this data directory, or else NULL. */
+const char *slot_state_dir(const struct disks *d, const struct location_info *dir);
+/* Releases a directory that is fenced, and tells all parts of the server.  After DFS_ENOMEM it is still fenced. */
+int slot_release(struct disks *d, uint32_t index);
+
+/* Sets or ends the pending replacement of a slot, and stores the list.  Takes ownership of r.  Returns whether it was stored. */
+bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r);
+/* Takes the new disk of a pending replacement into use, or with `old_disk` the old one.  Otherwise sets slot.waits_for. */
+int slot_complete_replacement(struct disks *d, uint32_t index, bool old_disk);
+
+#endif
