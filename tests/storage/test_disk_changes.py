@@ -1,0 +1,276 @@
+#!/usr/bin/env python3
+"""Disks are added, removed and replaced while their server runs and clients use its other disks.  The disks are real mounts, so that a
+descriptor that stays open makes the unmount fail.
+scale: tsan
+it waits"""
+import contextlib
+import ctypes
+import os
+import pathlib
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of
+from kit.cluster import Cluster, ReplicaCluster
+from kit.dat import volume_of
+from kit.network import CLONE_NEWNS, sh
+from kit.system import kill_at_exit, preload, run, temp_dir
+
+o = arguments(__doc__)
+BAD_DISK = preload('bad_disk')
+MOUNTS = contextlib.ExitStack()
+OUTCOME = 'options reloaded', 'options not reloaded'
+
+
+class Disk:
+    """A mount point.  `path` is the data directory: the mount point itself, or one below it."""
+
+    def __init__(self, below=''):
+        self.mount_point = os.path.realpath(temp_dir())
+        self.path = os.path.join(self.mount_point, below) if below else self.mount_point
+        MOUNTS.callback(run, ['umount', '-l', self.mount_point])
+        self.mount()
+
+    def mount(self):
+        sh('mount', '-t', 'tmpfs', '-o', 'size=200m', 'tmpfs', self.mount_point)
+        os.makedirs(self.path, exist_ok=True)
+
+    def unmount(self):
+        """Whether that has succeeded."""
+        return run(['umount', self.mount_point])[0] == 0
+
+    def volumes(self):
+        return {int(p.stem.split('_')[-1]) for p in pathlib.Path(self.path).glob('*.dat')}
+
+
+class Host:
+    """A node that is not started yet, and takes its directories from dfs.ini.  Its first directory has the disk type hdd."""
+
+    def __init__(self, cluster, node, *disks):
+        self.cluster, self.node, self.ini = cluster, node, pathlib.Path(node.directory, 'dfs.ini')
+        self.control = pathlib.Path(node.directory, 'disk-fault')
+        plain = node.command_line
+        node.command_line = lambda *more: [x for x in plain(*more) if not x.startswith('-dir=')] + [f'-conf={self.ini}']
+        self.write([node.data, *(d.path for d in disks)])
+
+    def write(self, dirs, more=''):
+        types = ','.join('hdd' if d == self.node.data else 'ssd' for d in dirs)
+        self.ini.write_text(f'[common]\ndir = {",".join(dirs)}\n{more}\n[volume]\ndisk = {types}\n')
+
+    def can_fail(self, disk):
+        self.node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': disk.path}
+
+    def reload(self, dirs, more=''):
+        """What the reload has logged."""
+        offset = len(self.node.log_text())
+        self.write(dirs, more)
+        self.node.p.send_signal(signal.SIGHUP)
+        return self.cluster.wait('the reload', lambda: self.outcome(offset))
+
+    def outcome(self, offset):
+        text = self.node.log_text()[offset:]
+        return any(x in text for x in OUTCOME) and 'security settings' in text and text
+
+    def dirs(self):
+        return {d['dir']: d for d in json_of(ask(self.node.volume, '/status')[2]).get('DiskStatuses', [])}
+
+    def command(self, verb, name, *options):
+        return [o.dfs, 'disk', verb, self.node.volume, str(name), *options]
+
+    def replacement(self, disk):
+        """The state and the text of a pending replacement."""
+        said = json_of(ask(self.node.volume, f'/disk/replace?dir={disk.path}', 'POST', b'')[2])
+        return ' '.join([said.get('State', ''), *said.get('Story', [])])
+
+    def verdict(self):
+        return run([o.dfs, 'status', '-master=' + self.cluster.masters])[0]
+
+
+class Load(contextlib.AbstractContextManager):
+    """Overwrites, looks up and reads files on the first directories, without retries."""
+
+    def __init__(self, c, s, replications=('000', '001')):
+        self.c, self.s, self.failures, self.rounds, self.ended = c, s, [], 0, threading.Event()
+        self.fids = [s.put(b'first', r) for r in replications]
+        self.servers = {fid: s.listed(volume_of(fid))[0] for fid in self.fids}
+        self.master = s.leader().master
+        self.thread = threading.Thread(target=self.work, daemon=True)
+        self.thread.start()
+
+    def work(self):
+        while not self.ended.wait(0.01):
+            for fid, server in self.servers.items():
+                data = os.urandom(100)
+                got = server.write(fid, data), server.read(fid) == data, ask(self.master, f'/dir/lookup?volumeId={volume_of(fid)}')[0]
+                self.failures += [(fid, got)] * (got != (201, True, 200))
+            self.rounds += 1
+
+    def __exit__(self, *_):
+        self.ended.set()
+        self.thread.join()
+        self.c.ok('no request for the other disks has failed', self.rounds > 0 and not self.failures, self.failures[:5])
+
+
+def a_disk_is_added_and_removed(c):
+    with ReplicaCluster(o.dfs) as s:
+        a, b = (Host(s, v) for v in s.volume_nodes)
+        first, new, spare = a.node.data, Disk('dfs'), Disk()
+        s.up()
+        with Load(c, s):
+            c.ok('inserted in front', 'options reloaded' in (said := a.reload([new.path, first])) and 'restart' not in said, said)
+            fid = s.put(b'on the new disk', '000', 'disk=ssd&collection=new')
+            c.equal('it takes the volumes of its type', (new.volumes(), new.path in a.dirs()), ({volume_of(fid)}, True))
+            said = a.reload([first, spare.path])
+            c.ok('a removal with replicas is rejected', f'dfs disk drain {a.node.volume} {new.path}' in said, said)
+            c.equal('and nothing has changed', (set(a.dirs()), a.node.read(fid)), ({first, new.path}, b'on the new disk'))
+            said = run(a.command('replace', new.path))
+            c.ok('so is a replacement', said[0] == 1 and 'drain it first' in said[1], said)
+
+            said = run(a.command('replace', new.path, '-force', '-wait=false'))
+            c.ok('-force states the risk', said[0] == 0 and 'only current replica' in said[1], said)
+            s.wait('the release', lambda: a.replacement(new).startswith('released'))
+            c.ok('the directory leaves the list', 'options reloaded' in a.reload([first]) and set(a.dirs()) == {first})
+            c.ok('another server takes it', 'options reloaded' in b.reload([b.node.data, new.path]))
+            s.wait('its volume', lambda: s.listed(volume_of(fid)) == [b.node] and b.node.read(fid) == b'on the new disk')
+            s.wait('a write to it', lambda: b.node.write(fid, b'moved') == 201)
+
+            a.reload([first, spare.path])
+            c.ok('a disk in use is busy', spare.path in a.dirs() and not spare.unmount())
+            c.ok('an empty one is removed', 'options reloaded' in a.reload([first]) and set(a.dirs()) == {first})
+            s.wait('the unmount', spare.unmount)
+            s.wait('a healthy cluster', lambda: a.verdict() == 0)
+        c.equal('a clean stop', s.end(), {})
+
+
+def a_bad_directory_changes_nothing(c):
+    with ReplicaCluster(o.dfs) as s:
+        a, first = Host(s, s.volume_nodes[0]), s.volume_nodes[0].data
+        volume = volume_of(s.up().put(b'x'))
+        good, read_only = Disk(), Disk()
+        sh('mount', '-o', 'remount,ro', read_only.mount_point)
+        other, clone, twice, link = temp_dir(), temp_dir(), temp_dir(), os.path.join(temp_dir(), 'link')
+        pathlib.Path(other, 'dfs.cluster').write_text('12345678-1234-4234-8234-123456789abc 1 1\n')
+        shutil.copy(os.path.join(first, 'vol_dir.uuid'), clone)
+        shutil.copy(os.path.join(first, f'{volume}.dat'), twice)
+        os.symlink(first, link)
+        for path, why in ((good.path + '/missing', 'does not exist'), (other, 'belongs to cluster'), (clone, 'is a copy'),
+                          (twice, f'holds volume {volume}'), (link, 'the same directory'), (good.path + '/.', 'the same directory'),
+                          (first, 'the same directory'), (s.volume_nodes[1].data, 'in use by another process'),
+                          (read_only.path, 'cannot be written'), (str(a.ini), 'not a directory')):
+            said = a.reload([first, good.path, path], 'logLevel = debug')
+            lines = [x for x in said.splitlines() if 'reloaded' in x and 'security' not in x]
+            c.ok(why, len(lines) == 1 and why in lines[0] and 'is now' not in said and set(a.dirs()) == {first}, said)
+        c.ok('the good directory was let go', good.unmount())
+        said = run(a.command('replace', first, '-force'))
+        c.ok('the only directory is not released', said[0] == 1 and 'no working data directory besides' in said[1], said)
+        for verb in 'replace', 'clear':
+            got = [run(a.command(verb, name)) for name in ('7', '/no/such', '')]
+            c.equal(f'{verb} with wrong names', [(status, text.count('\n')) for status, text in got], [(1, 1), (1, 1), (2, 1)])
+
+
+def a_failed_disk_is_replaced(c, fault):
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
+        disk = Disk()
+        a, _ = Host(s, s.volume_nodes[0], disk), Host(s, s.volume_nodes[1], Disk())
+        a.can_fail(disk)
+        files = s.up().put_many(5, random.Random(1), '001', 'disk=ssd&collection=c')
+        volumes = disk.volumes()
+        s.converge()
+        with Load(c, s):
+            a.control.write_text(fault)
+            s.wait('the replicas to be OUT', lambda: run(a.command('replace', 1, '-dryRun'))[0] == 0)
+            c.ok('-dryRun has changed nothing', a.replacement(disk).startswith('in_use'))
+            command = subprocess.Popen(a.command('replace', 1), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            kill_at_exit(command)
+            s.wait('the order', lambda: not a.replacement(disk).startswith('in_use'))
+            if 'hang' in fault:
+                c.ok('a disk that hangs is not called released', s.holds(lambda: a.replacement(disk).startswith('closing'), 1))
+            a.control.unlink()
+            s.wait('the release', lambda: 'old disk is still mounted' in a.replacement(disk))
+            c.ok('the disk can be unmounted', disk.unmount())
+            s.wait('the missing mount', lambda: 'no disk is mounted' in a.replacement(disk))
+            c.equal('the mount point stays empty', (os.listdir(disk.path), a.verdict()), ([], 1))
+            disk.mount()
+            s.wait('the command', lambda: command.poll() is not None)
+            c.equal('it ends when the new disk is in use', (command.returncode, 'new disk of' in command.stdout.read()), (0, True))
+            s.wait('the rebuild', lambda: all(a.node in s.full(v) for v in volumes))
+            s.wait('a healthy cluster', lambda: a.verdict() == 0)
+        c.equal('the files are on the new disk', (disk.volumes() >= volumes, {f: a.node.read(f) for f in files}), (True, files))
+        c.equal('a clean stop', s.end(), {})
+
+
+def the_last_replica_needs_force(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        disk = Disk('dfs')
+        a = Host(s, s.volume_nodes[0], disk)
+        a.can_fail(disk)
+        fid = s.up(0).put(b'only', '000', 'disk=ssd')
+        a.control.write_text('EIO write')
+        s.wait('the failure', lambda: a.dirs()[disk.path]['health'] == 'failed')
+        said = run(a.command('replace', disk.path))
+        c.ok('replace', said[0] == 1 and 'only current replica' in said[1], said)
+        c.ok('reload', 'only current replica' in a.reload([a.node.data]) and a.node.read(fid) == b'only')
+        c.equal('-force', run(a.command('replace', disk.path + '/', '-force', '-wait=false'))[0], 0)
+        a.control.unlink()
+        s.wait('the release', lambda: a.replacement(disk).startswith('released'))
+        c.equal('clear takes the old disk back', run(a.command('clear', disk.path))[0], 0)
+        s.wait('its file', lambda: a.node.read(fid) == b'only' and s.listed(volume_of(fid)))
+        s.wait('a healthy cluster', lambda: a.verdict() == 0)
+
+
+def a_replacement_survives_restarts(c, masters, servers):
+    with ReplicaCluster(o.dfs, masters, servers) as s:
+        disk = Disk()
+        a = Host(s, s.volume_nodes[0], disk)
+        fid = s.up(2 if servers > 1 else 0).put(b'stays', '000')
+        command = subprocess.Popen(a.command('replace', disk.path), stdout=subprocess.DEVNULL)
+        kill_at_exit(command)
+        s.wait('the release', lambda: a.replacement(disk).startswith('released'))
+        c.ok('the disk can be unmounted', disk.unmount())
+        a.node.restart()
+        s.leader().restart()
+        s.wait('the missing mount', lambda: 'no disk is mounted' in a.replacement(disk))
+        c.equal('the mount point stays empty', os.listdir(disk.path), [])
+        disk.mount()
+        s.wait('the command', lambda: command.poll() is not None)
+        c.equal('the command has followed', command.returncode, 0)
+        new = s.put(b'new', '000', 'disk=ssd')
+        s.wait('a healthy cluster', lambda: a.verdict() == 0)
+        c.equal('the record is gone', list(pathlib.Path(a.node.data).glob('dfs.replacing')), [])
+        a.node.restart()
+        s.wait('both files', lambda: a.node.read(new) == b'new' and s.listed(volume_of(fid)))
+        s.wait('a healthy cluster', lambda: a.verdict() == 0)
+
+
+def the_first_directory_has_the_masters_state(c):
+    with Cluster(o.dfs, 1, 'server') as s:
+        s[0].mdir = None
+        a, first, disk = Host(s, s[0]), s[0].data, Disk()
+        s.up(0)
+        with Load(c, s, ['000']):
+            for dirs in [disk.path, first], [disk.path]:
+                c.ok('it must stay first', 'keep it first' in a.reload(dirs) and set(a.dirs()) == {first})
+            c.ok('a disk is appended', 'options reloaded' in a.reload([first, disk.path]) and disk.path in a.dirs())
+            said = run(a.command('replace', 0, '-force'))
+            c.ok('it is not released', said[0] == 1 and 'the master or a gateway uses' in said[1], said)
+            a.reload([first])
+            s.wait('the unmount', disk.unmount)
+            s.wait('a healthy cluster', lambda: a.verdict() == 0)
+        c.equal('a clean stop', s.end(), {})
+
+
+checks = Checks()
+if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
+    sh('mount', '--make-rprivate', '/')
+CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, the_last_replica_needs_force,
+         *((a_failed_disk_is_replaced, x) for x in ('EIO all', 'hang all')), (a_replacement_survives_restarts, 3, 2),
+         (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state]
+with MOUNTS:
+    run_cases(checks, CASES, at_once=len(CASES))
+checks.done()
