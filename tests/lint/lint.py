@@ -127,8 +127,9 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/s3/ui': set(),
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
-    'cli': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/s3', 'cli/undo'},
+    'cli': {'cli/admin', 'cli/files', 'cli/journal', 'cli/nbd', 'cli/s3', 'cli/undo'},
     'cli/admin': set(),
+    'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/journal': {'cli/admin', 'cli/nbd'},
     'cli/nbd': {'cli/admin'},
     'cli/s3': {'cli/admin', 'cli/journal', 'cli/nbd', 'cli/undo'},
@@ -208,7 +209,7 @@ DOORS = {
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml and master.toml'),
     'bench/*': (FILE_CALLS, 'files that the benchmark reads, writes and lists'),
-    'cli/admin/*': (FILE_CALLS, 'files that are uploaded and downloaded'),
+    'cli/files/*': (FILE_CALLS, 'files that are uploaded and downloaded'),
 }
 
 # Text that only makes sense on the machine or in the hour it was written.
