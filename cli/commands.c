@@ -17,6 +17,10 @@
 
 /* The commands that need only the options of a tool and their arguments. */
 static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, char **argv) = {
+    [CMD_LS] = tool_ls,
+    [CMD_PUT] = tool_put,
+    [CMD_GET] = tool_get,
+    [CMD_RM] = tool_rm,
     [CMD_UPLOAD] = tool_upload,
     [CMD_DOWNLOAD] = tool_download,
     [CMD_DELETE] = tool_delete,

@@ -582,6 +582,18 @@ static int check_service(const struct config *c, int cmd)
     return cmd == CMD_SERVER && !config_given(c, "dir", IN(MASTER)) ? check_not_left(c, CMD_MASTER, SERVICE_DATA, "state") : 0;
 }
 
+/* An empty filter, as from an unset variable, would list every file, and the list may go to `dfs rm`. */
+static int finish_ls(struct config *c)
+{
+    const char *const filters[][2] = {{"volumes", c->tool.volumes}, {"since", c->tool.since}, {"until", c->tool.until}};
+
+    c->tool.names_collection = config_given(c, "collection", IN(LS));
+    for (size_t i = 0; i < sizeof filters / sizeof *filters; i++)
+        if (filters[i][1][0] == '\0' && config_given(c, filters[i][0], IN(LS)))
+            return config_error("ls", NULL, "option '-%s' needs a value", filters[i][0]);
+    return 0;
+}
+
 int config_finish(struct config *c, int cmd)
 {
     int rc = 0;
@@ -592,6 +604,8 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(SCRUB));
     if (cmd == CMD_VOLUME_LS)
         c->tool.names_collection = config_given(c, "collection", IN(VOLUME_LS));
+    if (cmd == CMD_LS && finish_ls(c) != 0)
+        return -1;
     if (cmd == CMD_S3_BUCKET) {
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));

@@ -48,6 +48,10 @@ enum command_id {
     CMD_BENCHMARK_S3,
     CMD_AGENT,
     CMD_PLOT,
+    CMD_LS,
+    CMD_PUT,
+    CMD_GET,
+    CMD_RM,
     CMD_UPLOAD,
     CMD_DOWNLOAD,
     CMD_DELETE,
@@ -107,7 +111,7 @@ typedef __uint128_t option_scope;
 #define IN_DAEMONS (IN(MASTER) | IN(VOLUME) | SHARED)
 #define IN_GATEWAYS (IN(NBD) | IN(S3))
 #define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
-#define IN_TOOLS (IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
+#define IN_TOOLS (IN(LS) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
 #define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
 #define IN_DISK_SWAP (IN(DISK_REPLACE) | IN(DISK_CLEAR))
@@ -118,7 +122,7 @@ typedef __uint128_t option_scope;
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
 #define IN_DRY_RUN \
-    (IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
+    (IN(DELETE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
      IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
      IN(ACCEPT) | IN(DISK_REPLACE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
@@ -154,16 +158,18 @@ struct command {
 };
 extern const struct command command_table[CMD_COUNT];
 
-/* An option applies to the command if its scope has one of these bits. */
+/* An option applies to the command if its scope has one of these bits.  put, get and rm have the options of their older names. */
 static inline option_scope command_scope(enum command_id cmd)
 {
-    return (option_scope)1 << cmd | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN_GATEWAYS : 0);
+    option_scope older = cmd == CMD_PUT ? IN(UPLOAD) : cmd == CMD_GET ? IN(DOWNLOAD) : cmd == CMD_RM ? IN(DELETE) : 0;
+
+    return (option_scope)1 << cmd | older | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN_GATEWAYS : 0);
 }
 
 /* Whether the command deletes, overwrites or moves data or keys, or can do so. */
 static inline bool command_is_destructive(int cmd)
 {
-    option_scope others = IN(DELETE) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
+    option_scope others = IN(NBD_RELEASE) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
 
     return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | others)) != 0;
 }

@@ -178,7 +178,7 @@ static int apply_tls(struct security_settings *s, const struct config *c)
     struct grpc_tls_settings *grpc = &s->options.grpc_client;
 
     /* No other tool uses gRPC, and its user may have no access to these files. */
-    if ((command_scope(started.cmd) & (IN(CLUSTER) | IN(BACKUP) | IN(UNDO) | IN(PURGE) | IN_JOURNALS)) == 0)
+    if ((command_scope(started.cmd) & (IN(CLUSTER) | IN(BACKUP) | IN(LS) | IN(UNDO) | IN(PURGE) | IN_JOURNALS)) == 0)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     if (started.cmd == CMD_BENCHMARK_S3)
         s->options.https_client_enabled.number = mode_s3_uses_https(&c->mode);

@@ -13,13 +13,17 @@ struct tool_options {
     const char *unreadable_conf; /* the dfs.ini that `server` could not be taken from for lack of permission; or NULL */
     const char *dir;         /* upload: directory to walk, or "" */
     const char *into;        /* download: target directory; separate from `dir`, whose default differs */
-    const char *list;        /* download: a file with what upload has printed, or "" */
+    const char *list;        /* download, delete: a file with a list of ids, or "" */
+    const char *output;      /* download: one file, "-" for standard output, or "" */
+    const char *name;        /* upload: the name under which standard input is stored */
+    const char *volumes, *until; /* ls */
+    bool only_ids;           /* ls */
     const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */
     const char *replication, *collection, *data_center, *ttl, *disk;
     uint64_t max_bytes;      /* upload: larger files are cut into chunks of this size; 0 = never */
     const char *rack, *state; /* filters of the lists, or "" */
     int sort;                /* collection ls: enum collection_order */
-    const char *since;       /* undo */
+    const char *since;       /* undo, ls */
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */

@@ -519,7 +519,7 @@ static int open_grpc_port(struct volume_server *s)
         {trash_calls, c},  {copy_calls, c},   {delete_calls, c},     {file_calls, c},
         {record_calls, c}, {scrub_calls, c},  {server_calls, c},     {tail_calls, c},
         {vacuum_calls, c}, {volume_calls, c}, {sets_calls, s->sets}, {peer_calls, s->repairer},
-        {0},
+        {list_calls, c},   {0},
     };
     *c = (struct call_deps){&s->node,  s->control, s->store, s->sets,        s->budget,   &s->stamps,
                             s->caller, &s->data,   s->scrub, s->auto_vacuum, s->heartbeat};

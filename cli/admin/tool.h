@@ -9,6 +9,12 @@
 int tool_upload(const struct tool_options *o, int argc, char **argv);
 int tool_download(const struct tool_options *o, int argc, char **argv);
 int tool_delete(const struct tool_options *o, int argc, char **argv);
+/* The same three under their newer names. */
+int tool_put(const struct tool_options *o, int argc, char **argv);
+int tool_get(const struct tool_options *o, int argc, char **argv);
+int tool_rm(const struct tool_options *o, int argc, char **argv);
+/* Lists files, and takes no arguments.  Returns 1 if the list may lack a file. */
+int tool_ls(const struct tool_options *o, int argc, char **argv);
 /* Returns 0 if the cluster is healthy, 1 if data is at risk, and 2 if some data is unreadable. */
 int tool_status(const struct tool_options *o);
 /* The lists.  argv: nothing (node); at most one server (disk); volume ids; at most one name (collection). */

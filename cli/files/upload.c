@@ -1,4 +1,4 @@
-/* dfs upload: files, or all files below a directory; large ones in chunks behind a manifest.
+/* dfs upload and dfs put: files, standard input, or all files below a directory; large ones in chunks behind a manifest.
  *
  * Prints what `weed upload` prints: one JSON array for the named files, one for each file of a directory.  A file that fails has
  * the error beside its name, a line on standard error, and its chunks are deleted again. */
@@ -13,8 +13,10 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/needle.h"
 #include "net/client/chunk_writer.h"
 #include "net/client/object_form.h"
 #include "net/http/http_util.h"
@@ -22,16 +24,18 @@
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 
-#define TOOL "upload"
 #define DEPTH_MAX 64
 #define PATH_BYTES_MAX 4096
 #define MODIFIED_S_MAX ((1ll << 40) - 1) /* what a needle can hold */
 #define FILE_BYTES_MAX (1ull << 31) /* without chunks */
 #define STREAM_BYTES (1u << 20)     /* of a file without chunks that are in memory */
 #define OVERLAP_CHUNK_MAX (64u << 20) /* up to this size, one chunk is read while another is written */
+#define GROWN_CHUNK_MAX (128u << 20)  /* of standard input; below the default limit of a volume server */
 #define DELETE_WINDOW 8u
 
 struct upload {
+    const char *tool;
+    bool dash_is_input;     /* the word "-" means standard input, not a file */
     const struct tool_options *o;
     struct sync_client *client;
     char assign_query[512];
@@ -40,7 +44,7 @@ struct upload {
     char *buffer;           /* STREAM_BYTES */
 
     /* The file that is being stored. */
-    const char *path;
+    const char *path;       /* for standard input: the name to store, which may be "" */
     int fd;
     uint64_t size;
     time_t modified_s;
@@ -48,7 +52,7 @@ struct upload {
     uint64_t buffered_at;
     size_t buffered_bytes;
     struct chunk_writer chunks;
-    int chunks_rc;
+    int chunks_rc;          /* DFS_EAGAIN while the writer runs */
     struct delete_batch rollback;
 };
 
@@ -120,7 +124,7 @@ static int read_file(struct upload *u, uint64_t offset, char *out, size_t n)
             continue;
         if (r <= 0) {
             u->read_failed = true;
-            tool_complain(TOOL, "cannot read '%s': %s", u->path, r == 0 ? "it has become shorter meanwhile" : strerror(errno));
+            tool_complain(u->tool, "cannot read '%s': %s", u->path, r == 0 ? "it has become shorter meanwhile" : strerror(errno));
             return DFS_EIO;
         }
         got += (size_t)r;
@@ -142,8 +146,8 @@ static int stream_file(struct object_op *op, uint64_t at, struct bytes *out)
     return 0;
 }
 
-/* Stores the manifest, or the file itself if manifest.p is NULL. */
-static int store(struct upload *u, struct bytes manifest, struct stored *out)
+/* If content.p is NULL, content.n bytes are read from the file. */
+static int store(struct upload *u, struct bytes content, bool is_manifest, struct stored *out)
 {
     const char *name = basename(u->path);
     char query[sizeof u->upload_query + 48];
@@ -151,15 +155,15 @@ static int store(struct upload *u, struct bytes manifest, struct stored *out)
 
     snprintf(query, sizeof query, "%s", u->upload_query);
     add_file_time(u, query + 1, sizeof query - 1);
-    object_query_add(query + 1, sizeof query - 1, "cm", manifest.p != NULL ? "true" : "");
+    object_query_add(query + 1, sizeof query - 1, "cm", is_manifest ? "true" : "");
     struct object_op op = {.req = {.kind = OBJECT_WRITE, .verb = "store", .assign_query = bytes_str(u->assign_query),
                                    .query = query_or_none(query), .submit = &u->servers, .produce = stream_file, .arg = u}};
-    object_form_init(&form, name, manifest.p != NULL ? BYTES_LIT("application/json") : mime_of(name));
-    object_form_attach(&form, manifest.p != NULL ? manifest : (struct bytes){.n = (size_t)u->size}, &op.req);
+    object_form_init(&form, name, is_manifest ? BYTES_LIT("application/json") : mime_of(name));
+    object_form_attach(&form, content, &op.req);
     u->buffered_bytes = 0;
     int rc = sync_object(u->client, &op);
     *out = (struct stored){op.fid, op.addr};
-    return rc == 0 ? 0 : u->read_failed ? 1 : tool_complain(TOOL, "%s", op.error);
+    return rc == 0 ? 0 : u->read_failed ? 1 : tool_complain(u->tool, "%s", op.error);
 }
 
 /* ---- a file in chunks ---- */
@@ -211,38 +215,126 @@ static int store_manifest(struct upload *u, struct stored *out)
     jsonw_init(&w, false);
     manifest_format(&u->chunks.list, name, mime_of(name), &w);
     if (jsonw_done(&w, &json) != 0)
-        status = tool_complain(TOOL, "cannot store '%s': %s", name, dfs_err_text(DFS_ENOMEM));
+        status = tool_complain(u->tool, "cannot store '%s': %s", name, dfs_err_text(DFS_ENOMEM));
     else
-        status = store(u, json, out);
+        status = store(u, json, true, out);
     jsonw_release(&w);
+    return status;
+}
+
+/* The caller has set the sizes, the window and ready() in u->chunks. */
+static int start_chunks(struct upload *u)
+{
+    struct chunk_writer *w = &u->chunks;
+
+    w->each = (struct object_request){.verb = "store", .assign_query = bytes_str(u->assign_query),
+                                      .query = query_or_none(u->upload_query)};
+    w->name = u->path[0] != '\0' ? basename(u->path) : NULL;
+    w->done = on_chunks_stored;
+    u->chunks_rc = DFS_EAGAIN;
+    if (chunk_writer_start(sync_client_objects(u->client), w) != 0)
+        return tool_complain(u->tool, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
+    return 0;
+}
+
+/* Waits for the writer.  Then it stores the manifest, or deletes the chunks. */
+static int finish_chunks(struct upload *u, struct stored *out)
+{
+    struct chunk_writer *w = &u->chunks;
+
+    while (u->chunks_rc == DFS_EAGAIN)
+        loop_run(sync_client_objects(u->client)->loop);
+    int status = u->read_failed ? 1 : u->chunks_rc == 0 ? store_manifest(u, out) : tool_complain(u->tool, "%s", w->error);
+    u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
+    if (status != 0)
+        sync_delete_batch(u->client, &u->rollback);
+    chunk_writer_release(w);
     return status;
 }
 
 static int store_chunks(struct upload *u, struct stored *out)
 {
-    const struct object_client *client = sync_client_objects(u->client);
-    struct chunk_writer *w = &u->chunks;
-    int status;
-
     if ((u->size - 1) / u->o->max_bytes >= MANIFEST_CHUNKS_MAX)
-        return tool_complain(TOOL, "cannot store '%s' in more than %u chunks: raise -maxMB", u->path, MANIFEST_CHUNKS_MAX);
-    *w = (struct chunk_writer){
-        .chunk_bytes = (size_t)u->o->max_bytes,
-        .window = u->o->max_bytes <= OVERLAP_CHUNK_MAX ? 2 : 1,
-        .each = {.verb = "store", .assign_query = bytes_str(u->assign_query), .query = query_or_none(u->upload_query)},
-        .name = basename(u->path),
-        .ready = feed_chunks,
-        .done = on_chunks_stored,
-    };
-    if (chunk_writer_start(client, w) != 0)
-        return tool_complain(TOOL, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
-    feed_chunks(w);
-    loop_run(client->loop);
-    status = u->read_failed ? 1 : u->chunks_rc == 0 ? store_manifest(u, out) : tool_complain(TOOL, "%s", w->error);
-    u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
-    if (status != 0)
-        sync_delete_batch(u->client, &u->rollback);
-    chunk_writer_release(w);
+        return tool_complain(u->tool, "cannot store '%s' in more than %u chunks: raise -maxMB", u->path, MANIFEST_CHUNKS_MAX);
+    u->chunks = (struct chunk_writer){.chunk_bytes = (size_t)u->o->max_bytes,
+                                      .window = u->o->max_bytes <= OVERLAP_CHUNK_MAX ? 2 : 1, .ready = feed_chunks};
+    if (start_chunks(u) != 0)
+        return 1;
+    feed_chunks(&u->chunks);
+    return finish_chunks(u, out);
+}
+
+/* ---- standard input ---- */
+
+/* Returns fewer than n bytes only at the end of the input, or after an error message. */
+static size_t read_input(struct upload *u, char *out, size_t n)
+{
+    size_t got = 0;
+    ssize_t r = 0;
+
+    while (got < n && (r = stream_read(STDIN_FILENO, out + got, n - got)) > 0)
+        got += (size_t)r;
+    if (r == -1) {
+        u->read_failed = true;
+        tool_complain(u->tool, "cannot read standard input: %s", strerror(errno));
+    }
+    u->size += got;
+    return got;
+}
+
+static void on_chunk_room(struct chunk_writer *w)
+{
+    (void)w;
+    loop_stop(loop_current());
+}
+
+/* `head` has been read already.  The input may pause for any time, so it is read only while no request is in flight. */
+static int store_input_chunks(struct upload *u, struct bytes head, struct stored *out)
+{
+    struct chunk_writer *w = &u->chunks;
+
+    *w = (struct chunk_writer){.chunk_bytes = (size_t)u->o->max_bytes, .grown_bytes_max = GROWN_CHUNK_MAX, .window = 1,
+                               .ready = on_chunk_room};
+    if (start_chunks(u) != 0)
+        return 1;
+    while (u->chunks_rc == DFS_EAGAIN) {
+        char *room;
+        size_t cap = chunk_writer_room(w, &room), n = min_u64(cap, head.n);
+
+        if (cap == 0) {
+            loop_run(sync_client_objects(u->client)->loop);
+            continue;
+        }
+        memcpy(room, head.p, n);
+        head = bytes_of(head.p + n, head.n - n);
+        n += read_input(u, room + n, cap - n);
+        chunk_writer_commit(w, u->read_failed ? 0 : n);
+        if (n < cap) {
+            chunk_writer_finish(w);
+            break;
+        }
+    }
+    return finish_chunks(u, out);
+}
+
+/* One byte more than a chunk tells whether the input needs chunks. */
+static int store_input(struct upload *u, uint64_t *size, struct stored *out)
+{
+    size_t cap = (size_t)u->o->max_bytes + 1;
+    char *head = malloc(cap);
+    int status = 1;
+
+    if (head == NULL)
+        return tool_complain(u->tool, "%s", dfs_err_text(DFS_ENOMEM));
+    u->path = u->o->name;
+    u->size = 0;
+    u->modified_s = (time_t)clock_wall_s();
+    u->read_failed = false;
+    size_t n = read_input(u, head, cap);
+    if (!u->read_failed)
+        status = n < cap ? store(u, bytes_of(head, n), false, out) : store_input_chunks(u, bytes_of(head, n), out);
+    *size = u->size;
+    free(head);
     return status;
 }
 
@@ -256,11 +348,11 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
     char byte;
 
     if (fd == -1)
-        return tool_complain(TOOL, "cannot read '%s': %s", path, strerror(errno));
+        return tool_complain(u->tool, "cannot read '%s': %s", path, strerror(errno));
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        status = tool_complain(TOOL, "cannot read '%s': it is not a regular file", path);
+        status = tool_complain(u->tool, "cannot read '%s': it is not a regular file", path);
     } else if (st.st_size == 0 && pread(fd, &byte, 1, 0) != 0) {
-        status = tool_complain(TOOL, "cannot store '%s', which is not empty but reports size 0: copy it first", path);
+        status = tool_complain(u->tool, "cannot store '%s', which is not empty but reports size 0: copy it first", path);
     } else {
         u->path = path;
         u->fd = fd;
@@ -270,9 +362,9 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
         if (u->o->max_bytes > 0 && u->size > u->o->max_bytes)
             status = store_chunks(u, out);
         else if (u->size >= FILE_BYTES_MAX)
-            status = tool_complain(TOOL, "cannot store '%s' in one piece: it is 2 GiB or larger; set -maxMB", path);
+            status = tool_complain(u->tool, "cannot store '%s' in one piece: it is 2 GiB or larger; set -maxMB", path);
         else
-            status = store(u, BYTES_NONE, out);
+            status = store(u, (struct bytes){.n = (size_t)u->size}, false, out);
     }
     close(fd);
     return status;
@@ -328,18 +420,19 @@ static int upload_into(struct upload *u, const char *path, const char *below, st
 {
     struct stored s = {.addr = NULL};
     uint64_t size = 0;
-    int status = store_file(u, path, &size, &s);
-    put_result(u, w, path, below, status, size, &s);
+    bool is_input = u->dash_is_input && strcmp(path, "-") == 0;
+    int status = is_input ? store_input(u, &size, &s) : store_file(u, path, &size, &s);
+    put_result(u, w, is_input ? u->o->name : path, below, status, size, &s);
     return status;
 }
 
-static int print_array(struct jsonw *w)
+static int print_array(const struct upload *u, struct jsonw *w)
 {
     struct bytes text;
     int status = 0;
     jsonw_array_end(w);
     if (jsonw_done(w, &text) != 0 || printf("%.*s\n", (int)text.n, text.p) < 0 || fflush(stdout) != 0)
-        status = tool_complain(TOOL, "cannot print what was stored");
+        status = tool_complain(u->tool, "cannot print what was stored");
     jsonw_release(w);
     return status;
 }
@@ -352,7 +445,7 @@ static int upload_files(struct upload *u, int argc, char **argv)
     jsonw_array(&w);
     for (int i = 0; i < argc; i++)
         status |= upload_into(u, argv[i], NULL, &w);
-    return print_array(&w) | status;
+    return print_array(u, &w) | status;
 }
 
 static int upload_found(struct upload *u, const char *path)
@@ -362,7 +455,7 @@ static int upload_found(struct upload *u, const char *path)
     jsonw_init(&w, false);
     jsonw_array(&w);
     status = upload_into(u, path, path + strlen(u->o->dir) + 1, &w);
-    return print_array(&w) | status;
+    return print_array(u, &w) | status;
 }
 
 static bool is_asked_for(const struct upload *u, const char *name)
@@ -377,10 +470,10 @@ static int upload_directory(struct upload *u, const char *dir, int depth)
     int status = 0, n;
 
     if (depth > DEPTH_MAX)
-        return tool_complain(TOOL, "directory '%s' is nested more than %d levels deep", dir, DEPTH_MAX);
+        return tool_complain(u->tool, "directory '%s' is nested more than %d levels deep", dir, DEPTH_MAX);
     n = scandir(dir, &entries, NULL, alphasort);
     if (n == -1)
-        return tool_complain(TOOL, "cannot read directory '%s': %s", dir, strerror(errno));
+        return tool_complain(u->tool, "cannot read directory '%s': %s", dir, strerror(errno));
     for (int i = 0; i < n && ferror(stdout) == 0; i++) {
         char path[PATH_BYTES_MAX];
         const char *name = entries[i]->d_name;
@@ -388,17 +481,17 @@ static int upload_directory(struct upload *u, const char *dir, int depth)
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
             continue;
         if (snprintf(path, sizeof path, "%s/%s", dir, name) >= (int)sizeof path)
-            status |= tool_complain(TOOL, "path of '%s' is too long", name);
+            status |= tool_complain(u->tool, "path of '%s' is too long", name);
         else if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
             status |= upload_directory(u, path, depth + 1);
         else if (!is_asked_for(u, name))
             continue;
         else if (stat(path, &st) != 0)
-            status |= tool_complain(TOOL, "cannot read '%s': %s", path, strerror(errno));
+            status |= tool_complain(u->tool, "cannot read '%s': %s", path, strerror(errno));
         else if (S_ISREG(st.st_mode))
             status |= upload_found(u, path);
         else
-            tool_complain(TOOL, "'%s' is skipped: it is %s", path,
+            tool_complain(u->tool, "'%s' is skipped: it is %s", path,
                           S_ISDIR(st.st_mode) ? "a link to a directory" : "not a regular file");
     }
     for (int i = 0; i < n; i++)
@@ -407,21 +500,42 @@ static int upload_directory(struct upload *u, const char *dir, int depth)
     return status;
 }
 
-int tool_upload(const struct tool_options *o, int argc, char **argv)
+/* Returns what is wrong with the words and options that concern standard input, or NULL. */
+static const char *check_input(const struct upload *u, int argc, char **argv)
+{
+    int inputs = 0;
+
+    for (int i = 0; i < argc; i++)
+        inputs += u->dash_is_input && strcmp(argv[i], "-") == 0;
+    if (inputs == 0)
+        return u->o->name[0] != '\0' ? "-name applies only to standard input, which is named as -" : NULL;
+    if (inputs > 1)
+        return "standard input (-) can be stored only once";
+    if (u->o->max_bytes == 0)
+        return "standard input has no known length, so -maxMB cannot be 0";
+    if (strchr(u->o->name, '/') != NULL || strlen(u->o->name) > NEEDLE_NAME_MAX)
+        return "-name takes a file name of at most 255 bytes, without a slash";
+    return NULL;
+}
+
+static int run(const char *tool, bool dash_is_input, const struct tool_options *o, int argc, char **argv)
 {
     bool has_dir = o->dir != NULL && o->dir[0] != '\0';
-    struct upload u = {.o = o};
+    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o};
+    const char *mistake = check_input(&u, argc, argv);
     int status = 0;
 
     if (argc == 0 && !has_dir)
-        return tool_usage(TOOL, "name files, or a directory with -dir");
-    u.client = tool_client(TOOL, o);
+        return tool_usage(tool, "name files, - for standard input, or a directory with -dir");
+    if (mistake != NULL)
+        return tool_usage(tool, mistake);
+    u.client = tool_client(tool, o);
     if (u.client == NULL)
         return 1;
     u.buffer = malloc(STREAM_BYTES);
     if (u.buffer == NULL) {
         sync_client_free(u.client);
-        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+        return tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
     }
     make_texts(&u);
     if (has_dir)
@@ -431,4 +545,15 @@ int tool_upload(const struct tool_options *o, int argc, char **argv)
     sync_client_free(u.client);
     free(u.buffer);
     return status;
+}
+
+/* Release 184e384 stored a file that is named "-", and scripts may rely on that. */
+int tool_upload(const struct tool_options *o, int argc, char **argv)
+{
+    return run("upload", o->name[0] != '\0' || access("-", F_OK) != 0, o, argc, argv);
+}
+
+int tool_put(const struct tool_options *o, int argc, char **argv)
+{
+    return run("put", true, o, argc, argv);
 }

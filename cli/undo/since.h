@@ -1,10 +1,11 @@
-/* Parses the time that an operator gives with -since.  Any thread. */
+/* Parses the time that an operator gives with -since or -until.  Any thread. */
 #ifndef DFS_CLI_UNDO_SINCE_H
 #define DFS_CLI_UNDO_SINCE_H
 
 #include <time.h>
 
-#define SINCE_USAGE "-since takes a time in the past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d"
+#define SINCE_FORMS "takes a time in the past: 14:00, '2026-12-24 14:00', 30m, 2h or 3d"
+#define SINCE_USAGE "-since " SINCE_FORMS
 
 /* "14:00[:05]", the last time that the clock showed that; "2026-12-24[ 14:00[:05]]", also with a T; either in local time, or with
  * " UTC" or "Z" behind it; or an age: "90s", "30m", "2h", "3d".  DFS_EINVAL, also for a time after now. */

@@ -9,7 +9,7 @@
 #include "net/tls/tls.h"
 
 #define LINE_TO_ADD "run `dfs key new`, and add key_file = \"/path/of/cluster.key\" under [cluster] in security.toml"
-#define CALLS_AS_A_SERVER (IN_ADMIN | IN(BACKUP) | IN(UNDO) | IN(PURGE) | IN_GATEWAYS | IN_JOURNALS)
+#define CALLS_AS_A_SERVER (IN_ADMIN | IN(BACKUP) | IN(LS) | IN(UNDO) | IN(PURGE) | IN_GATEWAYS | IN_JOURNALS)
 
 static struct gate_settings at_start;
 

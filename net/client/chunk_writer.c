@@ -12,6 +12,7 @@ struct chunk_slot {
     struct object_op op;
     struct object_form form;
     char *buffer; /* allocated at its first use */
+    size_t buffer_bytes;
     struct bytes content;
     uint32_t index; /* in the list */
     bool is_writing;
@@ -128,6 +129,14 @@ int chunk_writer_start(const struct object_client *c, struct chunk_writer *w)
     return 0;
 }
 
+/* The size of the chunk that is being filled. */
+static size_t chunk_size(const struct chunk_writer *w)
+{
+    uint64_t grown = (uint64_t)w->chunk_bytes << (w->list.count / CHUNK_WRITER_GROWTH);
+
+    return max_u64(w->chunk_bytes, min_u64(grown, w->grown_bytes_max));
+}
+
 size_t chunk_writer_room(struct chunk_writer *w, char **p)
 {
     CHECK(w->slots != NULL && !w->is_finishing);
@@ -137,20 +146,25 @@ size_t chunk_writer_room(struct chunk_writer *w, char **p)
     struct chunk_slot *s = w->filling;
     if (s == NULL || w->rc != 0)
         return 0;
-    if (s->buffer == NULL && (s->buffer = malloc(w->chunk_bytes)) == NULL) {
+    if (s->buffer_bytes != chunk_size(w)) { /* the slot is empty, because the size changes only between chunks */
+        free(s->buffer);
+        s->buffer_bytes = chunk_size(w);
+        s->buffer = malloc(s->buffer_bytes);
+    }
+    if (s->buffer == NULL) {
         fail(w, DFS_ENOMEM, NULL);
         return 0;
     }
     s->content.p = s->buffer;
     *p = s->buffer + s->content.n;
-    return w->chunk_bytes - s->content.n;
+    return s->buffer_bytes - s->content.n;
 }
 
 void chunk_writer_commit(struct chunk_writer *w, size_t n)
 {
-    CHECK(w->filling != NULL && n <= w->chunk_bytes - w->filling->content.n);
+    CHECK(w->filling != NULL && n <= w->filling->buffer_bytes - w->filling->content.n);
     w->filling->content.n += n;
-    if (w->rc == 0 && w->filling->content.n == w->chunk_bytes)
+    if (w->rc == 0 && w->filling->content.n == w->filling->buffer_bytes)
         store_filled(w);
 }
 

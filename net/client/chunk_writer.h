@@ -12,8 +12,13 @@
 #include "net/client/manifest.h"
 #include "net/client/object_client.h"
 
+#define CHUNK_WRITER_GROWTH (MANIFEST_CHUNKS_MAX / 8)
+
 struct chunk_writer {
     size_t chunk_bytes;
+    /* If this is larger than chunk_bytes, the size of a chunk doubles after every CHUNK_WRITER_GROWTH chunks until it is this
+     * large, so that a far longer stream fits in the list. */
+    size_t grown_bytes_max;
     uint32_t window;            /* chunks in memory; at least 1 */
     struct object_request each; /* `assign_query`, `query`, `ids` and `verb` of every chunk; borrowed until done() */
     const char *name;           /* the chunks are named NAME-1, NAME-2 ...; NULL: they have no names */

@@ -107,6 +107,27 @@ int sync_object(struct sync_client *c, struct object_op *op)
     return op->rc;
 }
 
+static void on_one_done(struct object_op *op, int rc)
+{
+    size_t *running = op->req.arg;
+
+    if (--*running == 0)
+        on_object_done(op, rc);
+}
+
+void sync_objects(struct sync_client *c, struct object_op *const *ops, size_t count)
+{
+    size_t running = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        ops[i]->req.done = on_one_done;
+        ops[i]->req.arg = &running;
+        running += object_start(&c->objects, ops[i]) == 0;
+    }
+    if (running > 0)
+        loop_run(c->objects.loop);
+}
+
 static void on_batch_done(struct delete_batch *b, int rc)
 {
     (void)rc;

@@ -34,7 +34,9 @@ void sync_client_free(struct sync_client *c);
 
 /* As object_start(), and returns what came of it.  op->req.done is set here. */
 int sync_object(struct sync_client *c, struct object_op *op);
-/* The same for a batch and for a list of chunks; their `done` is set here. */
+/* Runs the operations side by side, and returns when each has its outcome.  req.done and req.arg are set here. */
+void sync_objects(struct sync_client *c, struct object_op *const *ops, size_t count);
+/* As sync_object(), for a batch and for a list of chunks; their `done` is set here. */
 int sync_delete_batch(struct sync_client *c, struct delete_batch *b);
 int sync_read_chunks(struct sync_client *c, struct chunk_reader *r);
 /* The client underneath, as for a chunk_writer: the caller runs its loop, and stops it in a callback. */

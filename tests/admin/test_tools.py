@@ -71,6 +71,7 @@ dfs('cleanup deletes no other files', 1, 'were not deleted', 'benchmark', 'clean
 dfs('a folder that cannot be made', 1, 'Not a directory', 'download', master, '-dir=list/down', fids['a.txt'])
 dfs('one that can', 0, 'a.txt', 'download', master, '-dir=new/deep/', fids['a.txt'])
 DOWNLOAD = ['download', master, '-list=list', '-dir=down']
+(work / 'list').write_text('[{"fileName":"a.txt","fi')
 dfs('what is no list', 1, 'is not what', *DOWNLOAD)
 (work / 'list').write_text(listed)
 dfs('it comes down', 0, 'sub/a.txt', *DOWNLOAD)

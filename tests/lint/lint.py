@@ -62,7 +62,9 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_replica',
     'store_raw',
     'store_entries',
+    'replica/file_listing',
     'tools/tools',
+    'tools/choice',
     'injected_bugs',
 )}
 # Plain values, which those three include.
@@ -387,7 +389,7 @@ def check_options(t):
         elif options.read(path) != want:
             yield f'{path} is not what `dfs help` prints: run `make man`'
     for command in options.commands(t.dfs()):
-        if command not in listed:
+        if {'upload': 'put', 'download': 'get', 'delete': 'rm'}.get(command, command) not in listed:
             yield f'no man page lists the options of `dfs {command}`'
         p = subprocess.run([t.dfs(), *command.split(), '-h'], capture_output=True, text=True, check=False)
         if p.returncode != 0 or not p.stdout.startswith(f'usage: dfs {command}'):

@@ -24,7 +24,8 @@ AT_VOLUME = [VOLUME + x for x in '''
     AllocateVolume BatchDelete DeleteCollection FetchAndWriteNeedle ReadAllNeedles ScrubVolume SetState VacuumVolumeCleanup
     VacuumVolumeCommit VacuumVolumeCompact VolumeConfigure VolumeConsolidateIndex VolumeCopy VolumeDelete VolumeMarkReadonly
     VolumeMarkWritable VolumeMount VolumeNeedleStatus VolumeServerLeave VolumeTailReceiver VolumeUnmount
-    ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take']
+    ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take',
+                                               '/dfs_pb.Files/List']
 AT_MASTER = [MASTER + x for x in ('RaftAddServer', 'RaftRemoveServer', 'RaftLeadershipTransfer')]
 
 

@@ -26,7 +26,7 @@ static inline const struct call_deps *deps_of(const struct rpc *c)
     return c->arg;
 }
 
-extern const struct rpc_method copy_calls[], delete_calls[], file_calls[], record_calls[], scrub_calls[], server_calls[],
-    tail_calls[], vacuum_calls[], volume_calls[];
+extern const struct rpc_method copy_calls[], delete_calls[], file_calls[], list_calls[], record_calls[], scrub_calls[],
+    server_calls[], tail_calls[], vacuum_calls[], volume_calls[];
 
 #endif

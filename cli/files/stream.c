@@ -1,0 +1,52 @@
+/* Retries reads and writes after a signal, and waits where a descriptor is not ready. */
+#include "cli/files/stream.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <unistd.h>
+
+static bool is_ready(int fd, short events, int timeout_ms)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = events}, 1, timeout_ms) == 1;
+}
+
+/* After a call that has failed with errno. */
+static bool should_retry(int fd, short events)
+{
+    return errno == EINTR || (errno == EAGAIN && (is_ready(fd, events, -1) || errno == EINTR));
+}
+
+bool stream_is_readable(int fd)
+{
+    return is_ready(fd, POLLIN, 0);
+}
+
+ssize_t stream_read(int fd, void *out, size_t n)
+{
+    ssize_t got;
+
+    do
+        got = read(fd, out, n);
+    while (got == -1 && should_retry(fd, POLLIN));
+    return got;
+}
+
+int stream_write(int fd, struct bytes in)
+{
+    while (in.n > 0) {
+        ssize_t n = write(fd, in.p, in.n);
+
+        if (n != -1)
+            in = bytes_of(in.p + n, in.n - (size_t)n);
+        else if (!should_retry(fd, POLLOUT))
+            return -1;
+    }
+    return 0;
+}
+
+void stream_exit_if_closed(int error)
+{
+    if (error == EPIPE && signal(SIGPIPE, SIG_DFL) != SIG_ERR)
+        (void)raise(SIGPIPE);
+}
