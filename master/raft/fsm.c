@@ -33,7 +33,7 @@ static void code_location(struct codec *c, struct fsm_location *p)
     codec_u8(c, &p->use);
     codec_text(c, p->uuid, sizeof p->uuid);
     codec_text(c, p->server, sizeof p->server);
-    codec_require(c, p->use <= LOCATION_REPLACED);
+    codec_require(c, p->use <= LOCATION_BOTH_DRAINING);
 }
 
 static void code_plan(struct codec *c, struct fsm_plan *p)

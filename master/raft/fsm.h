@@ -31,7 +31,7 @@ enum feature_version {
     FEATURE_SETS,         /* replica sets */
     FEATURE_MIN_REPLICAS, /* writes to under-replicated volumes */
     FEATURE_JOURNALS,     /* journal registers */
-    FEATURE_POLICIES,     /* policies of collections */
+    FEATURE_POLICIES,     /* policies of collections, and drains of single directories */
     FEATURE_LATEST = FEATURE_POLICIES,
 };
 
@@ -55,7 +55,14 @@ struct fsm_ids {
     char cluster_key[CLUSTER_KEY_BYTES + 1];
 };
 
-enum location_use { LOCATION_IN_USE, LOCATION_DRAINING, LOCATION_REPLACED };
+/* The drain of a server and that of one directory are marked independently, so that cancelling one leaves the other. */
+enum location_use {
+    LOCATION_IN_USE,
+    LOCATION_DRAINING, /* with its whole server */
+    LOCATION_REPLACED,
+    LOCATION_DISK_DRAINING, /* alone; from FEATURE_POLICIES on, as is the next */
+    LOCATION_BOTH_DRAINING,
+};
 
 /* A location: one data directory of a volume server. */
 struct fsm_location {
@@ -64,6 +71,21 @@ struct fsm_location {
     char uuid[UUID_BYTES + 1];
     char server[ADDR_TEXT_MAX]; /* "host:port" */
 };
+
+static inline bool fsm_location_server_drains(const struct fsm_location *l)
+{
+    return l->use == LOCATION_DRAINING || l->use == LOCATION_BOTH_DRAINING;
+}
+
+static inline bool fsm_location_disk_drains(const struct fsm_location *l)
+{
+    return l->use == LOCATION_DISK_DRAINING || l->use == LOCATION_BOTH_DRAINING;
+}
+
+static inline void fsm_location_set_drains(struct fsm_location *l, bool server, bool disk)
+{
+    l->use = server ? (disk ? LOCATION_BOTH_DRAINING : LOCATION_DRAINING) : disk ? LOCATION_DISK_DRAINING : LOCATION_IN_USE;
+}
 
 /* A volume that is being created. */
 struct fsm_plan {

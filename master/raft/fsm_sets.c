@@ -106,10 +106,11 @@ bool set_record_is_valid(const struct set_record *set)
 
 static void code_member(struct codec *c, struct set_member *m)
 {
-    uint32_t word = c->reads ? 0 : (uint32_t)m->role << 30 | (uint32_t)m->part << 24 | m->location;
+    uint32_t word = c->reads ? 0 : (uint32_t)m->role << 30 | (uint32_t)m->leaving << 29 | (uint32_t)m->part << 24 | m->location;
 
     codec_u32(c, &word);
-    *m = (struct set_member){.location = word & 0xffffff, .part = word >> 24 & 63, .role = word >> 30 & 3};
+    *m = (struct set_member){
+        .location = word & 0xffffff, .part = word >> 24 & 31, .leaving = word >> 29 & 1, .role = word >> 30 & 3};
 }
 
 void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set)

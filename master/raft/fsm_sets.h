@@ -8,7 +8,7 @@
  *   20      1     replication
  *   21      1     flags
  *   22      1     members
- *   23      4     each: role (2 bits), part (6), location (24) */
+ *   23      4     each: role (2 bits), leaving (1), part (5), location (24) */
 #ifndef DFS_MASTER_RAFT_FSM_SETS_H
 #define DFS_MASTER_RAFT_FSM_SETS_H
 
@@ -31,8 +31,9 @@ enum replica_role {
 
 struct set_member {
     uint32_t location : 24;
-    uint32_t part : 6; /* 0 = all of the volume */
-    uint32_t role : 2; /* enum replica_role */
+    uint32_t part : 5;    /* 0 = all of the volume */
+    uint32_t leaving : 1; /* an operator's move retires it after the backfill; 0.1.0 stores this bit and ignores it */
+    uint32_t role : 2;    /* enum replica_role */
 };
 
 enum set_flag {

@@ -278,6 +278,18 @@ static void describe_move(const struct replica_note *c, DfsPb__ReplicaOrder *ord
     order->source_may_remain = !(set.flags & SET_IS_UNMANAGED) || fsm->locations[a->locations[c->dir] - 1].use != LOCATION_IN_USE;
 }
 
+/* The server chooses the directory of a new volume, so it must know the drained ones. */
+static void add_draining_dirs(const struct session *a, DfsPb__SetUpdate *message, char *uuids[DATA_NODE_UUIDS_MAX])
+{
+    message->draining_uuids = uuids;
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        const struct fsm_location *location = &a->controller->fsm->locations[a->locations[i] - 1];
+
+        if (fsm_location_disk_drains(location))
+            uuids[message->n_draining_uuids++] = pb_text(location->uuid);
+    }
+}
+
 static void add_orders(struct session *a, struct update *l)
 {
     size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
@@ -303,7 +315,7 @@ static int send_next(struct session *a)
 {
     struct update l = {.message = DFS_PB__SET_UPDATE__INIT, .locations = a->moved};
     uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
-    char shown[FENCING_TOKEN_TEXT_MAX] = "";
+    char shown[FENCING_TOKEN_TEXT_MAX] = "", *draining[DATA_NODE_UUIDS_MAX];
     struct fencing_token fencing_token;
 
     if (!a->greeted && master_fencing_token(a->controller->master, &fencing_token) == 0)
@@ -314,8 +326,10 @@ static int send_next(struct session *a)
     a->sets.count -= count;
     if (a->sets.count == 0)
         add_orders(a, &l);
-    if (a->sets.count + a->orders.count == 0 && may_grant_lease(a))
+    if (a->sets.count + a->orders.count == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
+        add_draining_dirs(a, &l.message, draining);
+    }
     return send_update(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
 }
 

@@ -52,7 +52,9 @@ struct node_uuid {
     struct data_node *node;
     uint64_t room_bytes; /* for a new replica; reported by servers that support sets */
     uint64_t newest_ns;  /* of its newest write; 0 = not reported */
+    uint64_t stored_bytes; /* the sum of its replicas' sizes */
     uint8_t disk_type;
+    bool draining; /* it takes no new data, and its replicas are moved away: master/repair/disk_drain.h */
 };
 
 /* Sums over some of a server's disks. */

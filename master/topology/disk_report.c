@@ -42,6 +42,8 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
             .total_bytes = r->total_bytes,
             .free_bytes = min_u64(r->free_bytes, r->total_bytes),
             .trash_bytes = min_u64(r->trash_bytes, r->total_bytes),
+            .draining = r->draining != 0,
+            .unserved = r->unserved,
         };
         if (uuid_is_text(bytes_str(r->uuid)))
             memcpy(n->disks[i].uuid, r->uuid, sizeof n->disks[i].uuid);
@@ -52,6 +54,8 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
 
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number)
 {
+    if (number < n->disk_count && n->disks[number].number == number)
+        return &n->disks[number];
     for (uint32_t i = 0; i < n->disk_count; i++)
         if (n->disks[i].number == number)
             return &n->disks[i];
@@ -64,4 +68,11 @@ const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, cons
         if (strcmp(n->disks[i].uuid, uuid) == 0)
             return &n->disks[i];
     return NULL;
+}
+
+bool data_node_same_device(const struct data_node *n, uint32_t a, uint32_t b)
+{
+    const struct disk_report *x = data_node_disk(n, a), *y = data_node_disk(n, b);
+
+    return a == b || (x != NULL && y != NULL && x->device == y->device);
 }

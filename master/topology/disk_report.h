@@ -35,6 +35,8 @@ struct disk_report {
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes; /* of its file system */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
+    bool draining;                    /* the server has learned of its drain */
+    uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
 };
 
 /* Replaces n->disks with copies of the first DATA_NODE_UUIDS_MAX reports.  If out of memory, the server has none. */
@@ -42,5 +44,7 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, struct M
 /* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);
 const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid);
+/* Whether the directories with these numbers are known to share a file system. */
+bool data_node_same_device(const struct data_node *n, uint32_t a, uint32_t b);
 
 #endif

@@ -211,6 +211,12 @@ void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uu
         kept = tsearch(u->text, &t->uuids, order_by_text);
         n->uuid_count += kept != NULL && *kept == u->text;
     }
+    for (uint32_t i = 0; i < n->volume_count; i++) {
+        const struct replica *r = topo_volume_replica(n->volumes[i], n);
+
+        if (r->disk_id < n->uuid_count)
+            n->uuids[r->disk_id].stored_bytes += replica_disk_bytes(r);
+    }
 }
 
 void topology_set_loading(struct topology *t, struct data_node *n, bool loading)
@@ -540,6 +546,8 @@ static void count_replica(const struct replica *r, int64_t sign)
     r->node->stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
     share->stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
     share->volume_count += (uint64_t)sign;
+    if (r->disk_id < r->node->uuid_count)
+        r->node->uuids[r->disk_id].stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
 }
 
 /* Every change of a volume's replicas is bracketed by these two.  The first takes the volume out of all sums ... */

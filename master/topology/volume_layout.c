@@ -112,6 +112,11 @@ uint32_t volume_layout_write_targets(const struct topo_volume *v, uint32_t out[L
     return has_enough_replicas(v) && (v->degraded || count == listed) ? count : 0;
 }
 
+static bool is_on_draining_disk(const struct replica *r)
+{
+    return r->located && r->disk_id < r->node->uuid_count && r->node->uuids[r->disk_id].draining;
+}
+
 /* The reasons that do not concern space. */
 static const char *why_unavailable(const struct topo_volume *v)
 {
@@ -131,6 +136,8 @@ static const char *why_unavailable(const struct topo_volume *v)
             return v->replicas[i].node->avoided;
         else if (v->replicas[i].node->draining)
             return "on a server that is being drained";
+        else if (is_on_draining_disk(&v->replicas[i]))
+            return "on a disk that is being drained";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (!v->replicas[i].node->supports_journals && volume_layout_role(v->layout) != COLLECTION_USER)
             return "on a server that does not support journals";

@@ -7,13 +7,16 @@
 
 #include "volume/engine/store.h"
 
-/* Closes the volume and renames its files, unless they were removed along with their directory. Returns DFS_ENOVOLUME,
- * DFS_ELOADING, DFS_EBUSY or a disk error. */
+/* Closes the volume and renames its files, unless they were removed along with their directory. In a draining
+ * directory that cannot be written, the volume leaves the store at once, and its files are renamed later if the disk allows.
+ * Returns DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY or a disk error. */
 int store_quarantine(struct store *s, uint32_t volume_id);
 /* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or store_has_unserved(). */
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id);
 /* Returns whether the volume is present but unmounted, erasure-coded or on a remote tier. Does not block. */
 bool store_has_unserved(struct store *s, uint32_t volume_id);
+/* Counts such volumes in one directory. Does not block. */
+uint32_t store_count_unserved(struct store *s, uint32_t dir_index);
 
 struct quarantined {
     uint32_t volume_id, dir_index;
@@ -31,6 +34,11 @@ int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, s
 /* Registers fn, which runs on the deleting thread after a volume's files are gone, for whatever reason, and before the volume
  * leaves the store. There is one listener, which must be registered before volumes are loaded. */
 void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg);
+
+/* Marks the directories with these uuids as draining, and all others as not. A draining directory has no free slots. The mark is
+ * not stored: the leader sends it with every lease. Does not block. */
+void store_set_draining(struct store *s, char *const *uuids, size_t count);
+bool store_is_draining(struct store *s, uint32_t dir_index);
 
 /* Checks that files can be created. DFS_EREADONLY; DFS_EIO: unhealthy disk; DFS_EUNAVAILABLE: the directory was replaced. */
 int store_dir_writable(struct store *s, uint32_t dir_index);

@@ -166,6 +166,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .offline = atomic_load_explicit(&loc->offline, memory_order_relaxed),
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
         .read_only = loc->read_only,
+        .draining = atomic_load(&loc->draining),
         .disk = disk_monitor_status(loc->monitor),
         .dirty_bytes = wb.dirty_bytes,
         .window_bytes = wb.window_bytes,

@@ -146,9 +146,10 @@ static void look_in_directory(void *arg)
 {
     struct look *l = arg;
     struct store *s = l->loc->store;
+    bool has_retired_files = atomic_load(&l->loc->has_abandoned) && atomic_load(&l->loc->draining);
     int rc = disk_location_verify(l->loc);
 
-    if (rc == 0)
+    if (rc == 0 && !has_retired_files) /* they must not keep their volumes out of the other directories */
         rc = disk_list(l->loc->dir, on_name, l);
     pthread_mutex_lock(&s->lock);
     if (rc == 0)
@@ -208,6 +209,17 @@ bool store_has_shards(struct store *s, uint32_t id)
 bool store_has_unserved(struct store *s, uint32_t volume_id)
 {
     return is_taken(s, volume_id, REMOTE);
+}
+
+uint32_t store_count_unserved(struct store *s, uint32_t dir_index)
+{
+    uint32_t count = 0;
+
+    pthread_mutex_lock(&s->lock);
+    for (const struct taken_id *t = s->taken; s->taken_count > 0 && t < s->taken + s->taken_count; t++)
+        count += t->location_index == dir_index && t->what != texts[LEFTOVER] && t->what != texts[SECOND];
+    pthread_mutex_unlock(&s->lock);
+    return count;
 }
 
 uint32_t store_max_volume_id(struct store *s)

@@ -3,6 +3,7 @@
 
 #include "net/grpc/pb_text.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_quarantine.h"
 
 static MasterPb__DiskState state_of(const struct location_info *loc)
 {
@@ -42,6 +43,8 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_repo
         r->total_bytes = loc.total_bytes;
         r->free_bytes = loc.free_bytes;
         r->trash_bytes = loc.trash_bytes;
+        r->draining = loc.draining;
+        r->unserved = loc.draining ? store_count_unserved(s, i) : 0;
         m->disks[m->n_disks++] = r;
     }
 }

@@ -88,6 +88,8 @@ static void why_not(const struct location_info *loc, char *out, size_t cap)
         (void)snprintf(out, cap, "the disk of '%.100s' has %s", loc->dir_as_given, disk_state_name(loc->disk.state));
     else if (loc->offline)
         (void)snprintf(out, cap, "data directory '%.100s' is missing", loc->dir_as_given);
+    else if (loc->draining)
+        (void)snprintf(out, cap, "data directory '%.100s' is being drained", loc->dir_as_given);
     else if (loc->low_space)
         (void)snprintf(out, cap, "data directory '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,
                        loc->free_bytes >> 20);

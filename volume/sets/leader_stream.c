@@ -11,6 +11,7 @@
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
 
 #define REPORTS_MAX       512u /* in one heartbeat */
@@ -216,6 +217,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
         return;
     bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
     a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
+    store_set_draining(a->table->store, m->draining_uuids, m->n_draining_uuids);
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
     if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)

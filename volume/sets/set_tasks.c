@@ -123,12 +123,14 @@ static void done_task(struct work *w)
     set_tasks_wake(h);
 }
 
-/* The leader sends an order only once, so a removal stays pending until the disk can execute it. */
+/* The leader sends an order only once, so a removal stays pending until the disk can execute it. A draining disk is
+ * not expected to recover. */
 static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
 {
     struct volume_info v;
     return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
-           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
+           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0 &&
+           !(c->set_task == SET_TASK_QUARANTINE && store_is_draining(h->table->store, v.location_index));
 }
 
 static bool has_to_wait(const struct local_replica *c)

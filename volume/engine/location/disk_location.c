@@ -101,7 +101,8 @@ uint32_t disk_location_free_slots(struct disk_location *loc)
     uint32_t max = disk_location_max_volumes(loc);
     uint32_t used = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
 
-    if (loc->read_only || loc->state != DIR_IN_USE || atomic_load_explicit(&loc->low_space, memory_order_relaxed) ||
+    if (loc->read_only || loc->state != DIR_IN_USE || loc->draining ||
+        atomic_load_explicit(&loc->low_space, memory_order_relaxed) ||
         atomic_load_explicit(&loc->offline, memory_order_relaxed) || disk_location_no_write(loc) != 0)
         return 0;
     return used < max ? max - used : 0;

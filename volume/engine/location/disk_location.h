@@ -75,6 +75,8 @@ struct disk_location {
     bool max_volumes_auto;
     atomic_uint volume_count;
     atomic_bool low_space, offline;
+    atomic_bool draining;           /* store_set_draining() */
+    atomic_bool has_abandoned;      /* store_quarantine() has given up a volume here that it could not rename */
     _Atomic uint64_t full_below_bytes; /* free space at which a write has found no room, and a little more; 0 = none did */
     struct disk_monitor *monitor;
     atomic_bool monitored;          /* its threads run: only in a server */
@@ -118,7 +120,7 @@ struct disk_location {
 };
 
 /* ---- disk_location.c ---- */
-/* Slots left for new volumes; 0 when low or offline, or when its disk is not healthy. */
+/* Slots left for new volumes; 0 when low, offline or draining, or when its disk is not healthy. */
 uint32_t disk_location_free_slots(struct disk_location *loc);
 uint32_t disk_location_max_volumes(struct disk_location *loc);
 /* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */

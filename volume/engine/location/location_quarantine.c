@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
@@ -27,6 +28,26 @@ int store_dir_writable(struct store *s, uint32_t dir_index)
 bool store_dir_release_reserve(struct store *s, uint32_t dir_index)
 {
     return location_ballast_release(s->locations[dir_index]);
+}
+
+void store_set_draining(struct store *s, char *const *uuids, size_t count)
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+        bool on = false;
+
+        for (size_t k = 0; k < count; k++)
+            on |= strcmp(uuids[k], loc->uuid) == 0;
+        if (atomic_exchange(&loc->draining, on) == on)
+            continue;
+        log_info("data directory '%s' is %s", loc->dir_as_given, on ? "being drained" : "no longer being drained");
+        shared_changed(&s->shared);
+    }
+}
+
+bool store_is_draining(struct store *s, uint32_t dir_index)
+{
+    return atomic_load(&s->locations[dir_index]->draining);
 }
 
 /* ---- quarantining ---- */
@@ -125,6 +146,42 @@ static bool is_unlinked(struct volume *v)
     return unlinked;
 }
 
+/* Runs on the directory's writer, which may be waiting for the disk for a long time. */
+static void close_abandoned(struct writer_cmd *cmd)
+{
+    struct volume *v = cmd->volume;
+    struct move m = {.loc = v->location, .volume_id = v->id, .second = clock_wall_s()};
+
+    (void)volume_close(v);
+    if (disk_location_verify(m.loc) != 0 || move_volume(&m, v) != 0)
+        log_warning("the files '%s.*' of a retired replica cannot be renamed, and stay on the drained disk", v->base);
+    volume_unref(v);
+    free(cmd);
+}
+
+/* Frees the volume id for another directory, without waiting for the disk. */
+static int abandon(struct store *s, struct volume *v)
+{
+    struct writer_cmd *cmd = malloc(sizeof *cmd);
+    unsigned before = atomic_load(&v->no_write);
+
+    if (cmd == NULL)
+        return DFS_ENOMEM;
+    do {
+        if ((before & VOLUME_CLOSING) != 0 || (before & (VOLUME_LOADING | VOLUME_BROKEN)) == VOLUME_LOADING) {
+            free(cmd);
+            return DFS_EBUSY;
+        }
+    } while (!atomic_compare_exchange_weak(&v->no_write, &before, before | VOLUME_CLOSING));
+    atomic_store(&v->location->has_abandoned, true);
+    store_table_remove(s, v);
+    volume_ref(v);
+    *cmd = (struct writer_cmd){.run = close_abandoned, .volume = v};
+    writer_post(v->location->inbox, cmd);
+    shared_changed(&s->shared);
+    return 0;
+}
+
 int store_quarantine(struct store *s, uint32_t volume_id)
 {
     struct volume *v = store_get(s, volume_id);
@@ -135,6 +192,11 @@ int store_quarantine(struct store *s, uint32_t volume_id)
         return DFS_ENOVOLUME;
     m.loc = v->location;
     rc = store_dir_writable(s, m.loc->index);
+    if (rc != 0 && atomic_load(&m.loc->draining)) {
+        rc = abandon(s, v);
+        volume_unref(v);
+        return rc;
+    }
     bool removed = rc == DFS_EUNAVAILABLE && is_unlinked(v);
     if (rc == 0 || removed)
         rc = store_close_for_good(v);
