@@ -38,6 +38,8 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_COLLECTION_RM] = tool_collection_rm,
     [CMD_SCRUB] = tool_scrub,
     [CMD_VACUUM] = tool_vacuum,
+    [CMD_DISK_DRAIN] = tool_disk_drain,
+    [CMD_MOVE] = tool_move,
     [CMD_ACCEPT] = tool_accept,
     [CMD_DISK_REPLACE] = tool_disk_replace,
     [CMD_DISK_CLEAR] = tool_disk_clear,

@@ -77,6 +77,8 @@ enum command_id {
     CMD_CLUSTER,
     CMD_BALANCE,
     CMD_DRAIN,
+    CMD_DISK_DRAIN,
+    CMD_MOVE,
     CMD_ACCEPT,
     CMD_SEAL,
     CMD_UNSEAL,
@@ -115,7 +117,8 @@ typedef __uint128_t option_scope;
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
 #define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
 #define IN_DISK_SWAP (IN(DISK_REPLACE) | IN(DISK_CLEAR))
-#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(STATUS) | IN(CLUSTER) | IN(BALANCE) | IN(DRAIN) | IN(ACCEPT))
+#define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
+#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(STATUS) | IN(CLUSTER) | IN_MOVES | IN(ACCEPT))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
@@ -124,7 +127,7 @@ typedef __uint128_t option_scope;
 #define IN_DRY_RUN \
     (IN(DELETE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
      IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
-     IN(ACCEPT) | IN(DISK_REPLACE))
+     IN_MOVES | IN(ACCEPT) | IN(DISK_REPLACE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

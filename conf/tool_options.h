@@ -38,6 +38,7 @@ struct tool_options {
     bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
+    bool waits_for_balance;     /* separate from `wait`, whose default differs */
     bool json, now, apply, cancel, wait, watch, dry_run;
 };
 

@@ -1,5 +1,5 @@
-/* dfs balance, dfs volume drain, dfs volume accept and dfs cluster repair each send one request to the leader and print its
- * response.  dfs cluster scrub and clear-disk send one request to a volume server. */
+/* dfs volume accept and dfs cluster repair each send one request to the leader and print its response.  dfs cluster scrub and
+ * clear-disk send one request to a volume server. */
 #include <stdio.h>
 #include <string.h>
 
@@ -16,17 +16,6 @@ static int post_and_print(const char *tool, const struct tool_options *o, const 
     status = admin_print(&a, admin_post(&a, target));
     admin_close(&a);
     return status;
-}
-
-int tool_balance(const struct tool_options *o)
-{
-    struct admin_target target = admin_target("/vol/balance");
-
-    if (o->apply && o->cancel)
-        return tool_usage("balance", "specify -apply or -cancel, not both");
-    admin_target_flag(&target, "apply", o->apply);
-    admin_target_flag(&target, "cancel", o->cancel);
-    return post_and_print("balance", o, &target);
 }
 
 int tool_repair(const struct tool_options *o)
@@ -60,34 +49,6 @@ int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv)
         printf("%s is scrubbing volume %s.\n", argv[0], argv[1]);
     admin_close(&a);
     return admin_print(&a, response);
-}
-
-static enum admin_progress judge_drain(const json_t *response)
-{
-    if (json_is_true(json_object_get(response, "MayBeStopped")))
-        return ADMIN_DONE;
-    return json_is_false(json_object_get(response, "Draining")) ? ADMIN_FAILED : ADMIN_RUNNING;
-}
-
-int tool_drain(const struct tool_options *o, int argc, char **argv)
-{
-    struct admin_target query = admin_target("/vol/drain"), change;
-    char server[ADDR_TEXT_MAX];
-    struct admin a;
-    int status;
-
-    if (argc != 1)
-        return tool_usage("volume drain", "name one volume server as host:port");
-    if ((status = tool_parse_server("volume drain", argv[0], server)) != 0 || (status = admin_open(&a, "volume drain", o)) != 0)
-        return status;
-    admin_target_text(&query, "server", server);
-    change = query;
-    admin_target_flag(&change, o->cancel ? "cancel" : "apply", true);
-    status = admin_print(&a, admin_post(&a, &change));
-    if (status == 0 && !o->cancel && o->wait)
-        status = admin_follow(&a, &(struct admin_request){.method = HTTP_POST, .target = &query}, judge_drain);
-    admin_close(&a);
-    return status;
 }
 
 int tool_accept(const struct tool_options *o, int argc, char **argv)

@@ -33,6 +33,9 @@ int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv);
 int tool_disk_clear(const struct tool_options *o, int argc, char **argv);
 int tool_disk_replace(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
+/* argv: a server and a directory; a volume, an optional source, and a target. */
+int tool_disk_drain(const struct tool_options *o, int argc, char **argv);
+int tool_move(const struct tool_options *o, int argc, char **argv);
 int tool_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: volume ids, or none for -collection or for all volumes.  They fail if errors or corrupt records remain. */
 int tool_scrub(const struct tool_options *o, int argc, char **argv);

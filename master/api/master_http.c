@@ -415,6 +415,8 @@ static const struct master_route routes[] = {
     {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, master_repair},
     {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, master_balance},
     {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, master_drain},
+    {"/vol/move", PERM_ADMIN, 0, BY_LEADER, master_move},
+    {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
     {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},

@@ -6,16 +6,33 @@
 #include "master/repair/drain.h"
 #include "needle/err.h"
 
-/* Returns the planner, or responds with an error and returns NULL. */
-static struct repair *planner_of(struct master_req *q)
+static bool has_one_server_with_disks(const struct topology *t)
 {
-    if (planner_ready(q->master->repair))
-        return q->master->repair;
+    return t->node_count == 1 && t->nodes->up && t->nodes->disk_count > 1;
+}
+
+struct repair *master_req_planner(struct master_req *q, bool for_plan)
+{
+    struct master_server *m = q->master;
+    bool is_alone = has_one_server_with_disks(&m->topology);
+    bool lacks_sets = is_alone && raft_cluster_fsm(m->raft)->sets.rows.count < m->topology.volume_count; /* they have just begun */
+
+    if (controller_is_active(m->controller) ? planner_ready(m->repair) && !(for_plan && lacks_sets) : for_plan && is_alone)
+        return m->repair;
     if (controller_is_active(q->master->controller))
         master_reply_rejected(q, 503, "starting", "%s", replica_status_why_not_ready(q->master));
     else
         http_reply_error(q->http, 409, "%s", replica_status_why_not_ready(q->master));
     return NULL;
+}
+
+bool master_req_may_move(struct master_req *q)
+{
+    if (planner_ready(q->master->repair))
+        return true;
+    raft_cluster_want_sets(q->master->raft);
+    master_reply_rejected(q, 503, "starting", "the masters are starting to keep replica sets, which all of them must support");
+    return false;
 }
 
 static bool asks(const struct master_req *q, const char *what)
@@ -30,7 +47,7 @@ static const char *server_of(const struct master_req *q)
     return server.n > 0 ? server.p : "";
 }
 
-static struct reporter begin_story(const struct master_req *q, struct jsonw *w)
+struct reporter master_req_begin_story(const struct master_req *q, struct jsonw *w)
 {
     jsonw_init(w, master_req_pretty(q));
     jsonw_object(w);
@@ -53,7 +70,7 @@ static bool give_up_dirs(struct master_req *q)
 
     if (count == 0)
         return false;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
 
     reportf(&s, "%s now declared lost.", phrase_count(count, "missing directory is", "missing directories are").text);
     end_array_and_reply(q, &w);
@@ -62,12 +79,12 @@ static bool give_up_dirs(struct master_req *q)
 
 void master_repair(struct master_req *q)
 {
-    struct repair *r = give_up_dirs(q) ? NULL : planner_of(q);
+    struct repair *r = give_up_dirs(q) ? NULL : master_req_planner(q, false);
     struct jsonw w;
 
     if (r == NULL)
         return;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
 
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
@@ -83,27 +100,65 @@ static void put_moves(struct jsonw *w, const struct balance_plan *plan)
         jsonw_put_u64(w, "Size", m->bytes);
         jsonw_put_str(w, "From", m->from->url);
         jsonw_put_str(w, "To", m->to->url);
+        jsonw_put_u64(w, "FromDisk", m->from_dir);
+        jsonw_put_u64(w, "ToDisk", m->to_dir);
         jsonw_object_end(w);
     }
 }
 
+static void end_balance_reply(struct master_req *q, struct jsonw *w, const struct balance_plan *plan)
+{
+    const struct balance *b = &q->master->repair->balance;
+    bool has_ended = b->was_asked && !b->on && asks(q, "apply");
+
+    jsonw_array_end(w);
+    jsonw_put_bool(w, "Done", has_ended && !b->cancelled && b->failures == 0);
+    jsonw_put_bool(w, "Failed", has_ended && (b->cancelled || b->failures > 0));
+    jsonw_put_array(w, "Moves");
+    put_moves(w, plan);
+    end_array_and_reply(q, w);
+}
+
+/* A balance ends with its leader, so the next one plans again for a client that follows it. */
+static void follow_balance(struct master_req *q, struct repair *r)
+{
+    struct balance_plan plan = {0};
+    struct jsonw w;
+    struct reporter s = master_req_begin_story(q, &w);
+
+    if (!r->balance.was_asked && asks(q, "apply") && balance_may_resume(r)) {
+        balance_plan(r, &plan);
+        balance_apply(r, &plan);
+    }
+    balance_say(r, &s);
+    end_balance_reply(q, &w, &plan);
+}
+
 void master_balance(struct master_req *q)
 {
-    struct repair *r = planner_of(q);
+    bool cancel = asks(q, "cancel"), follow = asks(q, "follow") && !cancel;
+    struct repair *r = master_req_planner(q, !cancel && !follow);
     struct balance_plan plan = {0};
     struct jsonw w;
 
     if (r == NULL)
         return;
-    struct reporter s = begin_story(q, &w);
+    if (follow) {
+        follow_balance(q, r);
+        return;
+    }
+    if (!cancel && !r->balance.on)
+        balance_plan(r, &plan);
+    if (plan.count > 0 && asks(q, "apply") && !master_req_may_move(q))
+        return;
+    struct reporter s = master_req_begin_story(q, &w);
 
-    if (asks(q, "cancel")) {
+    if (cancel) {
         reportf(&s, "%s", r->balance.on ? "The balance is cancelled." : "No balance is in progress.");
         balance_cancel(r);
     } else if (r->balance.on) {
         reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
     } else {
-        balance_plan(r, &plan);
         balance_describe(&plan, &s);
         if (!repair_stats_settled(&r->repair_stats))
             reportf(&s, "Volumes that are being repaired, moved or compared were skipped.");
@@ -114,23 +169,28 @@ void master_balance(struct master_req *q)
         reportf(&s, "%s",
                 r->balance.on ? "Started: `dfs cluster status` shows the progress."
                               : "This was a dry run: -apply makes these moves.");
-    jsonw_array_end(&w);
-    jsonw_put_array(&w, "Moves");
-    put_moves(&w, &plan);
-    end_array_and_reply(q, &w);
+    end_balance_reply(q, &w, &plan);
 }
 
 static void reply_drain(struct master_req *q, bool on)
 {
+    uint32_t disks = drain_count_disks(q->master->repair, server_of(q));
+    bool checked = asks(q, "check") && !asks(q, "apply") && !asks(q, "cancel");
     struct jsonw w;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
     bool done = on && drain_say(q->master->repair, server_of(q), &s);
 
-    if (!on)
+    if (!on && checked)
+        drain_say_dry_run(q->master->repair, server_of(q), &s);
+    else if (!on)
         reportf(&s, "%s is not being drained.", server_of(q));
+    if (!on && disks > 0)
+        reportf(&s, "%s still drained: `dfs disk drain -cancel` ends that.",
+                phrase_count(disks, "of its disks is", "of its disks are").text);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
     jsonw_put_bool(&w, "MayBeStopped", done);
+    jsonw_put_bool(&w, "Checked", checked);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -149,7 +209,7 @@ static void on_drain_set(void *arg, int rc, const char *why)
 
 void master_drain(struct master_req *q)
 {
-    struct repair *r = planner_of(q);
+    struct repair *r = master_req_planner(q, false);
     struct stats_examples missing = {0};
     bool on = false, cancel = asks(q, "cancel");
     const char *url = server_of(q);
@@ -159,11 +219,11 @@ void master_drain(struct master_req *q)
     struct reporter s = planner_speaker(r, &missing);
 
     if (drain_is_on(r, url, &on) != 0)
-        http_reply_error(q->http, 404, "unknown volume server '%.100s': use the address that /dir/status shows", url);
+        http_reply_error(q->http, 404, "unknown volume server '%.100s': `dfs node ls` lists the servers", url);
+    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !drain_is_possible(r, url, &s))
+        http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);
-    else if (!cancel && !on && !drain_is_possible(r, url, &s))
-        http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (drain_set(r, url, !cancel, on_drain_set, q) != 0)
         master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
     else
@@ -172,7 +232,7 @@ void master_drain(struct master_req *q)
 
 void master_accept(struct master_req *q)
 {
-    struct repair *r = planner_of(q);
+    struct repair *r = master_req_planner(q, false);
     struct stats_examples said = {0};
     struct jsonw w;
     uint64_t id;
@@ -191,7 +251,7 @@ void master_accept(struct master_req *q)
     } else if (rc != 0) {
         http_reply_error(q->http, rc == DFS_ENOTFOUND ? 404 : 409, "%s", said.first[0]);
     } else {
-        begin_story(q, &w);
+        master_req_begin_story(q, &w);
         for (uint32_t i = 0; i < said.count; i++)
             report_to_json(&w, said.first[i]);
         end_array_and_reply(q, &w);

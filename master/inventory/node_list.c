@@ -6,7 +6,7 @@
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/selection.h"
-#include "master/repair/planner.h"
+#include "master/repair/disk_drain.h"
 #include "master/topology/disk_report.h"
 
 enum node_state {
@@ -230,8 +230,9 @@ const struct list_kind inventory_nodes = {
 static bool is_draining(struct master_server *m, const struct data_node *n, const char *uuid)
 {
     uint32_t number = master_leads(m) && uuid[0] != '\0' ? locations_find(&m->grower.plans.locations, uuid, n->url) : 0;
+    const struct fsm_location *location = number != 0 ? &raft_cluster_fsm(m->raft)->locations[number - 1] : NULL;
 
-    return number != 0 && raft_cluster_fsm(m->raft)->locations[number - 1].use == LOCATION_DRAINING;
+    return location != NULL && (fsm_location_server_drains(location) || fsm_location_disk_drains(location));
 }
 
 /* d->path is NULL for a server that reports only the uuids of its directories. */
@@ -243,6 +244,11 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
     if (is_draining(p->master, n, d->uuid)) {
         bool is_empty = d->path != NULL ? d->volumes == 0 && d->state != DISK_REPORT_LOADING : n->volume_count == 0;
 
+        if (d->number < n->uuid_count && n->uuids[d->number].draining && n->repair_node != NULL) {
+            struct stats_server left = disk_drain_left(n->repair_node, d->number);
+
+            is_empty = left.volumes == 0 && !left.is_unconfirmed;
+        }
         states |= STATE_BIT(is_empty ? DISK_DRAINED : DISK_DRAINING);
     }
     if ((states & p->states) == 0 || (p->disk_type != DISK_TYPE_ANY && d->disk_type != p->disk_type))

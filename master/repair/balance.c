@@ -1,10 +1,14 @@
-/* Plans the moves that even out the fullness of servers. */
+/* Plans the moves that even out the fullness of servers and of their disks. */
 #include "master/repair/balance.h"
 
 #include "master/repair/choice.h"
+#include "master/repair/conversion.h"
+#include "master/topology/disk_report.h"
 
-/* Two servers are balanced when the emptier one is at least this share as full as the other. */
+/* Two servers or disks are balanced when the emptier one is at least this share as full as the other. */
 #define EVEN_SHARE 0.9
+/* A move closes at most this share of the difference, so the target stays emptier than the source was and nothing moves back. */
+#define STEP_SHARE 0.75
 /* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
 #define VOLUMES_SEEN 64u
 #define LOOKS_MAX 40000u
@@ -28,41 +32,50 @@ static bool may_move(const struct planning *p, const struct balance_move *m)
 {
     struct condition v;
     struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
-    struct placement before, after;
+    uint8_t type = p->disk_type;
 
     if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
-        m->bytes > v.bytes || condition_replica_at(&v, m->to) != NULL || !choice_allows(&choice, m->to->repair_node))
+        m->bytes > v.bytes || (conversion_disk_type(p->repair, &v, &type) && type != p->disk_type))
         return false;
-    before = after = choice_keep(&choice);
-    for (uint32_t i = 0; i < after.count; i++)
-        if (after.nodes[i] == m->from)
-            after.nodes[i] = m->to;
-    after = placement_best(v.rp, after.nodes, after.count, after.count);
-    return !placement_safer(&before, &after);
+    return m->from == m->to || (condition_replica_at(&v, m->to) == NULL && choice_allows(&choice, m->to->repair_node) &&
+                                choice_move_is_safe(&v, m->from, m->to));
 }
+
+static void add_move(struct planning *p, const struct balance_move *m)
+{
+    struct promise *from = &m->from->repair_node->dirs[m->from_dir].trial, *to = &m->to->repair_node->dirs[m->to_dir].trial;
+
+    from->bytes -= (int64_t)m->bytes;
+    to->bytes += (int64_t)m->bytes;
+    to->slots++;
+    p->plan->moves[p->plan->count++] = *m;
+}
+
+/* ---- between servers ---- */
 
 /* The largest volume that leaves the target clearly emptier than the source was. */
 static bool plan_between(struct planning *p, struct repair_node *from, struct repair_node *to)
 {
     uint8_t type = p->disk_type;
-    double most_bytes = (repair_node_fullness(from, type) - repair_node_fullness(to, type)) * repair_node_capacity(to, type) * 0.75;
+    double most_bytes =
+        (repair_node_fullness(from, type) - repair_node_fullness(to, type)) * repair_node_capacity(to, type) * STEP_SHARE;
     const struct data_node *n = from->node;
     struct balance_move best = {0};
 
     for (uint32_t i = 0; i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX; i++, p->looks++) {
         struct topo_volume *v = n->volumes[from->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
-        struct balance_move m = {v->id, copy->size_bytes, from->node, to->node};
+        struct balance_move m = {v->id, copy->size_bytes, from->node, to->node, copy->disk_id, DIR_NONE};
 
         if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
-            repair_node_has_room(to, type, m.bytes) && may_move(p, &m))
+            m.from_dir < n->uuid_count && repair_node_has_room(to, type, m.bytes) && may_move(p, &m))
             best = m;
     }
-    if (best.bytes == 0)
+    if (best.bytes == 0 || (best.to_dir = repair_node_other_dir(to, DIR_NONE, type, best.bytes)) == DIR_NONE)
         return false;
     promises_add(&from->trial, type, -(int64_t)best.bytes, 0);
     promises_add(&to->trial, type, (int64_t)best.bytes, 1);
-    p->plan->moves[p->plan->count++] = best;
+    add_move(p, &best);
     return true;
 }
 
@@ -99,29 +112,131 @@ static bool plan_one(struct planning *p)
     return false;
 }
 
+/* ---- between the disks of a server ---- */
+
+/* The directories of one file system have the same values. */
+struct disk_fill {
+    double fullness, capacity_bytes; /* 0: the directory takes no part */
+};
+
+static struct disk_fill fill_of(const struct planning *p, const struct repair_node *d, uint32_t dir)
+{
+    const struct data_node *n = d->node;
+    const struct disk_report *disk = data_node_disk(n, dir);
+    double stored = 0, planned = 0, capacity;
+
+    if (disk == NULL || (disk->state != DISK_REPORT_OK && disk->state != DISK_REPORT_FULL) || disk->disk_type != p->disk_type ||
+        n->uuids[dir].draining)
+        return (struct disk_fill){0};
+    for (uint32_t i = 0; i < n->uuid_count; i++) {
+        if (data_node_same_device(n, i, dir)) {
+            stored += (double)n->uuids[i].stored_bytes;
+            planned += (double)d->dirs[i].trial.bytes;
+        }
+    }
+    capacity = stored + (double)disk->free_bytes + (double)disk->trash_bytes + 1;
+    return (struct disk_fill){(stored + planned) / capacity, capacity};
+}
+
+/* Fills in the server's directories, and returns the emptiest one with room; DIR_NONE if no other is clearly fuller. */
+static uint32_t find_emptiest(const struct planning *p, const struct repair_node *d, struct disk_fill *fills)
+{
+    uint32_t best = DIR_NONE;
+    double most = 0;
+
+    for (uint32_t i = 0; i < d->node->uuid_count; i++) {
+        fills[i] = fill_of(p, d, i);
+        most = fills[i].fullness > most ? fills[i].fullness : most;
+        if (fills[i].capacity_bytes > 0 && (best == DIR_NONE || fills[i].fullness < fills[best].fullness) &&
+            repair_node_dir_has_room(d, i, 0))
+            best = i;
+    }
+    return best != DIR_NONE && fills[best].fullness < EVEN_SHARE * most ? best : DIR_NONE;
+}
+
+/* The largest volume of the fullest disk that leaves the target clearly emptier than that disk was. */
+static bool plan_within(struct planning *p, struct repair_node *d)
+{
+    struct data_node *n = d->node;
+    struct disk_fill fills[DATA_NODE_UUIDS_MAX];
+    uint32_t to = find_emptiest(p, d, fills);
+    struct balance_move best = {0};
+    double best_fullness = 0;
+
+    for (uint32_t i = 0; to != DIR_NONE && i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX;
+         i++, p->looks++) {
+        struct topo_volume *v = n->volumes[d->trial_cursor++ % n->volume_count];
+        const struct replica *copy = topo_volume_replica(v, n);
+        struct balance_move m = {v->id, replica_disk_bytes(copy), n, n, copy->disk_id, to};
+        double fullness = m.from_dir < n->uuid_count ? fills[m.from_dir].fullness : 0;
+
+        if (fills[to].fullness >= EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
+            (fullness <= best_fullness && m.bytes <= best.bytes) ||
+            (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * STEP_SHARE ||
+            !repair_node_dir_has_room(d, to, m.bytes) || !may_move(p, &m))
+            continue;
+        best = m;
+        best_fullness = fullness;
+    }
+    if (best.bytes > 0)
+        add_move(p, &best);
+    return best.bytes > 0;
+}
+
+/* The plan so far has given each incoming replica a directory, so it counts here. */
+static void plan_disks(struct planning *p)
+{
+    const struct repair_nodes *ds = &p->repair->repair_nodes;
+
+    for (uint32_t i = 0; i < ds->count; i++)
+        while (repair_node_is_open(ds->all[i]) && ds->all[i]->node->disk_count > 1 && p->plan->count < BALANCE_MOVES_MAX &&
+               plan_within(p, ds->all[i]))
+            continue;
+}
+
+/* ---- the plan ---- */
+
 /* A balance is often requested just after a server was added, before any round has seen it. */
 static const struct data_node *find_newcomer(struct repair *r)
 {
     const struct data_node *found = NULL;
 
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
-        if (repair_nodes_of(&r->repair_nodes, n) != NULL && n->keeps_sets && data_node_takes_data(n) && !takes_part(n->repair_node))
+        if (repair_nodes_of(&r->repair_nodes, n) != NULL && n->keeps_sets && data_node_takes_data(n) &&
+            (controller_is_active(r->master->controller) ? !takes_part(n->repair_node) : n->loading))
             found = n;
     return found;
 }
 
 void balance_plan(struct repair *r, struct balance_plan *out)
 {
-    struct planning p = {.repair = r, .plan = out};
+    struct planning p = {.repair = r, .plan = out}, disks = p;
 
     out->count = 0;
     out->unready = find_newcomer(r);
     for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++)
         while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
             continue;
-    out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX;
+    for (; disks.disk_type <= r->master->topology.disk_types.last; disks.disk_type++)
+        plan_disks(&disks);
+    out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX || disks.looks >= LOOKS_MAX;
     repair_nodes_end_trial(&r->repair_nodes);
     repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
+}
+
+static void describe_move(const struct balance_move *m, const struct reporter *s)
+{
+    const struct disk_report *from = data_node_disk(m->from, m->from_dir), *to = data_node_disk(m->to, m->to_dir);
+
+    if (m->from == m->to && from != NULL && to != NULL)
+        reportf(s, "Volume %u (%s) on %s from '%s' (has %s, %s free) to '%s' (has %s, %s free).", m->volume_id,
+                phrase_bytes(m->bytes).text, m->from->url, from->path, phrase_bytes(m->from->uuids[m->from_dir].stored_bytes).text,
+                phrase_bytes(from->free_bytes).text, to->path, phrase_bytes(m->to->uuids[m->to_dir].stored_bytes).text,
+                phrase_bytes(to->free_bytes).text);
+    else
+        reportf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
+                m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
+                phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
 }
 
 void balance_describe(const struct balance_plan *p, const struct reporter *s)
@@ -129,9 +244,7 @@ void balance_describe(const struct balance_plan *p, const struct reporter *s)
     uint64_t bytes = 0;
 
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
-        reportf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
-                m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
-                phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
+        describe_move(m, s);
         bytes += m->bytes;
     }
     if (p->count > 0)
@@ -140,7 +253,7 @@ void balance_describe(const struct balance_plan *p, const struct reporter *s)
     else if (p->cut_short)
         reportf(s, "Nothing can be moved off the fullest servers; the others were not examined.");
     else if (p->unready == NULL)
-        reportf(s, "Nothing to move: the servers are as even as their volumes allow.");
+        reportf(s, "Nothing to move: the servers and their disks are as even as their volumes allow.");
     if (p->unready != NULL)
         reportf(s, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
 }
@@ -150,23 +263,53 @@ void balance_apply(struct repair *r, const struct balance_plan *p)
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
         struct work_item *c = planner_touch(r, m->volume_id);
 
-        if (c != NULL) {
-            c->from = m->from;
-            c->to = m->to;
-            c->asked = NULL;
-        }
+        if (c != NULL && !c->move.is_named)
+            planner_plan_move(r, c, m->from, m->from_dir, m->to, m->to_dir);
     }
-    r->balance = (struct balance){.on = p->count > 0, .more = p->cut_short, .fresh = true, .backfilled_bytes = r->backfilled_bytes};
+    r->balance = (struct balance){
+        .on = p->count > 0, .was_asked = true, .more = p->cut_short, .fresh = true, .backfilled_bytes = r->backfilled_bytes};
 }
 
 void balance_cancel(struct repair *r)
 {
+    r->balance.cancelled |= r->balance.on || !r->balance.was_asked;
+    r->balance.was_asked = true;
     r->balance.on = false;
     planner_wake(r);
 }
 
+bool balance_may_resume(struct repair *r)
+{
+    const uint32_t *with = r->repair_stats.with;
+
+    return with[TRAIT_BACKFILLING] + with[TRAIT_CHANGING] + with[TRAIT_UNVERIFIED] + r->round.local_moves == 0 &&
+           r->round.phase == ROUND_OVER && find_newcomer(r) == NULL;
+}
+
+void balance_say(const struct repair *r, const struct reporter *s)
+{
+    const struct balance *b = &r->balance;
+    const struct repair_stats *c = &r->repair_stats;
+
+    if (!b->was_asked)
+        reportf(s, "The leader has changed: the balance continues when the running moves have ended.");
+    else if (b->cancelled)
+        reportf(s, "The balance was cancelled.");
+    else if (!b->on && b->failures > 0)
+        reportf(s, "The balance has ended, but %s failed: see `dfs cluster status`.",
+                phrase_count(b->failures, "move", "moves").text);
+    else if (!b->on)
+        reportf(s, "The balance is complete.");
+    else if (c->balance_moves == 0)
+        reportf(s, "The balance is in progress.");
+    else
+        reportf(s, "%s in the balance%s%s.", phrase_count(c->balance_moves, "move remains", "moves remain").text,
+                b->more ? ", and more will be planned" : "", c->locked ? "; it waits for the lock of `weed shell`" : "");
+}
+
 void balance_go_on(struct repair *r)
 {
+    uint32_t failures = r->balance.failures;
     struct balance_plan plan;
 
     if (!r->balance.on || r->balance.fresh || r->repair_stats.balance_moves > 0 || r->repair_stats.with[TRAIT_CHANGING] > 0) {
@@ -177,5 +320,6 @@ void balance_go_on(struct repair *r)
     if (r->balance.more && r->backfilled_bytes > r->balance.backfilled_bytes) {
         balance_plan(r, &plan);
         balance_apply(r, &plan);
+        r->balance.failures = failures;
     }
 }

@@ -12,7 +12,7 @@
 /* The member with the highest value leaves first.  Fullness is at most 1, so it only breaks ties. */
 static double removal_priority(const struct choice *c, const struct replica_view *copy)
 {
-    return 16 * (copy->role == ROLE_BACKFILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->work_item->from) +
+    return 16 * (copy->role == ROLE_BACKFILLING) + 8 * (copy->report->corrupt > 0) + 4 * (copy->node == c->work_item->move.from) +
            2 * !copy->brought + repair_node_fullness(copy->node->repair_node, condition_disk_type(c->volume));
 }
 
@@ -44,6 +44,35 @@ struct placement choice_keep(const struct choice *c)
     uint32_t count = list_members(c, members);
 
     return placement_best(c->volume->rp, members, count, count);
+}
+
+struct placement choice_keep_after_move(const struct choice *c)
+{
+    struct choice moved = *c;
+    struct placement stay;
+
+    FOREACH_REPLICA (copy, &c->volume->set_view)
+        if (copy->leaving)
+            moved.without = copy->node;
+    stay = choice_keep(&moved);
+    return stay.count == c->volume->set_view.wanted ? stay : choice_keep(c);
+}
+
+bool choice_move_is_safe(const struct condition *v, const struct data_node *from, struct data_node *to)
+{
+    struct data_node *nodes[VIEW_REPLICAS_MAX];
+    struct placement before, after;
+    uint32_t count = 0;
+
+    FOREACH_REPLICA (copy, &v->set_view)
+        if (replica_serves(copy))
+            nodes[count++] = copy->node;
+    before = placement_best(v->rp, nodes, count, count);
+    for (uint32_t i = 0; i < count; i++)
+        if (nodes[i] == from)
+            nodes[i] = to;
+    after = placement_best(v->rp, nodes, count, count);
+    return !placement_safer(&before, &after);
 }
 
 /* ---- targets ---- */
@@ -86,6 +115,11 @@ static struct choice last_resort(const struct choice *c)
     return wider;
 }
 
+bool choice_allows_other_type(const struct condition *v)
+{
+    return last_resort(&(struct choice){.volume = v}).any_disk_type;
+}
+
 static bool is_too_old(const struct choice *c, const struct data_node *n)
 {
     const struct topo_volume *v = c->volume->set_view.volume;
@@ -101,8 +135,10 @@ bool choice_allows(const struct choice *c, const struct repair_node *d)
         !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
         return false;
     there = condition_replica_at(c->volume, d->node);
-    if (there != NULL && there->report->disk_failed) /* a server has one replica of a volume, whichever disk it is on */
+    if (there != NULL && replica_waits_for_disk(there)) /* a server has one replica of a volume, whichever disk it is on */
         return false;
+    if (there != NULL && replica_is_in_the_way(there))
+        return !c->by_volume_copy && condition_why_keep(c->volume, there) == NULL && has_room(c, d);
     if (there != NULL && c->by_volume_copy)
         return may_be_copied_over(c->volume, there) && has_room(c, d);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_BACKFILLING))

@@ -16,6 +16,12 @@ struct choice {
 
 /* The best placement among the members that are up and not being drained. */
 struct placement choice_keep(const struct choice *c);
+/* The same for the retirement of an excess member: the one that an operator has moved leaves, if the others are enough. */
+struct placement choice_keep_after_move(const struct choice *c);
+/* Whether the placement of a healthy volume is as safe with its replica on `to` as with that on `from`. */
+bool choice_move_is_safe(const struct condition *v, const struct data_node *from, struct data_node *to);
+/* Whether a replica that finds no room on the volume's disk type may go to another type. */
+bool choice_allows_other_type(const struct condition *v);
 /* A server that makes that placement safer, or NULL.  *goal is the best placement that servers with free space allow.  Other
  * disk types count only if the volume's own type leaves it under-replicated, and no client has asked for that type. */
 struct data_node *choice_target(struct repair *r, const struct choice *c, struct placement *goal);

@@ -34,6 +34,17 @@ bool replica_is_stray(const struct replica_view *c)
             (state != DFS_PB__REPLICA_STATE__REPLICA_ABSENT && state != DFS_PB__REPLICA_STATE__REPLICA_DELETED));
 }
 
+bool replica_waits_for_disk(const struct replica_view *c)
+{
+    return c->report->disk_failed && !(c->disk_draining && c->node->disk_count > 0); /* 0.1.0 reports no disks, and waits */
+}
+
+bool replica_is_in_the_way(const struct replica_view *c)
+{
+    return c->disk_draining && c->role > ROLE_BACKFILLING &&
+           (c->replica != NULL || (c->reported && !replica_report_says_gone(c->report)));
+}
+
 bool replica_is_absent(const struct replica_view *c)
 {
     return c->role == ROLE_EXPECTED || (c->role == ROLE_FULL && !replica_serves(c));
@@ -60,7 +71,7 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
 {
     unsigned traits = c->retiring ? TRAIT(CHANGING) : 0;
 
-    if (replica_is_stray(c) && c->report->disk_failed) /* its retirement waits for the disk, and must not hold up repairs */
+    if (replica_is_stray(c) && replica_waits_for_disk(c)) /* its retirement must not hold up repairs */
         return 0;
     if (replica_is_stray(c))
         return traits | (v->full >= v->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
@@ -68,7 +79,7 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
         return traits | TRAIT(BACKFILLING);
     if (!replica_serves(c))
         return traits | (c->role == ROLE_FULL && v->full >= v->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
-    if (c->draining)
+    if (c->draining || c->move != MOVE_NONE || (c->leaving && v->full + v->backfilling > v->set_view.wanted))
         traits |= TRAIT(MOVING);
     if (c->report->corrupt > 0)
         traits |= TRAIT(CORRUPT);

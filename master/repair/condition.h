@@ -40,6 +40,10 @@ bool replica_serves(const struct replica_view *c);
 bool replica_is_backfilling(const struct replica_view *c);
 /* A replica that exists but is not a member. */
 bool replica_is_stray(const struct replica_view *c);
+/* A replica that can be neither retired nor backfilled until its disk is healthy.  A draining disk is not waited for. */
+bool replica_waits_for_disk(const struct replica_view *c);
+/* A replica that is not in sync, and keeps its server from getting another one in a directory that is not draining. */
+bool replica_is_in_the_way(const struct replica_view *c);
 /* A member, full or expected, that does not serve. */
 bool replica_is_absent(const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */

@@ -218,7 +218,7 @@ static unsigned choose_step(struct repair *r, struct work_item *c, const struct 
 {
     unsigned outcome;
 
-    if (aim->converting == CONVERTING_NOTHING || c->to != NULL || is_hindered(r, c, v, aim))
+    if (aim->converting == CONVERTING_NOTHING || c->move.to != NULL || is_hindered(r, c, v, aim))
         return repair_step(r, c, v);
     if ((v->traits & NEEDS_REPAIR) == 0 || aim->converting == CONVERTING_SETTING)
         return step_toward(r, c, v, aim);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/repair/conversion.h"
+#include "master/repair/disk_drain.h"
 #include "master/repair/drain.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
@@ -35,6 +36,7 @@ bool count_begin(struct repair *r)
 
         d->now.open = d->now.heard && repair_node_is_open(d);
         changed |= (d->now.open && !d->last.open) || (d->now.draining && !d->last.draining);
+        changed |= disk_drain_mark(r, d);
         if (!repair_node_is_up(d))
             continue;
         r->round.many_hosts |= host != NULL && strcmp(host, d->node->addr.host) != 0;
@@ -193,6 +195,11 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
             planner_book(v, c->node, c->report->done_bytes);
             r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
         }
+        if (c->move == MOVE_RUNNING) {
+            planner_book_local(v, c);
+            r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
+            r->round.local_moves++;
+        }
         if (replica_serves(c) && c->report->corrupt > 0)
             count_corrupt(r, v, c);
         c->node->repair_node->now.repaired += c->report->repaired;
@@ -223,10 +230,10 @@ static bool count_expected(struct stats_server *first, const struct condition *v
 /* Whether the move is done, or the volume has changed so that it no longer makes sense. */
 static bool move_is_over(const struct work_item *c, const struct condition *v)
 {
-    const struct replica_view *from = condition_replica_at(v, c->from);
+    const struct replica_view *from = set_view_replica(&v->set_view, c->move.from_location);
 
     return from == NULL || !replica_serves(from) || (v->traits & (TRAIT(UNDER_REPLICATED) | TRAIT(CORRUPT))) != 0 ||
-           (c->asked == c->to && (v->traits & OUT_OF_SHAPE) == 0);
+           (c->asked == c->move.to && (v->traits & OUT_OF_SHAPE) == 0);
 }
 
 /* Whether the set looks like that of a volume that was created on a majority of its placement.  Such a volume has never had its
@@ -241,11 +248,11 @@ static unsigned update_work_item(struct repair *r, struct work_item *c, const st
 {
     unsigned traits = v->traits;
 
-    if (c->to != NULL && (!r->balance.on || move_is_over(c, v)))
-        c->from = c->to = NULL;
-    if (c->to != NULL) {
+    if (c->move.to != NULL && (!(r->balance.on || c->move.is_named) || move_is_over(c, v)))
+        c->move = (struct planned_move){0};
+    if (c->move.to != NULL) {
         traits |= TRAIT(MOVING);
-        r->round.repair_stats.balance_moves++;
+        r->round.repair_stats.balance_moves += !c->move.is_named;
     }
     if (c->asked != NULL && (unmanaged_repair_watch(r, v) || (v->set_view.changing && v->backfilling == 0))) {
         planner_book(v, c->asked, 0);
@@ -284,6 +291,7 @@ void count_volume(struct repair *r, uint32_t volume_id)
         c = row != NULL ? *row : c;
         c.in_sums = count_replicas(r, &v) > 0;
         c.in_sums |= count_expected(&r->round.repair_stats.expected, &v);
+        c.in_sums |= disk_drain_count(r, &c, &v);
         c.traits = (uint16_t)update_work_item(r, &c, &v);
         c.urgency = urgency_of(r, &v, c.traits);
         conversion_count(r, &c, &v);
@@ -367,6 +375,19 @@ static void record_drain(struct repair *r, struct repair_node *d)
     d->told.drained = left.volumes == 0;
 }
 
+/* The drain of the whole server says all that matters about its disks. */
+static void record_disk_drains(struct repair *r, struct repair_node *d)
+{
+    for (uint32_t i = 0; d->node != NULL && i < d->node->uuid_count; i++) {
+        d->dirs[i].last = d->dirs[i].now;
+        if (d->node->uuids[i].draining && !d->now.draining) {
+            struct stats_server left = disk_drain_left(d, i);
+
+            list_server(&r->round.repair_stats.drained, &left);
+        }
+    }
+}
+
 /* One more server that goes down later does not lift the mass-failure guard. */
 static void update_mass_failure_guard(struct repair *r, uint64_t last_went_ms)
 {
@@ -397,6 +418,7 @@ void count_end(struct repair *r)
         record_absence(r, d);
         record_corruption(r, d);
         record_drain(r, d);
+        record_disk_drains(r, d);
         if (d->went_ms > last_went_ms)
             last_went_ms = d->went_ms;
     }

@@ -6,9 +6,6 @@
 #include "master/repair/choice.h"
 #include "needle/err.h"
 
-/* Volumes times servers that drain_is_possible() looks at: some milliseconds. */
-#define TRIAL_LOOKS_MAX 100000u
-
 /* False for a directory that the server at its address has lost, as that server may be a new one. */
 static bool is_current(struct repair *r, const struct fsm_location *location)
 {
@@ -35,7 +32,7 @@ void drain_mark(struct repair *r)
 
     for (uint32_t i = 0; i < a->location_count; i++) {
         const struct fsm_location *location = &a->locations[i];
-        struct repair_node *d = location->use == LOCATION_DRAINING && is_current(r, location)
+        struct repair_node *d = fsm_location_server_drains(location) && is_current(r, location)
                                     ? repair_nodes_at(&r->repair_nodes, location->server)
                                     : NULL;
 
@@ -71,13 +68,13 @@ int drain_is_on(struct repair *r, const char *url, bool *out)
 
     if (location == NULL)
         return DFS_ENOTFOUND;
-    while (location != NULL && location->use != LOCATION_DRAINING)
+    while (location != NULL && !fsm_location_server_drains(location))
         location = next_dir(r, url, location);
     *out = location != NULL;
     return 0;
 }
 
-static bool finds_a_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
+bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
 {
     struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true};
     struct placement goal;
@@ -124,13 +121,13 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, const st
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s)
 {
     const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
-    uint32_t most = TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
+    uint32_t most = DRAIN_TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
     bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, s);
     struct condition v;
 
     repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     for (uint32_t i = 0; possible && n != NULL && i < n->volume_count && i < most; i++)
-        possible = !planner_look(r, n->volumes[i]->id, &v) || finds_a_target(r, n, &v, s);
+        possible = !planner_look(r, n->volumes[i]->id, &v) || drain_finds_target(r, n, &v, s);
     repair_nodes_end_trial(&r->repair_nodes);
     return possible;
 }
@@ -143,11 +140,31 @@ int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, vo
     while (rc == 0 && location != NULL) {
         struct entry e = {.op = ENTRY_LOCATION, .location = *location};
 
-        e.location.use = on ? LOCATION_DRAINING : LOCATION_IN_USE;
+        fsm_location_set_drains(&e.location, on, fsm_location_disk_drains(location));
         location = next_dir(r, url, location);
         rc = raft_cluster_propose(r->master->raft, &e, location == NULL ? done : NULL, arg);
     }
     return rc;
+}
+
+uint32_t drain_count_disks(struct repair *r, const char *url)
+{
+    uint32_t count = 0;
+
+    for (const struct fsm_location *l = next_dir(r, url, NULL); l != NULL; l = next_dir(r, url, l))
+        count += fsm_location_disk_drains(l);
+    return count;
+}
+
+void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s)
+{
+    const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+
+    if (n != NULL && n->up)
+        reportf(s, "%s (%s) would move from %s to other servers. This was a dry run.",
+                phrase_count(n->volume_count, "replica", "replicas").text, phrase_bytes(n->stored_bytes).text, url);
+    else
+        reportf(s, "%s is offline: its replicas would be rebuilt on other servers where possible. This was a dry run.", url);
 }
 
 bool drain_say(struct repair *r, const char *url, const struct reporter *s)

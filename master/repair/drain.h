@@ -5,10 +5,15 @@
 
 #include "master/repair/planner.h"
 
+/* Volumes times servers that the check of a drain looks at: some milliseconds. */
+#define DRAIN_TRIAL_LOOKS_MAX 100000u
+
 /* Copies the committed marks to the servers' state, so that draining servers get no new data. */
 void drain_mark(struct repair *r);
 /* What is still to be moved off the server, as of the last round. */
 struct stats_server drain_left(const struct repair_node *d);
+/* Whether the volume can be placed without that server; if not, reports what is missing.  Reserves the space for the trial. */
+bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s);
 
 /* The rest needs a planner that is ready.  url is "host:port". */
 
@@ -19,6 +24,10 @@ int drain_is_on(struct repair *r, const char *url, bool *out);
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
 /* Proposes to set or clear the mark on a known server's directories; errors and `done` as with raft_cluster_propose(). */
 int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg);
+/* How many of the server's directories are being drained one by one (disk_drain.h). */
+uint32_t drain_count_disks(struct repair *r, const char *url);
+/* Reports what a possible drain would move. */
+void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s);
 /* Reports the progress of an active drain; returns whether the server may be stopped. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);
 

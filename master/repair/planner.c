@@ -1,6 +1,8 @@
 /* Helpers that the planner's files share: the work queue, failures and reservations. */
 #include "master/repair/planner.h"
 
+#include <stdio.h>
+
 #define WAKE_MS             20u
 #define RETRY_MS 500ull
 #define RETRY_DOUBLINGS_MAX 10u
@@ -25,9 +27,35 @@ struct work_item *planner_touch(struct repair *r, uint32_t volume_id)
     return c;
 }
 
+static bool view_without_set(struct repair *r, uint32_t volume_id, struct set_view *out)
+{
+    static const struct replica_report no_report;
+    struct topo_volume *v = topology_find(&r->master->topology, volume_id);
+
+    if (v == NULL || v->replica_count != 1)
+        return false;
+    const struct replica *only = v->replicas;
+
+    *out = (struct set_view){.volume = v, .collection = fsm_collection_hash(v->layout->collection), .count = 1};
+    out->replication = replica_placement_to_byte(v->layout->placement);
+    out->wanted = out->required = fsm_replica_count(out->replication);
+    out->set = (struct set_record){.volume_id = volume_id, .replication = out->replication, .flags = SET_IS_UNMANAGED};
+    out->replicas[0] = (struct replica_view){.role = ROLE_FULL,
+                                             .url = only->node->url,
+                                             .node = only->node,
+                                             .dir = only->disk_id,
+                                             .replica = only,
+                                             .report = &no_report,
+                                             .heard = true,
+                                             .legacy = !only->node->keeps_sets};
+    return only->disk_id < only->node->uuid_count;
+}
+
 bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 {
-    if (!set_view_get(r->master->controller, volume_id, &out->set_view))
+    struct controller *k = r->master->controller;
+
+    if (!(controller_is_active(k) ? set_view_get(k, volume_id, &out->set_view) : view_without_set(r, volume_id, &out->set_view)))
         return false;
     FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
@@ -41,12 +69,48 @@ void planner_note(struct repair *r, struct event e)
     history_note(&r->history, loop_wall_s(r->master->loop), &e);
 }
 
+uint64_t planner_back_off(const struct repair *r, uint8_t *failures)
+{
+    uint64_t retry_ms = planner_now_ms(r) + (RETRY_MS << *failures);
+
+    *failures += *failures < RETRY_DOUBLINGS_MAX;
+    return retry_ms;
+}
+
+void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *from, uint32_t from_dir, struct data_node *to,
+                       uint32_t to_dir)
+{
+    c->move = (struct planned_move){from, to, controller_location(r->master->controller, from, from_dir), (uint8_t)to_dir, false};
+    c->asked = NULL;
+    c->local.retry_ms = 0;
+}
+
+struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id)
+{
+    for (struct move_failure *f = r->move_failures; f < r->move_failures + MOVE_FAILURES_KEPT; f++)
+        if (f->volume_id == volume_id)
+            return f;
+    return NULL;
+}
+
+void planner_move_failed(struct repair *r, struct work_item *c, const char *why)
+{
+    if (c->move.is_named) {
+        struct move_failure *f = &r->move_failures[r->move_failure_count++ % MOVE_FAILURES_KEPT];
+
+        f->volume_id = c->volume_id;
+        snprintf(f->why, sizeof f->why, "%s", why != NULL ? why : "the server gave no reason");
+    } else if (c->move.to != NULL) {
+        r->balance.failures++;
+    }
+    c->move = (struct planned_move){0};
+}
+
 void planner_failed(struct repair *r, struct work_item *c, struct data_node *n, const char *why)
 {
-    c->retry_ms = planner_now_ms(r) + (RETRY_MS << c->failures);
-    c->failures += c->failures < RETRY_DOUBLINGS_MAX;
+    c->retry_ms = planner_back_off(r, &c->failures);
     c->failed = n;
-    c->from = c->to = NULL;
+    planner_move_failed(r, c, why);
     n->repair_node->failed_ms = planner_now_ms(r);
     planner_note(r, (struct event){EVENT_STUCK, n->url, c->volume_id, 1, why});
 }
@@ -64,6 +128,12 @@ void planner_book(const struct condition *v, const struct data_node *target, uin
     FOREACH_REPLICA (c, &v->set_view)
         if (replica_serves(c))
             c->node->repair_node->now.out++;
+}
+
+void planner_book_local(const struct condition *v, const struct replica_view *c)
+{
+    c->node->repair_node->now.local_moves++;
+    c->node->repair_node->now.local_bytes += v->bytes - min_u64(c->report->done_bytes, v->bytes);
 }
 
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e)

@@ -19,6 +19,21 @@
 #define URGENCY_LEAST 4u
 #define URGENCY_CONVERSION 5u /* after every repair and drain */
 
+#define MOVE_FAILURES_KEPT 32u
+
+/* A move of a balance or of an operator.  Within one server, `from` equals `to`. */
+struct planned_move {
+    struct data_node *from, *to; /* NULL: there is none */
+    uint32_t from_location;
+    uint8_t to_dir; /* an index into the target's uuids */
+    bool is_named;  /* an operator has asked for this very move */
+};
+
+struct move_failure {
+    uint32_t volume_id; /* 0 = free */
+    char why[300];
+};
+
 /* An entry of the work queue: a volume that was touched, or is not healthy. */
 struct work_item {
     uint32_t volume_id;
@@ -41,7 +56,12 @@ struct work_item {
     struct reconfiguration reconfiguration;
     struct data_node *asked;      /* the target of its last backfill */
     struct data_node *failed;    /* where the last one failed */
-    struct data_node *from, *to; /* its move in a balance */
+    struct planned_move move;
+    struct {
+        uint64_t retry_ms;
+        uint8_t failures;
+        bool failure_noted;
+    } local; /* of its moves within a server */
 };
 
 struct round {
@@ -51,7 +71,7 @@ struct round {
     uint32_t cursor;  /* a volume id */
     uint32_t urgency; /* that it acts on */
     uint32_t touches; /* since it began, of volumes that were not on the work queue */
-    uint32_t deleted, searches;
+    uint32_t deleted, searches, local_moves;
     uint64_t done_bytes, work_ns;
     struct repair_stats repair_stats;
     struct gauges gauges;
@@ -59,6 +79,9 @@ struct round {
 
 struct balance {
     bool on;
+    bool was_asked;            /* this leader has started or cancelled one */
+    bool cancelled;
+    uint32_t failures;         /* moves that were given up */
     bool more;                 /* more moves are planned when these are done */
     bool fresh;                /* the current round may have missed its moves */
     uint64_t backfilled_bytes; /* the planner's, when they were planned */
@@ -79,6 +102,8 @@ struct repair {
     struct id_table work_items;
     struct balance balance;
     struct conversions conversions;
+    struct move_failure move_failures[MOVE_FAILURES_KEPT]; /* the last ones of operators' moves */
+    uint32_t move_failure_count;
     struct round round;
     struct repair_stats repair_stats; /* these two: of the last round, once `counted` */
     struct gauges gauges;
@@ -107,12 +132,24 @@ static inline bool planner_ready(const struct repair *r)
 void planner_wake(struct repair *r);
 /* The same, and queues the volume.  The item is valid until another is added or removed; NULL if out of memory. */
 struct work_item *planner_touch(struct repair *r, uint32_t volume_id);
-/* Evaluates the volume.  Returns false if it has no set or was deleted. */
+/* Evaluates the volume.  Returns false if it has no set or was deleted.  A cluster of one server keeps no sets until it first
+ * moves a replica, so for its dry runs the volume is evaluated from the heartbeats. */
 bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out);
 /* Records the event in the history. */
 void planner_note(struct repair *r, struct event e);
 /* Creating a replica on n has failed: other servers are tried first, with exponential backoff. */
 void planner_failed(struct repair *r, struct work_item *c, struct data_node *n, const char *why);
+/* Counts one more failure, and returns the loop time of the next attempt. */
+uint64_t planner_back_off(const struct repair *r, uint8_t *failures);
+/* Gives the volume a move between two directories, which are indexes into the servers' uuids. */
+void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *from, uint32_t from_dir, struct data_node *to,
+                       uint32_t to_dir);
+/* Gives up the volume's planned move, if it has one.  `why` is copied. */
+void planner_move_failed(struct repair *r, struct work_item *c, const char *why);
+/* The record of the volume's last failed move by an operator, or NULL. */
+struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id);
+/* Counts a running local move of that member against its server. */
+void planner_book_local(const struct condition *v, const struct replica_view *c);
 /* Counts a running backfill against its target and its sources. */
 void planner_book(const struct condition *v, const struct data_node *target, uint64_t done_bytes);
 /* A reporter that stores its sentences in e. */

@@ -64,6 +64,15 @@ static void note_backfilled(struct repair *r, struct work_item *c, const char *u
                                    url, c->volume_id, 1, NULL});
 }
 
+static void note_moved_locally(struct repair *r, struct work_item *c, const char *url)
+{
+    const struct topo_volume *v = topology_find(&r->master->topology, c->volume_id);
+
+    r->backfilled_bytes += v != NULL ? topo_volume_size(v) : 0;
+    c->local.failures = 0;
+    planner_note(r, (struct event){EVENT_MOVED, url, c->volume_id, 1, NULL});
+}
+
 /* At once: by the next round the replica may be backfilling, and its reason gone. */
 static void note_stepped_down(struct repair *r, uint32_t volume_id, uint32_t location, const char *url)
 {
@@ -89,6 +98,8 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum re
         c->planned++;
     else if (cause == CAUSE_BACKFILLED && to == ROLE_FULL)
         note_backfilled(r, c, url);
+    else if (cause == CAUSE_MOVED && to == ROLE_FULL)
+        note_moved_locally(r, c, url);
     else if (cause == CAUSE_STEPPED_DOWN && from == ROLE_FULL)
         note_stepped_down(r, volume_id, location, url);
     else if (cause == CAUSE_ACCEPTED && to == ROLE_FULL)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/topology/disk_report.h"
 #include "master/topology/placement.h"
 #include "needle/order.h"
 
@@ -136,6 +137,8 @@ void repair_nodes_end_trial(struct repair_nodes *ds)
     for (uint32_t i = 0; i < ds->count; i++) {
         ds->all[i]->trial = (struct promises){0};
         ds->all[i]->trial_cursor = 0;
+        for (uint32_t dir = 0; ds->all[i]->node != NULL && dir < ds->all[i]->node->uuid_count; dir++)
+            ds->all[i]->dirs[dir].trial = (struct promise){0};
     }
 }
 
@@ -146,7 +149,7 @@ bool repair_node_is_open(const struct repair_node *d)
 
 static uint64_t room_on(const struct node_uuid *directory, uint8_t disk_type)
 {
-    return disk_type == DISK_TYPE_ANY || directory->disk_type == disk_type ? directory->room_bytes : 0;
+    return !directory->draining && (disk_type == DISK_TYPE_ANY || directory->disk_type == disk_type) ? directory->room_bytes : 0;
 }
 
 uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type)
@@ -172,6 +175,44 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64
         (n->uuid_count == 0 || (double)room_on(&n->uuids[repair_node_best_dir(d, disk_type)], disk_type) <= needed))
         return false;
     return disks.total_bytes == 0 || (double)disks.free_bytes > needed + (double)trial.bytes; /* 0: it does not tell */
+}
+
+/* The server may put any of its incoming replicas there.  Simulated replicas use the space of all directories on a device. */
+static double spare_bytes(const struct repair_node *d, uint32_t dir)
+{
+    const struct data_node *n = d->node;
+    double spare = (double)room_on(&n->uuids[dir], DISK_TYPE_ANY) - (double)d->now.promised.all.bytes - (double)d->now.local_bytes;
+
+    for (uint32_t i = 0; i < n->uuid_count; i++)
+        if (d->dirs[i].trial.bytes > 0 && data_node_same_device(n, i, dir))
+            spare -= (double)d->dirs[i].trial.bytes;
+    return spare;
+}
+
+bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, uint64_t bytes)
+{
+    const struct disk_report *disk = data_node_disk(d->node, dir);
+
+    return (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) &&
+           spare_bytes(d, dir) > (double)bytes + (double)bytes / SPARE_PART;
+}
+
+uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, uint64_t bytes)
+{
+    uint32_t best = DIR_NONE;
+    bool best_is_apart = false;
+
+    for (uint32_t i = 0; i < d->node->uuid_count; i++) {
+        if (i == but || room_on(&d->node->uuids[i], disk_type) == 0 || !repair_node_dir_has_room(d, i, bytes))
+            continue;
+        bool is_apart = !data_node_same_device(d->node, i, but);
+
+        if (best == DIR_NONE || (is_apart != best_is_apart ? is_apart : spare_bytes(d, i) > spare_bytes(d, best))) {
+            best = i;
+            best_is_apart = is_apart;
+        }
+    }
+    return best;
 }
 
 /* ---- mass failures ---- */

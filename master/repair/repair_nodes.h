@@ -10,6 +10,9 @@
 /* Servers count as failing together if they go down within the repair delay or within this time. */
 #define MASS_FAILURE_WINDOW_MS 5000u
 
+/* Instead of an index into a server's uuids. */
+#define DIR_NONE UINT32_MAX
+
 /* Space reserved for planned replicas that the server has not reported yet, less those that are to leave. */
 struct promise {
     int64_t bytes;
@@ -28,12 +31,26 @@ void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t
 struct node_tally {
     uint32_t in, out;    /* a backfill chooses its own source, so it counts as outgoing for every full member */
     uint64_t done_bytes; /* of the incoming ones */
+    uint32_t local_moves;
+    uint64_t local_bytes; /* that those need */
     struct promises promised;
     uint32_t absent, under_replicated; /* replicas that are offline with it; those whose volume is still served */
     uint32_t lost, lost_location;      /* replicas in directories that it has lost; the newest such directory */
     uint32_t to_drain;
     uint64_t corrupt, repaired;
     bool draining, heard, open; /* at the round's start */
+};
+
+/* What one round counts for a draining directory. */
+struct dir_tally {
+    uint32_t volumes, blocked;
+    uint64_t bytes;
+    bool counted; /* it was draining when the round began */
+};
+
+struct repair_dir {
+    struct dir_tally now, last;
+    struct promise trial;
 };
 
 struct repair_node {
@@ -50,7 +67,8 @@ struct repair_node {
         bool away, drained;
         uint32_t lost_location;
         uint64_t went_s, corrupt, repaired;
-    } told; /* already recorded in the history */
+    } told;                                      /* already recorded in the history */
+    struct repair_dir dirs[DATA_NODE_UUIDS_MAX]; /* indexed like its uuids */
 };
 
 /* Zeroed, there are none. */
@@ -88,5 +106,10 @@ bool repair_node_is_open(const struct repair_node *d);
 bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64_t bytes);
 /* The directory with the most free space, as an index into the server's uuids. */
 uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type);
+/* Whether that directory of an open server has a slot and the bytes for one more replica. */
+bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, uint64_t bytes);
+/* Of the directories with such room, the one with the most; DIR_NONE if there is none.  It is not `but`, which may be DIR_NONE,
+ * and is on another device if possible. */
+uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, uint64_t bytes);
 
 #endif

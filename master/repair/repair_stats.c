@@ -28,10 +28,16 @@ void repair_stats_keep_example(void *examples, const char *text)
 
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s)
 {
-    if (server->volumes == 0)
-        reportf(s, "%s is drained and may be stopped.", server->url);
+    char disk[32] = "";
+
+    if (server->is_disk)
+        snprintf(disk, sizeof disk, "Disk %u of ", server->disk);
+    if (server->is_unconfirmed)
+        reportf(s, "%s%s gets no new data, and its replicas are being moved.", disk, server->url);
+    else if (server->volumes == 0)
+        reportf(s, "%s%s is drained and may be %s.", disk, server->url, server->is_disk ? "removed" : "stopped");
     else
-        reportf(s, "%s is being drained: %s left, %s.", server->url,
+        reportf(s, "%s%s is being drained: %s left, %s.", disk, server->url,
                 phrase_count(server->volumes, "replica is", "replicas are").text, phrase_bytes(server->bytes).text);
 }
 

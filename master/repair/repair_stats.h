@@ -21,7 +21,7 @@ enum trait {
     TRAIT_MISPLACED,
     TRAIT_INCONSISTENT,
     TRAIT_UNVERIFIED,
-    TRAIT_MOVING,   /* for a drain or a balance */
+    TRAIT_MOVING,   /* for a drain, a balance or an operator's move */
     TRAIT_BLOCKED,  /* the planner can do nothing for it */
     TRAIT_WAITING,  /* for the repair delay or the mass-failure guard */
     TRAIT_CHANGING, /* a change of its set is in flight */
@@ -36,7 +36,10 @@ struct stats_server {
     char url[ADDR_TEXT_MAX];
     uint32_t volumes;
     uint64_t since_s; /* absent ones */
-    uint64_t bytes;   /* drained ones */
+    uint64_t bytes;   /* from here on: drained ones */
+    uint32_t disk;    /* with is_disk: the number of the one directory that is drained */
+    bool is_disk;
+    bool is_unconfirmed; /* its replicas are not counted yet, or its server has not learned of the drain */
 };
 
 /* The first few of `count`. */
@@ -83,7 +86,7 @@ bool repair_stats_settled(const struct repair_stats *c);
 bool repair_stats_needs_operator(const struct repair_stats *c);
 /* Says what is in order; problems are findings.  has_loss: a server has reported a loss that the replica sets do not show. */
 void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
-/* The sentence on a server that is being drained. */
+/* The sentence on a server or a disk that is being drained. */
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
 /* A reporter's `say`: stores the sentence in a struct stats_examples, if that has room. */
 void repair_stats_keep_example(void *examples, const char *text);

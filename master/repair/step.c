@@ -1,12 +1,15 @@
 /* Decides and takes the next repair step of a volume.  Invariants:
- *   a listed member is retired only when the others are an exact placement, all up, and verified to be equal;
+ *   a listed member is retired only when the others are an exact placement, all up, and verified to be equal,
+ *   unless it cannot be read and must leave its directory;
  *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
 #include "master/repair/choice.h"
+#include "master/repair/local_move.h"
 #include "master/repair/unmanaged_repair.h"
 #include "master/sets/rules.h"
 #include "needle/check.h"
+#include "needle/err.h"
 
 /* The backfills into a server are abandoned when all have stalled for this long. */
 #define STALL_MS 900000u
@@ -16,6 +19,7 @@
 #define SEARCHES_MAX 2000u
 /* After this many consecutive failed backfills, the status asks for an operator. */
 #define FAILURES_TOLD 3u
+#define DISK_DRAINED  "its disk is being drained"
 #define UNMOUNTED     "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
 struct step {
@@ -107,7 +111,7 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     const char *keep = c->role != ROLE_BACKFILLING ? condition_why_keep(s->volume, c) : NULL;
     int rc;
 
-    if (c->report->disk_failed)
+    if (replica_waits_for_disk(c))
         return 0;
     if (keep != NULL) {
         reportf(&s->blocked, "Volume %u keeps its replica on %s: %s. Inspect it; volume.delete of `weed shell` removes it.", s->id,
@@ -162,18 +166,28 @@ static bool abandon_stuck_backfill(const struct step *s)
     return false;
 }
 
+static bool is_target_of_move(const struct step *s, const struct replica_view *backfilling)
+{
+    FOREACH_REPLICA (c, &s->volume->set_view)
+        if (c->leaving && replica_serves(c))
+            return true;
+    return backfilling->node == s->work_item->move.to;
+}
+
 /* Retires surplus replicas.  `best` also counts the backfilling ones. */
 static unsigned trim(const struct step *s, const struct placement *best)
 {
     const struct condition *v = s->volume;
-    struct placement stay = choice_keep(&(struct choice){.volume = v, .work_item = s->work_item});
+    struct choice choice = {.volume = v, .work_item = s->work_item};
+    struct placement stay = choice_keep(&choice);
     unsigned outcome = 0;
 
     if (stay.count < v->set_view.wanted || placement_safer(best, &stay) || !condition_is_checked(v))
         return 0;
+    stay = choice_keep_after_move(&choice);
     FOREACH_REPLICA (c, &v->set_view) {
         bool spare = replica_serves(c)           ? !placement_has(stay.nodes, stay.count, c->node) && v->backfilling == 0
-                     : replica_is_backfilling(c) ? c->node != s->work_item->to && !c->brought && !backfill_may_be_source(v)
+                     : replica_is_backfilling(c) ? !is_target_of_move(s, c) && !c->brought && !backfill_may_be_source(v)
                                                  : replica_is_stray(c);
 
         if (!spare || (outcome & TRAIT(CHANGING)) != 0)
@@ -239,12 +253,14 @@ static bool sources_are_free(const struct condition *v)
     return true;
 }
 
-/* A balance keeps the replica that it moves on its disk type, also in a volume that spans several. */
-static uint8_t target_disk_type(const struct step *s, const struct data_node *target)
+static int backfill_new_replica(const struct step *s, const struct data_node *target)
 {
-    const struct replica_view *moved = target == s->work_item->to ? condition_replica_at(s->volume, s->work_item->from) : NULL;
+    const struct planned_move *m = &s->work_item->move;
+    const struct repair_node *d = target->repair_node;
+    struct controller *k = s->repair->master->controller;
+    uint32_t dir = target == m->to ? m->to_dir : repair_node_best_dir(d, choice_disk_type(s->volume, d));
 
-    return moved != NULL && moved->replica != NULL ? moved->replica->disk_type : choice_disk_type(s->volume, target->repair_node);
+    return controller_replace(k, s->id, target == m->to && m->is_named ? m->from_location : 0, controller_location(k, target, dir));
 }
 
 static unsigned begin_backfill_on(const struct step *s, struct data_node *target)
@@ -256,17 +272,17 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
 
     if (target->repair_node->now.in >= NODE_BACKFILLS_MAX || !sources_are_free(v))
         return 0;
-    if (there != NULL && replica_is_stray(there) && replica_is_lost(there) && !rules_forbid_backfill(&v->set_view)) {
+    if (there != NULL && (replica_is_stray(there) || there->disk_draining) && !rules_forbid_backfill(&v->set_view) &&
+        (there->disk_draining ? replica_is_in_the_way(there) && !condition_may_heal(v, there) : replica_is_lost(there))) {
         s->work_item->held_ms = 0; /* once that replica is quarantined, nothing else shows that there is none to wait for */
-        return condition_is_checked(v) ? retire(s, there, there->report->why) : 0;
+        return condition_is_checked(v) ? retire(s, there, replica_is_lost(there) ? there->report->why : DISK_DRAINED) : 0;
     }
     if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)
         rc = unmanaged_repair_begin(s->repair, v, target);
     else if (there != NULL && (there->replica != NULL || replica_is_stray(there)))
         rc = controller_backfill(k, s->id, there->location);
     else
-        rc = controller_backfill(
-            k, s->id, controller_location(k, target, repair_node_best_dir(target->repair_node, target_disk_type(s, target))));
+        rc = backfill_new_replica(s, target);
     if (rc != 0)
         return 0;
     s->work_item->asked = target;
@@ -324,6 +340,59 @@ static bool awaits_absent_server(const struct step *s)
            waits(s, s->work_item->under_replicated_ms, m->options.repair_delay_ms);
 }
 
+/* ---- leaving a directory ---- */
+
+/* Moves a draining member to another directory of its server.  Returns false if no member can move or wait for that. */
+static bool move_locally(const struct step *s, bool any_type)
+{
+    FOREACH_REPLICA (c, &s->volume->set_view) {
+        uint32_t dir = replica_serves(c) && c->draining ? local_move_target(s->volume, c, any_type) : DIR_NONE;
+        int rc = dir != DIR_NONE ? local_move_begin(s->repair, s->work_item, s->volume, c, dir) : DFS_ENOSPC;
+
+        if (rc == 0 || rc == DFS_EBUSY)
+            return true;
+    }
+    return false;
+}
+
+/* A member that cannot be read is retired, so that its peers can rebuild it in another directory of the same server. */
+static unsigned give_up_unmovable(const struct step *s, bool any_type)
+{
+    const struct condition *v = s->volume;
+
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && !replica_view_is_unmovable(c) && c->report->corrupt > 0) /* it may need the other */
+            return 0;
+    if (v->unmanaged || v->full < v->set_view.wanted || v->set_view.wanted == 1 || !condition_is_checked(v))
+        return 0;
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && replica_view_is_unmovable(c) && local_move_target(v, c, any_type) != DIR_NONE)
+            return retire(s, c, c->report->move_why);
+    return 0;
+}
+
+/* For a volume whose draining member no other server can take.  Returns false if its own server cannot either. */
+static bool stay_on_server(const struct step *s, unsigned *outcome)
+{
+    bool any_type = choice_allows_other_type(s->volume);
+
+    *outcome = give_up_unmovable(s, any_type);
+    if (*outcome != 0)
+        return true;
+    if (!move_locally(s, any_type))
+        return false;
+    if (s->work_item->local.failures < FAILURES_TOLD)
+        return true;
+    FOREACH_REPLICA (c, &s->volume->set_view)
+        if (c->move == MOVE_FAILED && c->report->move_why != NULL)
+            reportf(&s->blocked, "Volume %u repeatedly fails to move to another disk of %s: %s. Its replica stays where it is.",
+                    s->id, c->url, c->report->move_why);
+    *outcome = TRAIT(BLOCKED);
+    return true;
+}
+
+/* ---- choosing the step ---- */
+
 /* `now` has too few replicas, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
@@ -331,6 +400,7 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
     struct work_item *c = s->work_item;
     struct placement goal = *now;
     struct data_node *target;
+    unsigned outcome;
 
     if (why_no_replica(s) != NULL) {
         reportf(&s->blocked, "Volume %u is left as it is: %s.", s->id, why_no_replica(s));
@@ -347,6 +417,8 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return begin_backfill_on(s, target) | (exact ? TRAIT(MISPLACED) : 0);
     if (exact)
         return trim(s, now);
+    if (stay_on_server(s, &outcome))
+        return outcome;
     if (awaits_absent_server(s))
         return TRAIT(WAITING);
     if (s->examples->count < STATS_EXAMPLES_MAX)
@@ -356,14 +428,39 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
     return TRAIT(BLOCKED);
 }
 
-static unsigned begin_move(const struct step *s, const struct choice *choice)
+/* Returns why the planned move cannot begin, or NULL if it has begun or waits. */
+static const char *begin_move(const struct step *s, unsigned *outcome)
 {
     struct work_item *c = s->work_item;
+    const struct repair_node *d = c->move.to->repair_node;
+    const struct replica_view *from = set_view_replica(&s->volume->set_view, c->move.from_location);
+    struct choice choice = {.volume = s->volume, .work_item = c, .any_disk_type = true}; /* the directory is chosen */
+    int rc;
 
-    if (why_no_replica(s) == NULL && choice_allows(choice, c->to->repair_node))
-        return begin_backfill_on(s, c->to);
-    c->from = c->to = NULL;
-    return 0;
+    if (from == NULL || !replica_serves(from) || local_move_is_running(s->volume))
+        return NULL;
+    if (!repair_node_is_open(d) || c->move.to_dir >= d->node->uuid_count)
+        return "its server takes no data";
+    if (!repair_node_dir_has_room(d, c->move.to_dir, s->volume->bytes))
+        return d->now.in + d->now.local_moves > 0 ? NULL : "there is no room";
+    if (from->node == c->move.to) {
+        rc = local_move_begin(s->repair, c, s->volume, from, c->move.to_dir);
+        return rc == 0 || rc == DFS_EBUSY ? NULL : "its replica set or its server does not allow a move between disks";
+    }
+    if (why_no_replica(s) != NULL || !choice_allows(&choice, d))
+        return why_no_replica(s) != NULL ? why_no_replica(s) : "that server cannot take a replica of it";
+    *outcome = begin_backfill_on(s, c->move.to);
+    return NULL;
+}
+
+static unsigned follow_plan(const struct step *s)
+{
+    unsigned outcome = 0;
+    const char *why = begin_move(s, &outcome);
+
+    if (why != NULL)
+        planner_move_failed(s->repair, s->work_item, why);
+    return outcome;
 }
 
 static unsigned decide(const struct step *s)
@@ -387,6 +484,8 @@ static unsigned decide(const struct step *s)
         return retire(s, stale, "the others are enough");
     if (held)
         return TRAIT(WAITING);
+    if (local_move_is_running(v) || (now.count < wanted && s->work_item->local.failures == 0 && move_locally(s, false)))
+        return 0;
     if (now.count < wanted || (now.hosts < wanted && s->repair->round.many_hosts && why_no_replica(s) == NULL))
         return improve(s, &choice, &now);
     return trim(s, &now);
@@ -403,7 +502,8 @@ unsigned step_take(struct repair *r, struct work_item *c, const struct condition
         return 0;
     if (v->converting == CONVERTING_SETTING)
         return reconfigure_step(r, &c->reconfiguration, v, &s.blocked);
-    if (c->to != NULL && v->traits == 0)
-        return begin_move(&s, &(struct choice){.volume = v, .work_item = c});
+    local_move_watch(r, c, v);
+    if (c->move.to != NULL && (v->traits & ~TRAIT(MOVING)) == 0)
+        return follow_plan(&s);
     return decide(&s);
 }

@@ -67,8 +67,11 @@ uint64_t controller_background_bytes_per_s(const struct data_node *n);
 /* Starts a backfill, also of a replica outside the set.  Needs a confirmed set, a live full member, a live target, and not
  * rules_forbid_backfill().  An unmanaged set becomes managed, and unmanaged again when it has and wants a single replica. */
 int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location);
+/* The same, and the log marks the member at `from` as the one to retire afterwards (replica_view.leaving); 0 marks none. */
+int controller_replace(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t location);
 /* The replica steps down, goes OUT, and is quarantined.  To retire a full member, as many others must remain as the replication
- * asks for; for a backfilling one or one outside the set, one suffices.  Not for a legacy replica. */
+ * asks for, or one fewer if replica_view_is_unmovable(); for a backfilling one or one outside the set, one suffices.
+ *  Not for a legacy replica. */
 int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location);
 /* Has a member's server move it to another of its data directories, `to`.  The server then continues without a leader, and
  * replica_view.move shows its state.  Returns 0 also if that move is running, and DFS_EBUSY if another one is.  DFS_EDENIED:

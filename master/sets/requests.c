@@ -68,13 +68,18 @@ static bool can_take(const struct session *a, const struct set_view *s, uint32_t
 
 int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location)
 {
+    return controller_replace(k, volume_id, 0, location);
+}
+
+int controller_replace(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t location)
+{
     struct set_view s;
+    struct decision v;
     int rc = location != 0 && location <= k->fsm->location_count ? get_idle_view(k, volume_id, &s) : DFS_ENOTFOUND;
 
-    if (rc != 0)
-        return rc;
-    return can_take(soft_state_location(k, location)->owner, &s, location) ? ask(k, volume_id, location, rules_backfill)
-                                                                           : DFS_EDENIED;
+    if (rc == 0)
+        rc = can_take(soft_state_location(k, location)->owner, &s, location) ? rules_replace(&s, from, location, &v) : DFS_EDENIED;
+    return rc == 0 && v.changes ? changes_add(k, &s, &v) : rc;
 }
 
 int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location)

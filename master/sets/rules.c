@@ -85,6 +85,8 @@ static bool may_retire(const struct set_view *s, const struct replica_view *c)
         others += o != c && stays(s, o) && !o->retiring;
     if (c->legacy || (s->set.flags & SET_IS_UNCONFIRMED) || ((s->set.flags & SET_IS_UNMANAGED) && is_named(s, c)))
         return false;
+    if (c->role == ROLE_FULL && replica_view_is_unmovable(c) && s->wanted > 1) /* it is rebuilt like a broken one */
+        return others >= s->wanted - 1;
     return others >= (c->role == ROLE_FULL ? s->wanted : 1);
 }
 
@@ -141,6 +143,13 @@ static bool may_degrade(const struct set_view *s, const struct decision *v)
     return s->log_has_min_replicas && !(v->set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED));
 }
 
+/* Location 0 marks no member. */
+static void mark_leaving(struct decision *v, uint32_t location)
+{
+    for (struct set_member *m = v->set.members; m < v->set.members + v->set.count; m++)
+        m->leaving = m->location == location;
+}
+
 static void conclude(const struct set_view *s, struct decision *v)
 {
     bool erased = v->set.count == 0 && !(v->set.flags & SET_IS_PUBLISHED);
@@ -153,6 +162,8 @@ static void conclude(const struct set_view *s, struct decision *v)
     v->changes &= s->set.generation < UINT32_MAX - RULES_LEAP;
     if (!v->changes)
         return;
+    if (set_record_count(&v->set, ROLE_BACKFILLING) == 0 && set_record_count(&v->set, ROLE_FULL) <= s->wanted)
+        mark_leaving(v, 0); /* the move has ended */
     v->set.generation = erased ? 0 : s->set.generation + (s->set.flags & SET_IS_UNCONFIRMED ? RULES_LEAP : 1);
     CHECK(set_record_is_valid(&v->set));
     if (s->set.generation != 0 && !((s->set.flags | v->set.flags) & (SET_IS_UNMANAGED | SET_IS_DELETED)) && !v->follows_move)
@@ -783,6 +794,15 @@ int rules_backfill(const struct set_view *s, uint32_t location, struct decision 
             take_out(s, out, c);
     conclude(s, out);
     return 0;
+}
+
+int rules_replace(const struct set_view *s, uint32_t from, uint32_t location, struct decision *out)
+{
+    int rc = rules_backfill(s, location, out);
+
+    if (rc == 0 && from != 0)
+        mark_leaving(out, from);
+    return rc;
 }
 
 int rules_retire(const struct set_view *s, uint32_t location, struct decision *out)

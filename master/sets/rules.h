@@ -38,6 +38,7 @@ void rules_adopt(const struct set_view *s, const struct set_record *told, struct
 
 /* The decisions behind the controller.h functions of the same names, with the same errors. */
 int rules_backfill(const struct set_view *s, uint32_t location, struct decision *out);
+int rules_replace(const struct set_view *s, uint32_t from, uint32_t location, struct decision *out);
 int rules_retire(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_move(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_abandon(const struct set_view *s, uint32_t location, struct decision *out);

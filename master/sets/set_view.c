@@ -56,6 +56,8 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
     uint32_t location = location_of(s, a, note, r);
 
     c->node = a->node;
+    while (c->dir + 1 < a->location_count && a->locations[c->dir] != c->location)
+        c->dir++;
     c->reports_needs_out = a->reports_needs_out;
     c->supports_moves = a->supports_moves;
     c->supports_degraded_writes = a->node->supports_degraded_writes;
@@ -96,6 +98,7 @@ static void add_replica(struct controller *k, struct set_view *s, uint32_t locat
         .missing = state & LOCATION_NAMED_ALL,
         .dir_gone = state & LOCATION_GONE,
         .draining = state & LOCATION_OUT_OF_USE,
+        .disk_draining = fsm_location_disk_drains(&k->fsm->locations[location - 1]),
         .fenced = state & LOCATION_FENCED,
         .stopped = state & LOCATION_STOPPED,
     };
@@ -208,8 +211,10 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     out->partial = false;
     out->unverified = !(out->set.flags & SET_IS_UNMANAGED) && fsm_replica_count(out->replication) > 1;
     out->count = 0;
-    for (uint32_t i = 0; i < out->set.count; i++)
+    for (uint32_t i = 0; i < out->set.count; i++) {
         add_replica(k, out, out->set.members[i].location, out->set.members[i].role);
+        out->replicas[i].leaving = out->set.members[i].leaving;
+    }
     if (out->volume != NULL && is_described(out)) {
         describe(out);
         add_those_outside(k, out);

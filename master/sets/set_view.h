@@ -40,6 +40,7 @@ struct replica_view {
     enum replica_role role;
     const char *url;                  /* of its server, current or last known */
     struct data_node *node;           /* that has the directory and is up; or NULL */
+    uint32_t dir;                     /* with a node: the directory, as an index into its uuids */
     const struct replica *replica;    /* from the heartbeats; NULL if they do not list it */
     const struct replica_report *report; /* never NULL; zeros if its server is offline or has not reported it */
     uint64_t away_ms;                    /* loop time since its server is not live, at the earliest when this leader took over; 0 =
@@ -51,7 +52,9 @@ struct replica_view {
     bool legacy;                         /* its server is up and does not support generations */
     bool missing;                        /* its server has listed all its volumes, and not this one */
     bool dir_gone;                    /* a server is up at its address, without that directory */
-    bool draining;
+    bool draining;                    /* its server or its directory is being drained */
+    bool disk_draining;               /* its directory is, whether or not the whole server is too */
+    bool leaving;                     /* controller_replace() has marked it */
     bool retiring;                    /* controller_retire() is under way */
     bool brought;                     /* created by an operator's VolumeCopy */
     bool reported;
@@ -94,6 +97,12 @@ static inline bool replica_report_says_gone(const struct replica_report *r)
 static inline bool replica_report_says_switched(const struct replica_report *r)
 {
     return r->move_state == DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED;
+}
+
+/* Whether it has to leave its directory, and its server has failed to read it. */
+static inline bool replica_view_is_unmovable(const struct replica_view *c)
+{
+    return c->disk_draining && c->move == MOVE_FAILED && c->report->move_unreadable;
 }
 
 /* The replica at that location, or NULL. */

@@ -95,7 +95,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master': {'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health', 'master/heartbeat', 'master/journals',
                'master/inventory/inventory.h', 'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
     'master/api': {'master', 'master/assign', 'master/raft', 'master/health', 'master/repair', 'master/sets', 'master/vacuum',
-                   'master/inventory/inventory.h', 'master/topology/collection_totals.h'},
+                   'master/inventory/inventory.h', 'master/topology/collection_totals.h', 'master/topology/disk_name.h'},
     'master/assign': {'master', 'master/topology'},
     'master/inventory': {'master', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
     'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h'},
