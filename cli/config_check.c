@@ -12,6 +12,9 @@
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/security.h"
+#include "net/cluster/uuid.h"
+#include "net/sys/mounts.h"
+#include "volume/engine/location/store_directories.h"
 
 #define ROW "%-34s %-22s %-8s %s\n"
 
@@ -62,9 +65,32 @@ static bool is_same_directory(const char *a, const char *b)
     return strcmp(a, b) == 0 || (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
 }
 
+/* No master accepts a server with directories of two clusters.  Only a reload rejects a disk that is not mounted. */
+static int check_disks(const struct config *c)
+{
+    const char *where = config_origin(c, "dir", IN(VOLUME))->where, *first = NULL;
+    char resolved[PATH_MAX], mount_point[PATH_MAX];
+    struct cluster_mark ours, mark;
+
+    for (const char *const *dir = c->volume.dirs; dir < c->volume.dirs + c->volume.dir_count; dir++) {
+        if (mount_is_missing(path_resolve(*dir, resolved) ? resolved : *dir, mount_point))
+            config_error(NULL, where, "note: '%s' of " MOUNTS_CONFIGURED " is not mounted; a reload would not add '%s'",
+                         mount_point, *dir);
+        if (!store_dir_read_cluster(*dir, &mark))
+            continue;
+        if (first == NULL) {
+            first = *dir;
+            ours = mark;
+        } else if (strcmp(mark.id, ours.id) != 0 && !uuid_succeeds(mark.id, ours.id) && !uuid_succeeds(ours.id, mark.id)) {
+            return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, *dir);
+        }
+    }
+    return 0;
+}
+
 static int check_directories(const struct config *c)
 {
-    int rc = 0;
+    int rc = check_disks(c);
 
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         rc |= check_directory(config_origin(c, "dir", IN(VOLUME))->where, c->volume.dirs[i]);

@@ -671,7 +671,7 @@ const struct option option_table[] = {
     {"sort", NULL, IN(COLLECTION_LS), OPTION_CHOICE, TOOL(sort), 0, 0, 0, "size|stored|files|volumes|quota|name", "size", NULL,
      "Order of the list. The greatest amount comes first; quota sorts by the share that is used.", NULL},
     {"force", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
-     "Release the disk although it is not drained, or may hold the only current replica of a volume. Files may then be lost.", NULL},
+     "Release the disk even if it is not drained, or may hold the only current replica of a volume. Files may be lost.", NULL},
     {"wait", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
      "Wait until the new disk is in use. The server takes it into use either way.", NULL},
     {"watch", NULL, IN(STATUS), OPTION_BOOL, TOOL(watch), 0, 0, 0, NULL, "false", NULL,

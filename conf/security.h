@@ -17,8 +17,8 @@ void security_log(void);
 /* After security_start(): see security_settings_show().  Also prints what security_log() would log. */
 void security_show(const struct config *c, setting_show_fn *show);
 
-/* Reloads all settings.  If they are invalid or would disable tokens, that is logged and the keys stay unchanged.  c has the options
- * of the start, and `current` those of the last reload, from which -whiteList is taken. */
+/* Reloads all settings.  If they are invalid or would disable tokens, that is logged and the keys stay unchanged.  c has the
+ * options of the start, and `current` those of the last reload, from which -whiteList is taken. */
 void security_reload(const struct config *c, const struct config *current);
 /* Checks a reloaded -whiteList.  Returns 0, or -1 after reporting the error. */
 int security_check_allowlist(const char *text, const char *where);

@@ -16,7 +16,7 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, json_of
+from kit.client import Client, ask, json_of
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.network import CLONE_NEWNS, sh
@@ -75,7 +75,7 @@ class Host:
 
     def outcome(self, offset):
         text = self.node.log_text()[offset:]
-        return any(x in text for x in OUTCOME) and 'security settings' in text and text
+        return any(x in text for x in OUTCOME) and 'security settings re' in text and text
 
     def dirs(self):
         return {d['dir']: d for d in json_of(ask(self.node.volume, '/status')[2]).get('DiskStatuses', [])}
@@ -166,6 +166,9 @@ def a_bad_directory_changes_nothing(c):
             said = a.reload([first, good.path, path], 'logLevel = debug')
             lines = [x for x in said.splitlines() if 'reloaded' in x and 'security' not in x]
             c.ok(why, len(lines) == 1 and why in lines[0] and 'is now' not in said and set(a.dirs()) == {first}, said)
+        a.write([first, other])
+        said = run([o.dfs, 'config', 'check', 'volume', f'-conf={a.ini}'])
+        c.ok('config check', said[0] == 2 and 'belong to different clusters' in said[1], said)
         c.ok('the good directory was let go', good.unmount())
         said = run(a.command('replace', first, '-force'))
         c.ok('the only directory is not released', said[0] == 1 and 'no working data directory besides' in said[1], said)
@@ -265,12 +268,25 @@ def the_first_directory_has_the_masters_state(c):
         c.equal('a clean stop', s.end(), {})
 
 
+def the_allowlist_follows_a_reload(c):
+    with Cluster(o.dfs, 1, 'server') as s:
+        a = Host(s, s[0])
+        s.up(0)
+        master, volume = Client(s[0].master), Client(s[0].volume)  # both connections stay open
+        for value, outcome, want in (('127.0.0.1', "whiteList is now '127.0.0.1'", [200, 404]), ('127.0.0.2', 'is now', [401, 401]),
+                                     ('127.0.0.1,x', 'options not reloaded', [401, 401]), ('', 'requires a restart', [401, 401]),
+                                     ('127.0.0.0/8', 'is now', [200, 404])):
+            said = a.reload([s[0].data], f'whiteList = {value}')
+            got = [master('GET', '/dir/status')[0], volume('DELETE', '/9,0100000000')[0]]
+            c.ok(repr(value), outcome in said and got == want, (got, said))
+
+
 checks = Checks()
 if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
     sh('mount', '--make-rprivate', '/')
 CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, the_last_replica_needs_force,
          *((a_failed_disk_is_replaced, x) for x in ('EIO all', 'hang all')), (a_replacement_survives_restarts, 3, 2),
-         (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state]
+         (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state, the_allowlist_follows_a_reload]
 with MOUNTS:
     run_cases(checks, CASES, at_once=len(CASES))
 checks.done()

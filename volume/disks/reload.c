@@ -29,7 +29,8 @@ struct plan {
 static uint32_t find_slot(const struct plan *p, const char *path, bool resolved)
 {
     for (uint32_t i = 0; i < p->dir_count; i++)
-        if (!p->kept[i] && location_is_listed(&p->dirs[i]) && strcmp(path, resolved ? p->dirs[i].dir : p->dirs[i].dir_as_given) == 0)
+        if (!p->kept[i] && location_is_listed(&p->dirs[i]) &&
+            strcmp(path, resolved ? p->dirs[i].dir : p->dirs[i].dir_as_given) == 0)
             return i;
     return NO_SLOT;
 }
@@ -82,8 +83,8 @@ static int check_removal(struct plan *p, uint32_t index)
     struct slot_contents has;
 
     if (state_dir != NULL)
-        return dir_fail(why, DFS_EBUSY, "data directory '%s' cannot be removed without a restart: the master or a gateway uses '%s'",
-                        dir->dir_as_given, state_dir);
+        return dir_fail(why, DFS_EBUSY, "data directory '%s' cannot be removed without a restart: the master or a gateway uses "
+                        "'%s'", dir->dir_as_given, state_dir);
     store_dir_fence(p->disks->deps.store, index, true);
     p->fenced[index] = true;
     if (slot_examine(p->disks, index, &has) != 0)
@@ -93,8 +94,8 @@ static int check_removal(struct plan *p, uint32_t index)
                         phrase_count(has.replicas, "replica", "replicas").text,
                         advice_command("dfs disk drain %s %s", server, dir->dir).text);
     if (has.needed > 0)
-        return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to give "
-                        "them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
+        return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to "
+                        "give them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
                         has.needed_id, advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
     return 0;
 }
@@ -122,7 +123,8 @@ static int choose_slot(struct plan *p, uint32_t n)
     while (index < STORE_LOCATIONS_MAX && !is_free(p, index, n))
         index++;
     if (index == STORE_LOCATIONS_MAX)
-        return dir_fail(p->request->why, DFS_ENOSPC, "data directory '%s' cannot be added before another one has been removed", path);
+        return dir_fail(p->request->why, DFS_ENOSPC, "data directory '%s' cannot be added before another one has been removed",
+                        path);
     p->added_slots[n] = index;
     return 0;
 }

@@ -114,8 +114,8 @@ static int check_server(struct disk_request *q)
         return dir_fail(q->error, 409, "'%s' cannot be released, because the master or a gateway uses '%s': stop the server, swap "
                         "the disk, and start it", path, state_dir);
     if (!has_other_dir(q))
-        return dir_fail(q->error, 409, "the server has no working data directory besides '%s': stop it, swap the disk, and start it",
-                        path);
+        return dir_fail(q->error, 409, "the server has no working data directory besides '%s': stop it, swap the disk, and "
+                        "start it", path);
     if (q->disks->slots[q->number].mount_point[0] == '\0')
         return dir_fail(q->error, 409, "the server cannot read " MOUNTS_CURRENT ", so it could not recognize the new disk");
     return 200;
@@ -133,8 +133,8 @@ static int check_contents(struct disk_request *q)
                         phrase_count(has.replicas, "replica", "replicas").text,
                         advice_command("dfs disk drain %s %s", server, q->dir.dir).text);
     if (has.needed > 0 && !q->force)
-        return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files", path,
-                        phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
+        return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",
+                        path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
     if (has.needed > 0)
         say(q, "WARNING: '%s' may hold the only current replica of %s, such as %u. Files that no other server has are lost with "
                "this disk.", path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
@@ -163,7 +163,7 @@ static int release(struct disk_request *q)
     if (saved && slot_release(d, index) == 0)
         return 200;
     (void)slot_set_replacement(d, index, NULL);
-    return dir_fail(q->error, 503, "%s", saved ? "out of memory" : "cannot write " REPLACEMENTS_NAME " to any other data directory");
+    return dir_fail(q->error, 503, "%s", saved ? "out of memory" : "cannot write " REPLACEMENTS_NAME " to another data directory");
 }
 
 static void tell_progress(struct disk_request *q)
@@ -179,7 +179,7 @@ static void tell_progress(struct disk_request *q)
         say(q, "'%s' is out of service, and its files are being closed. If the disk hangs, detach it so that its I/O fails.", path);
         return;
     }
-    say(q, "'%s' is released. Unmount the old disk, mount the new one, and create that directory on it for the server's user.", path);
+    say(q, "'%s' is released. Unmount the old disk, mount the new one, and create the directory for the server's user.", path);
     if (d->slots[index].waits_for[0] != '\0')
         say(q, "The server is waiting: %s.", d->slots[index].waits_for);
 }

@@ -45,6 +45,17 @@ void location_cluster_read(struct disk_location *loc)
     free(text);
 }
 
+bool store_dir_read_cluster(const char *path, struct cluster_mark *out)
+{
+    char file[VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME], *text = NULL;
+    size_t n = 0;
+
+    (void)snprintf(file, sizeof file, "%s/" LOCATION_CLUSTER_NAME, path);
+    bool found = disk_read_file(file, CLUSTER_FILE_MAX, &text, &n) == 0 && parse(text, out);
+    free(text);
+    return found;
+}
+
 void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out)
 {
     struct disk_location *loc = s->locations[index];
