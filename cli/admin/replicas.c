@@ -1,5 +1,5 @@
-/* dfs volume accept and dfs cluster repair each send one request to the leader and print its response.  dfs cluster scrub and
- * clear-disk send one request to a volume server. */
+/* dfs volume accept and dfs cluster repair each send one request to the leader and print its response.  dfs cluster scrub
+ * sends one request to a volume server. */
 #include <stdio.h>
 #include <string.h>
 

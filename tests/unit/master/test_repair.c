@@ -8,11 +8,13 @@
 
 #include <cmocka.h>
 
+#include "master/repair/choice.h"
 #include "master/repair/condition.h"
 #include "master/repair/history.h"
 #include "master/repair/repair_nodes.h"
 #include "master/health/cluster_findings.h"
 #include "master/repair/repair_stats.h"
+#include "master/topology/disk_report.h"
 #include "needle/check.h"
 
 #define SERVERS 16u
@@ -139,6 +141,69 @@ static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
     assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
 }
 
+static void a_drained_replica_gets_the_best_other_directory(void **state)
+{
+    struct node_uuid dirs[] = {
+        {.room_bytes = 5000}, {.room_bytes = 5000}, {.room_bytes = 1000}, {.room_bytes = 9000, .disk_type = 1}};
+    struct disk_report disks[] = {{.number = 0, .device = 0, .free_slots = 1},
+                                  {.number = 1, .device = 0, .free_slots = 1},
+                                  {.number = 2, .device = 2, .free_slots = 2},
+                                  {.number = 3, .device = 3, .free_slots = 1}};
+    struct repair_node d = {.node = &nodes[0]};
+
+    (void)state;
+    nodes[0] = (struct data_node){.up = true, .uuids = dirs, .uuid_count = 4, .disks = disks, .disk_count = 4};
+    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_HDD, 800), 2); /* the first device may be failing */
+    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_HDD, 990), 1);
+    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_ANY, 800), 3);
+    d.dirs[0].trial = (struct promise){4500, 1}; /* the second directory shares that space */
+    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 800), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 8), 1);
+    dirs[1].draining = true;
+    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 8), DIR_NONE);
+    d.now.local_bytes = 9000;
+    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_ANY, 8), DIR_NONE);
+}
+
+static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **state)
+{
+    static struct repair_node servers[3];
+    static struct condition v;
+    struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
+
+    (void)state;
+    v = *volume_of("FFF");
+    for (uint32_t i = 0; i < 3; i++) {
+        servers[i].node = &nodes[i];
+        nodes[i].repair_node = &servers[i];
+    }
+    for (uint32_t leaves = 0; leaves < 3; leaves++) {
+        for (uint32_t i = 0; i < 3; i++)
+            v.set_view.replicas[i].leaving = i == leaves;
+        struct placement stay = choice_keep_after_move(&choice);
+
+        assert_int_equal(stay.count, 2);
+        assert_false(placement_has(stay.nodes, stay.count, &nodes[leaves]));
+    }
+    strcpy(nodes[0].rack, "elsewhere"); /* the placement now needs the one that was to leave */
+    struct placement stay = choice_keep_after_move(&choice);
+
+    assert_true(stay.count == 2 && placement_has(stay.nodes, stay.count, &nodes[2]));
+}
+
+static void a_move_keeps_the_racks_and_the_hosts(void **state)
+{
+    const struct condition *v = volume_of("FF");
+
+    (void)state;
+    nodes[2] = (struct data_node){0};
+    strcpy(nodes[1].addr.host, "second");
+    assert_true(choice_move_is_safe(v, &nodes[0], &nodes[2]));
+    assert_false(choice_move_is_safe(v, &nodes[1], &nodes[2]));
+    strcpy(nodes[2].rack, "elsewhere");
+    assert_false(choice_move_is_safe(v, &nodes[0], &nodes[2]));
+}
+
 static const struct findings *report(const struct repair_stats *c)
 {
     static const struct file_count files;
@@ -208,6 +273,9 @@ int main(void)
         cmocka_unit_test(the_better_replica_is_never_retired),
         cmocka_unit_test(the_mass_failure_guard_is_for_a_quarter_or_a_rack),
         cmocka_unit_test(a_replica_needs_a_slot_and_its_bytes_in_one_directory),
+        cmocka_unit_test(a_drained_replica_gets_the_best_other_directory),
+        cmocka_unit_test(the_replica_that_an_operator_moves_is_the_one_that_leaves),
+        cmocka_unit_test(a_move_keeps_the_racks_and_the_hosts),
         cmocka_unit_test(advice_that_does_not_fit_becomes_a_note),
         cmocka_unit_test(a_repair_is_told_in_sentences),
         cmocka_unit_test(a_loss_is_remembered_through_many_restarts),

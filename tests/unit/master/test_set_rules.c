@@ -12,6 +12,7 @@
 #include "master/sets/rules.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
+#include "needle/err.h"
 
 #define REPLICAS   4u
 #define GENERATION 5u
@@ -349,6 +350,48 @@ static bool a_full_member_is_left(const struct decision *v)
     return false;
 }
 
+static void the_log_names_the_member_that_leaves_until_its_move_has_ended(void **state)
+{
+    static const struct {
+        const char *replicas;
+        bool still_leaves;
+    } rows[] = {{"F F If", true}, {"F F I!", false}};
+    struct decision v;
+
+    (void)state;
+    build_view(2, MANAGED, "F F");
+    assert_int_equal(rules_replace(&s, 2, 3, &v), 0);
+    assert_true(!v.set.members[0].leaving && v.set.members[1].leaving && !v.set.members[2].leaving);
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        build_view(2, MANAGED, rows[i].replicas);
+        s.set.members[1].leaving = true;
+        rules_judge(&s, &v);
+        assert_true(v.changes);
+        assert_int_equal(v.set.members[1].leaving, rows[i].still_leaves);
+    }
+}
+
+static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(void **state)
+{
+    static const struct {
+        const char *replicas;
+        uint8_t wanted;
+        bool is_drained;
+        int rc;
+    } rows[] = {
+        {"F F F", 3, true, 0}, {"F F F", 3, false, DFS_EDENIED}, {"F F F?", 3, true, DFS_EDENIED}, {"F", 1, true, DFS_EDENIED}};
+    struct decision v;
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        build_view(rows[i].wanted, MANAGED, rows[i].replicas);
+        s.replicas[0].disk_draining = rows[i].is_drained;
+        s.replicas[0].move = MOVE_FAILED;
+        reports[0].move_unreadable = true;
+        assert_int_equal(rules_retire(&s, 1, &v), rows[i].rc);
+    }
+}
+
 static void whatever_servers_say(void **state)
 {
     static int (*const asked[])(const struct set_view *, uint32_t, struct decision *) = {rules_backfill, rules_retire, rules_abandon,
@@ -381,6 +424,8 @@ int main(void)
                                        cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
                                        cmocka_unit_test(a_new_replica_settles_who_is_listed),
                                        cmocka_unit_test(a_replica_without_a_source_settles_nothing),
+                                       cmocka_unit_test(the_log_names_the_member_that_leaves_until_its_move_has_ended),
+                                       cmocka_unit_test(an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers),
                                        cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
