@@ -168,6 +168,11 @@ static bool affects(const struct session *a, const struct replica_note *c, const
         return false;
     if (is_member(a, set) && !(set->flags & SET_IS_DELETED))
         return true;
+    if (c != NULL && (set->flags & SET_WAS_MANAGED) && c->dir < a->location_count &&
+        a->controller->fsm->locations[a->locations[c->dir] - 1].use != LOCATION_IN_USE)
+        return true; /* the source of a local move, in a directory that could store no set */
+    if (c != NULL && replica_report_says_switched(&c->report))
+        return true; /* its target, which may be outdated */
     return c != NULL && (c->report.generation != 0 || c->retiring || !(set->flags & (SET_IS_UNMANAGED | SET_IS_DELETED)));
 }
 

@@ -92,6 +92,8 @@ static int open_locations(struct store *s, const struct store_options *o)
         if (rc != 0)
             return rc;
     }
+    for (uint32_t i = 0; i < s->location_count; i++)
+        move_recover(s->locations[i]);
     taken_ids_look(s, 0);
     return 0;
 }

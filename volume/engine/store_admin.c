@@ -16,10 +16,6 @@
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
 
-/* How long readers of a closed volume may take to let go of it. */
-#define GENERATIONS_WAIT_MS 10000u
-#define GENERATIONS_STEP_MS 5u
-
 /* ---- allocate ---- */
 
 struct allocation {
@@ -301,7 +297,7 @@ static int close_if(struct volume *v, void *arg)
 {
     const struct closing *c = arg;
     struct volume_gen *g = volume_gen_peek(v);
-    int rc = c->remove ? check_removable(v, g) : 0;
+    int rc = volume_has_moved(v) ? DFS_EBUSY : c->remove ? check_removable(v, g) : 0;
 
     if (rc != 0)
         return rc;
@@ -309,23 +305,6 @@ static int close_if(struct volume *v, void *arg)
     if (c->may != NULL && (g == NULL || !c->may(v, c->arg)))
         return DFS_EBUSY;
     (void)volume_close(v); /* it goes, or says itself what it could not do */
-    return 0;
-}
-
-/* The files may only be opened again when nobody has them open. */
-static int wait_for_generations(struct volume *v)
-{
-    uint64_t until_ms = clock_mono_ms() + GENERATIONS_WAIT_MS;
-
-    while (atomic_load_explicit(&v->generations, memory_order_acquire) > 0) {
-        if (clock_mono_ms() >= until_ms)
-            return DFS_EBUSY;
-        shared_nudge_loops(v->shared);
-        (void)epoch_reclaim(v->shared->epoch);
-        if (atomic_load_explicit(&v->generations, memory_order_acquire) == 0)
-            break;
-        clock_sleep_ms(GENERATIONS_STEP_MS);
-    }
     return 0;
 }
 
@@ -337,7 +316,7 @@ int store_close_for_good(struct volume *v)
     if (rc == 0)
         rc = volume_on_writer(v, close_if, &closing);
     if (rc == 0)
-        (void)wait_for_generations(v); /* a slow reader keeps its descriptor, whatever becomes of the name */
+        (void)volume_wait_for_generations(v); /* a slow reader keeps its descriptor, whatever becomes of the name */
     return rc;
 }
 
@@ -391,7 +370,7 @@ static int delete_closed(struct volume *v, bool to_trash)
         rc = volume_remove_files(v);
     if (rc != 0) {
         /* Its .dat is there still: serve it rather than hide it. */
-        if (wait_for_generations(v) == 0 && volume_load(v) == 0)
+        if (volume_wait_for_generations(v) == 0 && volume_load(v) == 0)
             volume_clear_no_write(v, VOLUME_CLOSING);
         return rc;
     }
@@ -401,6 +380,15 @@ static int delete_closed(struct volume *v, bool to_trash)
     log_info("volume %" PRIu32 " of collection '%s' deleted", v->id, v->collection);
     shared_changed(v->shared);
     return 0;
+}
+
+/* Drops the reference.  Returns whether the call met a volume that has moved meanwhile, and is to be repeated. */
+static bool unref_and_repeat(struct volume *v, int rc)
+{
+    bool repeat = rc == DFS_EBUSY && volume_has_moved(v);
+
+    volume_unref(v);
+    return repeat;
 }
 
 static int close_and_delete(struct store *s, uint32_t volume_id, struct closing closing)
@@ -418,8 +406,7 @@ static int close_and_delete(struct store *s, uint32_t volume_id, struct closing 
         else
             volume_clear_no_write(v, VOLUME_CLOSING);
     }
-    volume_unref(v);
-    return rc;
+    return unref_and_repeat(v, rc) ? close_and_delete(s, volume_id, closing) : rc;
 }
 
 int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg)
@@ -483,7 +470,7 @@ int store_unmount(struct store *s, uint32_t volume_id)
         rc = volume_on_writer(v, close_if, &closing);
     if (rc == 0) {
         volume_set_no_write(v, VOLUME_UNMOUNTED, NULL);
-        rc = wait_for_generations(v);
+        rc = volume_wait_for_generations(v);
         store_table_remove(s, v);
         taken_ids_look(s, volume_id);
         log_info("volume %" PRIu32 " unmounted", volume_id);
@@ -633,6 +620,8 @@ static int mark_volume(struct volume *v, enum volume_mark mark, bool persist)
 
     if ((atomic_load(&v->no_write) & (VOLUME_LOADING | VOLUME_BROKEN)) != 0)
         return DFS_ELOADING;
+    if (volume_has_moved(v))
+        return DFS_EBUSY;
     if (mark != VOLUME_MARK_NONE) {
         set_mark(v, mark);
         writer_run(v->location->inbox, &(struct writer_cmd){.run = run_cut, .volume = v});
@@ -658,8 +647,7 @@ int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool 
     pthread_mutex_lock(&v->location->vif_lock);
     rc = mark_volume(v, mark, persist);
     pthread_mutex_unlock(&v->location->vif_lock);
-    volume_unref(v);
-    return rc;
+    return unref_and_repeat(v, rc) ? store_mark(s, volume_id, mark, persist) : rc;
 }
 
 void store_keep_read_failed(struct volume *v)
@@ -671,7 +659,7 @@ void store_keep_read_failed(struct volume *v)
     if ((atomic_load(&v->no_write) & VOLUME_READ_FAILED) == 0 || pthread_mutex_trylock(&v->location->vif_lock) != 0)
         return;
     bits = atomic_load(&v->no_write);
-    if ((bits & VOLUME_READ_FAILED) != 0 && (bits & gone) == 0 && !v->read_failed_kept)
+    if ((bits & VOLUME_READ_FAILED) != 0 && (bits & gone) == 0 && !v->read_failed_kept && !volume_has_moved(v))
         v->read_failed_kept = persist_mark(v, VOLUME_MARK_READONLY) == 0;
     pthread_mutex_unlock(&v->location->vif_lock);
 }
@@ -683,6 +671,8 @@ static int configure_on_writer(struct volume *v, void *arg)
     uint8_t byte = replica_placement_to_byte(*rp);
     int rc;
 
+    if (volume_has_moved(v))
+        return DFS_EBUSY;
     if (g == NULL)
         return DFS_ESTALE;
     if ((atomic_load(&v->no_write) & VOLUME_PROTECTED) != 0)
@@ -721,7 +711,7 @@ static int configure(struct volume *v, struct replica_placement rp)
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&v->location->vif_lock);
-    rc = write_replication(v, rp);
+    rc = volume_has_moved(v) ? DFS_EBUSY : write_replication(v, rp);
     pthread_mutex_unlock(&v->location->vif_lock);
     shared_changed(v->shared);
     return rc;
@@ -735,6 +725,5 @@ int store_configure(struct store *s, uint32_t volume_id, struct replica_placemen
     if (v == NULL)
         return DFS_ENOVOLUME;
     rc = configure(v, rp);
-    volume_unref(v);
-    return rc;
+    return unref_and_repeat(v, rc) ? store_configure(s, volume_id, rp) : rc;
 }

@@ -60,6 +60,9 @@ void store_table_release(struct store *s); /* nobody reads any more; drops the r
 int store_table_add(struct store *s, struct volume *v);
 /* Drops the table's reference once no thread can be looking.  False when another (or no) volume has the id. */
 bool store_table_remove(struct store *s, struct volume *v);
+/* Puts `next`, whose directory has counted it already, in the place of v, with a reference of its own.  False if v is not
+ * in the table. */
+bool store_table_replace(struct store *s, struct volume *v, struct volume *next);
 /* All volumes, each with a reference; *out is malloc'd.  Any thread. */
 int store_volumes(struct store *s, struct volume ***out, uint32_t *count);
 void store_volumes_free(struct volume **list, uint32_t count);

@@ -176,6 +176,7 @@ static void maintain_volumes(struct disk_location *loc)
     for (uint32_t i = 0; i < own; i++) {
         volume_map_retry(list[i]);
         store_keep_read_failed(list[i]);
+        move_mark_tidy(list[i]);
         expire(loc->store, list[i], now_s, look_until_ms);
     }
     make_checkpoints(loc, list, own);

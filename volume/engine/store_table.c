@@ -185,6 +185,25 @@ bool store_table_remove(struct store *s, struct volume *v)
     return found;
 }
 
+bool store_table_replace(struct store *s, struct volume *v, struct volume *next)
+{
+    uint32_t slot;
+
+    pthread_mutex_lock(&s->lock);
+    bool found = table_get(table_of(s), v->id, &slot) == v;
+    if (found) {
+        volume_ref(next);
+        digest_state_set_guard(next->digest_state, key_table_get(&s->guards, v->id));
+        assign_role_locked(s, next);
+        atomic_store_explicit(&table_of(s)->slots[slot], next, memory_order_release);
+        atomic_fetch_sub_explicit(&v->location->volume_count, 1, memory_order_relaxed);
+    }
+    pthread_mutex_unlock(&s->lock);
+    if (found)
+        epoch_retire(s->shared.epoch, v, unref_volume);
+    return found;
+}
+
 struct volume *store_find(struct store *s, uint32_t volume_id)
 {
     return table_get(table_of(s), volume_id, NULL);

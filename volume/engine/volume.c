@@ -15,6 +15,10 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/replica/digest_state.h"
 
+/* How long readers of a closed volume may take to let go of it. */
+#define GENERATIONS_WAIT_MS 10000u
+#define GENERATIONS_STEP_MS 5u
+
 /* ---- generations ---- */
 
 /* A .dat of `bytes`, and as much as it may grow to. */
@@ -193,6 +197,22 @@ void volume_publish(struct volume *v, struct volume_gen *g)
     shared_nudge_loops(v->shared);
 }
 
+int volume_wait_for_generations(struct volume *v)
+{
+    uint64_t until_ms = clock_mono_ms() + GENERATIONS_WAIT_MS;
+
+    while (atomic_load_explicit(&v->generations, memory_order_acquire) > 0) {
+        if (clock_mono_ms() >= until_ms)
+            return DFS_EBUSY;
+        shared_nudge_loops(v->shared);
+        (void)epoch_reclaim(v->shared->epoch);
+        if (atomic_load_explicit(&v->generations, memory_order_acquire) == 0)
+            break;
+        clock_sleep_ms(GENERATIONS_STEP_MS);
+    }
+    return 0;
+}
+
 /* ---- the volume ---- */
 
 int volume_new(struct disk_location *loc, uint32_t id, struct bytes collection, struct volume **out)
@@ -263,6 +283,7 @@ void volume_unref(struct volume *v)
     disk_close(&v->idx_fd);
     free(v->idx_pending);
     free(v->recent_deletes);
+    volume_unref(atomic_load(&v->successor));
     digest_state_free(v->digest_state);
     pthread_mutex_destroy(&v->lock);
     free(v);
@@ -279,6 +300,7 @@ static const struct no_write_name {
     {VOLUME_DISK_FAILED, "its disk has failed"}, {VOLUME_DISK_STALLED, "its disk has stalled"},
     {VOLUME_LOADING, "loading"},   {VOLUME_FLUSH_FAILED, "flush failed"}, {VOLUME_READ_FAILED, "read errors"},
     {VOLUME_DAMAGED, "damaged"},   {VOLUME_PROTECTED, "write-protected"}, {VOLUME_DISK_LOW, "disk low"},
+    {VOLUME_MOVING, "its move to this directory is not confirmed"},
     {VOLUME_TIME_AHEAD, "timestamps over a year ahead of the clock"}, {VOLUME_MARKED, "marked read-only"},
     {VOLUME_MARKED_PUTS, "marked read-only except for deletes"}, {VOLUME_SEALED, "sealed"},
     {0, ""},

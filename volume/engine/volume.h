@@ -38,6 +38,7 @@
 #include "volume/engine/append/recent_deletes.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
+#include "volume/engine/move/move_mark.h"
 #include "volume/engine/read/header_cache.h"
 #include "volume/engine/read/known_records.h"
 #include "volume/engine/read/read_section.h"
@@ -122,6 +123,8 @@ struct volume {
     struct read_sections read_sections; /* of the readers that hole punching must wait for */
     _Atomic uint64_t raw_read_ms;       /* when a raw reader (store_raw.h) last ended; 0 = never */
     atomic_bool swapping; /* a vacuum exchanges the files: names and the open file differ for a moment */
+    /* After a move: the same volume in its new directory, with a reference.  Writes that still arrive here are passed on to it. */
+    _Atomic(struct volume *) successor;
     _Atomic(struct volume_gen *) gen; /* NULL while loading or broken */
 
     /* writer only */
@@ -165,6 +168,7 @@ struct volume {
     pthread_mutex_t lock; /* reason; sb; gen while it is exchanged or a reference of it is taken */
     char reason[256];     /* for /status and logs; of reason_bits, or a remark of the last opening when those are 0 */
     unsigned reason_bits;
+    struct volume_move move; /* under the lock */
 };
 
 /* ---- volume.c ---- */
@@ -198,6 +202,15 @@ int volume_gen_sync_or_mark(struct volume_gen *g);
 static inline struct volume_gen *volume_gen_peek(struct volume *v)
 {
     return atomic_load_explicit(&v->gen, memory_order_acquire);
+}
+
+/* Waits up to 10 s until no reader has the files of a closed volume open.  DFS_EBUSY. */
+int volume_wait_for_generations(struct volume *v);
+
+/* Whether the store now has another object for this volume.  Any thread. */
+static inline bool volume_has_moved(const struct volume *v)
+{
+    return atomic_load(&v->successor) != NULL;
 }
 
 /* Any thread; neither call blocks. */

@@ -29,6 +29,7 @@ enum volume_no_write {
     /* These two belong to the directory (disk_location_no_write()), and are added to volume_info and volume_facts. */
     VOLUME_DISK_STALLED = 1 << 14, /* gets no new file ids, but incoming writes still wait for the disk */
     VOLUME_DISK_FAILED = 1 << 15,  /* writes and deletes are rejected, and another replica takes its place */
+    VOLUME_MOVING = 1 << 16,       /* the source of its move may still exist, and the replica set has not followed: store_move.h */
 };
 
 /* States of an open volume that accepts neither puts nor deletes. */

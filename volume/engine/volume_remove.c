@@ -37,7 +37,7 @@ int volume_remove_folder(const char *path)
 int volume_remove_files(struct volume *v)
 {
     static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
-                                           ".cpx", ".cpc"};
+                                           ".cpx", ".cpc", VOLUME_CHECKPOINT_SUFFIX ".tmp"};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc = disk_location_verify(v->location);
 
@@ -58,6 +58,7 @@ int volume_remove_files(struct volume *v)
         volume_remove_folder(volume_path(v, VACUUM_LDB_SUFFIX, path)) != 0)
         log_warning("cannot remove '%s': %s", path, strerror(errno));
     (void)disk_sync_folder(v->location->dir);
+    (void)disk_unlink(volume_path(v, MOVE_MARK_SUFFIX, path)); /* last: with it, a start removes the other files */
     return 0;
 }
 

@@ -373,7 +373,7 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
             fill_short(came.pointers[n_came++], now, a);
             j++;
         } else {
-            if (a->no_write != b->no_write || strcmp(a->collection, b->collection) != 0 ||
+            if (a->no_write != b->no_write || a->location_index != b->location_index || strcmp(a->collection, b->collection) != 0 ||
                 store_fill_step(limit, a->dat_bytes) != store_fill_step(limit, b->dat_bytes))
                 goto out;
             i++;

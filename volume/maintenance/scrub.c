@@ -67,9 +67,20 @@ static void due_within(uint64_t *due_ms, uint64_t ms)
         *due_ms = then_ms;
 }
 
+/* A volume that has moved keeps its results. Its new file counts as changed, so it is scrubbed soon. */
 static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
 {
-    return scrub_state_entry(&s->dirs[v->location_index].state_table, v->id);
+    struct scrub_state *own = &s->dirs[v->location_index].state_table;
+    bool is_new = scrub_state_find(own, v->id) == NULL;
+    struct scrub_entry *e = scrub_state_entry(own, v->id);
+
+    for (uint32_t i = 0; is_new && e != NULL && i < store_location_count(s->deps.store); i++) {
+        const struct scrub_entry *old = scrub_state_find(&s->dirs[i].state_table, v->id);
+
+        if (old != NULL && old != e && old->scrubbed_ms >= e->scrubbed_ms)
+            *e = (struct scrub_entry){.volume_id = v->id, .scrubbed_ms = old->scrubbed_ms, .report = old->report};
+    }
+    return e;
 }
 
 /* ---- the scrub state files ---- */
@@ -235,6 +246,12 @@ static void forget_gone(struct scrub *s, uint32_t dir_index)
     uint32_t kept = 0;
 
     pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; i < l->count; i++) {
+        bool exists = store_volume_info(s->deps.store, l->entries[i].volume_id, &v);
+
+        if (exists && v.location_index != dir_index)
+            (void)entry_locked(s, &v);
+    }
     for (uint32_t i = 0; i < l->count; i++)
         if (l->entries[i].running ||
             (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == dir_index))

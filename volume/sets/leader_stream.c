@@ -13,6 +13,7 @@
 #include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
+#include "volume/sets/set_moves.h"
 
 #define REPORTS_MAX       512u /* in one heartbeat */
 #define UNSENT_MAX (8u << 20)
@@ -25,9 +26,28 @@
 struct set_heartbeat {
     DfsPb__SetHeartbeat m;
     DfsPb__ReplicaReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
+    DfsPb__MoveReport moves[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     struct set_list sets;
 };
+
+static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport *out)
+{
+    if (m->id == 0 && m->state == DFS_PB__MOVE_STATE__MOVE_STATE_NONE)
+        return NULL;
+    dfs_pb__move_report__init(out);
+    out->id = m->id;
+    out->state = m->state;
+    out->to_dir_index = m->to_dir;
+    if (m->state == DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED) {
+        out->from_uuid = m->switched.from_uuid;
+        out->generation = m->switched.vouched ? m->switched.generation : 0;
+    } else if (m->state == DFS_PB__MOVE_STATE__MOVE_STATE_FAILED) {
+        out->why = m->why != NULL ? m->why : out->why;
+        out->unreadable = m->unreadable;
+    }
+    return out;
+}
 
 static void add_report(struct set_heartbeat *b, struct local_replica *c)
 {
@@ -35,6 +55,7 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
     b->pointers[b->m.n_reports++] = r;
     dfs_pb__replica_report__init(r);
     r->volume_id = c->id;
+    r->move = describe_move(&c->move, &b->moves[r - b->reports]);
     r->dir_index = local_replica_dir(c, c->set);
     r->generation = local_replica_generation(c);
     r->state = c->state;
@@ -77,7 +98,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.silent = b->silent;
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
-    b->m.reports_needs_out = b->m.supports_degraded_writes = true;
+    b->m.reports_needs_out = b->m.supports_degraded_writes = b->m.supports_moves = true;
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
@@ -207,6 +228,8 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         c->set_task = SET_TASK_QUARANTINE;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
         c->set_task = SET_TASK_DROP;
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
+        set_moves_obey_locked(t, c, order);
     local_replica_refresh(t, c);
     t->changed(t);
 }

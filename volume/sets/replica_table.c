@@ -14,10 +14,12 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
 
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
 #define STATE(name) DFS_PB__REPLICA_STATE__REPLICA_##name
+#define MOVE(name)  DFS_PB__MOVE_STATE__MOVE_STATE_##name
 
 _Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
@@ -42,15 +44,33 @@ uint32_t local_replica_generation(const struct local_replica *c)
     return c->set != NULL ? c->set->generation : 0;
 }
 
+/* Whether the replica has moved, and acts as the member in its source directory until the set follows. */
+static bool stands_in(const struct local_replica *c, const struct members *m)
+{
+    const struct pending_move *p = &c->move.switched;
+    return c->move.state == MOVE(SWITCHED) && p->vouched && is_full(m) && strcmp(m->v[members_ours(m)]->uuid, p->from_uuid) == 0 &&
+           (c->move.continuous || m->generation == p->generation);
+}
+
 uint32_t local_replica_dir(const struct local_replica *c, const struct members *m)
 {
     uint32_t i = members_ours(m);
-    return i != NOT_OURS && (is_managed_member(m) || !c->present) ? m->v[i]->dir_index : c->dir_index;
+    return i != NOT_OURS && (is_managed_member(m) || !c->present || stands_in(c, m)) ? m->v[i]->dir_index : c->dir_index;
 }
 
 static bool is_at_home(const struct local_replica *c, const struct members *m)
 {
-    return c->present && c->dir_index == local_replica_dir(c, m);
+    return c->present && (c->dir_index == local_replica_dir(c, m) || stands_in(c, m));
+}
+
+static bool names_its_dir(const struct local_replica *c)
+{
+    return members_ours(c->set) != NOT_OURS && c->set->v[members_ours(c->set)]->dir_index == c->dir_index;
+}
+
+bool local_replica_may_move(const struct local_replica *c)
+{
+    return c->present && is_full(c->set) && names_its_dir(c) && !c->stepped_down && c->set_task == SET_TASK_NONE;
 }
 
 bool local_replica_is_partial(const struct local_replica *c, const struct members *m)
@@ -96,7 +116,15 @@ static enum set_role role_without_set(const struct replica_table *t, const struc
     bool may_have_had_one = (t->incomplete >> c->dir_index & 1) != 0 || c->agreed_ns != 0 ||
                             (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
     bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->confirmed_by_leader);
+    waits |= c->move.state == MOVE(SWITCHED) && !c->move.switched.vouched;
     return c->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
+}
+
+/* An unmanaged set follows files that an operator has put into another directory, but not an outdated target or source. */
+static bool is_left_by_move(const struct replica_table *t, const struct local_replica *c)
+{
+    return c->present && c->set->unmanaged && !names_its_dir(c) && !stands_in(c, c->set) &&
+           (c->move.state == MOVE(SWITCHED) || store_is_draining(t->store, c->dir_index));
 }
 
 static enum set_role role_of(const struct replica_table *t, const struct local_replica *c)
@@ -107,9 +135,11 @@ static enum set_role role_of(const struct replica_table *t, const struct local_r
         return c->partial ? SET_OUTSIDE : SET_UNMANAGED;
     if (c->set_task != SET_TASK_NONE)
         return c->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
+    if (c->move.state == MOVE(SWITCHED) && !c->move.switched.source_removed && !c->move.continuous && !c->confirmed_by_leader)
+        return SET_UNKNOWN; /* its source may have been served since, which only the leader's generation shows */
     if (c->set == NULL)
         return role_without_set(t, c);
-    if (c->stepped_down || members_ours(c->set) == NOT_OURS)
+    if (c->stepped_down || members_ours(c->set) == NOT_OURS || is_left_by_move(t, c))
         return SET_OUTSIDE;
     return is_backfilling(c->set) ? SET_BACKFILLING : c->set->unmanaged ? SET_UNMANAGED : SET_IN_SYNC;
 }
@@ -152,8 +182,23 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
     return true;
 }
 
+static void settle_move(struct replica_table *t, struct local_replica *c)
+{
+    if (c->move.state != MOVE(SWITCHED))
+        return;
+    if (t->masters == MASTERS_KEEP_NONE || (names_its_dir(c) && c->set->generation > c->move.switched.generation && !c->unsaved)) {
+        store_move_confirm(t->store, c->id);
+        c->move.state = MOVE(NONE);
+        c->unreported = true;
+    }
+    c->move.continuous &= stands_in(c, c->set);
+    if (c->move.continuous)
+        c->move.switched.generation = c->set->generation;
+}
+
 static void settle(struct replica_table *t, struct local_replica *c, bool again)
 {
+    settle_move(t, c);
     if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
         c->stepped_down = true;
     if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
@@ -265,6 +310,7 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
 static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
+    c->move.state = MOVE(NONE);
     c->since_ms = clock_mono_ms();
 }
 
@@ -288,6 +334,16 @@ static void drop_set(struct replica_table *t, struct local_replica *c)
     c->set = NULL;
     c->partial = c->unsaved = c->stepped_down = false;
     c->reported_state = STATE(HEALTHY);
+}
+
+static void note_switch(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
+{
+    if (!store_move_pending(t->store, c->id, &c->move.switched))
+        return;
+    c->move.state = MOVE(SWITCHED);
+    c->move.to_dir = dir_index;
+    c->move.continuous = c->present && c->move.running;
+    c->unreported = true;
 }
 
 static void appeared(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
@@ -339,6 +395,8 @@ static void look(struct replica_table *t, struct local_replica *c)
         if (c->present)
             disappeared(c);
     } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* while it closes, its next state is not known */
+        if (!c->open || c->dir_index != v.location_index)
+            note_switch(t, c, v.location_index);
         if (!c->present || c->dir_index != v.location_index)
             appeared(t, c, v.location_index);
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
@@ -410,6 +468,7 @@ static void clear(struct local_replica *c)
     free(c->set);
     free(c->coming);
     free(c->kind);
+    free(c->move.why);
     memset((char *)c + offsetof(struct local_replica, set), 0, sizeof *c - offsetof(struct local_replica, set));
 }
 

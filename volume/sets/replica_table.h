@@ -10,6 +10,7 @@
 #include <pthread.h>
 
 #include "volume/engine/store.h"
+#include "volume/engine/store_move.h"
 #include "volume/sets/member_locations.h"
 
 #define REPLICA_TABLE_CHAINS 4096u
@@ -24,6 +25,18 @@ struct replica_spec {
     struct ttl ttl;
     uint8_t version;
     char collection[];
+};
+
+/* A move to another data directory of this server (set_moves.h). */
+struct local_move {
+    uint32_t id; /* of the last order */
+    DfsPb__MoveState state;
+    uint32_t from_dir, to_dir;
+    bool source_may_remain, unreadable;
+    bool running;                 /* a job has it */
+    bool continuous;              /* it has been served as the source's member ever since the switch, so it vouches in any generation */
+    struct pending_move switched; /* in MOVE_STATE_SWITCHED */
+    char *why;                    /* in MOVE_STATE_FAILED; may be NULL */
 };
 
 struct local_replica {
@@ -43,6 +56,7 @@ struct local_replica {
     bool partial; /* a backfill has begun, and the replica has not been in sync since */
     bool unsaved; /* its set could not be written, so it rejects writes */
     enum set_task set_task;
+    struct local_move move;
     uint64_t full_until_ms; /* when the last generation in which it was in sync ended */
 
     /* the state of the volume in the store */
@@ -86,6 +100,7 @@ struct replica_table {
     uint32_t count;
     struct member_locations member_locations;
     bool started;        /* the volumes found at startup have their entries */
+    bool has_queued_moves;
     bool duplicate;      /* sets_mark_duplicate() */
     bool had_log;        /* the directories have been used under masters with a Raft log */
     uint64_t responded;  /* the last heartbeat that the leader responded to */
@@ -125,6 +140,8 @@ void local_replica_forget(struct replica_table *t, struct local_replica *c);
 
 /* Returns 0 if it has no set. */
 uint32_t local_replica_generation(const struct local_replica *c);
+/* Whether it is served as an in-sync member, from the directory that its set names. */
+bool local_replica_may_move(const struct local_replica *c);
 /* Given the set m, which may be NULL, these return the directory that stores the set and is reported, whether the replica is
  * `partial`, and whether a volume must be created for its backfill. */
 uint32_t local_replica_dir(const struct local_replica *c, const struct members *m);

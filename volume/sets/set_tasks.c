@@ -136,7 +136,9 @@ static bool waits_for_disk(const struct set_tasks *h, const struct local_replica
 static bool has_to_wait(const struct local_replica *c)
 {
     bool loading = c->present && !c->open && !c->broken;
-    return loading || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
+    /* The task cancels a move. One that hangs on its source is not waited for. */
+    bool moving = c->move.running && c->present && c->dir_index == c->move.from_dir && !c->disk_failed;
+    return loading || moving || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
 }
 
 /* Creating a volume comes first, because writes wait for it. */

@@ -11,6 +11,7 @@
 #include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/sets/leader_stream.h"
+#include "volume/sets/set_moves.h"
 #include "volume/sets/set_queries.h"
 #include "volume/sets/set_tasks.h"
 #include "volume/sets/sets_lifecycle.h"
@@ -26,6 +27,7 @@ struct sets {
     struct replica_table table;
     struct set_updates set_updates;
     struct set_tasks set_tasks;
+    struct set_moves set_moves;
     struct leader_stream leader_stream;
     struct set_queries set_queries;
 
@@ -48,6 +50,7 @@ static void on_wake(struct loop_msg *msg)
     leader_stream_wake(&s->leader_stream);
     set_updates_wake(&s->set_updates);
     set_tasks_wake(&s->set_tasks);
+    set_moves_wake(&s->set_moves);
     if (s->listener != NULL)
         s->listener(s->listener_arg);
 }
@@ -390,6 +393,7 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     s->control = deps->control;
     s->wake.run = on_wake;
     s->woken = true;
+    s->set_moves = (struct set_moves){.table = &s->table, .budget = deps->budget, .control = deps->control};
     self.url = pb_text(deps->node->self_url);
     self.public_url = pb_text(deps->node->public_url);
     self.grpc_port = deps->node->o.port_grpc;
@@ -419,6 +423,7 @@ void sets_stop(struct sets *s)
     s->stopped = true;
     s->woken = true;
     leader_stream_stop(&s->leader_stream);
+    set_moves_stop(&s->set_moves);
     set_tasks_stop(&s->set_tasks);
     set_updates_stop(&s->set_updates);
     set_queries_stop(&s->set_queries);

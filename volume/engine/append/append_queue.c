@@ -463,17 +463,36 @@ static void start_syncs(struct append_queue *q)
 
 /* ---- turns ---- */
 
-/* Runs the commands in front.  False: nothing may be written now. */
+/* The successor has the same records at the same offsets, so what w knows of the record that it replaces stays valid.  A merge
+ * counts its writes on one writer thread, and its caller tries again. */
+static void pass_to_successor(struct append_queue *q, struct needle_write *w)
+{
+    struct volume *v = w->volume, *next = atomic_load(&v->successor);
+
+    if (w->merged != NULL) {
+        append_queue_answer(q, w, DFS_EUNAVAILABLE);
+        return;
+    }
+    volume_ref(next);
+    w->volume = next;
+    append_queue_write(next->location->appends, w);
+    volume_unref(v);
+}
+
+/* Runs the commands in front, and passes on the writes of a volume that has moved.  False: nothing may be written now. */
 static bool run_commands(struct volume *v)
 {
     struct volume_appends *a = &v->appends;
 
-    while (a->head != NULL && a->head->run != append_queue_run_write && !a->held) {
+    while (a->head != NULL && (a->head->run != append_queue_run_write || volume_has_moved(v)) && !a->held) {
         struct writer_cmd *cmd = a->head;
         a->head = cmd->next;
         if (a->head == NULL)
             a->tail = NULL;
-        cmd->run(cmd);
+        if (cmd->run == append_queue_run_write)
+            pass_to_successor(v->location->appends, needle_write_of(cmd));
+        else
+            cmd->run(cmd);
     }
     return a->head != NULL && !a->held;
 }

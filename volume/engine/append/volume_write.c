@@ -32,7 +32,7 @@ int needle_write_refusal(const struct needle_write *w, bool queued)
         return DFS_EIO;
     if ((bits & VOLUME_LOADING) != 0)
         return DFS_ELOADING;
-    if ((bits & (VOLUME_CLOSING | VOLUME_OFFLINE)) != 0)
+    if ((bits & (VOLUME_CLOSING | VOLUME_OFFLINE | VOLUME_MOVING)) != 0)
         return DFS_EUNAVAILABLE;
     if ((bits & VOLUME_READS_ONLY) != 0)
         return DFS_EREADONLY;

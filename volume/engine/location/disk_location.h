@@ -74,6 +74,8 @@ struct disk_location {
     uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
     bool max_volumes_auto;
     atomic_uint volume_count;
+    atomic_uint moves;              /* running moves from or to this directory: store_move.h */
+    atomic_uint switches;           /* moves to it that can no longer be cancelled, and whose volume is not in the table yet */
     atomic_bool low_space, offline;
     atomic_bool draining;           /* store_set_draining() */
     atomic_bool has_abandoned;      /* store_quarantine() has given up a volume here that it could not rename */

@@ -165,6 +165,8 @@ struct progress {
     struct needle_header first;
     uint16_t revision;           /* vacuums */
     uint64_t last_ns, dat_bytes; /* last_ns 0: that cannot be told */
+    uint64_t idx_bytes;
+    struct move_mark move; /* generation 0: it has no mark */
 };
 
 /* When the record of the last row was written; 0 = that cannot be told. */
@@ -207,8 +209,12 @@ static struct progress progress_of(const struct volume *v)
     struct progress p = {0};
     struct superblock sb;
     struct dat_scan scan;
+    struct stat st;
     int rc, fd = -1;
 
+    (void)move_mark_read(v, &p.move);
+    if (disk_stat(volume_path(v, ".idx", path), &st) == 0)
+        p.idx_bytes = (uint64_t)st.st_size;
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
     rc = disk_open(path, O_RDONLY, &fd);
     if (rc == 0)
@@ -248,13 +254,15 @@ static bool is_newer(const struct volume *v, const struct volume *than)
     struct progress a = progress_of(v), b = progress_of(than);
 
     if (a.unread || b.unread)
-        return false; /* an older one would take the writes */
+        return b.unread && a.move.generation > b.move.generation; /* an older one would take the writes */
     if (a.served != b.served && !may_be_copies(&a, &b))
         return a.served;
     if (a.revision != b.revision)
         return (int16_t)(uint16_t)(a.revision - b.revision) > 0;
     if (a.last_ns != b.last_ns && a.last_ns != 0 && b.last_ns != 0)
         return a.last_ns > b.last_ns;
+    if (a.move.generation != b.move.generation) /* the target of a move wins against an equal source */
+        return a.idx_bytes != b.idx_bytes ? a.idx_bytes > b.idx_bytes : a.move.generation > b.move.generation;
     return a.dat_bytes > b.dat_bytes;
 }
 

@@ -133,6 +133,18 @@ static int move_volume(struct move *m, const struct volume *v)
     return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
 }
 
+int volume_quarantine_files(const struct volume *v)
+{
+    struct move m = {v->location, v->id, clock_wall_s()};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+    int rc = disk_stat(volume_path(v, ".dat", path), &st) != DFS_ENOTFOUND ? move_volume(&m, v) : 0;
+
+    if (rc == 0)
+        rc = disk_list(m.loc->dir, move_leftover, &m);
+    return rc == 0 ? disk_sync_folder(m.loc->dir) : rc;
+}
+
 /* Unlike a file on an unmounted disk, an unlinked file cannot come back. */
 static bool is_unlinked(struct volume *v)
 {

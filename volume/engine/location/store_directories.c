@@ -174,6 +174,8 @@ int store_dir_serve(struct store *s, uint32_t index)
 
     store_save_gateway_collections(loc); /* the expiry of its trash depends on them */
     int rc = disk_location_list(loc);
+    if (rc == 0)
+        move_recover(loc);
     taken_ids_look(s, 0);
     if (rc == 0 && loc->volume_count > 0)
         rc = store_load_directory(loc);
@@ -190,6 +192,8 @@ void store_dir_fence(struct store *s, uint32_t index, bool fenced)
     pthread_mutex_lock(&s->lock); /* store_table_add() looks at the state under this lock */
     s->locations[index]->state = fenced ? DIR_FENCED : DIR_IN_USE;
     pthread_mutex_unlock(&s->lock);
+    while (fenced && atomic_load(&s->locations[index]->switches) > 0) /* the caller must see the volume that such a move adds */
+        clock_sleep_ms(CLOSE_POLL_MS);
     shared_changed(&s->shared);
 }
 
@@ -256,6 +260,8 @@ static void *close_main(void *arg)
 {
     struct disk_location *loc = arg;
 
+    while (atomic_load(&loc->moves) > 0) /* they fail at their next step */
+        clock_sleep_ms(CLOSE_POLL_MS);
     close_volumes(loc);
     disk_location_join_calls(loc);
     taken_ids_forget(loc->store, loc->index);

@@ -49,10 +49,23 @@ static struct disk_location *choose_location(const struct arrival *a)
     return best;
 }
 
-int arrival_begin(struct arrival *a)
+int arrival_create_files(struct arrival *a)
 {
     char path[PATH_BYTES];
+    int rc = 0;
 
+    pthread_mutex_lock(&naming);
+    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
+        rc = disk_open(volume_path(a->volume, arriving_suffixes[i], path), O_RDWR | O_CREAT | O_EXCL, &a->fd[i]);
+        if (rc == 0)
+            rc = disk_sync_folder(a->volume->location->dir);
+    }
+    pthread_mutex_unlock(&naming);
+    return rc;
+}
+
+int arrival_begin(struct arrival *a)
+{
     for (int i = 0; i < ARRIVAL_FILES; i++)
         a->fd[i] = -1;
     int rc = store_check_untaken(a->store, a->volume_id, a->why);
@@ -63,13 +76,8 @@ int arrival_begin(struct arrival *a)
         return reject(a, DFS_ENOSPC, "no space left: no data directory has a free slot and enough space for it");
     a->dir_index = loc->index;
     rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
-    pthread_mutex_lock(&naming);
-    for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
-        rc = disk_open(volume_path(a->volume, arriving_suffixes[i], path), O_RDWR | O_CREAT | O_EXCL, &a->fd[i]);
-        if (rc == 0)
-            rc = disk_sync_folder(loc->dir);
-    }
-    pthread_mutex_unlock(&naming);
+    if (rc == 0)
+        rc = arrival_create_files(a);
     return rc == DFS_EEXIST ? reject(a, rc, "it is already being copied to this server") : rc;
 }
 
@@ -159,6 +167,19 @@ static int take_names(struct arrival *a)
     return rc != 0 ? rc : close_and_settle(a);
 }
 
+int arrival_name_files(struct arrival *a)
+{
+    pthread_mutex_lock(&naming);
+    int rc = take_names(a);
+    pthread_mutex_unlock(&naming);
+    return rc;
+}
+
+void arrival_discard_files(struct arrival *a)
+{
+    (void)close_and_settle(a);
+}
+
 /* The volume enters the table first, which keeps others from creating files with its id. */
 int arrival_mount(struct arrival *a)
 {
@@ -168,9 +189,7 @@ int arrival_mount(struct arrival *a)
     if (rc != 0)
         return rc;
     volume_ref(v);
-    pthread_mutex_lock(&naming);
-    rc = take_names(a);
-    pthread_mutex_unlock(&naming);
+    rc = arrival_name_files(a);
     if (rc == 0)
         rc = volume_load(v);
     else
@@ -182,7 +201,7 @@ int arrival_mount(struct arrival *a)
 
 void arrival_release(struct arrival *a)
 {
-    (void)close_and_settle(a);
+    arrival_discard_files(a);
     volume_unref(a->volume);
     a->volume = NULL;
 }

@@ -19,6 +19,8 @@ int replica_access_error(struct volume *v)
         return DFS_ENOVOLUME;
     if ((bits & (VOLUME_BROKEN | VOLUME_LOADING)) != 0)
         return (bits & VOLUME_BROKEN) != 0 ? DFS_EIO : DFS_ELOADING;
+    if (volume_has_moved(v))
+        return DFS_EUNAVAILABLE;
     return (bits & (VOLUME_CLOSING | VOLUME_OFFLINE)) != 0 || volume_gen_peek(v) == NULL ? DFS_EUNAVAILABLE : 0;
 }
 

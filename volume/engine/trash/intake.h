@@ -9,5 +9,7 @@
 int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), void *arg);
 /* Moves the .dat of a closed volume into the trash and hard-links its other files. The caller removes the rest. Logs a failure. */
 void trash_take_volume(struct volume *v);
+/* Returns a number that changes with each trash_purge(), and is odd while one runs. Does not block. */
+uint32_t trash_purge_count(void);
 
 #endif

@@ -161,10 +161,21 @@ static int purge_file(void *arg, const struct trash_file *f)
     return rc == 0 ? trash_dir_sync(f->loc) : rc;
 }
 
+static atomic_uint purges_begun, purges_ended;
+
+uint32_t trash_purge_count(void)
+{
+    uint32_t ended = atomic_load(&purges_ended), begun = atomic_load(&purges_begun);
+
+    return 2 * begun + (begun != ended);
+}
+
 int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files)
 {
+    atomic_fetch_add(&purges_begun, 1);
     int rc = volume_id == 0 ? DFS_EINVAL : each_file(s, volume_id, purge_file, (void *)&files);
 
+    atomic_fetch_add(&purges_ended, 1);
     for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
         if (!disk_location_is_released(s->locations[i]))
             rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */

@@ -121,7 +121,7 @@ static void run_start(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
     struct volume *v = c->volume;
     const unsigned no = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE |
-                        VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_PROTECTED;
+                        VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_PROTECTED | VOLUME_MOVING;
 
     drop_abandoned(v, c->run->token);
     if (v->vacuum != NULL) {

@@ -1,0 +1,61 @@
+/* The file B.move, which marks a volume's files as the target of a move, and the recovery of moves at a start. Internal to the
+ * engine. Calls block unless noted otherwise.
+ *
+ *   OFFSET  SIZE  MEANING (numbers are big-endian)
+ *        0     8  "dfsmove1"
+ *        8    36  uuid of the source directory
+ *       44    36  uuid of the target directory; a mark that was copied to another directory is ignored
+ *       80     4  generation of the replica set
+ *       84     4  flags: 1 = source_removed, 2 = older_source_remains
+ *       88     4  CRC-32C of bytes 0..87 */
+#ifndef DFS_VOLUME_ENGINE_MOVE_MOVE_MARK_H
+#define DFS_VOLUME_ENGINE_MOVE_MOVE_MARK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+
+#define MOVE_MARK_SUFFIX ".move"
+#define MOVE_MARK_BYTES  92u
+#define MOVE_UUID_BYTES  36u
+
+struct disk_location;
+struct volume;
+
+struct move_mark {
+    char from_uuid[MOVE_UUID_BYTES + 1], to_uuid[MOVE_UUID_BYTES + 1];
+    uint32_t generation;
+    bool source_removed;       /* the source's .dat is gone durably */
+    bool older_source_remains; /* an earlier move has left its source, so the mark is kept to win against that one */
+};
+
+/* Part of struct volume, under its lock. */
+struct volume_move {
+    struct move_mark mark; /* generation 0: the volume has none */
+    bool pending, vouched; /* struct pending_move */
+    bool obsolete;         /* no source has files any more, so the mark is removed once the move is confirmed */
+};
+
+/* Pure. */
+void move_mark_encode(const struct move_mark *m, uint8_t out[MOVE_MARK_BYTES]);
+/* DFS_ECORRUPT. Pure. */
+int move_mark_decode(struct bytes file, struct move_mark *out);
+/* Reads the mark beside v's files. Returns false, and zeroes *out, if there is no usable one. */
+bool move_mark_read(const struct volume *v, struct move_mark *out);
+/* Replaces it durably. */
+int move_mark_write(const struct volume *v, const struct move_mark *m);
+
+/* Gives a volume that is not yet in the table its pending move. Does not block. */
+void move_mark_attach(struct volume *v, const struct move_mark *m, bool vouched);
+/* Removes the remaining files and the trash of v's source, which has lost its .dat, is closed, and is not in the table. */
+void move_finish_source(struct volume *v, struct volume *source);
+/* Removes the files of a target that is closed or was never opened, and its mark last. Logs a failure. */
+void move_remove_target(struct volume *target);
+/* Removes the mark of a confirmed move if it is obsolete. Maintenance. */
+void move_mark_tidy(struct volume *v);
+/* Finishes or rolls back the interrupted moves into that directory. Call it after all directories are listed, and before this one's
+ * volumes are loaded. */
+void move_recover(struct disk_location *loc);
+
+#endif
