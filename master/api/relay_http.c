@@ -151,7 +151,7 @@ static void write_head(const struct relay_request *q, struct http_call_request *
 
     if (head->query.n != 0)
         headers = put(put(headers, BYTES_LIT("?")), head->query);
-    at = put_header(headers, BYTES_LIT(RELAY_CLIENT_HEADER), bytes_str(http_req_peer(q->http)));
+    at = put_header(headers, BYTES_LIT(RELAY_CLIENT_HEADER), bytes_str(q->client));
     at = put_header(at, BYTES_LIT(CLUSTER_KEY_HEADER), bytes_str(q->cluster_key));
     for (uint32_t i = 0; q->body != NULL && i < head->header_count; i++)
         if (header_is_of_body(head->headers[i].name))

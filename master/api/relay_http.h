@@ -5,13 +5,14 @@
 #include "master/relay.h"
 #include "net/http/http_server.h"
 
-/* Marks a request that was forwarded.  Its value is the address of the client, for the leader's allowlist. */
+/* Marks a request that was forwarded.  Its value is gate_client_name(), for the leader's allowlist. */
 #define RELAY_CLIENT_HEADER "X-Dfs-Passed-For"
 
 /* Pointers are borrowed until the response is sent. */
 struct relay_request {
     struct http_req *http;
     enum handled_by by;
+    const char *client;      /* the value of RELAY_CLIENT_HEADER */
     const char *cluster_key; /* makes the leader trust RELAY_CLIENT_HEADER */
     const struct bytes *body;
     uint32_t body_count;

@@ -18,6 +18,7 @@
 
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
+#define CLIENT_WITH_KEY "holder-of-the-key"
 #define CHALLENGE_TEXT "the proof of the cluster key was made for another address; it must name this node"
 
 static const char *const rejection_names[GATE_REJECTIONS] = {
@@ -341,7 +342,8 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     v.proof = PROOF_MISSING;
     if (request_meets(&v, r, q))
         return true;
-    if (q->permission != PERM_UNSET && request_proves_key(&v, r) && client_is_listed(&v, q))
+    if (q->permission != PERM_UNSET && request_proves_key(&v, r) &&
+        (bytes_eq(q->client, BYTES_LIT(CLIENT_WITH_KEY)) || client_is_listed(&v, q)))
         return true;
     if (v.misdirected)
         return challenge_request(g, r);
@@ -349,6 +351,15 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
+}
+
+/* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A leader of release 0.1.0 rejects it, so a
+ * listed client keeps its address. */
+const char *gate_client_name(struct gate *g, struct http_req *r)
+{
+    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+
+    return is_listed(&v, r, &(struct gate_request){0}) || !request_proves_key(&v, r) ? http_req_peer(r) : CLIENT_WITH_KEY;
 }
 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)

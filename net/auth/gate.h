@@ -76,6 +76,9 @@ struct gate_request {
 };
 /* False: the request was rejected and counted, and its response was sent.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q);
+/* How a master names the client of an admitted request that it forwards: by its address, or as a holder of the cluster key if the
+ * allowlist lacks that address.  Valid as long as the request. */
+const char *gate_client_name(struct gate *g, struct http_req *r);
 /* The second check, once the form of an admitted request is complete.  `form` is empty if there is none. */
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
 /* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */
