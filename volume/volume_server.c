@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_caller.h"
 #include "net/listener.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
@@ -164,10 +165,8 @@ static int check_options(struct volume_server *s)
         o->pulse_s = VOLUME_PULSE_S_DEFAULT;
     if (o->file_limit_bytes > NEEDLE_BODY_MAX - NEEDLE_META_MAX - 4)
         o->file_limit_bytes = NEEDLE_BODY_MAX - NEEDLE_META_MAX - 4;
-    if (o->loops == 0) {
-        int n = get_nprocs();
-        o->loops = n < 1 ? 1 : n > 8 ? 8 : (uint32_t)n;
-    }
+    if (o->loops == 0)
+        o->loops = (uint32_t)min_u64(cgroup_usable_cpus(), 8);
     if (o->loops > VOLUME_LOOPS_MAX)
         o->loops = VOLUME_LOOPS_MAX;
     if (o->ip_bind_cluster[0] == '\0')

@@ -2,9 +2,9 @@
 #include "net/tls/handshake_slots.h"
 
 #include <pthread.h>
-#include <sys/sysinfo.h>
 
 #include "net/ip_quota.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -41,7 +41,7 @@ static void replace_pools(struct work_pool *normal, struct work_pool *low_priori
 
 int handshake_slots_start(void)
 {
-    uint32_t half = ((uint32_t)get_nprocs() + 1) / 2, threads = half < THREADS_MAX ? half : THREADS_MAX;
+    uint32_t half = (cgroup_usable_cpus() + 1) / 2, threads = half < THREADS_MAX ? half : THREADS_MAX;
     struct work_pool *normal = NULL, *low_priority = NULL;
 
     int rc = work_pool_new("tls-hello", threads, &normal);

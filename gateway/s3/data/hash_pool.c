@@ -1,9 +1,9 @@
 /* The loop queues the jobs and forms a batch whenever a thread is free, so the threads share no state. */
 #include "gateway/s3/data/hash_pool.h"
 
-#include <sys/sysinfo.h>
 
 #include "needle/check.h"
+#include "net/sys/cgroup.h"
 
 #define BATCH_BYTES_MAX (1u << 20) /* of each job; then the waiting jobs get their turn */
 #define STEP_BYTES (32u << 10)     /* of each job; what MD5 has read is still in the cache for the other hashes */
@@ -86,7 +86,7 @@ void hash_pool_run(struct hash_pool *p, struct work *w)
 
 int hash_pool_init(struct hash_pool *p, struct loop *loop)
 {
-    *p = (struct hash_pool){.loop = loop, .idle_threads = (uint32_t)min_u64(((uint32_t)get_nprocs() + 1) / 2, HASH_THREADS_MAX)};
+    *p = (struct hash_pool){.loop = loop, .idle_threads = (uint32_t)min_u64((cgroup_usable_cpus() + 1) / 2, HASH_THREADS_MAX)};
     STAILQ_INIT(&p->jobs);
     return work_pool_new("s3-hash", p->idle_threads, &p->threads);
 }
