@@ -9,6 +9,8 @@ version=$("$program" version | cut -d ' ' -f 2)
 # The time of the commit makes each later build an upgrade.
 stamp=$(git log -1 --format=%ct 2>/dev/null || date +%s)
 version=${3:-$version+$(date -u -d "@$stamp" +%Y%m%d.%H%M%S)}
+# The project has no address, so the default is one that reaches nobody.
+maintainer="${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-dfs@example.org}>"
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -16,12 +18,20 @@ root=$work/debian/dfs
 doc=$root/usr/share/doc/dfs
 
 MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr zshdir=share/zsh/vendor-completions
-strip --strip-debug "$root/usr/bin/dfs"
+strip --remove-section=.comment "$root/usr/bin/dfs"
 mkdir -p "$root/DEBIAN" "$root/lib/systemd/system" "$root/usr/share/dfs" "$2"
 mv "$doc"/*.service "$root/lib/systemd/system"
 sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty, \./data is#empty, /var/lib/dfs is#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
 gzip -9nr "$root/usr/share/man"
 install -m 0644 conf/package/copyright "$doc"
+gzip -9n >"$doc/changelog.gz" <<END
+dfs ($version) unstable; urgency=medium
+
+  * Built from $("$program" version).
+    /usr/share/doc/dfs/docs/upgrading.md lists what an upgrade changes.
+
+ -- $maintainer  $(date -u -R -d "@$stamp")
+END
 for script in preinst postinst prerm postrm; do
     install "conf/package/$script.sh" "$root/DEBIAN/$script"
 done
@@ -33,7 +43,7 @@ cat >"$root/DEBIAN/control" <<END
 Package: dfs
 Version: $version
 Architecture: $architecture
-Maintainer: ${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-root@localhost}>
+Maintainer: $maintainer
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Depends: ${libraries#shlibs:Depends=}, passwd, procps
 Recommends: libgd3

@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""The Debian package passes lintian, and replaces that of release 0.1.0 on a running node."""
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.container import Container, output
+from kit.network import Namespaces
+from kit.release import released_program
+from kit.system import ROOT, run, temp_dir
+from kit.wait import PATIENCE_S, wait_for
+
+o = arguments(__doc__)
+checks = Checks()
+PACKAGE = output('conf/package/build-deb.sh', os.path.abspath(o.dfs), temp_dir(), cwd=ROOT)
+
+
+def lintian_finds_nothing(c):
+    status, text = run(['lintian', '--allow-root', '--no-cfg', '--no-override', '--fail-on', 'error', PACKAGE], 5 * PATIENCE_S)
+    c.ok('no error', status == 0, text)
+    print(text, end='')
+    c.ok('the README', './usr/share/doc/dfs/README.md\n' in output('dpkg-deb', '--contents', PACKAGE))
+
+
+def it_upgrades_0_1_0(c):
+    tree = temp_dir()
+    subprocess.run(['tar', '-x', '-C', tree], input=subprocess.check_output(['git', 'archive', '184e384'], cwd=ROOT), check=True)
+    old = output('conf/package/build-deb.sh', released_program('184e384'), temp_dir(), '0.1.0+99991231.235959', cwd=tree)
+    with Namespaces() as network:
+        node = Container(network)
+        shutil.copy(old, node.path('/srv/old.deb'))
+        shutil.copy(PACKAGE, node.path('/srv/new.deb'))
+        node.type('dpkg -i old.deb; echo "; a change" >>/etc/dfs/dfs.ini; systemctl start dfs-server; echo hello >a.txt')
+        fid = wait_for('an upload', lambda: re.search(r'"fid": ?"([^"]+)', node.attempt('dfs upload a.txt')[1]))[1]
+        options = node.path('/etc/dfs/dfs.ini').read_text()
+        c.equal('before', node.type('dfs version').split()[1], '0.1.0')
+        node.type('rm a.txt; dpkg --refuse-downgrade -i new.deb')
+        c.equal('the service runs the new program', node.type(f'/proc/{node.show("MainPID")}/exe version'), output(o.dfs, 'version'))
+        wait_for('dfs status', lambda: node.attempt('dfs status')[0] == 0)
+        c.equal('the file', node.type(f'dfs download {fid} >/dev/null; cat a.txt'), 'hello')
+        c.equal('dfs.ini, and the files of the package', (node.path('/etc/dfs/dfs.ini').read_text(), node.type('dpkg --verify dfs')), (options, ''))
+
+
+if os.geteuid() != 0:
+    checks.skip_all('containers with systemd need root')
+try:
+    released_program('184e384')
+except LookupError as why:
+    checks.skip_all(why)
+run_cases(checks, [lintian_finds_nothing, it_upgrades_0_1_0])
+checks.done()
