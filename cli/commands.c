@@ -6,6 +6,7 @@
 #include "cli/dfs_server.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/disk_commands.h"
+#include "cli/probe.h"
 #include "cli/s3/check.h"
 #include "cli/s3/s3_commands.h"
 #include "cli/s3/s3_undo.h"
@@ -61,6 +62,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_NBD:
     case CMD_S3:
         return daemons_run(c, false, false);
+    case CMD_PROBE:
+        return probe_main(c->common.probe_socket);
     case CMD_CONFIG: /* reading was all */
         return 0;
     case CMD_BENCHMARK:

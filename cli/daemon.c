@@ -10,9 +10,11 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "cli/notify.h"
+#include "cli/probe.h"
 #include "cli/reload.h"
 #include "conf/security.h"
 #include "needle/check.h"
@@ -34,6 +36,7 @@ struct daemon {
     struct daemon_calls calls;
     struct reload reload;
     struct watchdog watchdog;
+    struct probe_socket probe;
     int signal_fd;
     struct event event;
     bool event_added, stopping, pid_written;
@@ -47,6 +50,7 @@ static void taken_signals(sigset_t *set)
     sigaddset(set, SIGINT);
     sigaddset(set, SIGHUP);
     sigaddset(set, SIGPIPE);
+    sigaddset(set, SIGCHLD);
 }
 
 static void raise_open_files(void)
@@ -131,6 +135,13 @@ static void limit_stop(const struct daemon *d)
         pthread_detach(thread);
 }
 
+/* As PID 1 of a container, the main thread inherits every orphan.  Other threads wait for their own children. */
+static void reap_orphans(void)
+{
+    while (waitpid(-1, NULL, WNOHANG | __WNOTHREAD) > 0)
+        continue;
+}
+
 static void on_signal(evutil_socket_t fd, short what, void *arg)
 {
     struct daemon *d = arg;
@@ -142,7 +153,9 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
             on_hang_up(d);
             continue;
         }
-        if (info.ssi_signo == SIGPIPE)
+        if (info.ssi_signo == SIGCHLD)
+            reap_orphans();
+        if (info.ssi_signo == SIGPIPE || info.ssi_signo == SIGCHLD)
             continue;
         /* A wrapper such as timeout(1) signals the process and then its group: that is one request to stop, not two. */
         if (d->stopping && clock_mono_ms() - d->stop_ms < SAME_WISH_MS)
@@ -155,6 +168,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         d->stop_ms = clock_mono_ms();
         log_info("signal %u: stopping", info.ssi_signo);
         notify("STOPPING=1");
+        probe_socket_close(&d->probe);
         limit_stop(d);
         d->calls.stop(d->calls.reload.arg);
     }
@@ -211,7 +225,8 @@ int daemon_started(struct daemon *d)
         return DFS_EIO;
     d->pid_written = true;
     notify("READY=1");
-    watchdog_start(&d->watchdog, d->loop);
+    watchdog_start(&d->watchdog, d->loop, d->config->common.probe_socket[0] != '\0');
+    probe_socket_open(&d->probe, d->loop, d->config->common.probe_socket, &d->watchdog);
     return 0;
 }
 
@@ -241,6 +256,7 @@ void daemon_free(struct daemon *d)
         write_cpu_summary(d->config->common.cpuprofile);
     if (d->pid_written && d->config->common.pid_file[0] != '\0')
         unlink(d->config->common.pid_file);
+    probe_socket_close(&d->probe);
     watchdog_release(&d->watchdog);
     reload_release(&d->reload);
     event_del(&d->event);

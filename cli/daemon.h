@@ -20,8 +20,8 @@ struct daemon_calls {
 /* Handles signals on the loop.  SIGHUP also reopens the log and reloads keys.  DFS_ENOMEM, DFS_EIO. */
 int daemon_new(struct loop *loop, const struct config *c, struct daemon_calls calls, struct daemon **out);
 
-/* Notifies systemd and writes the pid file.  Call it only once everything runs: a second daemon that exits because the ports are
- * in use must not touch the first one's file.  Returns DFS_EIO after printing an error. */
+/* Notifies systemd, writes the pid file and opens -probeSocket.  Call it only once everything runs: a second daemon that exits
+ * because the ports are in use must not touch the first one's file.  Returns DFS_EIO after printing an error. */
 int daemon_started(struct daemon *d);
 
 /* Removes the pid file if it was written, writes the CPU summary that -cpuprofile asked for. */

@@ -183,8 +183,24 @@ static int run(int argc, char **argv)
     return command_main((enum command_id)cmd, argc - i - words, argv + i + words);
 }
 
+static void exit_on_signal(int number)
+{
+    _exit(128 + number);
+}
+
+/* The kernel discards the signals that PID 1 does not handle, so a command in a container could not be interrupted.  A daemon takes
+ * them over once it has something to stop. */
+static void let_init_be_interrupted(void)
+{
+    if (getpid() != 1)
+        return;
+    signal(SIGTERM, exit_on_signal);
+    signal(SIGINT, exit_on_signal);
+}
+
 int main(int argc, char **argv)
 {
+    let_init_be_interrupted();
     reserve_standard_files();
     setlinebuf(stderr); /* a message that is built in pieces still goes out in one write */
     signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */

@@ -13,6 +13,7 @@
 #include "net/text/ascii.h"
 
 #define PINGS_PER_TIMEOUT 4u
+#define PROBED_PERIOD_MS 5000u
 
 static void send_to(const char *path, const char *text)
 {
@@ -49,12 +50,13 @@ void notify(const char *fmt, ...)
 static void on_period(void *arg)
 {
     struct watchdog *w = arg;
-    char silent[LOOP_NAME_BYTES];
 
-    if (loop_roll_call(silent))
+    w->silent[0] = '\0';
+    if (!loop_roll_call(w->silent))
+        log_error("thread '%s' is not responding%s", w->silent,
+                  w->pings ? ": unless it recovers, the systemd watchdog will kill this process" : "");
+    else if (w->pings)
         notify("WATCHDOG=1");
-    else
-        log_error("thread '%s' is not responding: unless it recovers, the systemd watchdog will kill this process", silent);
     loop_timer_set(&w->timer, w->period_ms);
 }
 
@@ -66,13 +68,16 @@ static uint64_t number_of(const char *variable)
     return text != NULL && bytes_u64(bytes_str(text), &n) ? n : 0;
 }
 
-void watchdog_start(struct watchdog *w, struct loop *loop)
+void watchdog_start(struct watchdog *w, struct loop *loop, bool is_probed)
 {
     uint64_t watched = number_of("WATCHDOG_PID");
 
     w->period_ms = number_of("WATCHDOG_USEC") / 1000 / PINGS_PER_TIMEOUT;
-    if (w->period_ms == 0 || (watched != 0 && watched != (uint64_t)getpid()))
+    w->pings = w->period_ms != 0 && (watched == 0 || watched == (uint64_t)getpid());
+    if (!w->pings && !is_probed)
         return;
+    if (!w->pings)
+        w->period_ms = PROBED_PERIOD_MS;
     loop_timer_init(&w->timer, loop, on_period, w);
     loop_timer_set(&w->timer, 0);
 }

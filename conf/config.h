@@ -38,6 +38,7 @@ struct common_options {
     const char *cpuprofile;
     const char *key_file; /* of `dfs key` */
     const char *pid_file;
+    const char *probe_socket;
     const char *log_file;
     const char *access_log;
     int log_level;

@@ -8,6 +8,7 @@
 
 #include "conf/config.h"
 #include "conf/config_error.h"
+#include "conf/environment.h"
 #include "conf/ini.h"
 
 #define VARIABLE "DFS_MASTER"
@@ -57,6 +58,7 @@ static int take_from_node(struct config *c, enum command_id cmd, const char *pat
     node.again = true; /* its directories are not looked at */
     if (path != NULL)
         (void)ini_read(&node, CMD_SERVER, path);
+    (void)environment_read(&node, CMD_SERVER);
     masters = masters_of_node(&node, cmd);
     *out = masters != NULL ? config_keep(c, masters, strlen(masters)) : NULL;
     config_release(&node);

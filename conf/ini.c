@@ -292,9 +292,12 @@ static int on_pair(void *user, const char *section, const char *name, const char
 const char *ini_find(const char *path)
 {
     static const char *const places[] = {"dfs.ini", INI_OF_SERVICE};
+    const char *variable = getenv("DFS_CONF");
 
     if (path[0] != '\0')
         return path;
+    if (variable != NULL && variable[0] != '\0')
+        return variable;
     for (size_t i = 0; i < ARRAY_LEN(places); i++)
         if (access(places[i], F_OK) == 0)
             return places[i];

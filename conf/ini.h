@@ -6,9 +6,9 @@
 
 #define INI_OF_SERVICE "/etc/dfs/dfs.ini"
 
-/* dfs.ini: sections [common], [master], [volume]; keys are the options' names in the daemon of the section.  path "" looks for
- * ./dfs.ini, then /etc/dfs/dfs.ini, and is content with neither.  Sections of daemons that the command does not start are checked
- * too, and then left alone.  0, or -1 after a line for each mistake, with file and line. */
+/* dfs.ini: sections [common], [master], [volume]; keys are the options' names in the daemon of the section.  path "" takes
+ * $DFS_CONF, or looks for ./dfs.ini, then /etc/dfs/dfs.ini, and is content with neither.  Sections of daemons that the command does
+ * not start are checked too, and then left alone.  0, or -1 after a line for each mistake, with file and line. */
 int ini_read(struct config *c, enum command_id cmd, const char *path);
 
 /* The file that ini_read() takes for that path; NULL: none. */

@@ -61,6 +61,19 @@ static int parse(const char *path, struct bytes text, struct keyring *out, char 
     return out->count != 0 ? 0 : fail(why, "%s:1: the file contains no key", path);
 }
 
+int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_MAX])
+{
+    bool is_valid = true;
+
+    out->count = 0;
+    for (struct bytes rest = bytes_str(text), key; is_valid && bytes_split(&rest, ',', &key);)
+        is_valid = take_line(key, out) == NULL;
+    if (is_valid && out->count != 0)
+        return 0;
+    return fail(why, "the cluster key must have 64 hex digits, such as the output of `openssl rand -hex 32`; during a rotation, "
+                     "give the new key, a comma and the old key");
+}
+
 int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc;

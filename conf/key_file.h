@@ -11,6 +11,8 @@
 
 /* 0, or DFS_EINVAL with a message that names the file and line but quotes nothing.  The caller wipes *out in both cases. */
 int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX]);
+/* The same for the setting cluster.key, which has the keys of such a file with a comma between them. */
+int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_MAX]);
 /* Returns false, with a message, if users other than the owner have access to the file. */
 bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX]);
 

@@ -4,8 +4,8 @@
  * Names.  An option of a daemon is `-x` in `dfs volume` and `-volume.x` in `dfs server`; shared ones have no prefix.  In
  * `dfs server` an unprefixed name is taken when only the master or only the volume server has it; the gateways'
  * options always need `nbd.` or `s3.`.  `-x v`, `-x=v`, `--x=v`; a boolean is `-x` or `-x=false`.
- * The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, environment,
- * master.toml, default; but see seaweedfs_variable_wins().
+ * The last of a repeated option wins.  Precedence: command line, -options file, dfs.ini, WEED_* variables,
+ * master.toml, DFS_* variables (environment.h), default (memory_defaults.h); but see seaweedfs_variable_wins().
  *
  * Main thread, at the start and at SIGHUP.  Strings live until config_release(). */
 #ifndef DFS_CONF_OPTION_H
@@ -40,6 +40,7 @@ enum command_id {
     CMD_NBD,
     CMD_S3,
     CMD_CONFIG,
+    CMD_PROBE,
     CMD_BENCHMARK,
     CMD_OBJECTS,
     CMD_CLEANUP,

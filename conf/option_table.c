@@ -150,6 +150,8 @@ const struct option option_table[] = {
      "File to which the CPU time and memory usage are written at exit.", NULL},
     {"pidFile", NULL, IN_PROCESS, OPTION_TEXT, COMMON(pid_file), 0, 0, 0, NULL, "", "file",
      "File to which the process id is written.", NULL},
+    {"probeSocket", NULL, IN_PROCESS | IN(PROBE), OPTION_TEXT, COMMON(probe_socket), 0, 0, 0, NULL, "", "path",
+     "Unix socket at which the daemon tells `dfs probe` whether it is serving.", NULL},
     {"logFile", NULL, IN_PROCESS, OPTION_TEXT, COMMON(log_file), 0, 0, 0, NULL, "", "file",
      "Log file, reopened on SIGHUP. If empty, the log goes to standard error.", NULL},
     {"accessLog", NULL, IN_DAEMONS | IN(S3) | LIVE, OPTION_TEXT, COMMON(access_log), 0, 0, 0, NULL, "", "file",
@@ -306,7 +308,7 @@ const struct option option_table[] = {
     {"inflightDownloadDataTimeout", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_DURATION, VOLUME(download_wait_ms), 0, 0, 0, NULL, "60s",
      NULL, "Maximum time that a download is queued before it gets HTTP 429.", NULL},
     {"loops", NULL, IN(VOLUME), OPTION_U32, VOLUME(loops), 0, 0, VOLUME_LOOPS_MAX, NULL, "0", NULL,
-     "Number of HTTP threads; 0 means one per core, up to 8.", NULL},
+     "Number of HTTP threads; 0 means one for each CPU that the process may use, up to 8.", NULL},
 
     /* NBD gateway */
     {"master", NULL, IN(NBD), OPTION_TEXT, NBD(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
@@ -803,6 +805,8 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_CONFIG] = {"config check", "[server | master | volume | nbd | s3]",
                     "validate a daemon's options, and show each value with its source", "dfs config check -conf /etc/dfs/dfs.ini",
                     false},
+    [CMD_PROBE] = {"probe", NULL, "check that a daemon on this machine is serving, as the health check of a container",
+                   "dfs probe -probeSocket /dev/shm/dfs.probe", false},
     [CMD_BENCHMARK] = {"benchmark", NULL, "write objects, read them back, verify them and print a report",
                        "dfs benchmark -server 127.0.0.1:9333 -size 1000000 -n 40000\n\n"
                        "other workloads, each with its own options (dfs benchmark objects -h):\n"

@@ -1,7 +1,6 @@
 /* Reads SeaweedFS's global options, its WEED_* variables and master.toml. */
 #include "conf/seaweedfs_options.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -25,9 +24,7 @@ static void list_add(char *list, size_t cap, const char *prefix, const char *nam
 /* "ip.bind" is WEED_IP_BIND.  Returns its value, or NULL. */
 static const char *weed_getenv(const char *name, char variable[OPTION_NAME_MAX + 1])
 {
-    snprintf(variable, OPTION_NAME_MAX + 1, "WEED_%s", name);
-    for (char *p = variable; *p != '\0'; p++)
-        *p = (char)(*p == '.' ? '_' : toupper((unsigned char)*p));
+    snprintf(variable, OPTION_NAME_MAX + 1, "%.*s", OPTION_NAME_MAX, settings_variable_name("WEED_", name).text);
     return getenv(variable);
 }
 

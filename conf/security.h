@@ -1,4 +1,4 @@
-/* Finds and reads the security settings, and passes them to the modules that use them.  WEED_* variables override the [security]
+/* Finds and reads the security settings, and passes them to the modules that use them.  Variables override the [security]
  * section of dfs.ini, which overrides security.toml.  Main thread. */
 #ifndef DFS_CONF_SECURITY_H
 #define DFS_CONF_SECURITY_H

@@ -1,6 +1,7 @@
 /* Searches SeaweedFS's directories for a configuration file, in the order of its library viper, and reads one. */
 #include "conf/settings_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -154,4 +155,14 @@ int settings_file_read(const char *path, toml_entry_cb *on_entry, void *arg, cha
     else if (wrong != NULL && wrong != error) /* on_entry() may have written the whole message there */
         snprintf(error, SETTINGS_ERROR_MAX, "%.512s: %s", settings_file_place(path, line, place), wrong);
     return err == 0 && wrong == NULL ? 0 : -1;
+}
+
+struct variable_name settings_variable_name(const char *prefix, const char *name)
+{
+    struct variable_name out;
+
+    snprintf(out.text, sizeof out.text, "%s%s", prefix, name);
+    for (char *p = out.text; *p != '\0'; p++)
+        *p = (char)(*p == '.' ? '_' : toupper((unsigned char)*p));
+    return out;
 }

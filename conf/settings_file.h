@@ -41,4 +41,11 @@ int settings_file_read(const char *path, toml_entry_cb *on_entry, void *arg, cha
 /* "path:line", or the path alone for line 0.  Returns out. */
 const char *settings_file_place(const char *path, unsigned line, char out[PATH_MAX]);
 
+struct variable_name {
+    char text[96];
+};
+
+/* The environment variable of a setting: WEED_IP_BIND for "WEED_" and "ip.bind". */
+struct variable_name settings_variable_name(const char *prefix, const char *name);
+
 #endif

@@ -18,19 +18,29 @@ static bool is_set(const struct setting *s)
     return s->text[0] != '\0';
 }
 
+/* The setting that gives the cluster key; cluster.key_file if none does. */
+static const struct setting *key_source(const struct security_options *o)
+{
+    return is_set(&o->cluster_key) ? &o->cluster_key : &o->cluster_key_file;
+}
+
 static int read_keys(struct security_settings *s, bool take)
 {
-    const struct setting *file = &s->options.cluster_key_file;
+    const struct setting *source = key_source(&s->options), *file = &s->options.cluster_key_file;
     char why[KEY_FILE_WHY_MAX] = "out of memory";
     struct keyring k;
-    int rc = key_file_read(file->text, &k, why);
 
-    if (rc == 0 && !key_file_is_private(file->text, why) && security_settings_warn(s, "%s: %s", file->where, why) != 0)
+    if (source != file && is_set(file))
+        return security_settings_fail(s, "%s: set either %s or %s, which is set by %s", source->where, source->name, file->name,
+                                      file->where);
+    int rc = source == file ? key_file_read(file->text, &k, why) : key_list_parse(source->text, &k, why);
+    if (rc == 0 && source == file && !key_file_is_private(file->text, why) &&
+        security_settings_warn(s, "%s: %s", file->where, why) != 0)
         rc = -1;
     if (rc == 0 && take)
         rc = keyring_set(&k);
     sodium_memzero(&k, sizeof k);
-    return rc == 0 ? 0 : security_settings_fail(s, "%s: %s", file->where, why);
+    return rc == 0 ? 0 : security_settings_fail(s, "%s: %s", source->where, why);
 }
 
 static int is_other_master(struct bytes entry, void *arg)
@@ -62,14 +72,14 @@ static int check_without_key(struct security_settings *s, const struct master_op
 /* A key picked up by the SIGHUP of a log rotation would isolate this server, unless the key is optional. */
 int gate_check_reload(struct security_settings *s)
 {
-    const struct setting *file = &s->options.cluster_key_file;
+    const struct setting *key = key_source(&s->options);
 
-    if (!is_set(file) && keyring_count() != 0)
-        return security_settings_fail(s, "%s was removed: disabling the cluster key requires a restart", file->name);
-    if (is_set(file) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
+    if (!is_set(key) && keyring_count() != 0)
+        return security_settings_fail(s, "%s was removed: disabling the cluster key requires a restart", key->name);
+    if (is_set(key) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
         return security_settings_fail(
-            s, "%s was added: enabling the cluster key requires a restart, unless cluster.optional is set", file->name);
-    return is_set(file) ? read_keys(s, false) : 0;
+            s, "%s was added: enabling the cluster key requires a restart, unless cluster.optional is set", key->name);
+    return is_set(key) ? read_keys(s, false) : 0;
 }
 
 static void warn_of_change(const struct setting *s, bool was_on)
@@ -83,8 +93,10 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
     const struct security_options *o = &s->options;
     bool master = cmd == CMD_MASTER || (cmd == CMD_SERVER && c->common.run_master);
     bool volume = cmd == CMD_VOLUME || (cmd == CMD_SERVER && c->common.run_volume);
+    /* The other tools may have no access to a key file.  A key that they are given admits them in place of the allowlist. */
+    bool uses_key = (command_scope(cmd) & CALLS_AS_A_SERVER) != 0 || (is_set(&o->cluster_key) && cmd != CMD_BENCHMARK_S3);
 
-    if (!master && !volume && (command_scope(cmd) & CALLS_AS_A_SERVER) == 0)
+    if (!master && !volume && !uses_key)
         return 0;
     if (!again) {
         at_start = (struct gate_settings){
@@ -98,5 +110,5 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
     proof_legacy_force(o->legacy_proofs.number != 0);
     warn_of_change(&o->access_ui, at_start.ui);
     warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
-    return is_set(&o->cluster_key_file) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);
+    return is_set(key_source(o)) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);
 }

@@ -14,8 +14,8 @@ static const char *protects_more(const struct security_options *a, const struct 
 {
     const struct setting *const pairs[][2] = {
 #define PAIR(field) {&a->field, &b->field}
-        PAIR(write.key), PAIR(read.key), PAIR(cluster_key_file), PAIR(white_list), PAIR(grpc_master.cert), PAIR(grpc_volume.cert),
-        PAIR(https_master.cert), PAIR(https_volume.cert), PAIR(https_master.ca), PAIR(https_volume.ca),
+        PAIR(write.key), PAIR(read.key), PAIR(cluster_key), PAIR(cluster_key_file), PAIR(white_list), PAIR(grpc_master.cert),
+        PAIR(grpc_volume.cert), PAIR(https_master.cert), PAIR(https_volume.cert), PAIR(https_master.ca), PAIR(https_volume.ca),
 #undef PAIR
     };
 

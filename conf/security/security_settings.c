@@ -1,7 +1,6 @@
 /* Names are case-insensitive, as in SeaweedFS.  Unknown names are reported, because a misspelled key leaves the cluster open. */
 #include "conf/security/security_settings.h"
 
-#include <ctype.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -34,6 +33,7 @@ static const struct row {
     {"jwt.signing.read.optional", AT(read.optional), SWITCH, 0},
     {"access.ui", AT(access_ui), SWITCH, 0},
     {"guard.white_list", AT(white_list), TEXT, 0},
+    {"cluster.key", AT(cluster_key), SECRET, 0},
     {"cluster.key_file", AT(cluster_key_file), PATH, 0},
     {"cluster.replicate_by_token", AT(replicate_by_token), SWITCH, 0},
     {"cluster.optional", AT(cluster_optional), SWITCH, 0},
@@ -302,18 +302,24 @@ int security_settings_from_file(struct security_settings *s, const char *path)
     return settings_file_read(path, on_entry, s, s->error);
 }
 
-int security_settings_from_environment(struct security_settings *s)
+static int read_variables(struct security_settings *s, const char *prefix)
 {
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        char name[TOML_NAME_MAX];
-        const char *value;
+        struct variable_name name = settings_variable_name(prefix, rows[i].name);
+        const char *value = getenv(name.text);
 
-        snprintf(name, sizeof name, "WEED_%s", rows[i].name);
-        for (char *p = name; *p != '\0'; p++)
-            *p = (char)(*p == '.' ? '_' : toupper((unsigned char)*p));
-        value = getenv(name);
-        if (value != NULL && store(s, &rows[i], value, name) != 0)
+        if (value != NULL && store(s, &rows[i], value, name.text) != 0)
             return -1;
     }
     return 0;
+}
+
+int security_settings_from_environment(struct security_settings *s)
+{
+    return read_variables(s, "DFS_") != 0 ? -1 : read_variables(s, "WEED_");
+}
+
+const char *security_setting_name(size_t i)
+{
+    return i < ARRAY_LEN(rows) ? rows[i].name : NULL;
 }

@@ -39,8 +39,11 @@ int security_settings_from_toml(struct security_settings *s, struct bytes text);
 /* Begins and reads a whole file of any format; blocks on the disk.  0 or -1. */
 int security_settings_from_file(struct security_settings *s, const char *path);
 
-/* WEED_JWT_SIGNING_KEY for jwt.signing.key, and so on.  0 or -1. */
+/* DFS_JWT_SIGNING_KEY and then WEED_JWT_SIGNING_KEY for jwt.signing.key, and so on.  0 or -1. */
 int security_settings_from_environment(struct security_settings *s);
+
+/* The names of all settings, from 0 on; NULL after the last.  Static. */
+const char *security_setting_name(size_t i);
 
 /* Calls show() for each setting that was given, with signing keys hidden.  live: a change needs no restart. */
 typedef void setting_show_fn(const char *name, const char *value, bool live, const char *from);

@@ -35,7 +35,7 @@ struct security_options {
     struct token_settings write, read;
     struct setting access_ui;
     struct setting white_list;
-    struct setting cluster_key_file, replicate_by_token, cluster_optional, legacy_proofs;
+    struct setting cluster_key, cluster_key_file, replicate_by_token, cluster_optional, legacy_proofs;
 
     struct setting grpc_ca, grpc_wildcard_domain;
     struct grpc_tls_settings grpc_master, grpc_volume, grpc_client;

@@ -11,6 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of
 from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.keys import proof
 from kit.node import Server
 from kit.release import released_program
 from kit.system import run
@@ -108,5 +109,13 @@ def forwarded_by_a_follower(c):
                  eventually(lambda: peer.code(MASTER + 'RaftLeadershipTransfer', message({})) == Code.OK))
 
 
-run_cases(c, [strangers, rolling_upgrade, forwarded_by_a_follower])
+def the_key_counts_through_a_follower(c):
+    key, target = 'ab' * 32, '/dir/status'
+    with Cluster(o.dfs, 3, options=['-whiteList=' + CLIENT], env={'DFS_CLUSTER_KEY': key}).start() as g:
+        for n in g.nodes:
+            c.ok(f'{n} admits the key', eventually(lambda n=n: ask(n.master, target, headers=proof(key, n.master, 'GET', target))[0] == 200))
+            c.equal(f'{n} admits nobody who only claims it', ask(n.master, target, headers={'X-Dfs-Passed-For': 'holder-of-the-key'})[0], 401)
+
+
+run_cases(c, [strangers, rolling_upgrade, forwarded_by_a_follower, the_key_counts_through_a_follower])
 c.done()
