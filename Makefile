@@ -59,10 +59,10 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium e2fsprogs iproute2 nftables openssl
-DEPS_TEST += dpkg-dev systemd procps xfsprogs zsh
+DEPS_TEST += dpkg-dev lintian systemd procps xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
-DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic s3fs
+DEPS_SOAK := autoconf automake libtool mmdebstrap awscli rclone s3cmd restic s3fs
 DEPS_BENCH := wrk nginx-light strace fio nbdkit
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -170,6 +170,7 @@ deps-build: ## install what building and the demo need (Debian 12 or 13; root or
 
 deps: deps-build ## also install what the tests need
 	@$(call FIND_MISSING,$(DEPS_TEST)); \
+	command -v busybox >/dev/null || missing="$$missing busybox"; \
 	command -v node >/dev/null && command -v npm >/dev/null || missing="$$missing nodejs npm"; \
 	$(INSTALL_MISSING)
 
@@ -269,7 +270,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-disks soak-s3 soak-s3-clients soak-deploy soak-array
+SOAKS += soak-disks soak-s3 soak-s3-clients soak-deploy soak-container soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (seven hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -279,6 +280,9 @@ deps-soak:
 
 soak-deploy: dfs deps-soak
 	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py
+
+soak-container: dfs deps-soak
+	@DFS_TEST_WHOLE=1 python3 tests/admin/test_containers.py
 
 soak-array: deps-soak
 	@python3 tests/admin/soak_array.py

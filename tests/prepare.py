@@ -7,7 +7,7 @@ import subprocess
 
 from kit.release import BEFORE_SETS, COMMIT, released_program
 from kit.s3.programs import boto3_directory
-from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, weed_binary
+from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -24,5 +24,6 @@ if tier != 'quick':
     for commit in COMMIT, BEFORE_SETS, '184e384':
         released_program(commit)
     boto3_directory()
+    schema_tools()
     if IS_POSSIBLE:
         guest_files()

@@ -1,0 +1,44 @@
+#!/bin/sh
+# Assembles the file system of the container image: the program, BusyBox for a shell, and the libraries that they load, all taken
+# from this Debian system.  Run it from the top of the tree.
+#
+# usage: make-root.sh PROGRAM DIR ["LIBRARY ..."]     the libraries are those that dfs loads on demand, such as libgd.so.3
+set -eu
+umask 022
+root=$2
+
+# Scanners find the package of each file in status.d, and its license is shipped with it.
+add_file() {
+    install -D -m 0755 "$1" "$root$1"
+    path=$(realpath "$1")
+    package=$(dpkg-query -S "$path" "${path#/usr}" 2>/dev/null | sed -n '/^diversion/!{s/[:,].*//p;q}')
+    [ -n "$package" ] || return 0
+    dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"
+    [ ! -e "/usr/share/doc/$package/copyright" ] || install -D -m 0644 -t "$root/usr/share/doc/$package" "/usr/share/doc/$package/copyright"
+}
+
+mkdir -p "$root/etc/dfs" "$root/usr/bin" "$root/usr/share" "$root/var/lib/dpkg/status.d"
+ln -s usr/bin "$root/bin"
+install --strip "$1" "$root/usr/bin/dfs"
+install -D -m 0644 -t "$root/usr/share/doc/dfs" conf/package/copyright
+cp -RL /usr/share/common-licenses "$root/usr/share"
+cp -L /etc/os-release /etc/debian_version "$root/etc"
+
+files=/usr/bin/busybox
+for name in ${3:-}; do
+    path=$(/sbin/ldconfig -p | awk -v name="$name" '$1 == name { print $NF; exit }')
+    files="$files ${path:?there is no library $name}"
+done
+# shellcheck disable=SC2086 # a list of paths
+for file in $files $(ldd "$1" $files 2>/dev/null | sed -n 's|^\t[^/]*\(/[^ ]*\) (.*|\1|p' | sort -u); do
+    add_file "$file"
+done
+for command in $(busybox --list); do
+    [ -e "$root/usr/bin/$command" ] || ln -s busybox "$root/usr/bin/$command"
+done
+
+printf '%s\n' root:x:0:0::/:/bin/sh dfs:x:10001:10001::/data:/bin/sh >"$root/etc/passwd"
+printf '%s\n' root:x:0: dfs:x:10001: >"$root/etc/group"
+echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
+# A new volume inherits the mode of /data, so that any user id can run the image.  Other users cannot read what dfs creates there.
+install -d -m 1777 "$root/data" "$root/tmp"
