@@ -12,8 +12,8 @@
 #include "needle/order.h"
 
 #define IDS_MAX 4096u
-/* A request ends after this many volumes, even if the filter has let none of them pass. */
-#define EXAMINED_MAX 200000u
+/* A request ends after this many ids, even if the filter has let none of them pass, unless it is measuring a gap. */
+#define EXAMINED_MAX 65536u
 
 enum volume_state {
     WRITABLE, FULL, SEALED, READ_ONLY, UNAVAILABLE,
@@ -27,6 +27,7 @@ static const char *const state_names[] = {
 
 struct volume_walk {
     uint32_t after, examined;
+    uint32_t gap_length, gap_end; /* ids tried since the last one in the topology; the least greater one seen meanwhile, or 0 */
     bool by_collection;
     char collection[COLLECTION_NAME_MAX + 1];
     uint64_t collection_hash;
@@ -132,13 +133,17 @@ static bool describe_from_set(struct master_server *m, struct volume_entry *e, c
     return true;
 }
 
-/* A heartbeat does not say why a replica rejects deletes.  It was sealed, unless its server has found a fault that does that. */
-static bool is_sealed(const struct replica *r)
+/* A heartbeat does not say why a replica is read-only.  An operator has sealed it if nothing else explains that. */
+static bool is_sealed(const struct topology *t, const struct replica *r)
 {
-    const struct disk_report *disk = data_node_disk(r->node, r->disk_id);
+    const struct disk_report *disk;
 
-    return r->read_only && !r->can_delete && (disk == NULL || disk->state <= DISK_REPORT_FULL) &&
-           !node_health_has_read_only_fault(r->node);
+    if (!r->read_only || (r->can_delete && r->size_bytes >= t->size_limit_bytes))
+        return false;
+    disk = data_node_disk(r->node, r->disk_id);
+    if (disk != NULL ? disk->state != DISK_REPORT_OK : r->node->no_room[0] != '\0')
+        return false;
+    return r->can_delete || !node_health_has_read_only_fault(r->node);
 }
 
 static enum volume_state access_of(const struct topology *t, struct volume_entry *e)
@@ -151,7 +156,7 @@ static enum volume_state access_of(const struct topology *t, struct volume_entry
     if (e->not_writable == NULL)
         return WRITABLE;
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (is_sealed(&v->replicas[i]))
+        if (is_sealed(t, &v->replicas[i]))
             return SEALED;
     return topo_volume_size(v) >= t->size_limit_bytes ? FULL : READ_ONLY;
 }
@@ -166,9 +171,10 @@ static bool describe(struct master_server *m, const struct topo_volume *v, uint3
     e->volume = v;
     e->states = 0;
     e->not_writable = NULL;
-    if (v == NULL && (!has_sets || !describe_from_set(m, e, item)))
-        return false;
-    if (v != NULL) {
+    if (v == NULL) {
+        if (!has_sets || id_table_find(&raft_cluster_fsm(m->raft)->sets.rows, id) == NULL || !describe_from_set(m, e, item))
+            return false;
+    } else {
         e->placement = v->layout->placement;
         describe_from_heartbeats(e);
         if (has_sets && (item != NULL || e->serving != e->count || e->count != replica_placement_copies(e->placement)))
@@ -290,23 +296,39 @@ static void begin(struct list_page *p)
         w->collection_hash = fsm_collection_hash(w->collection);
 }
 
-/* Returns the least id above w->after that may be a volume, or 0. */
-static uint32_t next_id(const struct master_server *m, const struct volume_walk *w)
+/* 0 stands for no id. */
+static uint32_t lesser_id(uint32_t a, uint32_t b)
 {
-    const uint32_t *reported, *logged;
+    return a == 0 || (b != 0 && b < a) ? b : a;
+}
 
+/* Returns the next id to examine, or 0 at the end.  The topology is a hash table, so consecutive ids are tried.  A gap that is as
+ * long as the table has shown every bucket, and so the id at which the gap ends. */
+static uint32_t next_id(const struct master_server *m, struct volume_walk *w)
+{
+    const struct topology *t = &m->topology;
+    uint32_t id = w->after + 1, least;
+    const uint32_t *logged;
+
+    if (id == 0)
+        return 0;
     if (w->id_count > 0) {
-        uint32_t at = w->after < UINT32_MAX ? lower_bound_u32(w->ids, sizeof *w->ids, w->id_count, w->after + 1) : w->id_count;
+        uint32_t at = lower_bound_u32(w->ids, sizeof *w->ids, w->id_count, id);
 
         return at < w->id_count ? w->ids[at] : 0;
     }
-    reported = id_table_next(&m->topology.ids, w->after);
-    if (reported != NULL && *reported == w->after + 1)
-        return *reported;
-    logged = id_table_next(&raft_cluster_fsm(m->raft)->sets.rows, w->after);
-    if (reported == NULL)
-        return logged != NULL ? *logged : 0;
-    return logged != NULL && *logged < *reported ? *logged : *reported;
+    least = topology_least_in_bucket(t, id);
+    if (least != id && w->gap_end != id) {
+        w->gap_end = lesser_id(w->gap_end, least);
+        if (id <= t->greatest_id && ++w->gap_length < t->bucket_count)
+            return id;
+        logged = id_table_next(&raft_cluster_fsm(m->raft)->sets.rows, w->after);
+        id = lesser_id(w->gap_end, logged != NULL ? *logged : 0);
+        if (id != w->gap_end)
+            return id; /* the gap goes on behind it */
+    }
+    w->gap_length = w->gap_end = 0;
+    return id;
 }
 
 static bool step(struct list_page *p)
@@ -318,7 +340,7 @@ static bool step(struct list_page *p)
 
     if (id == 0)
         return true;
-    if (list_page_is_full(p) || w->examined++ == EXAMINED_MAX) {
+    if (list_page_is_full(p) || w->examined++ >= EXAMINED_MAX + (uint64_t)w->gap_length) {
         snprintf(p->next, sizeof p->next, "%u", w->after);
         return true;
     }

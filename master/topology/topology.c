@@ -115,7 +115,6 @@ void topology_release(struct topology *t)
         t->nodes = n->next;
         data_node_free(n);
     }
-    id_table_release(&t->ids);
     id_table_release(&t->work);
     free(t->buckets);
     free(t->layouts);
@@ -332,10 +331,8 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     if (t->volume_count >= TOPOLOGY_VOLUMES_MAX)
         return DFS_ENOSPC;
     v = calloc(1, sizeof *v + inline_count * sizeof *v->replicas);
-    if (v == NULL || id_table_get(&t->ids, r->id, sizeof r->id) == NULL) {
-        free(v);
+    if (v == NULL)
         return DFS_ENOMEM;
-    }
     if (t->volume_count >= t->bucket_count)
         grow_table(t);
     v->id = r->id;
@@ -346,6 +343,8 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     v->next = t->buckets[b];
     t->buckets[b] = v;
     t->volume_count++;
+    if (v->id > t->greatest_id)
+        t->greatest_id = v->id;
     l->volume_count++;
     *out = v;
     return 0;
@@ -361,7 +360,6 @@ static void remove_volume(struct topology *t, struct topo_volume *v)
         at = &(*at)->next;
     }
     *at = v->next;
-    id_table_remove(&t->ids, v->id);
     t->volume_count--;
     volume_layout_remove(v->layout, v);
     v->layout->volume_count--;
@@ -939,6 +937,16 @@ void topology_relist(struct topology *t, struct topo_volume *v)
     consult_set(t, v);
     ask_again(v);
     end_change(t, v);
+}
+
+uint32_t topology_least_in_bucket(const struct topology *t, uint32_t volume_id)
+{
+    uint32_t least = 0;
+
+    for (const struct topo_volume *v = t->buckets[bucket_of(t, volume_id)]; v != NULL; v = v->next)
+        if (v->id >= volume_id && (least == 0 || v->id < least))
+            least = v->id;
+    return least;
 }
 
 bool topology_scan(struct topology *t, uint32_t *cursor, void (*fn)(struct topo_volume *v, void *arg), void *arg)

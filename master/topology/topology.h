@@ -117,7 +117,7 @@ struct topology {
     struct data_node *rejected;   /* those of which a replica was ever rejected */
     struct topo_volume **buckets;
     uint32_t bucket_count, volume_count;
-    struct id_table ids;            /* of all volumes, for walks in ascending order; a row is only the id */
+    uint32_t greatest_id;           /* of all volumes that it has ever had */
     struct id_table work;           /* of volume_work */
     struct volume_layout **layouts; /* hash table of chains */
     uint32_t layout_count;
@@ -236,6 +236,9 @@ void topology_sums_on(const struct topology *t, uint8_t disk_type, struct topolo
 bool topology_first_of_data_center(const struct data_node *n);
 bool topology_first_of_rack(const struct data_node *n);
 
+/* The least id that is not below volume_id among the volumes that share its hash bucket; 0 if there is none.  Any bucket_count
+ * consecutive ids cover all buckets. */
+uint32_t topology_least_in_bucket(const struct topology *t, uint32_t volume_id);
 /* Calls fn, which must not add or remove volumes, for the next thousand or so.  *cursor begins at 0; false: all have been seen.
  * Anything may change between calls: a volume that is there all the time is met at least once. */
 bool topology_scan(struct topology *t, uint32_t *cursor, void (*fn)(struct topo_volume *v, void *arg), void *arg);
