@@ -25,7 +25,7 @@
 enum handled_by {
     BY_ANY,           /* the master that is asked */
     BY_LEADER_IF_ANY, /* a lookup that this master can serve in part: it does so at the first failure */
-    BY_LEADER_FIRST,  /* a lookup of an unknown volume: this master responds itself if no leader is found */
+    BY_LEADER_FIRST,  /* a list, or a lookup of an unknown volume: this master responds itself if no leader is found */
     BY_LEADER,        /* short and idempotent: goes to the next leader as soon as there is one */
     BY_LEADER_LONG,   /* wasteful if repeated: the former leader gets a second to respond first */
     BY_LEADER_ONCE,   /* sent again only when it is certain that nothing was done */

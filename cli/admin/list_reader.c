@@ -1,6 +1,7 @@
 /* Fetches the pages of a list, splits them into entries, and prints those. */
 #include "cli/admin/list_reader.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
@@ -119,10 +120,13 @@ int list_reader_fetch(struct list_reader *r, const struct admin_target *target, 
         struct admin_target page = *target;
 
         admin_target_text(&page, "after", after[0] != '\0' ? after : NULL);
+        admin_target_flag(&page, "local", r->warning[0] != '\0'); /* without a leader, each page would wait for one */
         status = fetch_page(&r->admin, &page, &body);
         if (status == 0 && !take_page(r, bytes_of(body.data, body.len), after, take, arg))
             status = tool_complain(r->admin.tool, "the master's response is not a list of %s", r->format->array);
         table_flush(&r->table);
+        if (status == 0 && ferror(stdout) != 0 && errno == EPIPE)
+            status = 1; /* a reader such as head(1) has seen enough, which needs no message */
     } while (status == 0 && after[0] != '\0' && ferror(stdout) == 0);
     text_release(&body);
     return status;

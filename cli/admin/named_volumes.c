@@ -6,17 +6,24 @@
 /* Returns the exit status.  key is the filter of /vol/ls, and `what` the noun for the message. */
 static int check_listed(struct admin *a, const char *key, const char *value, const char *what)
 {
-    struct admin_target target = admin_target("/vol/ls");
+    char after[ADDR_TEXT_MAX] = "0";
+    size_t found = 0;
 
-    admin_target_text(&target, key, value);
-    admin_target_number(&target, "limit", 1);
-    json_t *page = admin_get(a, &target);
-    int status = page == NULL;
+    while (found == 0 && after[0] != '\0') { /* a page that is not the last may be empty */
+        struct admin_target target = admin_target("/vol/ls");
 
-    if (page != NULL && json_array_size(json_object_get(page, "Volumes")) == 0)
-        status = tool_complain(a->tool, "there is no %s '%.100s'; `dfs %s ls` lists them", what, value, what);
-    json_decref(page);
-    return status;
+        admin_target_text(&target, key, value);
+        admin_target_text(&target, "after", after);
+        admin_target_number(&target, "limit", 1);
+        json_t *page = admin_get(a, &target);
+
+        if (page == NULL)
+            return 1;
+        found = json_array_size(json_object_get(page, "Volumes"));
+        snprintf(after, sizeof after, "%s", survey_text(page, "Next"));
+        json_decref(page);
+    }
+    return found > 0 ? 0 : tool_complain(a->tool, "there is no %s '%.100s'; `dfs %s ls` lists them", what, value, what);
 }
 
 int named_volumes_open(struct admin *a, const char *tool, const struct tool_options *o, int argc, char **argv)

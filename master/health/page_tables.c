@@ -1,6 +1,7 @@
 /* Turns servers and volumes into table rows, each with its state. */
 #include "master/health/page_tables.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@
 
 #define SETS_PER_STEP 1024u
 #define STATE_MAX 128u
-#define POLICY_TEXT_MAX 256u
+#define COLLECTION_CELL_MAX 256u
 
 static const struct table_spec servers_spec = {
     "servers", "Servers", "Address, rack, state, version", VIEW_LOCATIONS,
@@ -216,35 +217,33 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
 
 /* ---- collections ---- */
 
-static void add_word(char *list, size_t size, const char *word)
+/* Appends to a list with commas, which has COLLECTION_CELL_MAX bytes. */
+static __attribute__((format(printf, 2, 3))) void add_item(char *list, const char *fmt, ...)
 {
     size_t used = strlen(list);
+    va_list ap;
 
-    snprintf(list + used, size - used, "%s%s", used > 0 ? ", " : "", word);
+    if (used > 0 && used + sizeof ", " < COLLECTION_CELL_MAX)
+        used = (size_t)(stpcpy(list + used, ", ") - list);
+    va_start(ap, fmt);
+    vsnprintf(list + used, COLLECTION_CELL_MAX - used, fmt, ap);
+    va_end(ap);
 }
 
-static void describe_policy(const struct collection_policy *p, char out[POLICY_TEXT_MAX])
+static void describe_policy(const struct collection_policy *p, char *out)
 {
-    char word[POLICY_TEXT_MAX], value[TTL_TEXT_MAX];
+    char value[TTL_TEXT_MAX];
 
-    out[0] = '\0';
     if (policy_sets(p, POLICY_REPLICATION)) {
         replica_placement_format(p->replication, value);
-        snprintf(word, sizeof word, "replication %s", value);
-        add_word(out, POLICY_TEXT_MAX, word);
+        add_item(out, "replication %s", value);
     }
-    if (policy_sets(p, POLICY_DISK)) {
-        snprintf(word, sizeof word, "disk %s", disk_type_shown(p->disk));
-        add_word(out, POLICY_TEXT_MAX, word);
-    }
-    if (policy_sets(p, POLICY_TTL)) {
-        snprintf(word, sizeof word, "ttl %.*s", (int)ttl_format(p->ttl, value), value);
-        add_word(out, POLICY_TEXT_MAX, word);
-    }
-    if (policy_sets(p, POLICY_QUOTA)) {
-        snprintf(word, sizeof word, "quota %s", phrase_bytes(p->quota_bytes).text);
-        add_word(out, POLICY_TEXT_MAX, word);
-    }
+    if (policy_sets(p, POLICY_DISK))
+        add_item(out, "disk %s", disk_type_shown(p->disk));
+    if (policy_sets(p, POLICY_TTL))
+        add_item(out, "ttl %.*s", (int)ttl_format(p->ttl, value), value);
+    if (policy_sets(p, POLICY_QUOTA))
+        add_item(out, "quota %s", phrase_bytes(p->quota_bytes).text);
 }
 
 static void offer_collection(struct table *table, const struct collection_entry *e)
@@ -252,7 +251,7 @@ static void offer_collection(struct table *table, const struct collection_entry 
     bool is_offline = (e->states & (1u << COLLECTION_UNAVAILABLE | 1u << COLLECTION_PARTLY_UNAVAILABLE)) != 0;
     const char *name = e->name == NULL ? "?" : e->name[0] == '\0' ? "\"\"" : e->name;
     const char *used_by = e->role == COLLECTION_USER ? "" : e->role == COLLECTION_S3 ? "S3" : "virtual disks and S3";
-    char state[STATE_MAX] = "", replications[STATE_MAX] = "", policy[POLICY_TEXT_MAX];
+    char state[COLLECTION_CELL_MAX] = "", replications[COLLECTION_CELL_MAX] = "", policy[COLLECTION_CELL_MAX] = "";
     struct table_row row = {
         .severity = is_offline ? SEVERITY_UNREADABLE : e->states & 1u << COLLECTION_OVER_QUOTA ? SEVERITY_AT_RISK : SEVERITY_FINE,
         .cells = {{.text = name}, {.text = state}, {.text = used_by}, {.text = replications},
@@ -262,9 +261,9 @@ static void offer_collection(struct table *table, const struct collection_entry 
 
     for (unsigned i = 0; collection_state_names[i] != NULL; i++)
         if (e->states & 1u << i)
-            add_word(state, sizeof state, collection_state_names[i]);
+            add_item(state, "%s", collection_state_names[i]);
     for (uint32_t i = 0; i < e->replication_count; i++)
-        add_word(replications, sizeof replications, e->replications[i]);
+        add_item(replications, "%s", e->replications[i]);
     describe_policy(e->policy, policy);
     table_offer(table, &row);
 }

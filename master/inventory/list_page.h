@@ -8,7 +8,7 @@
 
 #define LIST_PAGE_ENTRIES 1000u
 /* No entry is begun beyond this size. */
-#define LIST_PAGE_BYTES (256u << 10)
+#define LIST_PAGE_BYTES (128u << 10)
 #define LIST_ERROR_MAX  512u
 
 struct list_page {

@@ -183,6 +183,8 @@ static void put_space(struct jsonw *w, const struct data_node *n)
         total_bytes += first == d ? d->total_bytes : 0;
         free_bytes += first == d ? d->free_bytes : 0;
     }
+    if (n->disk_count == 0 && n->disk_total_bytes == 0) /* the server reports no sizes */
+        return;
     jsonw_put_u64(w, "TotalBytes", n->disk_count > 0 ? total_bytes : n->disk_total_bytes);
     jsonw_put_u64(w, "FreeBytes", n->disk_count > 0 ? free_bytes : n->disk_free_bytes);
 }
