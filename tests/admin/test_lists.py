@@ -5,6 +5,7 @@ scale: asan
 import html
 import json
 import os
+import pathlib
 import shlex
 import shutil
 import subprocess
@@ -14,14 +15,16 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
+from kit.manual import commands
 from kit.mixed import MixedCluster
 from kit.node import Master, Server
 from kit.release import released_program
-from kit.system import run, temp_dir
+from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 checks = Checks()
+EMPTY_VOLUME = bytes([3, 0, 0, 0, 0, 0, 0, 0])
 WORDS = run([o.dfs, 'version'])[1].split()
 
 
@@ -114,6 +117,10 @@ def a_healthy_cluster(c):
             c.equal(f'pages of {path}', sorted(e[key] for e in pages(s[0], path, what.capitalize() + 's')),
                     sorted(e[key] for e in entries(m, what)))
 
+        script = commands('docs/administration.md', 'List nodes, disks, volumes and collections')
+        status, text = run(['bash', '-ec', f'dfs() {{ "$0" "$@"; }}\n{script}', o.dfs], env={'DFS_MASTER': m})
+        c.ok('the manual', status == 0 and 'photos' in text, text)
+
         for what, words, status, cause in (
                 ('volume', ['7x'], 2, "'7x'"), ('volume', ['999'], 1, 'volume 999 does not exist'),
                 ('volume', ['-state=ful'], 2, "'ful' is not a state"), ('volume', ['-collection=fotos'], 1, "'fotos' does not exist"),
@@ -129,6 +136,9 @@ def a_healthy_cluster(c):
             '/vol/ls?volumeId=' + '1,' * 5000)], [400] * 6)
         c.equal('the greatest id', s[0].get('/vol/ls?after=4294967295&volumeId=1')['Volumes'], [])
 
+        for verb, state in ('seal', 'sealed'), ('unseal', 'writable'):
+            s.wait(verb, lambda verb=verb: run([o.dfs, 'volume', verb, f'-master={m}', str(pair)])[0] == 0)
+            becomes(c, s, f'a {state} volume', lambda: states(entries(m, 'volume', str(pair)), 'Id'), {pair: state})
         shutil.move(directories[1], os.path.join(far.directory, 'gone'))
         becomes(c, s, 'a missing directory', lambda: states(entries(m, 'disk', far.volume), 'Disk'), {0: 'ok', 1: 'missing'})
         becomes(c, s, 'its volume', lambda: states(entries(m, 'volume', '-collection=logs'), 'Id'), {ssd: 'unavailable'})
@@ -210,6 +220,40 @@ def one_node_with_a_virtual_disk(c):
     s.end()
 
 
+def a_full_volume(c):
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1']).up(0) as s:
+        volume = volume_of(s.put(bytes(1 << 20), '000'))
+        becomes(c, s, 'it is not sealed', lambda: states(entries(s.masters, 'volume', str(volume)), 'Id'), {volume: 'full'})
+        s.volume_nodes[0].kill()
+        becomes(c, s, 'its collection stays listed without replica sets', lambda: states(entries(s.masters, 'collection'), 'Collection'),
+                {'': 'unavailable'})
+        c.ok('the volumes are said to be incomplete', 'is down' in dfs(s.masters, 'volume')[2])
+
+
+def ids_with_large_gaps(c):
+    ids = [1, 1025, 1026, 2049, 3 << 20, (3 << 20) + 1024, 4_000_000_000, (1 << 32) - 1]  # several share a bucket of the master's table
+    with ReplicaCluster(o.dfs, servers=2, master_options=['-repairDelay=1h']) as s:
+        for i, volume in enumerate(ids):
+            pathlib.Path(s.volume_nodes[i % 2].data, f'{volume}.dat').write_bytes(EMPTY_VOLUME)
+        s.up().wait('their sets', lambda: len(s.sets()) == len(ids))
+        c.equal('all are listed', [e['Id'] for e in entries(s.masters, 'volume')], ids)
+        s.volume_nodes[1].kill()
+        becomes(c, s, 'also those that are offline', lambda: [(e['Id'], e['State'] == 'unavailable') for e in entries(s.masters, 'volume')],
+                [(volume, i % 2 == 1) for i, volume in enumerate(ids)])
+        c.equal('also in pages', [e['Id'] for e in pages(s[0], '/vol/ls', 'Volumes')], ids)
+
+
+def many_collections(c):
+    names = sorted(f'c{i}' for i in range(1100))  # more than a page holds, and than the master selects in one pass
+    with small_disk('1g') as disk, ReplicaCluster(o.dfs, servers=1) as s:
+        s.volume_nodes[0].data = disk
+        for volume, name in enumerate(names, 1):
+            pathlib.Path(disk, f'{name}_{volume}.dat').write_bytes(EMPTY_VOLUME)
+        s.up(0)
+        becomes(c, s, 'each is listed once', lambda: [e['Collection'] for e in entries(s.masters, 'collection', '-sort=name')], names)
+        c.ok('the page shows the first', b'1,100 in total. These are the first 20.' in ask(s[0].master, '/?find=none')[2])
+
+
 def older_servers(c):
     try:
         old = released_program('184e384')
@@ -232,5 +276,5 @@ def older_servers(c):
 
 
 run_cases(checks, [a_healthy_cluster, servers_and_masters_that_are_down, hostile_names_stay_text, one_node_with_a_virtual_disk,
-                   older_servers], 2)
+                   a_full_volume, ids_with_large_gaps, many_collections, older_servers], 2)
 checks.done()

@@ -10,6 +10,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, get_json, metric
 from kit.cluster import Cluster
 from kit.node import Master, VolumeServer
+from kit.system import run
 from kit.wait import eventually, wait_for
 from scale.remote import Fleet
 
@@ -92,6 +93,12 @@ def many_volumes_change_at_once(c):
         g.wait('every set', lambda: len(get_json(f'http://{g[0].master}/vol/sets')['Sets']) == 2 * volumes)
         fleet('off', 1)
         c.ok('all volumes of a large server are missed', g.wait('the loss', lambda: counted(volumes)))
+        status, text = run([o.dfs, 'volume', 'ls', '-master=' + g.masters])
+        ids = [int(word) for x in text.splitlines() if (word := x.split()[0]).isdigit()]
+        c.ok('a list of many pages has each volume once, in order', status == 0 and ids == list(range(1, 2 * volumes + 1)), text[-500:])
+        c.equal('also those that are unavailable', text.count('unavailable'), volumes)
+        text = run(['sh', '-c', f'"$0" volume ls -master={g.masters} | head -n 1', o.dfs])[1]
+        c.ok('a reader that leaves causes no message', 'REPLICAS' in text and 'cannot write' not in text, text)
         fleet('on', 1)
         c.ok('and found again', g.wait('the return', lambda: counted(0)))
         c.equal('the master ends', g.end(), {})

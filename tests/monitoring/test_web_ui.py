@@ -70,17 +70,21 @@ def healthy_then_a_server_down(c):
 def a_disk_is_full(c):
     with small_disk('32m') as disk, ReplicaCluster(o.dfs, 1, 1, server_options=['-minFreeSpace=4MiB']) as s:
         server, = s.volume_nodes
-        server.data = os.path.join(disk, MARKUP)
+        server.data, server.rack = os.path.join(disk, MARKUP), MARKUP
         os.mkdir(server.data)
+        pathlib.Path(server.data, f'{MARKUP}_9.dat').write_bytes(bytes([3, 0, 0, 0, 0, 0, 0, 0]))
         s.up(0).put(b'x', '000')
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
         for addr, name, table in ((s[0].master, 'disk-full', '#servers'), (server.volume, 'disk-full-volume', '#folders')):
             s.wait('the finding', lambda addr=addr: ' is full' in source(addr))
-            visit(addr, False, **dict.fromkeys(('find', 'sort', 'rows', 'span'), MARKUP))
+            visit(addr, False, **dict.fromkeys(('find', 'sort', 'rows', 'span', 'collectionFind'), MARKUP))
             expect(c, '#health', 'At risk', f"'{server.data}' on {server.volume} is full", 'Free some space')
             expect(c, table + ' .risk', 'full')
             c.equal('paths and choices are text', (b.each('i, [x]'), b.each(SEARCH, 'value')), ([], [MARKUP]))
+            if addr == s[0].master:
+                c.equal('and so is a collection', b.each('#collections td:first-child'), [MARKUP])
+                expect(c, '#servers', MARKUP, 'dfs 0.')
             b.look(c, name)
             for query in ('rows=0', 'rows=-1', 'rows=' + '9' * 30, 'sort=-', 'find=%', 'find=%ff,+,', 'find=' + 'a+' * 1000):
                 c.ok(f'?{query:.20}', source(addr, query).endswith('</html>\n'))
@@ -104,6 +108,7 @@ def a_thousand_volumes(c):
             c.equal('the first', visit(addr, False).each(IDS), ids[:20])
             b.look(c, name)
         c.equal('a search without scripts', b.tab_to(SEARCH).type('MAIL writ').enter().each(IDS), mail[:20])
+        c.equal('the collections', b.each('#collections [data-title=Volumes]'), ['30', '1,070'])
         by_size = [used, *(x for x in mail if x != used)]
         c.equal('an order keeps the search', b.tab_to('#volumes a[href*=Size]').enter().each(IDS), by_size[:20])
         c.equal('more rows keep both', b.tab_to('#volumes .note a').enter().each(IDS), by_size)

@@ -3,7 +3,9 @@
 import argparse
 import glob
 import os
+import subprocess
 import sys
+import threading
 import time
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -71,6 +73,42 @@ def assigns(group, fleet, seconds, what='', query=''):
                       f"{s['made'] - made} volumes created")
 
 
+def listed(group, *words):
+    """Runs a `dfs ... ls`.  Returns the seconds until its first output and until its end, its lines, and its peak memory in MB."""
+    began, lines, peak_kb = time.monotonic(), 0, 0
+    with subprocess.Popen([group.dfs, *words, '-master=' + group.masters], stdout=subprocess.PIPE, bufsize=0) as p:
+        first = None
+        while data := p.stdout.read(1 << 20):
+            first, lines = first or time.monotonic(), lines + data.count(b'\n')
+            with open(f'/proc/{p.pid}/status') as f:  # getrusage() would include this process, from before the exec
+                peak_kb = max([peak_kb, *(int(x.split()[1]) for x in f if x.startswith('VmHWM'))])
+    if p.returncode != 0:
+        raise RuntimeError(f'dfs {words} has ended with {p.returncode}')
+    return (first or time.monotonic()) - began, time.monotonic() - began, lines, peak_kb * 1024 / 1e6
+
+
+def lists(group, fleet):
+    leader = group.leader()
+    for command in 'volume ls', 'volume ls -json', 'volume ls -state unavailable', 'node ls', 'collection ls':
+        before = cpu_s(leader)
+        first, total, lines, mb = listed(group, *command.split())
+        yield Row(f'`dfs {command}`', 10, total, unit=' s',
+                  detail=f'{lines:,} lines, the first after {first * 1000:.0f} ms; {cpu_s(leader) - before:.2f} s of CPU on the leader'
+                  + f'; {mb:.0f} MB' * (mb > 0))
+    done = threading.Event()
+
+    def keep_listing():
+        while not done.is_set():
+            listed(group, 'volume', 'ls', '-json')
+    thread = threading.Thread(target=keep_listing)
+    thread.start()
+    try:
+        yield assigns(group, fleet, PULSE_S, ', during `dfs volume ls`')
+    finally:
+        done.set()
+        thread.join()
+
+
 def long_responses(group, fleet):
     """What grows with the number of volumes, by the leader's CPU time."""
     leader = group.leader()
@@ -109,7 +147,7 @@ def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=Fal
             out.append(Row('peak memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
                            digits=0, detail=f'{masters} masters' if masters > 1 else 'one master'))
             if more:
-                out += long_responses(group, fleet)
+                out += [*lists(group, fleet), *long_responses(group, fleet)]
     for row in out:
         row.what = f'{servers:,} x {volumes:,}: {row.what}'
     return out
