@@ -41,71 +41,91 @@ static int select_key(void *arg, const struct idx_row *row)
     return 0;
 }
 
-static int select_keys(struct file_listing *l, struct replica_view *view)
+static int select_keys(struct file_listing *l)
 {
-    bool has_times = l->since_ns > 0 && view->gen->version == NEEDLE_V3;
-    uint64_t first = has_times ? replica_view_entry_after(view, l->since_ns - 1) : 0;
+    struct replica_view view;
+    int rc = replica_view_open(l->store, l->volume_id, &view);
 
+    if (rc != 0)
+        return rc;
+    bool has_times = l->since_ns > 0 && view.gen->version == NEEDLE_V3;
+    uint64_t first = has_times ? replica_view_entry_after(&view, l->since_ns - 1) : 0;
     l->count = l->next = 0;
     l->has_later_keys = false;
-    int rc = replica_view_each_entry(view, first, view->entry_count, select_key, l);
+    rc = replica_view_each_entry(&view, first, view.entry_count, select_key, l);
+    replica_view_close(&view);
     if (rc != 0)
         l->count = 0;
     keep_smallest(l);
     return rc;
 }
 
-static int visit_key(struct file_listing *l, struct replica_view *view, uint8_t *trailer, file_listing_fn *fn, void *arg)
-{
-    uint8_t version = view->gen->version;
-    struct idx_row row;
-    struct needle n;
-    int rc = replica_view_find(view, l->next_key, &row);
+/* Reads records as a client's request does.  A view would make the commit of a vacuum fail, and waste its work. */
+struct key_reader {
+    struct volume_gen *gen;
+    struct epoch_slot *epoch; /* online only during a lookup */
+    uint8_t *trailer;
+    file_listing_fn *fn;
+    void *arg;
+};
 
-    if (rc != 0)
+static int visit_key(struct file_listing *l, const struct key_reader *r)
+{
+    uint8_t version = r->gen->version;
+    struct needle_value value;
+    struct needle n;
+
+    epoch_online(r->epoch);
+    int rc = volume_gen_find(r->gen, l->next_key, &value);
+    epoch_offline(r->epoch);
+    if (rc != 0 || value.deleted)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    l->disk_bytes += min_u64(needle_record_bytes(version, row.size), RECORD_READ_BYTES);
-    if (volume_gen_read_needle(view->gen, &row, trailer, &n) != 0)
+    l->disk_bytes += min_u64(needle_record_bytes(version, value.size), RECORD_READ_BYTES);
+    if (volume_gen_read_needle(r->gen, &(struct idx_row){l->next_key, value.offset, value.size}, r->trailer, &n) != 0)
         return DFS_ECORRUPT;
     uint64_t written_ns = version == NEEDLE_V3 ? n.append_at_ns : n.last_modified_s * SECOND_NS;
     bool is_filler = needle_is_filler(&(struct needle_header){n.cookie, n.key, n.body_bytes});
     if (!is_filler && !needle_expired(version, &n, clock_wall_s()) && written_ns >= l->since_ns &&
         (l->until_ns == 0 || written_ns < l->until_ns))
-        fn(arg, &n, written_ns);
+        r->fn(r->arg, &n, written_ns);
     return 0;
 }
 
-static int visit_keys(struct file_listing *l, struct replica_view *view, uint32_t limit, file_listing_fn *fn, void *arg)
+static int visit_keys(struct file_listing *l, struct volume *v, const struct key_reader *r, uint32_t limit)
 {
-    uint8_t *trailer = malloc(NEEDLE_TRAILER_MAX);
-    int rc = trailer != NULL ? 0 : DFS_ENOMEM;
+    for (; limit > 0 && l->next < l->count; limit--, l->next++) {
+        int rc = replica_access_error(v); /* closing the volume waits for its readers */
 
-    for (; rc == 0 && limit > 0 && l->next < l->count; limit--) {
         l->next_key = l->keys[l->next];
-        rc = visit_key(l, view, trailer, fn, arg);
-        if (rc == 0) {
-            l->next++;
-            l->next_key += l->next_key < UINT64_MAX; /* the largest key completes the listing */
-        }
+        if (rc != 0 || (rc = visit_key(l, r)) != 0)
+            return rc;
+        l->next_key += l->next_key < UINT64_MAX; /* the largest key completes the listing */
     }
-    l->is_complete = rc == 0 && l->next == l->count && !l->has_later_keys;
-    free(trailer);
-    return rc;
+    l->is_complete = l->next == l->count && !l->has_later_keys;
+    return 0;
 }
 
 int file_listing_step(struct file_listing *l, uint32_t limit, file_listing_fn *fn, void *arg)
 {
-    struct replica_view view;
-    int rc = replica_view_open(l->store, l->volume_id, &view);
+    int rc = l->next == l->count ? select_keys(l) : 0;
+    struct volume *v = rc == 0 ? store_get(l->store, l->volume_id) : NULL;
 
     l->disk_bytes = 0;
-    if (rc != 0)
-        return rc;
-    if (l->next == l->count)
-        rc = select_keys(l, &view);
-    if (rc == 0)
-        rc = visit_keys(l, &view, limit, fn, arg);
-    replica_view_close(&view);
+    if (v == NULL)
+        return rc != 0 ? rc : DFS_ENOVOLUME;
+    struct key_reader r = {.gen = volume_gen_ref(v), .trailer = malloc(NEEDLE_TRAILER_MAX), .fn = fn, .arg = arg};
+    if (r.gen == NULL || r.trailer == NULL) {
+        rc = r.gen == NULL ? DFS_EUNAVAILABLE : DFS_ENOMEM;
+    } else if (epoch_register(v->shared->epoch, &r.epoch) != 0) {
+        rc = DFS_EBUSY;
+    } else {
+        epoch_offline(r.epoch);
+        rc = visit_keys(l, v, &r, limit);
+        epoch_unregister(v->shared->epoch, r.epoch);
+    }
+    free(r.trailer);
+    volume_gen_unref(r.gen);
+    volume_unref(v);
     return rc;
 }
 

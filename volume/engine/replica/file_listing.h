@@ -35,8 +35,8 @@ struct file_listing {
 typedef void file_listing_fn(void *arg, const struct needle *n, uint64_t written_ns);
 
 /* Looks at the next `limit` keys at most, and calls fn for each one that is live, has not expired and matches the times. A vacuum
- * cannot start or commit during a step. DFS_ECORRUPT: the record of next_key cannot be read. Other errors are those of
- * store_entries.h. After any error, next_key is valid and the step may be repeated. */
+ * cannot start or commit while the .idx is scanned. DFS_ECORRUPT: the record of next_key cannot be read. Other errors are those
+ * of store_entries.h. After any error, next_key is valid and the step may be repeated. */
 int file_listing_step(struct file_listing *l, uint32_t limit, file_listing_fn *fn, void *arg);
 /* Frees the memory of the listing. */
 void file_listing_release(struct file_listing *l);
