@@ -98,7 +98,7 @@ static int delete_all(struct deletion *d)
     }
     if (printf("]\n") < 0 || fflush(stdout) != 0 || ferror(stdout) != 0)
         d->source.status = tool_complain(d->source.tool, "cannot print what was deleted");
-    if (d->is_dry_run || d->has_shown_progress || d->absent > 0)
+    if (d->has_shown_progress || d->absent > 0 || (d->is_dry_run && (d->deleted > 0 || d->source.status == 0)))
         print_progress(d, true);
     return d->source.status | (d->failed > 0);
 }

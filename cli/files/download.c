@@ -97,6 +97,7 @@ static int write_stream(struct fetch *f, struct object_op *op, struct bytes in)
         return DFS_EIO;
     }
     uint64_t blocked_ms = clock_mono_ms() - loop_now_ms(loop_current()); /* deadlines count from the loop's cached time */
+    object_resume(op); /* inside take() the read counts as paused, and has no deadline to set */
     object_set_deadline(op, (uint32_t)min_u64(f->download->timeout_ms + blocked_ms, UINT32_MAX));
     return 0;
 }

@@ -41,6 +41,7 @@ struct volume_listing {
     struct listing *listing;
     uint32_t id;
     const char *collection;
+    bool is_unavailable; /* according to the leader, so a lookup does not wait for a replica to return */
     uint64_t next_key;
     DfsPb__FileListPage__End end; /* of the last page */
     bool is_unreadable;           /* a replica has reported that of next_key */
@@ -187,12 +188,13 @@ static void list_from(struct volume_listing *v, const struct addr *server)
 static void try_replicas(struct volume_listing *v)
 {
     struct master_client *masters = sync_client_objects(v->listing->admin.client)->masters;
-    struct master_lookup lookup = {.volume_id = v->id};
+    struct master_lookup lookup = {.volume_id = v->id, .no_wait = v->is_unavailable};
     int rc = sync_lookup(v->listing->admin.client, &lookup);
 
     v->may_recover = false;
     if (rc != 0) {
-        (void)snprintf(v->why, sizeof v->why, "%s", rc == DFS_ENOTFOUND ? "no up-to-date replica is online" : lookup.error);
+        (void)snprintf(v->why, sizeof v->why, "%s",
+                       rc == DFS_ENOTFOUND || v->is_unavailable ? "no up-to-date replica is online" : lookup.error);
         return;
     }
     const struct addr *order[MASTER_PLACES_MAX];
@@ -203,9 +205,10 @@ static void try_replicas(struct volume_listing *v)
         list_from(v, order[i]);
 }
 
-static void list_volume(struct listing *l, uint32_t id, const char *collection)
+static void list_volume(struct listing *l, uint32_t id, const json_t *volume)
 {
-    struct volume_listing v = {.listing = l, .id = id, .collection = collection};
+    struct volume_listing v = {.listing = l, .id = id, .collection = survey_text(volume, "Collection"),
+                               .is_unavailable = strcmp(survey_text(volume, "State"), "unavailable") == 0};
 
     for (uint32_t idle_rounds = 0, unreadable = 0;;) {
         uint64_t from = v.next_key;
@@ -229,7 +232,7 @@ static void list_volume(struct listing *l, uint32_t id, const char *collection)
         return;
     if (l->o->names_collection) {
         l->status = tool_complain(TOOL, "collection '%.100s' " COLLECTION_OF_GATEWAYS ", which only the gateways may change: "
-                                  "use `dfs nbd ls` or an S3 client", collection);
+                                  "use `dfs nbd ls` or an S3 client", v.collection);
         l->is_stopped = true;
     } else if (l->o->volumes[0] != '\0') {
         tool_complain(TOOL, "volume %u " COLLECTION_OF_GATEWAYS ", and is not listed", id);
@@ -276,7 +279,7 @@ static void list_volumes(struct listing *l)
             if (!volume_choice_has(l->o->volumes, id))
                 continue;
             l->volume_count++;
-            list_volume(l, id, survey_text(volume, "Collection"));
+            list_volume(l, id, volume);
         }
         bool has_more = volume_id_parse(bytes_str(survey_text(page, "Next")), &next) == 0 && next > after;
         json_decref(page);
