@@ -4,7 +4,6 @@ import json
 import os
 import pathlib
 import random
-import re
 import signal
 import subprocess
 import sys
@@ -12,12 +11,14 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import Client, vacuum
+from kit.client import Client, ask, vacuum
 from kit.cluster import ReplicaCluster
+from kit.grpc_client import Code, Peer
+from kit.manual import commands
 from kit.node import Server
 from kit.release import released_program
 from kit.s3.servers import S3Server
-from kit.system import ROOT, temp_dir
+from kit.system import temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
@@ -31,7 +32,7 @@ class Shell:
 
     def __init__(self, masters):
         self.dir = pathlib.Path(temp_dir())
-        self.env = {**os.environ, 'DFS_MASTER': masters, 'PATH': os.path.dirname(DFS) + ':' + os.environ['PATH']}
+        self.env = {**os.environ, 'DFS_MASTER': masters}
 
     def start(self, *words):
         return subprocess.Popen([DFS, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -105,11 +106,11 @@ def filters(c):
     for words, phrase in ((['-until='], 'needs a value'), (['-volumes='], 'needs a value'), (['-volumes=7-3'], 'list of volumes'),
                           (['-until=soon'], '-until takes'), (['-since=1h', '-until=2h'], 'earlier'), (['-json', '-ids'], 'exclude')):
         rejected(c, dfs('ls', *words), 2, phrase)
-    p = dfs.start('ls')
-    p.send_signal(signal.SIGSTOP)
-    p.stdout.close()
-    p.send_signal(signal.SIGCONT)
-    c.ok('a closed pipe ends it quietly', p.wait(PATIENCE_S) in (0, -signal.SIGPIPE) and p.stderr.read() == b'')
+    reader, writer = os.pipe()
+    os.close(reader)
+    p = subprocess.run([DFS, 'ls'], stdout=writer, stderr=subprocess.PIPE, env=dfs.env, timeout=PATIENCE_S, check=False)
+    os.close(writer)
+    c.equal('a closed pipe ends it quietly', (p.returncode, p.stderr), (-signal.SIGPIPE, b''))
     s.end()
 
 
@@ -174,10 +175,9 @@ def lists(c):
 def the_manual(c):
     s = Server(DFS, options=SMALL)
     dfs = Shell(s.master)
-    page = pathlib.Path(ROOT, 'docs/administration.md').read_text()
     (dfs.dir / 'notes').mkdir()
     (dfs.dir / 'notes/a.txt').write_text('a')
-    block, = re.findall(r'```\n([^`]*)```\n\*Tested by `tests/admin/test_files.py`', page)
+    block = commands('docs/administration.md', 'List, put, get and remove files')
     p = subprocess.run(['bash', '-euo', 'pipefail', '-c', f'dfs() {{ "{DFS}" "$@"; }}\n{block}'], cwd=dfs.dir, env=dfs.env,
                        capture_output=True, timeout=PATIENCE_S, check=False)
     c.ok('the commands succeed', p.returncode == 0 and b'notes/a.txt' in p.stdout and dfs.ids() == [], p)
@@ -185,7 +185,7 @@ def the_manual(c):
 
 
 def failures(c):
-    with ReplicaCluster(DFS, servers=2, master_options=['-repairDelay=1h']).up() as s:
+    with ReplicaCluster(DFS, servers=2, master_options=['-repairDelay=1h'], server_options=['-scrubDays=0']).up() as s:
         dfs = Shell(s.masters)
         lone = s.put(b'x', '000', '&collection=lone')
         first, server = s.assign('001', '&count=1200&collection=both')
@@ -216,7 +216,8 @@ def failures(c):
         holder = next(n for n in (a, b) if list(pathlib.Path(n.data).glob('lone_*.dat')))
         holder.kill()
         s.wait('a listing from the remaining replica', lambda: dfs('ls', '-ids', '-collection=other')[:2] == (0, f'{other}\n'.encode()))
-        rejected(c, dfs('ls', '-collection=lone'), 1, f'cannot list volume {volume_of(lone)}:')
+        status, _, err = dfs('ls', '-collection=lone')
+        c.ok('a volume without a replica is named', status == 1 and f'cannot list volume {volume_of(lone)}:' in err[-1], err)
 
 
 def damage(node, fid):
@@ -241,6 +242,21 @@ def gateways(c):
             rejected(c, dfs('ls', '-collection', name), 1, 'holds data of virtual disks or S3')
 
 
+def permission(c):
+    keys = Shell('')
+    subprocess.run([DFS, 'key', 'new'], cwd=keys.dir, capture_output=True, check=True)
+    security = f'-security={keys.dir}/security.toml'
+    s = Server(DFS, options=[*SMALL, security], wait=False)
+    dfs = Shell(s.master)
+    wait_for('the server', lambda: ask(s.volume, '/readyz')[0] == 200)
+    fid = dfs.put(b'x', security)
+    c.equal('with the key', dfs.ids(security), [fid])
+    c.equal('without it', dfs('ls')[:2], (1, b''))
+    with Peer(f'127.0.0.1:{s.vgrpc}') as peer:
+        c.ok('the volume server rejects the call', peer.code('/dfs_pb.Files/List', b'') in (Code.PERMISSION_DENIED, Code.UNAUTHENTICATED))
+    s.end()
+
+
 def an_older_server(c):
     with ReplicaCluster(DFS, servers=1) as s:
         s.volume_nodes[0].dfs = released_program('184e384')
@@ -250,5 +266,5 @@ def an_older_server(c):
 
 
 checks = Checks()
-run_cases(checks, [filters, streams, lists, the_manual, failures, gateways, an_older_server])
+run_cases(checks, [filters, streams, lists, the_manual, failures, gateways, permission, an_older_server])
 checks.done()

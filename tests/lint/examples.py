@@ -68,5 +68,5 @@ def unknown_words(top, pages, dfs):
                 if verbs and words and not set(verbs) & set(words):
                     yield f'{page}: dfs {line}: no such subcommand'
                 for word in words:
-                    if word[0] == '-' and word.lstrip('-').partition('=')[0] not in names:
+                    if word[0] == '-' and word != '-' and word.lstrip('-').partition('=')[0] not in names:
                         yield f'{page}: dfs {line}: no option {word}'
