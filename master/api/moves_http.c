@@ -34,13 +34,15 @@ static bool find_end(struct master_req *q, const char *server_key, const char *d
         reportf(&s, "'%.200s' on %s is not in use.", disk->path, n->url);
     else if (n != NULL && repair_nodes_of(&q->master->repair->repair_nodes, n) == NULL)
         reportf(&s, "The leader is out of memory.");
-    if (said.count == 0)
+    if (n != NULL && said.count == 0) {
         *out = (struct move_end){n, disk != NULL ? disk->number : DIR_NONE};
-    else if (asks(q, "follow") && (n == NULL || !n->up))
+        return true;
+    }
+    if (asks(q, "follow") && (n == NULL || !n->up))
         master_reply_rejected(q, 503, "starting", "%s", said.first[0]);
     else
         http_reply_error(q->http, n == NULL || (n->up && disk == NULL) ? 404 : 409, "%s", said.first[0]);
-    return said.count == 0;
+    return false;
 }
 
 /* ---- /disk/drain ---- */

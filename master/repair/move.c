@@ -6,6 +6,7 @@
 #include "master/repair/choice.h"
 #include "master/repair/conversion.h"
 #include "master/repair/local_move.h"
+#include "master/sets/rules.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
 
@@ -145,6 +146,8 @@ static int check_target(struct request *q)
         return reject(q, "that server needs a newer version of dfs");
     if (!repair_node_is_open(n->repair_node))
         return reject(q, "that server is offline, drained or in maintenance");
+    if (is_local && q->source->reported && rules_why_no_move(&q->volume.set_view, q->source->location) != NULL)
+        return reject(q, rules_why_no_move(&q->volume.set_view, q->source->location));
     if (!is_local && there != NULL && (there->role == ROLE_FULL || replica_is_stray(there)))
         return reject(q, "that server has a replica of it already");
     if (!is_local && !choice_move_is_safe(&q->volume, q->source->node, n)) {
@@ -214,7 +217,7 @@ int move_replica(struct repair *r, const struct move *m, enum move_mode mode, co
     }
     if (q.source == NULL) {
         reportf(s, "Volume %u has no replica on %s: `dfs volume ls` shows where it is.", m->volume_id,
-                name_of(m->from.node, m->from.dir).text);
+                m->from.node != NULL ? name_of(m->from.node, m->from.dir).text : "any server");
         return DFS_ENOTFOUND;
     }
     return say_progress(&q) ? DFS_EAGAIN : check_and_start(&q, mode);
