@@ -62,7 +62,7 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     if (!on && location != NULL && fsm_location_server_drains(location))
         reportf(&s, "Disk %u of %s is still drained with its whole server: `dfs volume drain -cancel` ends that.", disk->dir,
                 d->url);
-    else if (!on)
+    else if (!on && more == NULL)
         reportf(&s, "Disk %u of %s is not being drained.", disk->dir, d->url);
     if (more != NULL)
         reportf(&s, "%s This was a dry run.", more);

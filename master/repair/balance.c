@@ -312,7 +312,8 @@ void balance_go_on(struct repair *r)
     uint32_t failures = r->balance.failures;
     struct balance_plan plan;
 
-    if (!r->balance.on || r->balance.fresh || r->repair_stats.balance_moves > 0 || r->repair_stats.with[TRAIT_CHANGING] > 0) {
+    if (!r->balance.on || r->balance.fresh || r->repair_stats.balance_moves > 0 || r->repair_stats.with[TRAIT_CHANGING] > 0 ||
+        r->round.local_moves > 0) {
         r->balance.fresh = false;
         return;
     }

@@ -45,6 +45,11 @@ bool replica_is_in_the_way(const struct replica_view *c)
            (c->replica != NULL || (c->reported && !replica_report_says_gone(c->report)));
 }
 
+bool replica_has_just_moved(const struct replica_view *c)
+{
+    return c->supports_moves && replica_serves(c) && c->replica->located && c->replica->disk_id != c->dir;
+}
+
 bool replica_is_absent(const struct replica_view *c)
 {
     return c->role == ROLE_EXPECTED || (c->role == ROLE_FULL && !replica_serves(c));
@@ -79,7 +84,8 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
         return traits | TRAIT(BACKFILLING);
     if (!replica_serves(c))
         return traits | (c->role == ROLE_FULL && v->full >= v->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
-    if (c->draining || c->move != MOVE_NONE || (c->leaving && v->full + v->backfilling > v->set_view.wanted))
+    if (c->draining || c->move != MOVE_NONE || replica_has_just_moved(c) ||
+        (c->leaving && v->full + v->backfilling > v->set_view.wanted))
         traits |= TRAIT(MOVING);
     if (c->report->corrupt > 0)
         traits |= TRAIT(CORRUPT);

@@ -44,6 +44,8 @@ bool replica_is_stray(const struct replica_view *c);
 bool replica_waits_for_disk(const struct replica_view *c);
 /* A replica that is not in sync, and keeps its server from getting another one in a directory that is not draining. */
 bool replica_is_in_the_way(const struct replica_view *c);
+/* A member whose local move has ended in the log, while the heartbeats still count it in the old directory. */
+bool replica_has_just_moved(const struct replica_view *c);
 /* A member, full or expected, that does not serve. */
 bool replica_is_absent(const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */

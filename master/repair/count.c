@@ -198,8 +198,8 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
         if (c->move == MOVE_RUNNING) {
             planner_book_local(v, c);
             r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
-            r->round.local_moves++;
         }
+        r->round.local_moves += c->move == MOVE_RUNNING || replica_has_just_moved(c);
         if (replica_serves(c) && c->report->corrupt > 0)
             count_corrupt(r, v, c);
         c->node->repair_node->now.repaired += c->report->repaired;

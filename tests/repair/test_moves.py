@@ -138,7 +138,8 @@ def three_nodes_drain_a_disk_through_an_election(c):
         files = fill(s.up(), 4, '002', size=700000)
         with load(s.converge(), files):
             status, said = without_its_leader(s, lambda: is_draining(s, node, 0), 'disk drain', node.volume, old)
-        c.ok('the drain', status == 0 and 'may be removed' in said and not volumes_in(old) and len(volumes_in(new)) == 4, said)
+        c.ok('the drain', status == 0 and 'may be removed' in said and not volumes_in(old), said)
+        c.ok('the replicas stay on their server', set(map(volume_of, files)) <= volumes_in(new))
         check_files(c, s, files, 3)
 
 
@@ -175,7 +176,7 @@ def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
         if not fault.endswith('.dat'):
             s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
         status, said = dfs(s, 'disk drain', node.volume, bad)
-        c.ok('the drain', status == 0 and 'may be removed' in said and len(volumes_in(good)) == 3, said)
+        c.ok('the drain', status == 0 and 'may be removed' in said and set(map(volume_of, files)) <= volumes_in(good), said)
         c.equal('every volume is complete by then', {len(x['Full']) for x in s.sets().values()}, {3})
         check_files(c, s, files, 3)
         control.unlink()

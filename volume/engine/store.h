@@ -160,6 +160,7 @@ struct location_info {
     bool low_space, offline, loading;
     bool read_only; /* it could not be written at the start */
     bool draining;  /* store_set_draining() */
+    bool has_moves; /* a local move still uses files there */
     struct disk_status disk;
     uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */

@@ -167,6 +167,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .loading = atomic_load(&loc->loaded) < atomic_load(&loc->to_load),
         .read_only = loc->read_only,
         .draining = atomic_load(&loc->draining),
+        .has_moves = atomic_load(&loc->moves) > 0,
         .disk = disk_monitor_status(loc->monitor),
         .dirty_bytes = wb.dirty_bytes,
         .window_bytes = wb.window_bytes,

@@ -18,6 +18,12 @@ static MasterPb__DiskState state_of(const struct location_info *loc)
     return loc->loading ? MASTER_PB__DISK_STATE__DISK_LOADING : MASTER_PB__DISK_STATE__DISK_OK;
 }
 
+/* A draining directory is not empty while a move is still removing its source files, unless the disk keeps it from that. */
+static uint32_t volumes_of(const struct location_info *loc)
+{
+    return loc->volumes == 0 && loc->draining && loc->has_moves && loc->disk.state == DISK_HEALTHY ? 1 : loc->volumes;
+}
+
 void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_reports *storage)
 {
     m->disks = storage->pointers;
@@ -37,7 +43,7 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_repo
         r->path = storage->paths[i];
         r->disk_type = pb_text(store_disk_type(s, i));
         r->state = state_of(&loc);
-        r->volumes = loc.volumes;
+        r->volumes = volumes_of(&loc);
         r->max_volumes = loc.max_volumes;
         r->free_slots = loc.free_slots;
         r->total_bytes = loc.total_bytes;
