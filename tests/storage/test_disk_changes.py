@@ -208,6 +208,29 @@ def a_failed_disk_is_replaced(c, fault):
         c.equal('a clean stop', s.end(), {})
 
 
+def a_drained_disk_is_replaced(c):
+    with ReplicaCluster(o.dfs) as s:
+        old, other = Disk('dfs'), Disk()
+        a, _ = Host(s, s.volume_nodes[0], old, other), Host(s, s.volume_nodes[1], Disk())
+        s.up()
+        files = {s.put(b'%d' % n, '001', f'disk=ssd&collection=c{n}'): b'%d' % n for n in range(2)}
+        s.converge()
+        with Load(c, s):
+            c.ok('both disks have a replica', old.volumes() and other.volumes())
+            c.equal('the drain', run(a.command('drain', old.path, '-master=' + s.masters))[0], 0)
+            c.equal('the release', run(a.command('replace', old.path, '-wait=false'))[0], 0)
+            s.wait('the unmount', old.unmount)
+            old.mount()
+            s.wait('the new disk', lambda: not a.dirs()[old.path]['offline'])
+            c.equal('the other disk is drained', run(a.command('drain', other.path, '-master=' + s.masters))[0], 0)
+            c.equal('into the new one, which has not inherited the drain', old.volumes(), {volume_of(f) for f in files})
+            c.ok('a reload removes it', 'options reloaded' in a.reload([a.node.data, old.path]))
+            s.wait('the unmount', other.unmount)
+            s.wait('a healthy cluster', lambda: a.verdict() == 0)
+        c.equal('the files', {f: a.node.read(f) for f in files}, files)
+        c.equal('a clean stop', s.end(), {})
+
+
 def the_last_replica_needs_force(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         disk = Disk('dfs')
@@ -284,7 +307,7 @@ def the_allowlist_follows_a_reload(c):
 checks = Checks()
 if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
     sh('mount', '--make-rprivate', '/')
-CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, the_last_replica_needs_force,
+CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, a_drained_disk_is_replaced, the_last_replica_needs_force,
          *((a_failed_disk_is_replaced, x) for x in ('EIO all', 'hang all')), (a_replacement_survives_restarts, 3, 2),
          (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state, the_allowlist_follows_a_reload]
 with MOUNTS:
