@@ -140,7 +140,11 @@ def a_disk_is_added_and_removed(c):
             s.wait('its volume', lambda: s.listed(volume_of(fid)) == [b.node] and b.node.read(fid) == b'on the new disk')
             s.wait('a write to it', lambda: b.node.write(fid, b'moved') == 201)
 
+            shard = pathlib.Path(spare.path, '900.ec00')
+            shard.write_bytes(b'x')
             a.reload([first, spare.path])
+            c.ok('files that are not served count too', 'does not serve' in a.reload([first]))
+            shard.unlink()
             c.ok('a disk in use is busy', spare.path in a.dirs() and not spare.unmount())
             c.ok('an empty one is removed', 'options reloaded' in a.reload([first]) and set(a.dirs()) == {first})
             s.wait('the unmount', spare.unmount)

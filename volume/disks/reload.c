@@ -97,6 +97,9 @@ static int check_removal(struct plan *p, uint32_t index)
         return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to "
                         "give them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
                         has.needed_id, advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
+    if (has.unserved > 0)
+        return dir_fail(why, DFS_EBUSY, "data directory '%s' holds %s that the server does not serve (see /status): move those "
+                        "files away first", dir->dir_as_given, phrase_count(has.unserved, "volume", "volumes").text);
     return 0;
 }
 

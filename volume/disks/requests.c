@@ -135,6 +135,12 @@ static int check_contents(struct disk_request *q)
     if (has.needed > 0 && !q->force)
         return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
+    if (has.unserved > 0 && !q->force)
+        return dir_fail(q->error, 409, "'%s' holds %s that the server does not serve (see /status); -force gives up their files",
+                        path, phrase_count(has.unserved, "volume", "volumes").text);
+    if (has.unserved > 0)
+        say(q, "WARNING: the files of %s that the server does not serve leave with this disk.",
+            phrase_count(has.unserved, "volume", "volumes").text);
     if (has.needed > 0)
         say(q, "WARNING: '%s' may hold the only current replica of %s, such as %u. Files that no other server has are lost with "
                "this disk.", path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);

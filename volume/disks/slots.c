@@ -115,6 +115,7 @@ int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out)
         return rc;
     store_location_info(d->deps.store, index, &dir);
     *out = (struct slot_contents){.has_failed = dir.offline || dir.disk.state == DISK_FAILED};
+    out->unserved = store_dir_count_unserved(d->deps.store, index);
     for (const struct volume_info *v = all; v < all + count; v++) {
         if (v->location_index != index)
             continue;

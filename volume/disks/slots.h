@@ -39,10 +39,11 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
 
 /* What would be given up with a directory. */
 struct slot_contents {
-    bool has_failed;   /* its disk has failed or is missing */
-    uint32_t replicas;
-    uint32_t needed;   /* those that may be the only current replica of their volume */
+    bool has_failed;    /* its disk has failed or is missing */
+    uint32_t replicas;  /* that are being served */
+    uint32_t needed;    /* those that may be the only current replica of their volume */
     uint32_t needed_id; /* one of these */
+    uint32_t unserved;  /* volumes that are unmounted, erasure-coded or on a remote tier */
 };
 /* DFS_ENOMEM. */
 int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out);

@@ -15,6 +15,7 @@
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash_dir.h"
 
 #define CLOSE_POLL_MS 20u
@@ -84,7 +85,7 @@ static int check_identity(const struct disk_location *loc, const char *cluster_i
     if (own[0] != '\0' && strcmp(own, cluster_id) != 0 && !uuid_succeeds(cluster_id, own))
         return dir_fail(why, DFS_EDENIED, "data directory '%s' belongs to cluster %s, and this server to %s%s",
                         loc->dir_as_given, own, cluster_id[0] != '\0' ? "cluster " : "no cluster yet", cluster_id);
-    if (loc->read_only || store_dir_read_uuid(loc->dir, stored) != 0)
+    if (loc->read_only || store_dir_read_uuid(loc->dir, stored) != 0 || disk_sync_folder(loc->dir) != 0)
         return dir_fail(why, DFS_EREADONLY, "data directory '%s' cannot be written: check its owner, its mount options and "
                         "its free space", loc->dir_as_given);
     for (uint32_t i = 0; rc == 0 && i < loc->store->location_count; i++)
@@ -185,6 +186,12 @@ int store_dir_serve(struct store *s, uint32_t index)
 }
 
 /* ---- releasing ---- */
+
+uint32_t store_dir_count_unserved(struct store *s, uint32_t index)
+{
+    taken_ids_look(s, 0);
+    return store_count_unserved(s, index);
+}
 
 void store_dir_fence(struct store *s, uint32_t index, bool fenced)
 {

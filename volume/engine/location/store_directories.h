@@ -41,6 +41,8 @@ int store_dir_publish(struct disk_location *loc, uint32_t index);
  * the directory must be released.  Blocks. */
 int store_dir_serve(struct store *s, uint32_t index);
 
+/* store_count_unserved(), after listing the directories again.  A disk that hangs keeps its last result.  Blocks. */
+uint32_t store_dir_count_unserved(struct store *s, uint32_t index);
 /* While a directory is fenced, no volume can be added to it. */
 void store_dir_fence(struct store *s, uint32_t index, bool fenced);
 /* Removes the volumes of a fenced directory from the store, without touching the disk.  After DFS_ENOMEM nothing has changed. */
