@@ -37,18 +37,6 @@ static const char *text_of(const json_t *response, const char *key)
     return text != NULL ? text : "";
 }
 
-/* An older server takes an unknown path for a file id, and knows a directory only by its number.  Every 400 of a newer one that
- * these commands can cause names a "data directory". */
-static int report_failure(const struct admin *a, const struct named_disk *disk, bool is_new_call)
-{
-    bool is_unknown = a->http_status == 404 || a->http_status == 405 ||
-                      (a->http_status == 400 && strstr(a->error, "data directory") == NULL);
-
-    if (is_new_call && is_unknown)
-        return tool_complain(a->tool, "this needs a newer version of dfs on %s", disk->server);
-    return tool_complain(a->tool, "%s", a->error);
-}
-
 /* ---- clear ---- */
 
 int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
@@ -60,7 +48,6 @@ int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
 
     if (status != 0 || (status = admin_open_for_servers(&a, "disk clear", o)) != 0)
         return status;
-    a.is_quiet = true;
     admin_target_text(&target, disk.key, disk.dir);
     json_t *response = post(&a, &disk, &target);
 
@@ -69,7 +56,7 @@ int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
         printable_write(stdout, bytes_str(disk.dir));
         printf(".\n");
     }
-    status = response != NULL ? admin_print(&a, response) : report_failure(&a, &disk, strcmp(disk.key, "dir") == 0);
+    status = admin_print(&a, response);
     admin_close(&a);
     return status;
 }
@@ -143,7 +130,7 @@ int tool_disk_replace(const struct tool_options *o, int argc, char **argv)
     json_t *plan = post(&a, &disk, &target);
 
     if (plan == NULL)
-        status = report_failure(&a, &disk, true);
+        status = tool_complain(REPLACE, "%s", a.error);
     else
         status = o->dry_run ? admin_print(&a, json_incref(plan)) : replace(&a, &disk, plan);
     json_decref(plan);
