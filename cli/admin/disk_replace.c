@@ -42,7 +42,7 @@ static const char *text_of(const json_t *response, const char *key)
 int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
 {
     struct admin_target target = admin_target("/disk/clear");
-    struct named_disk disk;
+    struct named_disk disk = {0};
     struct admin a;
     int status = parse_disk("disk clear", argc, argv, &disk);
 
@@ -118,7 +118,7 @@ static int replace(struct admin *a, const struct named_disk *disk, const json_t 
 int tool_disk_replace(const struct tool_options *o, int argc, char **argv)
 {
     struct admin_target target = admin_target("/disk/replace");
-    struct named_disk disk;
+    struct named_disk disk = {0};
     struct admin a;
     int status = parse_disk(REPLACE, argc, argv, &disk);
 

@@ -173,7 +173,7 @@ bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r
 static int open_replacement(struct disks *d, uint32_t index, bool old_disk, char why[DIR_WHY_MAX])
 {
     const struct replacement *r = d->replacements[index];
-    struct disk_location *loc;
+    struct disk_location *loc = NULL;
     struct location_info old;
 
     store_location_info(d->deps.store, index, &old);
