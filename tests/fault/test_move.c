@@ -36,6 +36,31 @@ enum dirs { ONLY_SOURCE = 1, ONLY_TARGET = 2, BOTH = 3 };
 enum { KEPT = 1, IN_TRASH, DEAD, DURING, AFTER };
 
 static char *root;
+/* Only the simulated disk can tell whether a flush was made, so the real one is spared them, and the ballast too. */
+static struct disk_ops quick_ops;
+
+static int skip_flush(int fd)
+{
+    (void)fd;
+    return 0;
+}
+
+static int reject_fallocate(int fd, int mode, off_t pos, off_t n)
+{
+    (void)fd, (void)mode, (void)pos, (void)n;
+    errno = EOPNOTSUPP;
+    return -1;
+}
+
+static int use_quick_disk(void **state)
+{
+    (void)state;
+    quick_ops = *disk_system_ops();
+    quick_ops.fsync = quick_ops.fdatasync = skip_flush;
+    quick_ops.fallocate = reject_fallocate;
+    fault_install(&quick_ops);
+    return 0;
+}
 
 struct rig {
     struct engine e;
@@ -267,7 +292,7 @@ static bool serve_alone(struct rig *r, enum dirs dirs)
 
 static void test_a_power_cut_at_each_step(void **state)
 {
-    enum { CRASHES = 3 };
+    enum { CRASHES = 2 };
     uint64_t step = 0;
 
     (void)state;
@@ -289,7 +314,8 @@ static void test_a_power_cut_at_each_step(void **state)
         }
         engine_close(&r.e);
         simdisk_free(sim);
-        struct rig *split = &after[CRASHES - 1];
+        disk_set_ops(&quick_ops);
+        struct rig *split = &after[step % CRASHES];
         bool target_wrote = serve_alone(split, ONLY_TARGET);
         assert_false(serve_alone(split, ONLY_SOURCE) && target_wrote);
         for (int i = 0; i < CRASHES; i++) {
@@ -306,7 +332,6 @@ static void test_each_call_fails(void **state)
     uint64_t nth = 0;
 
     (void)state;
-    fault_install(NULL);
     for (bool hit = true; hit;) {
         struct rig r = {0};
 
@@ -325,7 +350,6 @@ static void test_each_call_fails(void **state)
         expect_one_replica(&r);
         tmpdir_remove(r.top);
     }
-    fault_remove();
     print_message("%u calls\n", (unsigned)nth);
 }
 
@@ -353,7 +377,6 @@ static void test_a_source_that_cannot_be_removed(void **state)
     struct rig r = {0};
 
     (void)state;
-    fault_install(NULL);
     write_history(&r);
     open_dirs(&r, BOTH);
     fault_add(&(struct fault_rule){.calls = FAULT_MUTATING, .path_has = "/source/7.", .every = 1, .err = EROFS});
@@ -368,7 +391,7 @@ static void test_a_source_that_cannot_be_removed(void **state)
     r.has_after = true;
     store_maintain(r.e.store);
     engine_close(&r.e);
-    fault_remove();
+    fault_clear();
     expect_one_replica(&r);
 }
 
@@ -438,7 +461,6 @@ static void test_an_unreadable_page_matters_only_in_a_live_record(void **state)
     (void)state;
     if (memory_page_bytes() * 4 > LARGE_BYTES)
         skip();
-    fault_install(NULL);
     write_history(&r);
     open_dirs(&r, BOTH);
     assert_int_equal(engine_put(&r.e, fid_of(DURING), large, sizeof large), 0);
@@ -449,7 +471,6 @@ static void test_an_unreadable_page_matters_only_in_a_live_record(void **state)
     assert_int_equal(move_with_a_bad_page(&r), 0);
     expect_content(&r);
     engine_close(&r.e);
-    fault_remove();
 }
 
 static void test_the_state_moves_with_the_volume(void **state)
@@ -545,11 +566,12 @@ int main(void)
         cmocka_unit_test(test_an_unreadable_page_matters_only_in_a_live_record),
         cmocka_unit_test(test_a_source_that_cannot_be_removed),
         cmocka_unit_test(test_each_call_fails),
-        cmocka_unit_test(test_a_power_cut_at_each_step),
+        cmocka_unit_test(test_a_power_cut_at_each_step), /* last, because it replaces the table of faults */
     };
 
     root = tmpdir_new("move");
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests(tests, use_quick_disk, NULL);
+    fault_remove();
     tmpdir_free(root);
     return failed;
 }

@@ -28,7 +28,7 @@ static const struct trial trials[] = {
     [REMOVES_SOURCE_FIRST] = {.name = "removes_source_first"},     /* before the target has its name */
     [WRITES_BESIDE_SOURCE] = {.name = "writes_beside_source"},     /* the target accepts writes while the source remains a member */
     [VOUCHES_WITHOUT_SOURCE] = {.name = "vouches_without_source"}, /* a start vouches although the source directory is missing */
-    [START_ALLOWS_WRITES] = {.name = "start_allows_writes"},       /* a start that removes the source does not wait for the leader */
+    [START_ALLOWS_WRITES] = {.name = "start_allows_writes"},       /* a start allows writes before the set follows */
     [FOLLOWS_OLD_GENERATION] = {.name = "follows_old_generation"},
     [KEEPS_GENERATION] = {.name = "keeps_generation"},             /* a move begins without a new generation */
     [SERVES_VOID_TARGET] = {.name = "serves_void_target"},         /* a target is served although its set has changed since */

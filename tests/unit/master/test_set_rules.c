@@ -417,6 +417,68 @@ static void whatever_servers_say(void **state)
     assert_true(changes > 30000);
 }
 
+/* The first member reports that it has switched to location `to`. */
+static struct decision judge_switch(uint8_t wanted, uint8_t flags, const char *words, uint32_t to, uint32_t generation)
+{
+    struct decision v;
+
+    build_view(wanted, flags, words);
+    reports[0].move_state = DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED;
+    reports[0].move_from = 1;
+    reports[0].move_generation = generation;
+    s.replicas[0].move_to = to;
+    rules_judge(&s, &v);
+    return v;
+}
+
+static void the_set_follows_only_a_move_that_is_vouched_for(void **state)
+{
+    struct decision v = judge_switch(2, MANAGED, "F F", 9, GENERATION);
+
+    (void)state;
+    assert_true(v.changes && v.set.count == 2 && v.set.members[0].location == 9 && v.set.members[0].role == ROLE_FULL);
+    v = judge_switch(2, MANAGED, "F F A!", 3, GENERATION);
+    assert_true(v.changes && v.set.count == 2 && v.set.members[0].location == 3);
+    assert_false(judge_switch(2, MANAGED, "F F", 9, GENERATION - 1).follows_move);
+    assert_false(judge_switch(2, MANAGED, "F F", 9, 0).follows_move);
+    assert_false(judge_switch(2, MANAGED, "Fs F", 9, GENERATION).follows_move);
+    assert_false(judge_switch(2, MANAGED, "A F", 9, GENERATION).follows_move);
+    assert_false(judge_switch(2, MANAGED, "F F", 2, GENERATION).follows_move);
+    assert_false(judge_switch(2, MANAGED | SET_IS_UNCONFIRMED, "F F", 9, GENERATION).follows_move);
+}
+
+static void a_move_begins_only_in_a_quiet_set(void **state)
+{
+    static const char *const rejected[] = {"F F?", "F F I", "I F", "Fs F", "Fr F"};
+    struct decision v;
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rejected); i++) {
+        build_view(2, MANAGED, rejected[i]);
+        assert_int_equal(rules_move(&s, 1, &v), DFS_EDENIED);
+    }
+    build_view(2, SET_IS_UNMANAGED, "F Fw");
+    assert_int_equal(rules_move(&s, 1, &v), DFS_EDENIED);
+    build_view(2, MANAGED, "F F");
+    assert_true(rules_move(&s, 1, &v) == 0 && !v.changes);
+    build_view(1, SET_IS_UNMANAGED, "F");
+    assert_true(rules_move(&s, 1, &v) == 0 && v.changes && v.set.flags == (MANAGED | SET_IS_UNMANAGED));
+}
+
+static void what_a_move_has_left_does_not_count_as_moved_by_hand(void **state)
+{
+    struct decision v;
+
+    (void)state;
+    for (int left = 0; left < 3; left++) {
+        build_view(1, MANAGED | SET_IS_UNMANAGED, "Fg O0");
+        s.replicas[1].draining = left == 1;
+        reports[1].move_state = left == 2 ? DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED : DFS_PB__MOVE_STATE__MOVE_STATE_NONE;
+        rules_judge(&s, &v);
+        assert_int_equal(set_record_role(&v.set, 2), left == 0 ? ROLE_FULL : ROLE_OUTSIDE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table),
@@ -426,6 +488,9 @@ int main(void)
                                        cmocka_unit_test(a_replica_without_a_source_settles_nothing),
                                        cmocka_unit_test(the_log_names_the_member_that_leaves_until_its_move_has_ended),
                                        cmocka_unit_test(an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers),
+                                       cmocka_unit_test(the_set_follows_only_a_move_that_is_vouched_for),
+                                       cmocka_unit_test(a_move_begins_only_in_a_quiet_set),
+                                       cmocka_unit_test(what_a_move_has_left_does_not_count_as_moved_by_hand),
                                        cmocka_unit_test(whatever_servers_say)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
