@@ -34,7 +34,7 @@ struct local_move {
     uint32_t from_dir, to_dir;
     bool source_may_remain, unreadable;
     bool running;                 /* a job has it */
-    bool continuous;              /* it has been served as the source's member ever since the switch, so it vouches in any generation */
+    bool continuous;              /* it has acted as the member ever since the switch, so it vouches in any generation */
     struct pending_move switched; /* in MOVE_STATE_SWITCHED */
     char *why;                    /* in MOVE_STATE_FAILED; may be NULL */
 };

@@ -2,6 +2,7 @@
 #include "volume/sets/set_moves.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,7 +82,7 @@ static int pace(void *arg, uint32_t dir_index, uint64_t bytes)
     }
     pthread_mutex_unlock(&t->lock);
     if (rc == DFS_EDENIED)
-        strcpy(j->move.why, "the replica is not an in-sync member of its replica set");
+        snprintf(j->move.why, sizeof j->move.why, "the replica is not an in-sync member of its replica set");
     return rc;
 }
 

@@ -31,6 +31,7 @@
 /* How long the source stays open for the requests that found it before the switch. */
 #define LINGER_MS 1000u
 #define LINGER_STEP_MS 2u
+#define STALL_STEP_MS 100u
 
 struct move {
     struct move_copy copy;
@@ -65,7 +66,7 @@ static int look_first(struct volume *v, void *arg)
 /* The target then has few index entries to replay. A failing source may be unable to write the checkpoint. */
 static int checkpoint_and_look(struct volume *v, void *arg)
 {
-    if ((atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)
+    if ((atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0 && disk_location_no_write(v->location) == 0)
         (void)volume_index_checkpoint(v);
     return look(v, arg);
 }
@@ -204,6 +205,17 @@ static int renew_mark(struct move *m)
     return move_mark_write(m->target, &m->mark);
 }
 
+/* Writes are not held while they would have to wait for a stalled disk. */
+static int await_disks(struct move *m)
+{
+    int rc;
+
+    while ((rc = move_check(&m->copy)) == 0 &&
+           (disk_location_no_write(m->source->location) | disk_location_no_write(m->target->location)) != 0)
+        clock_sleep_ms(STALL_STEP_MS);
+    return rc;
+}
+
 static int copy_while_serving(struct move *m)
 {
     m->purges = trash_purge_count();
@@ -221,6 +233,8 @@ static int copy_while_serving(struct move *m)
     if (rc == 0)
         rc = renew_mark(m);
     if (rc == 0)
+        rc = await_disks(m);
+    if (rc == 0)
         rc = catch_up(m, look);
     return rc == 0 ? move_check(&m->copy) : rc;
 }
@@ -230,18 +244,19 @@ static int copy_while_serving(struct move *m)
 /* The target is opened exactly as the next start would open it. */
 static int open_target(struct move *m)
 {
-    const unsigned faults = VOLUME_DAMAGED | VOLUME_FLUSH_FAILED;
     struct volume_info source, target;
 
     volume_set_role(m->target, volume_role(m->source));
     (void)volume_load(m->target);
     volume_info_get(m->source, &source);
     volume_info_get(m->target, &target);
-    if ((target.no_write & (VOLUME_BROKEN | (faults & ~source.no_write))) != 0)
+    if ((target.no_write & (VOLUME_BROKEN | VOLUME_FLUSH_FAILED | (VOLUME_DAMAGED & ~source.no_write))) != 0)
         return move_fail(&m->copy, DFS_ECORRUPT, "the copy cannot be used: %.200s", target.reason);
-    if (target.live_count != source.live_count || target.file_bytes - target.deleted_bytes != source.file_bytes - source.deleted_bytes ||
+    if (target.live_count != source.live_count ||
+        target.file_bytes - target.deleted_bytes != source.file_bytes - source.deleted_bytes ||
         (target.dat_bytes != source.dat_bytes && (source.no_write & VOLUME_DAMAGED) == 0))
-        return move_fail(&m->copy, DFS_ECORRUPT, "the copy has %" PRIu64 " files in %" PRIu64 " bytes, the volume %" PRIu64 " in %" PRIu64,
+        return move_fail(&m->copy, DFS_ECORRUPT,
+                         "the copy has %" PRIu64 " files in %" PRIu64 " bytes, and the volume %" PRIu64 " in %" PRIu64,
                          target.live_count, target.dat_bytes, source.live_count, source.dat_bytes);
     return 0;
 }
@@ -282,7 +297,8 @@ static int commit(struct move *m)
     inherit_state(m->target, m->source);
     m->has_files = false; /* they may be the only ones now */
     if (!store_table_replace(m->source->location->store, m->source, m->target))
-        return move_fail(&m->copy, DFS_ENOVOLUME, "the volume was closed; its files are in '%s'", m->target->location->dir_as_given);
+        return move_fail(&m->copy, DFS_ENOVOLUME, "the volume was closed; its files are in '%s'",
+                         m->target->location->dir_as_given);
     volume_ref(m->target);
     atomic_store(&m->source->successor, m->target);
     return 0;

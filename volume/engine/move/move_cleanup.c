@@ -111,20 +111,14 @@ static int recover_name(const char *name, void *arg)
     struct bytes base, collection;
     struct move_mark mark;
     struct volume *target = NULL;
+    char path[VOLUME_PATH_MAX];
     uint32_t id;
 
-    /* The second name is what a crash leaves of the first mark, before any other file is created. */
-    bool unwritten = name_strip_suffix(bytes_str(name), MOVE_MARK_SUFFIX ".tmp", &base);
-
-    if ((!unwritten && !name_strip_suffix(bytes_str(name), MOVE_MARK_SUFFIX, &base)) || volume_base_parse(base, &collection, &id) != 0)
+    if (name_strip_suffix(bytes_str(name), MOVE_MARK_SUFFIX ".tmp", &base) && volume_base_parse(base, &collection, &id) == 0 &&
+        !loc->read_only && disk_location_path(loc, name, path) == 0)
+        (void)disk_unlink(path); /* a mark that was being written */
+    if (!name_strip_suffix(bytes_str(name), MOVE_MARK_SUFFIX, &base) || volume_base_parse(base, &collection, &id) != 0)
         return 0;
-    if (unwritten) {
-        char path[VOLUME_PATH_MAX];
-
-        if (!loc->read_only && disk_location_path(loc, name, path) == 0)
-            (void)disk_unlink(path);
-        return 0;
-    }
     struct volume *served = store_get(loc->store, id);
 
     if (served != NULL && served->location == loc) {

@@ -1,4 +1,4 @@
-/* Copies and verifies the files of a move. Offsets stay the same, so dead records, holes and corrupt records are kept as they are. */
+/* Copies and verifies the files of a move. Dead records, holes and corrupt records are kept as they are. */
 #include "volume/engine/move/move_copy.h"
 
 #include <fcntl.h>
