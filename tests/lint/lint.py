@@ -52,7 +52,7 @@ SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = set(SERVER_ORDER)
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'location', 'map', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
+    'append', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
@@ -66,7 +66,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'tools/tools',
     'tools/choice',
     'injected_bugs',
-)}
+,
+    'move/store_move')}
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.

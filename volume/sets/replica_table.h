@@ -9,8 +9,8 @@
 
 #include <pthread.h>
 
+#include "volume/engine/move/store_move.h"
 #include "volume/engine/store.h"
-#include "volume/engine/store_move.h"
 #include "volume/sets/member_locations.h"
 
 #define REPLICA_TABLE_CHAINS 4096u

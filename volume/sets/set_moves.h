@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_SETS_SET_MOVES_H
 #define DFS_VOLUME_SETS_SET_MOVES_H
 
-#include "volume/engine/store_move.h"
+#include "volume/engine/move/store_move.h"
 #include "volume/sets/replica_table.h"
 
 #define SET_MOVES_AT_ONCE 4u

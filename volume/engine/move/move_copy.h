@@ -3,8 +3,8 @@
 #ifndef DFS_VOLUME_ENGINE_MOVE_MOVE_COPY_H
 #define DFS_VOLUME_ENGINE_MOVE_MOVE_COPY_H
 
+#include "volume/engine/move/store_move.h"
 #include "volume/engine/replica/replica_view.h"
-#include "volume/engine/store_move.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/trash/trash_dir.h"
 

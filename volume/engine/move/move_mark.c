@@ -7,7 +7,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/store_move.h"
+#include "volume/engine/move/store_move.h"
 
 #define SOURCE_REMOVED       1u
 #define OLDER_SOURCE_REMAINS 2u

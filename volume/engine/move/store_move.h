@@ -1,6 +1,6 @@
-/* Moves a volume to another data directory of the same server while it is served (move/DESIGN.md). */
-#ifndef DFS_VOLUME_ENGINE_STORE_MOVE_H
-#define DFS_VOLUME_ENGINE_STORE_MOVE_H
+/* Moves a volume to another data directory of the same server while it is served (DESIGN.md). */
+#ifndef DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
+#define DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 
 #include <stdbool.h>
 #include <stdint.h>
