@@ -1,6 +1,7 @@
 /* Maps each command to the function that runs it. */
 #include "cli/commands.h"
 
+#include "cli/admin/saved_policies.h"
 #include "cli/admin/tool.h"
 #include "cli/cert.h"
 #include "cli/dfs_server.h"
@@ -13,7 +14,6 @@
 #include "cli/undo/undo.h"
 #include "cli/version.h"
 #include "conf/key_file.h"
-#include "master/raft/seed.h"
 #include "needle/check.h"
 
 /* The commands that need only the options of a tool and their arguments. */
@@ -44,6 +44,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_ACCEPT] = tool_accept,
     [CMD_DISK_REPLACE] = tool_disk_replace,
     [CMD_DISK_CLEAR] = tool_disk_clear,
+    [CMD_COLLECTION_SET] = tool_collection_set,
     [CMD_JOURNAL_CHECK] = tool_journal_check,
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
@@ -106,7 +107,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_BACKUP:
         return tool_backup(&c->files, argc, argv);
     case CMD_RESTORE:
-        return restore_main(&c->files, master_seed, saved_journals_for_restore, argc, argv);
+        return restore_main(&c->files, saved_policies_seed, saved_journals_for_restore, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);

@@ -83,6 +83,7 @@ enum command_id {
     CMD_ACCEPT,
     CMD_SEAL,
     CMD_UNSEAL,
+    CMD_COLLECTION_SET,
     CMD_COLLECTION_RM,
     CMD_SCRUB,
     CMD_VACUUM,
@@ -119,14 +120,14 @@ typedef __uint128_t option_scope;
 #define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
 #define IN_DISK_SWAP (IN(DISK_REPLACE) | IN(DISK_CLEAR))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
-#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(STATUS) | IN(CLUSTER) | IN_MOVES | IN(ACCEPT))
+#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(COLLECTION_SET) | IN(STATUS) | IN(CLUSTER) | IN_MOVES | IN(ACCEPT))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
 #define IN_DRY_RUN \
-    (IN(DELETE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | \
+    (IN(DELETE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | IN(COLLECTION_SET) | \
      IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
      IN_MOVES | IN(ACCEPT) | IN(DISK_REPLACE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */

@@ -46,6 +46,24 @@ static const char *check_ttl(const char *value)
     return ttl_parse(bytes_str(value), &ttl) == 0 ? NULL : "is not a time to live such as 5m, 3h, 2d, 4w, 6M or 1y";
 }
 
+static const char *check_policy_replication(const char *value)
+{
+    return strcmp(value, "none") == 0 ? NULL : check_replication(value);
+}
+
+static const char *check_policy_ttl(const char *value)
+{
+    return strcmp(value, "none") == 0 ? NULL : check_ttl(value);
+}
+
+static const char *check_policy_quota(const char *value)
+{
+    uint64_t bytes;
+    bool fine = value[0] == '\0' || strcmp(value, "none") == 0 || (option_parse_bytes(value, &bytes) && bytes <= INT64_MAX);
+
+    return fine ? NULL : "must be a size such as 500m, 10g or 1t, or none";
+}
+
 static const char *check_collection(const char *value)
 {
     return name_is_safe(bytes_str(value)) ? NULL : "must consist of letters, digits, '_', '-' and '.'";
@@ -641,6 +659,18 @@ const struct option option_table[] = {
     {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
      "Limit for the bucket's objects, old versions and open uploads, such as 100g; 0 removes it. If omitted, the limit is kept.",
      NULL},
+    {"replication", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz",
+     "Replica placement of all files, new and existing; none removes the setting.", check_policy_replication},
+    {"disk", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(disk), 0, 0, 0, NULL, "", "type",
+     "Disk type of all files, new and existing; none removes the setting.", NULL},
+    {"ttl", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(ttl), 0, 0, 0, NULL, "", "ttl",
+     "Longest time to live of all files, new and existing, such as 30d; none removes the setting.", check_policy_ttl},
+    {"quota", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(quota), 0, 0, 0, NULL, "", "size",
+     "Limit for the collection's files, counting one replica, such as 1t; none or 0 removes it.", check_policy_quota},
+    {"force", NULL, IN(COLLECTION_SET), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Set a ttl that deletes files now, or start a conversion for which there is not enough space yet.", NULL},
+    {"wait", NULL, IN(COLLECTION_SET), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
+     "Wait until the existing volumes are converted. The masters continue the conversion either way.", NULL},
     {"repair", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,
      "Delete orphaned needles, and correct the usage counters, reference counts and the list of buckets.", NULL},
     {"force", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
@@ -880,6 +910,8 @@ const struct command command_table[CMD_COUNT] = {
                     "dfs volume accept -master 127.0.0.1:9333 7 127.0.0.1:8080", true},
     [CMD_SEAL] = {"volume seal", "ID ...", "stop writes to volumes; reads and deletes go on", "dfs volume seal 7", true},
     [CMD_UNSEAL] = {"volume unseal", "ID ...", "let sealed or read-only volumes take writes again", "dfs volume unseal 7", true},
+    [CMD_COLLECTION_SET] = {"collection set", "NAME", "set the replication, disk type, ttl or quota of a collection",
+                            "dfs collection set photos -replication 002 -quota 1t", true},
     [CMD_COLLECTION_RM] = {"collection rm", "NAME", "move a collection with all its files to the trash",
                            "dfs collection rm photos -dryRun", true},
     [CMD_SCRUB] = {"scrub", "[ID ...]", "verify the checksums of volumes now, and repair corrupt records",

@@ -17,6 +17,7 @@ void tool_options_init(struct tool_options *o)
         .node = "",
         .rack = "",
         .state = "",
+        .quota = "",
         .since = "",
         .max_bytes = 4u << 20,
         .timeout_ms = 60000,

@@ -30,6 +30,7 @@ struct tool_options {
     bool is_admin, may_create;       /* s3 key new */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;
+    const char *quota;       /* collection set: a size, "none", or "" if it is not given */
     bool purge_all;
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */

@@ -48,6 +48,7 @@ void leadership_update(void *arg)
         on_gained(m);
     }
     min_replicas_update(m);
+    policies_update(m);
     controller_update(m->controller);
     repair_update(m->repair);
     if (strcmp(m->leader, v->leader) != 0) {

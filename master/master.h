@@ -15,6 +15,7 @@
 #include "master/journals/registry.h"
 #include "master/master_server.h"
 #include "master/min_replicas_setting.h"
+#include "master/policy/policy.h"
 #include "master/relay.h"
 #include "master/sequencer.h"
 #include "master/topology/topology.h"
@@ -81,6 +82,7 @@ struct master_server {
     struct min_replicas_setting min_replicas;
     struct journal_registry journals;
     struct journal_calls journal_calls;
+    struct policies policies;
     struct grower grower;
     struct repair *repair;
     struct health *health;

@@ -70,6 +70,7 @@ static void on_sweep(void *arg)
     struct master_server *m = arg;
 
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
+    policies_sweep(m);
     heartbeat_sweep(m);
     min_replicas_update(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
@@ -351,6 +352,7 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     membership_expect(m);
     init_grower(m);
     journal_calls_init(m);
+    policies_init(m);
     rc = relay_new(loop, raft_view(m->raft), &m->relay);
     if (rc == 0)
         rc = follower_ids_init(m);
@@ -455,6 +457,7 @@ void master_server_free(struct master_server *m)
         sequencer_stop(m->sequencer);
     raft_cluster_stop(m->raft);
     journal_calls_stop(m);
+    policies_stop(m);
     if (m->relay != NULL)
         relay_stop(m->relay);
     http_client_free(m->client);
@@ -480,6 +483,7 @@ void master_server_free(struct master_server *m)
     plans_release(&m->grower.plans);
     topology_release(&m->topology);
     registry_release(&m->journals);
+    policies_release(&m->policies);
     sequencer_free(m->sequencer);
     raft_cluster_free(m->raft);
     relay_free(m->relay);

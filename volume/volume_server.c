@@ -18,6 +18,7 @@
 #include "net/sys/thread.h"
 #include "net/version.h"
 #include "volume/base/budget.h"
+#include "volume/base/collection_limits.h"
 #include "volume/base/fence.h"
 #include "volume/disks/disks.h"
 #include "volume/engine/store_health.h"
@@ -64,6 +65,7 @@ struct volume_server {
     struct store *store;
     struct gate gate;
     struct cluster_key cluster_key;
+    struct collection_limits limits;
     struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
     struct stamps stamps;
     struct budget *budget;
@@ -293,6 +295,7 @@ static int new_heartbeat(struct volume_server *s)
         .resolvers = s->data.pool,
         .fence_writer = s->fence_writer,
         .cluster_key = &s->cluster_key,
+        .limits = &s->limits,
         .asker = s->asker,
         .auto_vacuum = s->auto_vacuum,
         .disconnections = &s->data.metrics.master_disconnections,
@@ -318,6 +321,7 @@ static void connect_data_path(struct volume_server *s)
     s->data.sets = s->sets;
     s->data.stamps = &s->stamps;
     s->data.cluster_key = &s->cluster_key;
+    s->data.limits = &s->limits;
     s->data.main_port = &s->ports[PORT_MAIN].listener;
     for (enum gate_port kind = PORT_MAIN; kind < ARRAY_LEN(s->ports); kind++)
         s->ports[kind] = (struct routed_port){{&s->data, kind, NULL}, &s->gate, &s->health};
@@ -334,6 +338,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     s->accept_loop = accept_loop;
     s->node.start_s = clock_wall_s();
     cluster_key_init(&s->cluster_key);
+    collection_limits_init(&s->limits);
     stamps_init(&s->stamps);
     int rc = check_options(s);
     uint32_t image_threads = s->node.o.loops < IMAGE_THREADS_MAX ? s->node.o.loops : IMAGE_THREADS_MAX;
@@ -798,6 +803,7 @@ void volume_server_free(struct volume_server *s)
     free(s->data.loops);
     free(s->loop_list);
     gate_release(&s->gate);
+    collection_limits_release(&s->limits);
     cluster_key_release(&s->cluster_key);
     stamps_release(&s->stamps);
     in_flight_release(&s->data.uploads);

@@ -32,6 +32,8 @@ int tool_repair(const struct tool_options *o);
 int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv);
 int tool_disk_clear(const struct tool_options *o, int argc, char **argv);
 int tool_disk_replace(const struct tool_options *o, int argc, char **argv);
+/* argv: a collection. */
+int tool_collection_set(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 /* argv: a server and a directory; a volume, an optional source, and a target. */
 int tool_disk_drain(const struct tool_options *o, int argc, char **argv);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
 #include "cli/journal/check.h"
 #include "cli/journal/journal_tool.h"
@@ -350,7 +351,7 @@ static int on_end(void *arg, bool is_copied)
 int tool_backup(const struct file_tool_options *o, int argc, char **argv)
 {
     struct journal_backup b = {.masters = o->masters};
-    struct backup_hooks hooks = {&b, on_begin, on_needs, on_end};
+    struct backup_hooks hooks = {&b, on_begin, on_needs, on_end, saved_policies_update};
     int status = backup_main(o, &hooks, argc, argv);
     saved_journals_release(&b.previous);
     saved_journals_release(&b.next);

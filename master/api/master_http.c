@@ -419,6 +419,7 @@ static const struct master_route routes[] = {
     {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
+    {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
     {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
     {"/col/rm", PERM_ADMIN, 0, BY_LEADER_ONCE, master_collection_remove},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},

@@ -86,6 +86,10 @@ void master_collection_remove(struct master_req *q);
 void master_disk_drain(struct master_req *q);
 void master_move(struct master_req *q);
 
+/* ---- policy_http.c ---- */
+/* /col/policy, on the leader. */
+void master_policy(struct master_req *q);
+
 /* ---- journal_http.c ---- */
 /* /journal, on the leader. */
 void master_journal(struct master_req *q);

@@ -105,7 +105,7 @@ static bool log_supports_disk_drains(struct master_req *q)
     }
     if (!asks(q, "apply"))
         return true;
-    raft_cluster_want_policies(q->master->raft, true);
+    policies_want_feature(q->master);
     master_reply_rejected(q, 503, "starting", "the masters are raising their feature version: try again");
     return false;
 }

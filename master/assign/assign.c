@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cookie.h"
+#include "net/health/quota_error.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -61,11 +62,11 @@ static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1
 
 /* ---- the disk type ---- */
 
-static int refuse_disk_type(struct assign *a)
+static int refuse_disk_type(struct assign *a, struct bytes disk)
 {
     char name[DISK_TYPE_NAME_MAX + 1];
 
-    disk_type_name(a->disk, name);
+    disk_type_name(disk, name);
     if (lookup_starting(a->master))
         return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
     return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
@@ -128,14 +129,20 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     a->filter.for_gateways = topology_collection_role(&m->topology, collection) != COLLECTION_USER;
     if (a->filter.for_gateways && !ttl_is_none(ttl))
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have a TTL", collection);
-    if (a->disk.n == 0)
+    const struct collection_policy *policy = policy_find(m, collection);
+    struct bytes disk = policy_sets(policy, POLICY_DISK) ? bytes_str(disk_type_shown(policy->disk)) : a->disk;
+    if (policy_sets(policy, POLICY_REPLICATION))
+        rp = policy->replication;
+    if (policy_shortens(m, policy, ttl))
+        ttl = policy->ttl;
+    if (disk.n == 0)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
-    else if (!disk_types_find(&m->topology.disk_types, a->disk, &disk_type))
-        return refuse_disk_type(a);
+    else if (!disk_types_find(&m->topology.disk_types, disk, &disk_type))
+        return refuse_disk_type(a, disk);
     if (needs_writable(a) && volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
         return refuse_without_writable(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
-    if (rc == 0 && a->disk.n != 0)
+    if (rc == 0 && disk.n != 0)
         (*out)->type_requested = true;
     if (rc == DFS_ENOSPC)
         return refuse(a, rc, 503, "more than %u collections have been requested", TOPOLOGY_LAYOUTS_MAX);
@@ -206,12 +213,12 @@ static void unlink_waiting(struct assign *a)
 
 static int attempt(struct assign *a);
 
-/* Servers have come or gone while the assign waited, so another disk type may be the default now. */
+/* While the assign waited, the policy may have changed, or servers have come or gone and another disk type is the default now. */
 static void update_layout(struct assign *a)
 {
     struct volume_layout *l = a->layout;
 
-    if (a->disk.n != 0 || a->master->topology.disk_types.last == DISK_TYPE_HDD || assign_layout(a, &l) != 0 || l == a->layout)
+    if (assign_layout(a, &l) != 0 || l == a->layout)
         return;
     a->layout->users--;
     l->users++;
@@ -413,6 +420,18 @@ static uint32_t pick_replica(const struct assign *a)
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }
 
+static int check_quota(struct assign *a)
+{
+    const struct collection_policy *policy = policy_find(a->master, a->layout->collection);
+
+    _Static_assert(sizeof a->reason >= QUOTA_ERROR_MAX, "the reason holds the error's text");
+    if (!quota_is_reached(a->master, policy))
+        return 0;
+    quota_error_text(policy->collection, quota_usage(a->master, policy), policy->quota_bytes, a->reason);
+    a->http_status = QUOTA_ERROR_STATUS;
+    return DFS_EDENIED;
+}
+
 static int attempt(struct assign *a)
 {
     struct master_server *m = a->master;
@@ -423,6 +442,9 @@ static int attempt(struct assign *a)
         return refuse_to_serve(a);
     if (loop_now_ms(m->loop) < a->begin_ms)
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
+    rc = check_quota(a);
+    if (rc != 0)
+        return rc;
     /* Taken once, however often a parked assign tries again. */
     rc = a->keyed ? 0 : sequencer_keys(m->sequencer, count, &a->fid.key);
     if (rc == DFS_EAGAIN)

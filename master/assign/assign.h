@@ -80,7 +80,7 @@ void assign_refuse_all(struct master_server *m);
 /* Answers what has waited too long. */
 void assign_sweep(struct master_server *m);
 
-/* The layout that the parameters name; 0 or DFS_EINVAL with a reason and 400 or 406. */
+/* The layout that the parameters and the collection's policy name; 0 or DFS_EINVAL with a reason and 400 or 406. */
 int assign_layout(struct assign *a, struct volume_layout **out);
 
 #endif

@@ -7,6 +7,7 @@
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/err.h"
+#include "net/health/quota_error.h"
 
 /* Whether servers were lost recently, so that slots and volumes may return.  After a lost state or a migration from SeaweedFS
  * their number is unknown, and once the warm-up is over no more are expected. */
@@ -61,6 +62,8 @@ static struct assign_error judge(const struct assign *a, int rc)
         if (lookup_may_miss(m))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
         return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
+    case DFS_EDENIED:
+        return (struct assign_error){GRPC_FAILED_PRECONDITION, QUOTA_ERROR_REASON};
     case DFS_EBUSY:
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "busy"};
     case DFS_ENOMEM:

@@ -7,6 +7,7 @@
 #include "master/health/cluster_findings.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/node_health.h"
+#include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
@@ -202,6 +203,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         writes_dry_run(m, writes);
         h->probes.pairs = writes->pairs;
         check_writes(&e, writes);
+        check_policies(&e);
         check_vdisks(&e);
         check_s3(&e, &h->shown.s3);
         check_settling(h, &e);

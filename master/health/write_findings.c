@@ -82,7 +82,7 @@ static int check_layout(struct volume_layout *l, void *arg)
     out->pairs.same_rack |= l->placement.same_rack;
     out->pairs.other_racks |= l->placement.other_racks;
     out->pairs.other_data_centers |= l->placement.other_data_centers;
-    if (l->writable_count > 0 || is_idle(d, l))
+    if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->master, l))
         return 0;
     rc = check_growth(d, l);
     if (rc == DFS_ENOSPC && falls_back(d, l))

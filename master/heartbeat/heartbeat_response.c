@@ -64,6 +64,8 @@ void heartbeat_response_send(struct master_server *m, struct data_node *n)
     if (!raft.member && view->leader[0] != '\0') /* its list may be empty, or old */
         masters[raft.n_masters++] = resp.leader;
     resp.raft_cluster = n->claim.to_all ? &raft : NULL;
+    resp.collection_limits = m->policies.limits.all;
+    resp.n_collection_limits = m->policies.limits.count;
     grpc_call_send(n->stream, &resp.base);
 }
 
@@ -86,7 +88,8 @@ static uint32_t add_text(uint32_t crc, const char *s)
 uint32_t heartbeat_response_digest(const struct master_server *m)
 {
     const struct raft_view *view = raft_view(m->raft);
-    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0, m->has_legacy_nodes};
+    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0, m->has_legacy_nodes,
+                          m->policies.limits.digest};
     uint32_t crc = crc32c(0, numbers, sizeof numbers);
 
     crc = add_text(crc, view->leader);

@@ -15,23 +15,6 @@ struct collection_page {
     bool has_found;
 };
 
-static void put_policy(struct jsonw *w, const struct collection_policy *p)
-{
-    char text[TTL_TEXT_MAX];
-
-    jsonw_put_object(w, "Policy");
-    replica_placement_format(p->replication, text);
-    if (policy_sets(p, POLICY_REPLICATION))
-        jsonw_put_str(w, "Replication", text);
-    if (policy_sets(p, POLICY_DISK))
-        jsonw_put_str(w, "Disk", disk_type_shown(p->disk));
-    if (policy_sets(p, POLICY_TTL))
-        jsonw_put_string(w, "Ttl", bytes_of(text, ttl_format(p->ttl, text)));
-    if (policy_sets(p, POLICY_QUOTA))
-        jsonw_put_u64(w, "QuotaBytes", p->quota_bytes);
-    jsonw_object_end(w);
-}
-
 static void put_collection(struct list_page *p, const struct collection_entry *e)
 {
     static const char *const roles[] = {[COLLECTION_USER] = "user", [COLLECTION_JOURNAL_LOG] = "journal-log",
@@ -53,7 +36,7 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
         jsonw_string(w, bytes_str(e->replications[i]));
     jsonw_array_end(w);
     if (e->policy != NULL)
-        put_policy(w, e->policy);
+        policy_json(p->master, e->policy, w);
     if (policy_sets(e->policy, POLICY_REPLICATION | POLICY_DISK))
         conversion_progress_json(&e->conversion, w);
     jsonw_object_end(w);

@@ -3,6 +3,7 @@
 
 #include "master/raft/link.h"
 #include "master/raft/safety_margin.h"
+#include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/keyring.h"
 #include "net/sys/log.h"
@@ -126,6 +127,22 @@ static int open_port(struct node *n)
     return peers_listen(&n->peers);
 }
 
+/* `state` has the ids from the file of that name.  A restore may have left policies beside it. */
+static int bootstrap_from_files(struct node *n, struct fsm *state)
+{
+    int rc = policy_file_read(n->options.dir, POLICY_FILE_IN_STATE_DIR, &state->policies);
+
+    if (state->policies.count > 0)
+        state->feature_version = FEATURE_POLICIES;
+    if (rc == 0)
+        bootstrap_with(n, state);
+    else
+        log_error("cannot read '%s/" POLICY_FILE_IN_STATE_DIR "': %s.  Remove that file to start without the collections' policies",
+                  n->options.dir, dfs_err_text(rc));
+    fsm_release(state);
+    return rc;
+}
+
 int bootstrap_open(struct node *n)
 {
     struct fsm state = {0}, from_file = {0};
@@ -137,7 +154,7 @@ int bootstrap_open(struct node *n)
     if (rc == 0 && node_has_log(n))
         rc = open_log(n, &state, in_file, &from_file.ids);
     else if (rc == 0 && in_file == STATE_IDS)
-        bootstrap_with(n, &from_file);
+        rc = bootstrap_from_files(n, &from_file);
     fsm_release(&state);
     if (rc == 0 && n->options.recover && !node_has_log(n)) {
         log_error(

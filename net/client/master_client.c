@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/resolver.h"
+#include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
 #include "net/sys/rand.h"
 
@@ -320,7 +321,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
     }
     rc = assign_reply_parse(bytes_of(q->answer, q->answer_n), &a->reply);
     if (rc == 0 && a->reply.error[0] != '\0')
-        rc = DFS_ENOSPC;
+        rc = is_quota_error(a->reply.error) ? DFS_EDENIED : DFS_ENOSPC;
     else if (rc == 0 && (status < 200 || status > 299))
         rc = DFS_EPROTO;
     if (rc == 0) {

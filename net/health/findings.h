@@ -49,6 +49,8 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SECURITY, "security", "the security settings have a weakness") \
     X(PLACEMENT, "placement", "a replica is misplaced") \
     X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet") \
+    X(QUOTA, "quota", "a collection has reached its quota") \
+    X(EXPIRY, "expiry", "expired volumes cannot be deleted") \
     X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue") \
     X(S3_QUOTA, "s3_quota", "a bucket has reached its quota") \
     X(VERSIONS, "versions", "the nodes run different versions") \

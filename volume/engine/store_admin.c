@@ -10,6 +10,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/intake.h"
@@ -417,6 +418,29 @@ int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volu
 int store_drop_volume(struct store *s, uint32_t volume_id)
 {
     return close_and_delete(s, volume_id, (struct closing){.remove = true, .to_trash = true});
+}
+
+/* A copy may have reset the file's time, and records before version 3 have none, so the later of the two counts. */
+static bool is_unwritten_since(struct volume *v, void *cutoff_s)
+{
+    const unsigned in_doubt = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED;
+    struct volume_info info;
+
+    volume_info_get(v, &info);
+    return (info.no_write & in_doubt) == 0 && !digest_state_guard(v->digest_state).backfilling &&
+           max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S) < *(const uint64_t *)cutoff_s;
+}
+
+int store_expire_volume(struct store *s, uint32_t volume_id, uint64_t cutoff_s, bool apply)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc = v == NULL ? DFS_ENOVOLUME : is_unwritten_since(v, &cutoff_s) ? 0 : DFS_EBUSY;
+
+    volume_unref(v);
+    if (rc != 0 || !apply)
+        return rc;
+    return close_and_delete(s, volume_id,
+                            (struct closing){.may = is_unwritten_since, .arg = &cutoff_s, .remove = true, .to_trash = true});
 }
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)

@@ -51,6 +51,7 @@ bool store_volume_facts(struct store *s, uint32_t volume_id, struct volume_facts
         .ttl = sb.ttl,
         .version = sb.version,
         .role = volume_role(v),
+        .collection = v->collection,
     };
     return true;
 }

@@ -48,6 +48,7 @@ struct volume_facts {
     struct ttl ttl;
     uint8_t version;   /* of its needles */
     enum collection_role role;
+    const char *collection; /* valid for the current step of the loop */
 };
 
 /* What /status, heartbeats and operators see of a volume. */

@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/cluster_key.h"
+#include "volume/base/collection_limits.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
 #include "volume/heartbeat/heartbeat_message.h"
@@ -502,6 +503,8 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
     if (m == h->leader)
         store_set_gateway_collections(h->deps.store,
                                       (struct gateway_collections){r->log_collection, r->data_collection, r->s3_collection});
+    if (m == h->leader)
+        collection_limits_set(h->deps.limits, r->collection_limits, r->n_collection_limits);
     if (r->raft_cluster != NULL)
         dial_group(m, r->raft_cluster);
 }

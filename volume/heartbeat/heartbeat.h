@@ -27,6 +27,7 @@
 #define HEARTBEAT_RESPONSE_MS       5000u
 #define HEARTBEAT_FIRST_RESPONSE_MS 1000u
 
+struct collection_limits;
 struct heartbeat;
 
 /* All of it is borrowed until heartbeat_free(). */
@@ -39,6 +40,7 @@ struct heartbeat_deps {
     struct work_pool *resolvers;    /* resolves the names of masters */
     struct work_pool *fence_writer; /* runs fence_keep() */
     struct cluster_key *cluster_key;
+    struct collection_limits *limits;
     struct volume_lookup_asker *asker;
     struct auto_vacuum *auto_vacuum;
     struct metric_counter *disconnections;

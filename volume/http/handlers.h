@@ -33,6 +33,7 @@
 
 struct read_op;
 struct answer_share;
+struct collection_limits;
 struct text_length;
 
 /* One listening port. */
@@ -76,6 +77,7 @@ struct data_path {
     struct sets *sets;
     struct stamps *stamps;
     struct cluster_key *cluster_key;
+    struct collection_limits *limits;
     const struct vs_port *main_port;
 
     struct vs_loop *loops; /* o.loops of them, then as many low-priority ones for clients over their connection quota */

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/client/manifest.h"
 #include "net/pb/trash.pb-c.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
@@ -129,6 +130,25 @@ static int run_return(struct rpc *c)
         return access_failed(c, q->volume_id, rc);
     log_info("restored the deleted volume %u", q->volume_id);
     return rpc_send(c, NULL);
+}
+
+static int run_expire(struct rpc *c)
+{
+    const DfsPb__ExpireRequest *q = c->request;
+    uint64_t now_s = clock_wall_s(), cutoff_s = min_u64(q->cutoff_s, now_s - min_u64(now_s, q->ttl_s));
+    struct volume_info info;
+
+    if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
+        return access_failed(c, q->volume_id, DFS_ENOVOLUME);
+    if (q->ttl_s == 0 || info.role != COLLECTION_USER || strcmp(info.collection, q->collection) != 0)
+        return rpc_fail(c, DFS_EINVAL, "the ttl does not apply to its collection '%.100s'", info.collection);
+    int rc = store_expire_volume(deps_of(c)->store, q->volume_id, cutoff_s, q->apply);
+    if (rc == DFS_EBUSY)
+        return rpc_fail(c, rc, "%s",
+                        max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S) >= cutoff_s
+                            ? "by that server's clock and records, it has a write that is younger than the ttl"
+                            : "the replica is busy, damaged or write-protected");
+    return rc != 0 ? access_failed(c, q->volume_id, rc) : rpc_send(c, NULL);
 }
 
 /* ---- versions ---- */
@@ -302,6 +322,7 @@ const struct rpc_method trash_calls[] = {
     {TRASH_SERVICE "Chunks", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, ASKED, run_chunks, REQUEST_BYTES_MAX},
     {TRASH_SERVICE "Restore", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_restore, REQUEST_BYTES_MAX},
     {TRASH_SERVICE "Return", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_return, REQUEST_BYTES_MAX},
+    {TRASH_SERVICE "Expire", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, &dfs_pb__expire_request__descriptor, run_expire, 0},
     {TRASH_SERVICE "Purge", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_purge, REQUEST_BYTES_MAX},
     {0},
 };

@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
+#include "net/health/quota_error.h"
 #include "net/submit.h"
 
 /* After this time the next master is asked. */
@@ -107,7 +108,7 @@ static void reject(struct http_req *r, const struct id_call *c)
         vs_reply_refused(r, 401, "whitelist", "%s", c->why);
         return;
     case GRPC_FAILED_PRECONDITION:
-        vs_reply_refused(r, 406, "slots", "%s", c->why);
+        vs_reply_refused(r, 406, is_quota_error(c->why) ? QUOTA_ERROR_REASON : "slots", "%s", c->why);
         return;
     case GRPC_UNIMPLEMENTED:
         vs_reply_refused(r, 501, "master", "the leader does not support uploads without an id: get an id from /dir/assign");

@@ -10,10 +10,12 @@
 #include "needle/err.h"
 #include "net/client/manifest.h"
 #include "net/gzip.h"
+#include "net/health/quota_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
+#include "volume/base/collection_limits.h"
 #include "volume/http/phases.h"
 #include "volume/replica/replica_body.h"
 
@@ -292,6 +294,22 @@ static int check_ttl(struct upload *u, struct ttl most)
     return DFS_EINVAL;
 }
 
+/* The master has lowered the assign's TTL to the policy's, and the upload's is lowered to match. */
+static int apply_limits(struct upload *u, const struct volume_facts *v)
+{
+    struct collection_limit limit;
+    char text[QUOTA_ERROR_MAX];
+    if (!collection_limits_find(u->l->data->limits, v->collection, &limit))
+        return 0;
+    if (!ttl_is_none(limit.ttl) && ttl_minutes(limit.ttl) <= ttl_minutes(v->ttl) && ttl_minutes(v->ttl) < ttl_minutes(u->ttl))
+        u->ttl = v->ttl;
+    if (limit.quota_bytes == 0)
+        return 0;
+    quota_error_text(v->collection, limit.used_bytes, limit.quota_bytes, text);
+    vs_reply_refused(u->r, QUOTA_ERROR_STATUS, QUOTA_ERROR_REASON, "%s", text);
+    return DFS_EDENIED;
+}
+
 static int check_volume(struct upload *u)
 {
     struct data_path *s = u->l->data;
@@ -322,6 +340,8 @@ static int check_volume(struct upload *u)
         vs_reply_error(u->r, 400, "volume %u " COLLECTION_OF_GATEWAYS ", which cannot have a TTL", id);
         return DFS_EINVAL;
     }
+    if (apply_limits(u, &v) != 0)
+        return DFS_EDENIED;
     u->has_replicas = v.copies > 1;
     if (ttl_is_none(u->ttl))
         u->ttl = v.ttl; /* a file inherits its volume's */

@@ -208,8 +208,10 @@ int backup_main(const struct file_tool_options *o, const struct backup_hooks *ho
     if (console_start(&b.console, "backup") != 0)
         return 1;
     if (open_catalog(&b) == 0 && backup_dir_open(&b.backup_dir, argv[0], true, &b.console) == 0 && claim_backup_dir(&b) == 0 &&
-        pin_journals(&b) == 0)
+        pin_journals(&b) == 0) {
+        b.console.status |= hooks->save_policies(o->masters, b.backup_dir.dir, b.catalog.has_policies);
         back_up_all(&b, began_s);
+    }
     backup_dir_close(&b.backup_dir);
     catalog_close(&b.catalog);
     return b.console.status;

@@ -15,6 +15,7 @@
 #define FINDINGS_LAG_MS 2000u
 #define VERSION_OF_SETS 2
 #define VERSION_OF_JOURNALS 4
+#define VERSION_OF_POLICIES 5
 
 static int find_leader(struct catalog *k)
 {
@@ -148,6 +149,7 @@ int catalog_open(struct catalog *k, const char *masters)
     json_int_t feature_version = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level"));
     k->has_sets = feature_version >= VERSION_OF_SETS;
     k->has_journals = feature_version >= VERSION_OF_JOURNALS;
+    k->has_policies = feature_version >= VERSION_OF_POLICIES;
     k->starting = !has_heard_all(k);
     query_health(k);
     return list_volumes(k);

@@ -22,7 +22,7 @@ struct catalog {
     uint64_t unavailable; /* volumes without an up-to-date replica online */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` reports volumes that the list may lack */
-    bool has_shards, has_sets, has_journals, rechecked;
+    bool has_shards, has_sets, has_journals, has_policies, rechecked;
 };
 
 /* Call this before treating a volume as deleted.  It refreshes has_loss once, after a wait: a new server reports its volumes

@@ -206,7 +206,7 @@ static int populate_store(struct restore *r, master_seed_fn *seed, const char *m
 {
     const struct backup_info *l = &r->backup_dir.info;
     struct cluster_mark mark = {.volume_id = (uint32_t)l->max_volume_id};
-    int rc = master_dir[0] != '\0' ? seed(master_dir, l->restored_id, l->key_ceiling, mark.volume_id) : 0;
+    int rc = master_dir[0] != '\0' ? seed(r->backup_dir.dir, master_dir, l->restored_id, l->key_ceiling, mark.volume_id) : 0;
 
     memcpy(mark.id, l->restored_id, sizeof l->restored_id);
     if (rc == 0)

@@ -20,8 +20,9 @@ struct file_tool_options {
 /* Returns NULL if the text is a valid list of volumes, or else the reason why not. */
 const char *volume_choice_check(const char *text);
 
-/* Creates a master's directory whose ids continue after these. Logs any failure. */
-typedef int master_seed_fn(const char *dir, const char *cluster_id, uint64_t key_ceiling, uint32_t max_volume_id);
+/* Creates a master's directory whose ids continue after these, with the policies of the backup. Reports any failure. */
+typedef int master_seed_fn(const char *backup_dir, const char *dir, const char *cluster_id, uint64_t key_ceiling,
+                           uint32_t max_volume_id);
 
 /* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
  * locked, prints its own errors, and returns an exit status. */
@@ -33,6 +34,8 @@ struct backup_hooks {
     bool (*needs)(void *arg, const char *collection);
     /* is_copied: every volume that they need is up to date in the backup. */
     int (*end)(void *arg, bool is_copied);
+    /* Runs before the volumes are copied, and saves the collections' policies. */
+    int (*save_policies)(const char *masters, const char *dir, bool masters_have_policies);
 };
 
 /* A needle that a restore adds to every volume of one collection. */

@@ -47,7 +47,8 @@ static int move_volume(const struct disk_location *loc, const char *from_base, c
     return rc == 0 ? trash_dir_sync(loc) : rc;
 }
 
-static void give_back_preallocated(const char *base)
+/* Releases preallocated space, and sets the modification time to now. */
+static void truncate_at_end(const char *base)
 {
     char path[NAME_BYTES];
     uint64_t bytes;
@@ -68,7 +69,7 @@ void trash_take_volume(struct volume *v)
     if (rc == 0)
         rc = move_volume(v->location, v->base, trash_dir_path(v, clock_wall_ns(), "", base));
     if (rc == 0) {
-        give_back_preallocated(base);
+        truncate_at_end(base);
     } else {
         atomic_fetch_add(&v->location->trash_losses, 1);
         log_warning("'%s' is not saved in the trash: %s", v->base, dfs_err_text(rc));
@@ -131,7 +132,8 @@ static int restore_if_matching(void *dropped_ns, const struct trash_file *f)
     (void)snprintf(to, sizeof to, "%s/%.*s", f->loc->dir, (int)f->base.n, f->base.p);
     if (disk_stat(with_suffix(to, ".dat", path), &st) != DFS_ENOTFOUND)
         return DFS_EEXIST;
-    int rc = move_volume(f->loc, base_of(f, from), to);
+    truncate_at_end(base_of(f, from)); /* the ttl of the collection's policy starts again */
+    int rc = move_volume(f->loc, from, to);
     for (size_t i = 0; i < ARRAY_LEN(companions) && rc == 0; i++)
         (void)disk_unlink(with_suffix(from, companions[i], path));
     return rc == 0 ? DONE : rc;

@@ -1,0 +1,109 @@
+/* Copies the collections' policies from the leader to a backup directory, and from there to a new master's directory. */
+#include "cli/admin/saved_policies.h"
+
+#include <stdio.h>
+
+#include "cli/admin/admin_call.h"
+#include "cli/admin/tool_run.h"
+#include "master/restore/policy_file.h"
+#include "master/restore/seed.h"
+#include "needle/err.h"
+#include "net/text/reporter.h"
+
+/* One member of the object `Policy`.  DFS_EVERSION: this version does not know it, and the backup would lose it. */
+static int parse_setting(const char *key, const json_t *value, struct collection_policy *p)
+{
+    struct bytes text = json_is_string(value) ? bytes_str(json_string_value(value)) : BYTES_NONE;
+
+    if (strcmp(key, "Replication") == 0) {
+        p->fields |= POLICY_REPLICATION;
+        return text.n != 0 ? replica_placement_parse(text, &p->replication) : DFS_EPROTO;
+    }
+    if (strcmp(key, "Disk") == 0) {
+        p->fields |= POLICY_DISK;
+        disk_type_name(text, p->disk);
+        return text.n != 0 ? 0 : DFS_EPROTO;
+    }
+    if (strcmp(key, "Ttl") == 0) {
+        p->fields |= POLICY_TTL;
+        return ttl_parse(text, &p->ttl) == 0 && !ttl_is_none(p->ttl) ? 0 : DFS_EPROTO;
+    }
+    if (strcmp(key, "QuotaBytes") == 0) {
+        p->fields |= POLICY_QUOTA;
+        p->quota_bytes = (uint64_t)json_integer_value(value);
+        return json_integer_value(value) > 0 ? 0 : DFS_EPROTO;
+    }
+    return strcmp(key, "UsedBytes") == 0 ? 0 : DFS_EVERSION;
+}
+
+static int parse_policies(const json_t *list, struct fsm_policies *out)
+{
+    int rc = json_is_array(list) ? 0 : DFS_EPROTO;
+
+    for (size_t i = 0; i < json_array_size(list) && rc == 0; i++) {
+        const char *name = json_string_value(json_object_get(json_array_get(list, i), "Collection")), *key;
+        json_t *settings = json_object_get(json_array_get(list, i), "Policy"), *value;
+        struct policy_change change = {.replaces = POLICY_FIELDS};
+
+        rc = name != NULL ? collection_name_text(bytes_str(name), change.to.collection) : DFS_EPROTO;
+        json_object_foreach(settings, key, value)
+            rc = rc != 0 ? rc : parse_setting(key, value, &change.to);
+        if (rc == 0)
+            rc = fsm_policies_apply(out, &change);
+    }
+    return rc;
+}
+
+/* Returns the exit status. */
+static int fetch_policies(const char *masters, struct fsm_policies *out)
+{
+    struct admin_target target = admin_target("/col/policy");
+    struct tool_options options;
+    struct admin a;
+
+    tool_options_init(&options);
+    options.server = masters;
+    if (admin_open(&a, "backup", &options) != 0)
+        return 1;
+    json_t *response = admin_get(&a, &target);
+    int rc = response != NULL ? parse_policies(json_object_get(response, "Policies"), out) : DFS_EUNAVAILABLE;
+
+    json_decref(response);
+    admin_close(&a);
+    return rc == 0 ? 0 : tool_complain("backup", "the collections' policies are not up to date: %s", dfs_err_text(rc));
+}
+
+int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies)
+{
+    struct fsm_policies policies = {0};
+    int status = 0, rc;
+
+    if (!masters_have_policies) {
+        if (policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &policies) == 0 && policies.count > 0)
+            puts("The masters have no policies, so they may have lost their state. The backup keeps the policies that it has.");
+    } else if ((status = fetch_policies(masters, &policies)) == 0) {
+        rc = policy_file_write(backup_dir, POLICY_FILE_IN_BACKUP, &policies);
+        if (rc != 0)
+            status = tool_complain("backup", "cannot write '%s/" POLICY_FILE_IN_BACKUP "': %s", backup_dir, dfs_err_text(rc));
+    }
+    fsm_policies_release(&policies);
+    return status;
+}
+
+int saved_policies_seed(const char *backup_dir, const char *dir, const char *cluster_id, uint64_t key_ceiling,
+                        uint32_t max_volume_id)
+{
+    struct fsm_policies policies = {0};
+    int rc = policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &policies);
+
+    if (rc != 0)
+        tool_complain("restore", "cannot read '%s/" POLICY_FILE_IN_BACKUP "': %s. If you move that file away, the restore goes on "
+                                 "without the collections' policies", backup_dir, dfs_err_text(rc));
+    else
+        rc = master_seed(dir, cluster_id, key_ceiling, max_volume_id, &policies);
+    if (rc == 0 && policies.count > 0)
+        printf("The restored master has the policies of %s. A collection accepts new files once the cluster has the servers and "
+               "disks that its policy asks for.\n", phrase_count(policies.count, "collection", "collections").text);
+    fsm_policies_release(&policies);
+    return rc;
+}

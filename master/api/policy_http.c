@@ -1,0 +1,266 @@
+/* The route /col/policy: shows the collections' policies, and changes one. */
+#include <stdio.h>
+
+#include "master/api/master_req.h"
+#include "master/lookup.h"
+#include "master/policy/effect.h"
+#include "master/repair/conversion_progress.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "net/text/ascii.h"
+
+struct policy_request {
+    struct master_req *req;
+    struct policy_commit commit;
+    struct policy_effect effect;
+    char needs_force[POLICY_REJECTION_MAX]; /* why, or "" */
+};
+
+/* ---- parsing ---- */
+
+static bool parse_replication(struct bytes text, struct collection_policy *p)
+{
+    return replica_placement_parse(text, &p->replication) == 0;
+}
+
+static bool parse_disk(struct bytes text, struct collection_policy *p)
+{
+    disk_type_name(text, p->disk);
+    return true;
+}
+
+static bool parse_ttl(struct bytes text, struct collection_policy *p)
+{
+    return ttl_parse(text, &p->ttl) == 0;
+}
+
+static bool parse_quota(struct bytes text, struct collection_policy *p)
+{
+    return bytes_u64(text, &p->quota_bytes);
+}
+
+static const struct {
+    const char *name;
+    enum policy_field field;
+    bool (*parse)(struct bytes text, struct collection_policy *p);
+    const char *expected;
+} settings[] = {
+    {"replication", POLICY_REPLICATION, parse_replication, "three digits such as 001"},
+    {"disk", POLICY_DISK, parse_disk, "a disk type such as ssd"},
+    {"ttl", POLICY_TTL, parse_ttl, "1..255 with a unit m, h, d, w, M or y"},
+    {"quota", POLICY_QUOTA, parse_quota, "a number of bytes"},
+};
+
+/* Returns false after it has responded with an error. */
+static bool parse_settings(struct master_req *q, struct policy_change *change)
+{
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+        struct bytes text = http_params_get(&q->params, settings[i].name);
+
+        if (text.p == NULL)
+            continue;
+        change->replaces |= settings[i].field;
+        if (bytes_eq(text, BYTES_LIT("none")))
+            continue;
+        change->to.fields |= settings[i].field;
+        if (text.n == 0 || !settings[i].parse(text, &change->to)) {
+            master_reply_rejected(q, 400, "parameter", "invalid %s '%.*s': use %s, or none", settings[i].name,
+                                  BYTES_SHOWN(text, 40), settings[i].expected);
+            return false;
+        }
+    }
+    if (ttl_is_none(change->to.ttl))
+        change->to.fields &= ~(uint32_t)POLICY_TTL;
+    if (change->to.quota_bytes == 0)
+        change->to.fields &= ~(uint32_t)POLICY_QUOTA;
+    return true;
+}
+
+/* As in an assign, a name must be plain unless the collection was taken over from SeaweedFS.  Responds like parse_settings(). */
+static bool parse_name(struct master_req *q, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
+{
+    int rc = collection_find(q->master, name, text);
+
+    if (rc != DFS_EINVAL && (rc != DFS_ENOTFOUND || name_is_safe(name) || policy_find(q->master, text) != NULL))
+        return true;
+    master_reply_rejected(q, 400, "parameter", "invalid collection name '%.*s': use letters, digits, '_', '-' and '.'",
+                          BYTES_SHOWN(name, 100));
+    return false;
+}
+
+/* ---- responses ---- */
+
+static void put_policy(struct master_server *m, const char *collection, struct jsonw *w)
+{
+    jsonw_put_str(w, "Collection", collection);
+    policy_json(m, policy_find(m, collection), w);
+}
+
+static void reply_all(struct master_req *q)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(q->master->raft)->policies;
+    struct jsonw w;
+
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    jsonw_put_array(&w, "Policies");
+    for (uint32_t i = 0; i < all->count; i++) {
+        jsonw_object(&w);
+        put_policy(q->master, all->all[i].collection, &w);
+        jsonw_object_end(&w);
+    }
+    jsonw_array_end(&w);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
+static void put_effect(const struct policy_request *r, struct jsonw *w)
+{
+    const struct policy_effect *e = &r->effect;
+
+    jsonw_put_object(w, "Effect");
+    jsonw_put_u64(w, "VolumesToConvert", e->convert_volumes);
+    jsonw_put_u64(w, "BytesToConvert", e->convert_bytes);
+    jsonw_put_u64(w, "BytesNeeded", e->needed_bytes);
+    jsonw_put_u64(w, "SlotsNeeded", e->needed_slots);
+    jsonw_put_u64(w, "FilesToDelete", e->expired_files);
+    jsonw_put_u64(w, "BytesToDelete", e->expired_bytes);
+    jsonw_put_bool(w, "NeedsForce", r->needs_force[0] != '\0');
+    jsonw_object_end(w);
+}
+
+static void describe_progress(const struct conversion_progress *p, const char *collection, const struct reporter *s)
+{
+    if (!p->known)
+        reportf(s, "The leader is counting the volumes to convert.");
+    else if (p->volumes == 0)
+        reportf(s, "All volumes of '%s' have the policy's replication and disk type.", collection);
+    else
+        reportf(s, "%s with %s still to convert.%s%s", phrase_count(p->volumes, "volume", "volumes").text,
+                phrase_bytes(p->bytes).text, p->why[0] != '\0' ? " " : "", p->why);
+}
+
+static void reply(const struct policy_request *r, bool is_applied)
+{
+    struct master_server *m = r->req->master;
+    const char *collection = r->effect.after.collection;
+    bool is_change = r->commit.change.replaces != 0;
+    bool converts = policy_sets(policy_find(m, collection), POLICY_REPLICATION | POLICY_DISK) && r->effect.exists;
+    struct conversion_progress progress = conversion_progress(m->repair, r->effect.after.hash);
+    struct jsonw w;
+    struct reporter s = {loop_wall_s(m->loop), report_to_json, &w};
+
+    jsonw_init(&w, master_req_pretty(r->req));
+    jsonw_object(&w);
+    jsonw_put_array(&w, "Story");
+    if (is_change || !http_params_bool(&r->req->params, "progress", false))
+        policy_effect_describe(m, &r->effect, is_applied, &s);
+    if (!is_change && converts)
+        describe_progress(&progress, collection, &s);
+    if (is_change && !is_applied && r->needs_force[0] != '\0')
+        reportf(&s, "The change needs -force: %s.", r->needs_force);
+    if (is_change && !is_applied)
+        reportf(&s, "This was a dry run: nothing has changed.");
+    jsonw_array_end(&w);
+    put_policy(m, collection, &w);
+    jsonw_put_bool(&w, "Exists", r->effect.exists);
+    if (is_change)
+        put_effect(r, &w);
+    if (converts)
+        conversion_progress_json(&progress, &w);
+    jsonw_put_bool(&w, "Done", !converts || (progress.known && progress.volumes == 0));
+    jsonw_object_end(&w);
+    master_reply_json(r->req, 200, &w);
+}
+
+static void log_sentence(void *arg, const char *text)
+{
+    (void)arg;
+    log_info("%s", text);
+}
+
+static void on_committed(void *arg, int rc, const char *why)
+{
+    struct policy_request *r = arg;
+    struct master_req *q = r->req;
+
+    if (rc != 0) {
+        master_reply_rejected(q, 503, "leader", "%s", why);
+    } else if (r->commit.change.to.fields != 0 && policy_find(q->master, r->effect.after.collection) == NULL) {
+        http_reply_error(q->http, 409, "the policy was removed at the same time, or the cluster has %u policies", FSM_POLICIES_MAX);
+    } else {
+        policy_effect_describe(q->master, &r->effect, true, &(struct reporter){.say = log_sentence});
+        reply(r, true);
+    }
+    http_req_drop(q->http);
+}
+
+/* ---- the route ---- */
+
+/* Returns false after it has responded with an error. */
+static bool check_change(struct policy_request *r)
+{
+    struct master_req *q = r->req;
+    char why[POLICY_REJECTION_MAX];
+    int rc = r->effect.changed != 0 ? policy_check_masters(q->master, why) : 0;
+
+    if (rc == 0)
+        rc = policy_effect_check(q->master, &r->effect, why);
+    if (rc != 0)
+        http_reply_error(q->http, rc == DFS_EINVAL ? 400 : 409, "%s", why);
+    return rc == 0;
+}
+
+/* A change that seems to change nothing is committed too, because this master may have been deposed without knowing it. */
+static void apply(struct policy_request *r)
+{
+    struct master_req *q = r->req;
+    char why[RAFT_TEXT_MAX];
+
+    r->commit.done = on_committed;
+    r->commit.arg = r;
+    if (r->needs_force[0] != '\0' && !http_params_bool(&q->params, "force", false))
+        http_reply_error(q->http, 409, "%s: add -force to set the policy anyway", r->needs_force);
+    else if (r->effect.changed == 0 && raft_cluster_fsm(q->master->raft)->feature_version < FEATURE_POLICIES)
+        reply(r, true);
+    else if (policy_commit(q->master, &r->commit, why) != 0)
+        master_reply_rejected(q, 503, "leader", "%s", why);
+    else
+        http_req_hold(q->http);
+}
+
+void master_policy(struct master_req *q)
+{
+    struct bytes name = http_params_get(&q->params, "collection");
+    struct policy_request *r = http_req_alloc(q->http, sizeof *r);
+    bool applies = http_params_bool(&q->params, "apply", false);
+
+    if (r == NULL) {
+        http_reply_error(q->http, 503, "out of memory");
+        return;
+    }
+    struct policy_change *change = &r->commit.change;
+
+    r->req = q;
+    if (!parse_settings(q, change) || (name.p != NULL && !parse_name(q, name, change->to.collection)))
+        return;
+    if (name.p == NULL && change->replaces == 0) {
+        reply_all(q);
+    } else if (name.p == NULL) {
+        master_reply_rejected(q, 400, "parameter", "collection is required; the default collection has the empty name");
+    } else if (applies && q->http->head.method != HTTP_POST) {
+        http_reply_not_allowed(q->http, "POST, OPTIONS", "a policy is changed with POST");
+    } else if (change->replaces != 0 && lookup_may_miss(q->master)) {
+        master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
+    } else {
+        policy_effect_of(q->master, change, &r->effect);
+        if (!check_change(r))
+            return;
+        policy_effect_needs_force(&r->effect, r->needs_force);
+        if (applies && change->replaces != 0)
+            apply(r);
+        else
+            reply(r, false);
+    }
+}

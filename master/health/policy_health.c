@@ -1,0 +1,105 @@
+/* Builds the findings and the metrics about policies. */
+#include "master/health/policy_health.h"
+
+#include "net/health/advice.h"
+
+/* A quota is nearly reached when less than its size divided by this is left. */
+#define NEARLY_REACHED_PARTS 10u
+
+/* The collections that a finding is about: their number, and the first as an example. */
+struct affected {
+    uint32_t count;
+    const struct collection_policy *first;
+};
+
+static void add_affected(struct affected *a, const struct collection_policy *p)
+{
+    if (a->count++ == 0)
+        a->first = p;
+}
+
+static void say_others(struct finding *f, struct affected a)
+{
+    if (a.count > 1)
+        finding_say(f->what, "The same applies to %s, which `dfs collection ls` shows.",
+                    phrase_count(a.count - 1, "other collection", "other collections").text);
+}
+
+static void report_quota(const struct cluster_check *e, struct affected a, bool is_reached)
+{
+    struct finding f = finding_of(FINDING_QUOTA, SEVERITY_FINE, "");
+
+    if (a.count == 0)
+        return;
+    finding_say(f.what, "Collection '%s' has %s its quota: it uses %s of %s%s.", a.first->collection,
+                is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->master, a.first)).text,
+                phrase_bytes(a.first->quota_bytes).text, is_reached ? ", and new files are rejected" : "");
+    say_others(&f, a);
+    finding_say(f.advice, "Delete files, or raise the quota: %s",
+                advice_command("dfs collection set %s -quota SIZE", a.first->collection).text);
+    findings_add(e->out, &f);
+}
+
+static struct expiry_overdue overdue_of(struct master_server *m, const struct collection_policy *p)
+{
+    const struct policy_state *state = policy_sets(p, POLICY_TTL) ? policy_state_of(m, p) : NULL;
+
+    return state != NULL ? state->expiry.overdue : (struct expiry_overdue){0};
+}
+
+static void report_overdue(const struct cluster_check *e, struct affected a)
+{
+    struct finding f = finding_of(FINDING_EXPIRY, SEVERITY_FINE, "");
+
+    if (a.count == 0)
+        return;
+    struct expiry_overdue overdue = overdue_of(e->master, a.first);
+
+    finding_say(f.what, "Collection '%s' still has %s that its ttl should have deleted.", a.first->collection,
+                phrase_count(overdue.volumes, "volume", "volumes").text);
+    say_others(&f, a);
+    finding_say(f.doing, "%s The leader keeps trying.", overdue.why);
+    findings_add(e->out, &f);
+}
+
+void check_policies(const struct cluster_check *e)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(e->master->raft)->policies;
+    struct affected reached = {0}, nearly_reached = {0}, overdue = {0};
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        const struct collection_policy *p = &all->all[i];
+
+        if (quota_is_reached(e->master, p))
+            add_affected(&reached, p);
+        else if (policy_enforces(e->master, p, POLICY_QUOTA) &&
+                 quota_usage(e->master, p) >= p->quota_bytes - p->quota_bytes / NEARLY_REACHED_PARTS)
+            add_affected(&nearly_reached, p);
+        if (overdue_of(e->master, p).volumes > 0)
+            add_affected(&overdue, p);
+    }
+    report_quota(e, reached, true);
+    report_quota(e, nearly_reached, false);
+    report_overdue(e, overdue);
+}
+
+static void put_quotas(struct master_server *m, struct metric_family f, bool is_usage)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+
+    for (uint32_t i = 0; i < all->count && master_leads(m); i++) {
+        const struct collection_policy *p = &all->all[i];
+
+        if (policy_enforces(m, p, POLICY_QUOTA))
+            metric_put(f, LABELS("collection", p->collection), is_usage ? quota_usage(m, p) : p->quota_bytes);
+    }
+}
+
+void policy_metrics(struct master_server *m, struct text_buffer *out)
+{
+    put_quotas(m, metric_family(out, METRIC_GAUGE, "dfs_master_collection_quota_bytes", "Quota of each collection that has one."),
+               false);
+    put_quotas(m, metric_family(out, METRIC_GAUGE, "dfs_master_collection_used_bytes", "Usage of that quota."), true);
+    metric_put_counter(out, "dfs_master_expired_volumes_total", "Volumes that a policy's ttl has deleted.",
+                       m->policies.expiry.deleted);
+}

@@ -1,0 +1,12 @@
+/* Findings and metrics about the collections' quotas and ttls.  Runs on the master's loop. */
+#ifndef DFS_MASTER_HEALTH_POLICY_HEALTH_H
+#define DFS_MASTER_HEALTH_POLICY_HEALTH_H
+
+#include "master/health/cluster_findings.h"
+
+/* On the leader: reports quotas that are reached or nearly reached, and expired volumes that cannot be deleted. */
+void check_policies(const struct cluster_check *e);
+/* Only the leader writes series. */
+void policy_metrics(struct master_server *m, struct text_buffer *out);
+
+#endif

@@ -1,0 +1,288 @@
+/* Computes, checks and describes the effect of a change to a policy. */
+#include "master/policy/effect.h"
+
+#include <stdio.h>
+
+#include "master/master.h"
+#include "master/topology/collection_totals.h"
+#include "needle/check.h"
+#include "needle/err.h"
+
+#define PLACEMENT_FIELDS (POLICY_REPLICATION | POLICY_DISK)
+
+struct walk {
+    struct master_server *master;
+    struct policy_effect *effect;
+    const struct collection_totals *totals;
+    uint8_t disk_type; /* of the new policy; DISK_TYPE_ANY if it names none */
+};
+
+/* Returns false if no server has reported the policy's disk type. */
+static bool find_disk_type(const struct master_server *m, const struct collection_policy *p, uint8_t *out)
+{
+    *out = DISK_TYPE_ANY;
+    return !policy_sets(p, POLICY_DISK) || disk_types_find(&m->topology.disk_types, bytes_str(p->disk), out);
+}
+
+/* ---- computing ---- */
+
+static uint32_t changed_settings(const struct collection_policy *a, const struct collection_policy *b)
+{
+    uint32_t changed = (a->fields ^ b->fields) & POLICY_SETTINGS;
+
+    if (replica_placement_to_byte(a->replication) != replica_placement_to_byte(b->replication))
+        changed |= POLICY_REPLICATION;
+    if (strcmp(a->disk, b->disk) != 0)
+        changed |= POLICY_DISK;
+    if (ttl_to_u32(a->ttl) != ttl_to_u32(b->ttl))
+        changed |= POLICY_TTL;
+    if (a->quota_bytes != b->quota_bytes)
+        changed |= POLICY_QUOTA;
+    return changed;
+}
+
+static int count_conversion(struct volume_layout *l, void *arg)
+{
+    const struct walk *w = arg;
+    struct policy_effect *e = w->effect;
+    struct replica_placement rp = policy_sets(&e->after, POLICY_REPLICATION) ? e->after.replication : l->placement;
+    bool moves = w->disk_type != DISK_TYPE_ANY && w->disk_type != l->disk_type;
+    uint64_t has = replica_placement_copies(l->placement), wants = replica_placement_copies(rp);
+
+    if (l->totals != w->totals || (!moves && replica_placement_to_byte(rp) == replica_placement_to_byte(l->placement)))
+        return 0;
+    uint64_t created = moves ? wants : wants - min_u64(wants, has);
+
+    e->convert_volumes += l->usage.volumes;
+    e->convert_bytes += l->usage.bytes;
+    e->needed_slots += created * l->usage.volumes;
+    e->needed_bytes += created * l->usage.bytes;
+    e->surplus_replicas += (has - min_u64(has, wants)) * l->usage.volumes;
+    return 0;
+}
+
+static void count_expiry(struct topo_volume *v, void *arg)
+{
+    const struct walk *w = arg;
+    struct policy_effect *e = w->effect;
+    uint64_t ttl_s = (uint64_t)ttl_minutes(e->after.ttl) * 60;
+
+    if (v->layout->totals != w->totals || !policy_shortens(w->master, &e->after, v->layout->ttl))
+        return;
+    const struct replica *r = &v->replicas[0];
+    uint64_t files = replica_live_files(r), now_s = loop_wall_s(w->master->loop);
+    uint64_t expiry_s = min_u64(expiry_last_write_s(v), now_s) + ttl_s;
+
+    if (expiry_s <= now_s) {
+        e->expired_volumes++;
+        e->expired_files += files;
+        e->expired_bytes += r->size_bytes - min_u64(r->size_bytes, r->deleted_bytes);
+    } else if (files > 0) {
+        e->next_expiry_s = e->expiring_files == 0 ? expiry_s : min_u64(e->next_expiry_s, expiry_s);
+        e->expiring_files += files;
+    }
+}
+
+void policy_effect_of(struct master_server *m, const struct policy_change *change, struct policy_effect *out)
+{
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct collection_policy *before = policy_find(m, change->to.collection);
+    struct walk w = {.master = m, .effect = out, .totals = collection_totals_find(&m->topology, change->to.collection)};
+    struct topo_usage usage = w.totals != NULL ? w.totals->usage : (struct topo_usage){0};
+
+    *out = (struct policy_effect){.after = fsm_policies_preview(&state->policies, change)};
+    if (before != NULL)
+        out->before = *before;
+    out->changed = changed_settings(&out->before, &out->after);
+    out->offline_volumes = max_u64(fsm_sets_count(&state->sets, out->after.hash), usage.volumes) - usage.volumes;
+    out->exists = usage.volumes + out->offline_volumes > 0;
+    out->used_bytes = policy_enforces(m, before, POLICY_QUOTA) ? quota_usage(m, before) : usage.bytes;
+    if (policy_sets(&out->after, PLACEMENT_FIELDS) && find_disk_type(m, &out->after, &w.disk_type)) {
+        volume_layout_each(&m->topology, count_conversion, &w);
+        TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+            uint64_t slots = data_node_free_slots_on(n, w.disk_type);
+
+            out->free_slots += slots;
+            out->free_bytes += slots > 0 ? data_node_disks(n, w.disk_type).free_bytes : 0;
+        }
+    }
+    for (uint32_t cursor = 0; (out->changed & POLICY_TTL) && topology_scan(&m->topology, &cursor, count_expiry, &w);)
+        continue;
+}
+
+/* ---- checking ---- */
+
+/* Whether the layout has complete volumes on at least the servers that the new policy asks for.  The policy can then be met even
+ * if no slot is free, so that a full cluster can lower a replication. */
+static int proves_placement(struct volume_layout *l, void *arg)
+{
+    const struct walk *w = arg;
+    struct replica_placement has = l->placement, wants = w->effect->after.replication;
+
+    return l->totals == w->totals && l->usage.volumes > 0 &&
+           l->usage.replicas >= l->usage.volumes * replica_placement_copies(has) &&
+           (w->disk_type == DISK_TYPE_ANY || w->disk_type == l->disk_type) && has.same_rack >= wants.same_rack &&
+           has.other_racks >= wants.other_racks && has.other_data_centers >= wants.other_data_centers;
+}
+
+static int reject_disk_type(const struct disk_types *types, const char *name, char why[POLICY_REJECTION_MAX])
+{
+    size_t n = (size_t)snprintf(why, POLICY_REJECTION_MAX, "no volume server has a disk of type '%s'; known types", name);
+
+    for (unsigned type = 0; type <= types->last && n < POLICY_REJECTION_MAX; type++)
+        n += (size_t)snprintf(why + n, POLICY_REJECTION_MAX - n, "%s %s", type == 0 ? ":" : ",",
+                              disk_types_shown(types, (uint8_t)type));
+    return DFS_ENOSPC;
+}
+
+static int check_placement(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+{
+    struct policy_effect wanted = *e;
+    struct walk w = {.master = m, .effect = &wanted, .totals = collection_totals_find(&m->topology, e->after.collection)};
+    struct placement_filter filter = {0};
+    char replication[4], missing[POLICY_REJECTION_MAX - 140];
+
+    if (!policy_sets(&e->after, POLICY_REPLICATION))
+        wanted.after.replication = m->default_placement;
+    if (!find_disk_type(m, &e->after, &w.disk_type))
+        return reject_disk_type(&m->topology.disk_types, e->after.disk, why);
+    filter.for_gateways = topology_collection_role(&m->topology, e->after.collection) != COLLECTION_USER;
+    if (volume_growth_can_place(&m->grower, wanted.after.replication, w.disk_type, &filter) ||
+        volume_layout_each(&m->topology, proves_placement, &w) != 0)
+        return 0;
+    replica_placement_format(wanted.after.replication, replication);
+    volume_growth_explain(&m->grower, wanted.after.replication, w.disk_type, &filter, missing, sizeof missing);
+    snprintf(why, POLICY_REJECTION_MAX, "the cluster cannot store replication %s%s%s: %s", replication,
+             policy_sets(&e->after, POLICY_DISK) ? " on " : "",
+             policy_sets(&e->after, POLICY_DISK) ? disk_type_shown(e->after.disk) : "", missing);
+    return DFS_ENOSPC;
+}
+
+int policy_effect_check(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+{
+    const char *name = e->after.collection;
+    uint32_t newly_set = e->changed & e->after.fields;
+    unsigned replicas = replica_placement_copies(e->after.replication);
+
+    if ((newly_set & (POLICY_TTL | POLICY_QUOTA)) && topology_collection_role(&m->topology, name) != COLLECTION_USER) {
+        snprintf(why, POLICY_REJECTION_MAX, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have %s", name,
+                 (newly_set & POLICY_TTL) ? "a ttl: use a bucket's lifecycle rules"
+                                          : "a quota: a disk is limited by its size, and a bucket by `dfs s3 bucket -quota`");
+        return DFS_EINVAL;
+    }
+    if (replicas > GROWTH_REPLICAS_MAX) {
+        snprintf(why, POLICY_REJECTION_MAX, "replication asks for %u replicas: the maximum is %d", replicas, GROWTH_REPLICAS_MAX);
+        return DFS_EINVAL;
+    }
+    if (e->before.fields == 0 && e->after.fields != 0 && raft_cluster_fsm(m->raft)->policies.count == FSM_POLICIES_MAX) {
+        snprintf(why, POLICY_REJECTION_MAX, "the cluster has %u policies, which is the limit", FSM_POLICIES_MAX);
+        return DFS_ENOSPC;
+    }
+    return (newly_set & PLACEMENT_FIELDS) ? check_placement(m, e, why) : 0;
+}
+
+static bool lowers_ttl(const struct policy_effect *e)
+{
+    return policy_sets(&e->after, POLICY_TTL) &&
+           (!policy_sets(&e->before, POLICY_TTL) || ttl_minutes(e->after.ttl) < ttl_minutes(e->before.ttl));
+}
+
+bool policy_effect_needs_force(const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+{
+    if (lowers_ttl(e) && e->expired_files > 0)
+        snprintf(why, POLICY_REJECTION_MAX, "this ttl deletes %s (%s) now", phrase_files(e->expired_files).text,
+                 phrase_bytes(e->expired_bytes).text);
+    else if (lowers_ttl(e) && e->offline_volumes > 0)
+        snprintf(why, POLICY_REJECTION_MAX, "this ttl may delete files now, because the age of %s is unknown",
+                 phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
+    else if ((e->changed & e->after.fields & PLACEMENT_FIELDS) &&
+             (e->needed_bytes > e->free_bytes || e->needed_slots > e->free_slots))
+        snprintf(why, POLICY_REJECTION_MAX, "the conversion needs %s and %s, but only %s and %s are free",
+                 phrase_bytes(e->needed_bytes).text, phrase_count(e->needed_slots, "slot", "slots").text,
+                 phrase_bytes(e->free_bytes).text, phrase_count(e->free_slots, "slot", "slots").text);
+    else
+        return false;
+    return true;
+}
+
+/* ---- describing ---- */
+
+static void describe_settings(const struct policy_effect *e, bool is_applied, const struct reporter *s)
+{
+    const struct collection_policy *p = &e->after;
+    const char *has = e->changed == 0 || is_applied ? "has" : "would have";
+    char replication[4] = "", ttl[TTL_TEXT_MAX], text[256] = "";
+    const struct {
+        enum policy_field field;
+        const char *name, *value;
+    } settings[] = {{POLICY_REPLICATION, "replication", replication}, {POLICY_DISK, "disk type", disk_type_shown(p->disk)},
+                    {POLICY_TTL, "ttl", ttl}, {POLICY_QUOTA, "quota", NULL}};
+    struct phrase quota = phrase_bytes(p->quota_bytes);
+    size_t n = 0;
+
+    replica_placement_format(p->replication, replication);
+    ttl_format(p->ttl, ttl);
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++)
+        if (policy_sets(p, settings[i].field))
+            n += (size_t)snprintf(text + n, sizeof text - n, "%s%s %s", n == 0 ? "" : ", ", settings[i].name,
+                                  settings[i].value != NULL ? settings[i].value : quota.text);
+    if (n == 0)
+        reportf(s, "Collection '%s' %s no policy.", p->collection, has);
+    else
+        reportf(s, "Collection '%s' %s the policy: %s.", p->collection, has, text);
+}
+
+static void describe_conversion(const struct master_server *m, const struct policy_effect *e, const char *will,
+                                const struct reporter *s)
+{
+    if (e->changed & e->before.fields & ~e->after.fields & PLACEMENT_FIELDS)
+        reportf(s, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
+    if (!(e->changed & e->after.fields & PLACEMENT_FIELDS))
+        return;
+    if (collection_holds_journals(topology_collection_role(&m->topology, e->after.collection)))
+        reportf(s, "The policy applies to all virtual disks and S3 partitions, whatever replication they were created with.");
+    if (e->convert_volumes > 0)
+        reportf(s, "%s with %s %s be converted in the background.", phrase_count(e->convert_volumes, "volume", "volumes").text,
+                phrase_bytes(e->convert_bytes).text, will);
+    if (e->needed_slots > 0)
+        reportf(s, "The new replicas need %s and %s; %s and %s are free.", phrase_bytes(e->needed_bytes).text,
+                phrase_count(e->needed_slots, "slot", "slots").text, phrase_bytes(e->free_bytes).text,
+                phrase_count(e->free_slots, "slot", "slots").text);
+    if (e->surplus_replicas > 0)
+        reportf(s, "%s %s be removed, which lowers the redundancy.", phrase_count(e->surplus_replicas, "replica", "replicas").text,
+                will);
+}
+
+static void describe_expiry(const struct policy_effect *e, const char *will, const struct reporter *s)
+{
+    if (!(e->changed & POLICY_TTL))
+        return;
+    if (!lowers_ttl(e))
+        reportf(s, "Files that were written under the earlier ttl keep it, and still expire.");
+    if (e->expired_files > 0)
+        reportf(s, "%s with %s in %s %s be deleted now; `dfs undo` can restore them for -undoDays.",
+                phrase_files(e->expired_files).text, phrase_bytes(e->expired_bytes).text,
+                phrase_count(e->expired_volumes, "volume", "volumes").text, will);
+    if (e->expiring_files > 0)
+        reportf(s, "%s %s expire later, a whole volume at a time, from %s on.",
+                phrase_count(e->expiring_files, "existing file", "existing files").text, will, phrase_time(e->next_expiry_s).text);
+}
+
+void policy_effect_describe(const struct master_server *m, const struct policy_effect *e, bool is_applied, const struct reporter *s)
+{
+    const char *will = is_applied ? "will" : "would";
+
+    if (!e->exists && e->before.fields == 0)
+        reportf(s, "Note: no collection is named '%s' yet. If the name is mistyped, `dfs collection ls` shows the existing ones.",
+                e->after.collection);
+    describe_settings(e, is_applied, s);
+    describe_conversion(m, e, will, s);
+    describe_expiry(e, will, s);
+    if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)
+        reportf(s, "It uses %s%s.", phrase_bytes(e->used_bytes).text,
+                e->used_bytes < e->after.quota_bytes ? ""
+                : is_applied || e->changed == 0      ? ", so new files are rejected"
+                                                     : ", so new files would be rejected");
+    if (e->offline_volumes > 0 && e->changed != 0)
+        reportf(s, "These numbers leave out %s.", phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
+}

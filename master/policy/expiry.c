@@ -1,0 +1,282 @@
+/* Finds the volumes that have outlived their collection's ttl, and asks their servers to delete them. */
+#include "master/policy/expiry.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/lookup.h"
+#include "master/master.h"
+#include "master/sets/controller.h"
+#include "needle/err.h"
+#include "net/cluster/file_version.h"
+#include "net/pb/trash.pb-c.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define SETS_PER_STEP 1024u
+#define STEP_PAUSE_MS 10u
+#define PASS_PAUSE_MS 2000u
+#define PASS_PAUSE_AFTER_REJECTION_MS 10000u
+/* After a ttl has changed, uploads to the ids that were assigned before get this long to arrive. */
+#define SETTLE_MS 5000u
+#define CALL_TIMEOUT_MS 60000u
+
+struct expire_call {
+    struct master_server *master;
+    const struct data_node *node;
+};
+
+static const struct job_kind expiry_kind = {.name = "expiry"};
+
+static const struct collection_policy *policy_by_hash(const struct master_server *m, uint64_t hash)
+{
+    return fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, hash);
+}
+
+static uint64_t ttl_s(const struct collection_policy *p)
+{
+    return (uint64_t)ttl_minutes(p->ttl) * 60;
+}
+
+/* ---- which volumes have expired ---- */
+
+uint64_t expiry_last_write_s(const struct topo_volume *v)
+{
+    uint64_t last_s = 0;
+
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        last_s = max_u64(last_s, v->replicas[i].modified_s != 0 ? v->replicas[i].modified_s : UINT64_MAX);
+    return last_s;
+}
+
+/* A volume has expired if its last write was before the returned time, which is 0 while nothing may expire. */
+static uint64_t cutoff_s(struct master_server *m, const struct collection_policy *p)
+{
+    const struct policy_state *state = policy_state_of(m, p);
+
+    if (state == NULL || ttl_to_u32(state->expiry.ttl) != ttl_to_u32(p->ttl) ||
+        loop_now_ms(m->loop) < state->expiry.since_ms + SETTLE_MS)
+        return 0;
+    uint64_t now_s = clock_guard_time_ns(&state->expiry.clock, ttl_s(p) * NS_PER_S) / NS_PER_S;
+
+    return now_s - min_u64(now_s, ttl_s(p));
+}
+
+static bool has_expired(struct master_server *m, const struct collection_policy *p, const struct topo_volume *v)
+{
+    return v != NULL && policy_shortens(m, p, v->layout->ttl) && strcmp(v->layout->collection, p->collection) == 0 &&
+           expiry_last_write_s(v) < cutoff_s(m, p);
+}
+
+/* Whether every replica that may have a write is online and in sync.  If not, it writes the reason. */
+static bool knows_all_replicas(const struct set_view *s, char why[EXPIRY_WHY_MAX])
+{
+    FOREACH_REPLICA (c, s) {
+        const char *what = c->legacy                         ? "is on a server that runs an older version or SeaweedFS"
+                           : !c->heard || c->replica == NULL ? "is offline"
+                           : c->role != ROLE_FULL            ? "is not in sync"
+                                                             : NULL;
+
+        if (what != NULL) {
+            snprintf(why, EXPIRY_WHY_MAX, "its replica at %.100s %s", c->url, what);
+            return false;
+        }
+    }
+    if (!s->changing && !s->partial && !s->being_made && !(s->set.flags & SET_IS_UNCONFIRMED))
+        return true;
+    snprintf(why, EXPIRY_WHY_MAX, "its replica set is changing");
+    return false;
+}
+
+static void count_overdue(struct master_server *m, const char *why)
+{
+    const struct expiry *x = &m->policies.expiry;
+    const struct collection_policy *p = policy_by_hash(m, x->collection);
+    struct policy_state *state = p != NULL ? policy_state_of(m, p) : NULL;
+
+    if (state != NULL && state->expiry.counting.volumes++ == 0)
+        snprintf(state->expiry.counting.why, EXPIRY_WHY_MAX, "Volume %u is kept because %.280s.", x->volume_id, why);
+}
+
+/* ---- calling the servers ---- */
+
+static bool call_replicas(struct master_server *m, bool deletes);
+
+static void end_volume(struct master_server *m)
+{
+    struct expiry *x = &m->policies.expiry;
+
+    if (x->why[0] != '\0')
+        count_overdue(m, x->why);
+    job_end(&x->job, 0, "");
+    if (x->is_in_pass)
+        loop_timer_set(&x->timer, 0);
+}
+
+static void on_all_responded(struct master_server *m)
+{
+    struct expiry *x = &m->policies.expiry;
+
+    x->met_rejection |= x->why[0] != '\0';
+    if (x->why[0] == '\0' && x->is_deleting) {
+        log_info("volume %u is deleted: its last write is older than the ttl of its collection", x->volume_id);
+        x->deleted++;
+    } else if (x->why[0] == '\0' && call_replicas(m, true)) {
+        return;
+    }
+    end_volume(m);
+}
+
+static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+{
+    struct expire_call *c = arg;
+    struct master_server *m = c->master;
+    struct expiry *x = &m->policies.expiry;
+
+    (void)response;
+    if (status == GRPC_UNIMPLEMENTED)
+        message = BYTES_LIT("it runs an older version");
+    if (status != GRPC_OK && x->why[0] == '\0')
+        snprintf(x->why, sizeof x->why, "%.100s does not delete it: %.*s", c->node->url, BYTES_SHOWN(message, 150));
+    free(c);
+    if (--x->calls == 0)
+        on_all_responded(m);
+}
+
+static int call_replica(struct master_server *m, struct data_node *n, const DfsPb__ExpireRequest *request)
+{
+    struct expire_call *c = malloc(sizeof *c);
+
+    if (c == NULL)
+        return DFS_ENOMEM;
+    *c = (struct expire_call){m, n};
+    int rc = data_node_call(n, m->loop, TRASH_SERVICE "Expire", &request->base, &dfs_pb__trash_response__descriptor,
+                            CALL_TIMEOUT_MS, on_response, c);
+    if (rc != 0)
+        free(c);
+    return rc;
+}
+
+/* Checks all conditions against the current state, and then calls every replica.  Returns whether a response is to come. */
+static bool call_replicas(struct master_server *m, bool deletes)
+{
+    struct expiry *x = &m->policies.expiry;
+    const struct collection_policy *p = policy_by_hash(m, x->collection);
+    DfsPb__ExpireRequest request = DFS_PB__EXPIRE_REQUEST__INIT;
+    struct set_view s;
+
+    if (m->draining || !controller_is_active(m->controller) || !raft_cluster_is_confirmed(m->raft) || lookup_may_miss(m) ||
+        !set_view_get(m->controller, x->volume_id, &s) || s.set.generation != x->generation || !has_expired(m, p, s.volume) ||
+        !knows_all_replicas(&s, x->why))
+        return false;
+    request.volume_id = x->volume_id;
+    request.collection = s.volume->layout->collection;
+    request.ttl_s = ttl_s(p);
+    request.cutoff_s = cutoff_s(m, p);
+    request.apply = x->is_deleting = deletes;
+    FOREACH_REPLICA (c, &s) {
+        int rc = call_replica(m, c->node, &request);
+
+        x->calls += rc == 0;
+        if (rc != 0)
+            snprintf(x->why, sizeof x->why, "%.100s cannot be called: %s", c->url, dfs_err_text(rc));
+    }
+    return x->calls > 0;
+}
+
+/* ---- passes ---- */
+
+/* Returns whether the pass is suspended until end_volume(). */
+static bool visit(struct master_server *m, const struct set_record *set)
+{
+    struct expiry *x = &m->policies.expiry;
+    const struct collection_policy *p = policy_by_hash(m, set->collection);
+    struct topo_volume *v = policy_sets(p, POLICY_TTL) ? topology_find(&m->topology, set->volume_id) : NULL;
+
+    x->volume_id = set->volume_id;
+    if ((set->flags & SET_IS_DELETED) || !has_expired(m, p, v) || job_begin(&m->jobs, &x->job, &expiry_kind, NULL) != 0)
+        return false;
+    x->collection = set->collection;
+    x->generation = set->generation;
+    x->why[0] = '\0';
+    if (job_take(&x->job, v) != 0 || !call_replicas(m, false))
+        end_volume(m);
+    return true;
+}
+
+static void end_pass(struct master_server *m)
+{
+    struct expiry *x = &m->policies.expiry;
+
+    for (uint32_t i = 0; i < m->policies.count; i++) {
+        struct expiry_state *state = &m->policies.states[i].expiry;
+
+        state->overdue = state->counting;
+        state->counting.volumes = 0;
+    }
+    x->is_in_pass = false;
+    x->next_pass_ms = loop_now_ms(m->loop) + (x->met_rejection ? PASS_PAUSE_AFTER_REJECTION_MS : PASS_PAUSE_MS);
+}
+
+static void on_step(void *arg)
+{
+    struct master_server *m = arg;
+    struct expiry *x = &m->policies.expiry;
+    struct set_record set;
+
+    for (uint32_t i = 0; i < SETS_PER_STEP; i++) {
+        if (!master_leads(m) || !fsm_sets_next(&raft_cluster_fsm(m->raft)->sets, x->volume_id, &set)) {
+            end_pass(m);
+            return;
+        }
+        if (visit(m, &set))
+            return;
+    }
+    loop_timer_set(&x->timer, STEP_PAUSE_MS);
+}
+
+/* The guard starts from the clock at this master's start, so that it also detects a jump before the ttl was set. */
+static void follow_clock(const struct master_server *m, const struct collection_policy *p, struct expiry_state *state)
+{
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    if (ttl_is_none(state->ttl))
+        clock_guard_set(&state->clock, (m->start_s + (now_ms - m->start_ms) / 1000) * NS_PER_S);
+    if (ttl_to_u32(state->ttl) != ttl_to_u32(p->ttl))
+        state->since_ms = now_ms;
+    state->ttl = p->ttl;
+    if (clock_guard_follow(&state->clock, ttl_s(p) * NS_PER_S))
+        log_warning("the clock has jumped ahead: the ttl of collection '%s' ignores the jump", p->collection);
+}
+
+void expiry_sweep(struct master_server *m)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    struct expiry *x = &m->policies.expiry;
+    bool has_ttl = false;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        struct policy_state *state = policy_enforces(m, &all->all[i], POLICY_TTL) ? policy_state_of(m, &all->all[i]) : NULL;
+
+        if (state != NULL)
+            follow_clock(m, &all->all[i], &state->expiry);
+        has_ttl |= state != NULL;
+    }
+    if (!has_ttl || x->is_in_pass || loop_now_ms(m->loop) < x->next_pass_ms)
+        return;
+    x->is_in_pass = true;
+    x->met_rejection = false;
+    x->volume_id = 0;
+    loop_timer_set(&x->timer, 0);
+}
+
+void expiry_init(struct master_server *m)
+{
+    loop_timer_init(&m->policies.expiry.timer, m->loop, on_step, m);
+}
+
+void expiry_stop(struct master_server *m)
+{
+    m->policies.expiry.is_in_pass = false;
+    loop_timer_release(&m->policies.expiry.timer);
+}

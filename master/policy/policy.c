@@ -1,0 +1,208 @@
+/* Looks policies up, keeps the leader's state for each, and commits changes. */
+#include "master/policy/policy.h"
+
+#include <stdio.h>
+
+#include "master/health/raft_findings.h"
+#include "master/master.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "needle/order.h"
+
+/* The time that a commit waits for the feature version to rise. */
+#define FEATURE_WAIT_MS 5000u
+
+/* ---- what a policy says ---- */
+
+const struct collection_policy *policy_find(const struct master_server *m, const char *collection)
+{
+    return fsm_policies_find_name(&raft_cluster_fsm(m->raft)->policies, collection);
+}
+
+bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field)
+{
+    return policy_sets(p, field) &&
+           ((field & (POLICY_TTL | POLICY_QUOTA)) == 0 || topology_collection_role(&m->topology, p->collection) == COLLECTION_USER);
+}
+
+bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl)
+{
+    return policy_enforces(m, p, POLICY_TTL) && (ttl_is_none(ttl) || ttl_minutes(ttl) > ttl_minutes(p->ttl));
+}
+
+bool policy_admits(const struct master_server *m, const struct volume_layout *l)
+{
+    const struct collection_policy *p = policy_find(m, l->collection);
+    uint8_t type;
+
+    if (policy_sets(p, POLICY_REPLICATION) && replica_placement_to_byte(p->replication) != replica_placement_to_byte(l->placement))
+        return false;
+    if (policy_sets(p, POLICY_DISK) &&
+        !(disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &type) && type == l->disk_type))
+        return false;
+    return !policy_shortens(m, p, l->ttl);
+}
+
+void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w)
+{
+    char replication[4], ttl[TTL_TEXT_MAX];
+
+    jsonw_put_object(w, "Policy");
+    if (policy_sets(p, POLICY_REPLICATION)) {
+        replica_placement_format(p->replication, replication);
+        jsonw_put_str(w, "Replication", replication);
+    }
+    if (policy_sets(p, POLICY_DISK))
+        jsonw_put_str(w, "Disk", disk_type_shown(p->disk));
+    if (policy_enforces(m, p, POLICY_TTL))
+        jsonw_put_string(w, "Ttl", bytes_of(ttl, ttl_format(p->ttl, ttl)));
+    if (policy_enforces(m, p, POLICY_QUOTA)) {
+        jsonw_put_u64(w, "QuotaBytes", p->quota_bytes);
+        jsonw_put_u64(w, "UsedBytes", quota_usage(m, p));
+    }
+    jsonw_object_end(w);
+}
+
+/* ---- the leader's state ---- */
+
+struct policy_state *policy_state_of(struct master_server *m, const struct collection_policy *p)
+{
+    struct policies *all = &m->policies;
+    uint32_t at = lower_bound_u64(all->states, sizeof *all->states, all->count, p->hash);
+
+    if (at < all->count && all->states[at].hash == p->hash)
+        return &all->states[at];
+    if (!master_leads(m) || !ARRAY_RESERVE(all->states, all->cap, all->count + 1))
+        return NULL;
+    memmove(&all->states[at + 1], &all->states[at], (all->count++ - at) * sizeof *all->states);
+    all->states[at] = (struct policy_state){.hash = p->hash};
+    return &all->states[at];
+}
+
+static void drop_outdated_states(struct master_server *m)
+{
+    struct policies *all = &m->policies;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < all->count && master_leads(m); i++) {
+        const struct collection_policy *p = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, all->states[i].hash);
+
+        if (!policy_sets(p, POLICY_QUOTA))
+            all->states[i].quota = (struct quota_state){0};
+        if (!policy_sets(p, POLICY_TTL))
+            all->states[i].expiry = (struct expiry_state){0};
+        if (p != NULL)
+            memmove(&all->states[kept++], &all->states[i], sizeof *all->states);
+    }
+    all->count = kept;
+}
+
+/* ---- commits ---- */
+
+static bool log_has_policies(const struct master_server *m)
+{
+    return raft_cluster_fsm(m->raft)->feature_version >= FEATURE_POLICIES;
+}
+
+int policy_check_masters(const struct master_server *m, char why[RAFT_TEXT_MAX])
+{
+    const struct raft_view *view = raft_view(m->raft);
+    int rc = 0;
+
+    for (const struct raft_member *o = view->members; o < view->members + view->member_count && !log_has_policies(m); o++) {
+        if (o->up && o->feature_version < FEATURE_POLICIES) {
+            snprintf(why, RAFT_TEXT_MAX, "the master %s runs a version without policies: upgrade all masters first",
+                     master_name(o->address).text);
+            return DFS_EUNSUPPORTED;
+        }
+        if (!o->up) {
+            snprintf(why, RAFT_TEXT_MAX, "the first policy needs all masters to be up, and %s is down",
+                     master_name(o->address).text);
+            rc = DFS_EUNAVAILABLE;
+        }
+    }
+    return rc;
+}
+
+void policies_want_feature(struct master_server *m)
+{
+    m->policies.feature_wanted_until_ms = loop_now_ms(m->loop) + FEATURE_WAIT_MS;
+    raft_cluster_want_policies(m->raft, true);
+}
+
+static int propose(struct master_server *m, const struct policy_commit *c)
+{
+    return raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_POLICY, .policy_change = c->change}, c->done, c->arg);
+}
+
+int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX])
+{
+    int rc = policy_check_masters(m, why);
+
+    if (rc != 0)
+        return rc;
+    if (m->draining || log_has_policies(m)) {
+        rc = m->draining ? DFS_ECANCELLED : propose(m, c);
+        snprintf(why, RAFT_TEXT_MAX, "%s", rc == DFS_ECANCELLED ? "the master is stopping" : dfs_err_text(rc));
+        return rc;
+    }
+    policies_want_feature(m);
+    c->until_ms = m->policies.feature_wanted_until_ms;
+    LIST_INSERT_HEAD(&m->policies.waiting, c, entry);
+    return 0;
+}
+
+static void advance_commits(struct master_server *m, bool is_stopping)
+{
+    for (struct policy_commit *c = LIST_FIRST(&m->policies.waiting), *next; c != NULL; c = next) {
+        bool may_propose = master_leads(m) && !is_stopping;
+
+        next = LIST_NEXT(c, entry);
+        if (may_propose && !log_has_policies(m) && loop_now_ms(m->loop) < c->until_ms)
+            continue;
+        LIST_REMOVE(c, entry);
+        if (!may_propose)
+            c->done(c->arg, DFS_ECANCELLED, "this master is no longer the leader: try again");
+        else if (!log_has_policies(m))
+            c->done(c->arg, DFS_ETIMEOUT, "the masters have not raised their feature version: see `dfs cluster status`");
+        else if (propose(m, c) != 0)
+            c->done(c->arg, DFS_ECANCELLED, "the Raft log cannot take an entry now: try again");
+    }
+}
+
+/* ---- the master's calls ---- */
+
+void policies_init(struct master_server *m)
+{
+    expiry_init(m);
+}
+
+void policies_update(struct master_server *m)
+{
+    advance_commits(m, false);
+    /* A request that has failed must not raise the feature version later. */
+    raft_cluster_want_policies(m->raft, loop_now_ms(m->loop) < m->policies.feature_wanted_until_ms);
+    drop_outdated_states(m);
+    policy_limits_update(m, &m->policies.limits);
+}
+
+void policies_sweep(struct master_server *m)
+{
+    policies_update(m);
+    if (!master_leads(m) || m->draining)
+        return;
+    quota_sweep(m);
+    expiry_sweep(m);
+}
+
+void policies_stop(struct master_server *m)
+{
+    advance_commits(m, true);
+    expiry_stop(m);
+}
+
+void policies_release(struct policies *p)
+{
+    free(p->states);
+    policy_limits_release(&p->limits);
+}

@@ -1,0 +1,82 @@
+/* The collections' policies as the master enforces them (DESIGN.md).  master/raft/fsm_policies.h defines what is stored.
+ *
+ * Runs on the master's loop. */
+#ifndef DFS_MASTER_POLICY_POLICY_H
+#define DFS_MASTER_POLICY_POLICY_H
+
+#include <sys/queue.h>
+
+#include "master/policy/expiry.h"
+#include "master/policy/limits.h"
+#include "master/policy/quota.h"
+#include "master/raft/raft_cluster.h"
+#include "net/text/jsonw.h"
+
+struct volume_layout;
+
+/* What the leader knows about a policy beyond the Raft log. */
+struct policy_state {
+    uint64_t hash;
+    struct quota_state quota;
+    struct expiry_state expiry;
+};
+
+/* A change on its way into the Raft log.  The caller owns it, and keeps it valid until done() is called. */
+struct policy_commit {
+    struct policy_change change;
+    raft_done_fn *done;
+    void *arg;
+
+    /* private */
+    uint64_t until_ms;
+    LIST_ENTRY(policy_commit) entry;
+};
+
+/* Zeroed memory is its initial state. */
+struct policies {
+    struct policy_state *states; /* by ascending hash; empty on a follower */
+    uint32_t count, cap;
+    LIST_HEAD(, policy_commit) waiting; /* for FEATURE_POLICIES */
+    uint64_t feature_wanted_until_ms;
+    uint32_t usage_entries;             /* proposed by quota.c, and not yet committed */
+    struct policy_limits limits;
+    struct expiry expiry;
+};
+
+/* Call it once the master has its loop. */
+void policies_init(struct master_server *m);
+/* Call it when the Raft cluster's view or state has changed. */
+void policies_update(struct master_server *m);
+/* Call it every MASTER_SWEEP_MS. */
+void policies_sweep(struct master_server *m);
+/* Call it after the loop has ended.  Fails the commits that wait. */
+void policies_stop(struct master_server *m);
+/* Frees its memory. */
+void policies_release(struct policies *p);
+
+/* The committed policy, or NULL.  Valid for the current step of the loop. */
+const struct collection_policy *policy_find(const struct master_server *m, const char *collection);
+/* Whether the policy, which may be NULL, sets the field and is enforced.  A ttl or a quota is not enforced if the gateways have
+ * taken the collection's name since it was set. */
+bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field);
+/* Whether the policy enforces a ttl that is shorter than this one, which may be none. */
+bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl);
+/* Whether the policy of the layout's collection lets new files go to that layout. */
+bool policy_admits(const struct master_server *m, const struct volume_layout *l);
+/* The leader's state of a committed policy, which is created on first use.  NULL on a follower, or if out of memory.  Valid until
+ * the next call, or the end of the loop's step. */
+struct policy_state *policy_state_of(struct master_server *m, const struct collection_policy *p);
+
+/* Writes the member "Policy" of the open object, without the settings that are not enforced.  p may be NULL. */
+void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w);
+
+/* Makes the leader move to FEATURE_POLICIES if all masters support it within the next few seconds. */
+void policies_want_feature(struct master_server *m);
+/* Commits c->change on the leader, after raising the feature version if necessary.  Returns 0 and calls c->done later, with the
+ * errors of raft_done_fn or DFS_ETIMEOUT.  Otherwise it writes the cause to `why`, and returns DFS_EUNSUPPORTED (a master is too
+ * old), DFS_EUNAVAILABLE (the version of a master is unknown, because it is down), DFS_ENOMEM or DFS_ECANCELLED. */
+int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX]);
+/* The first two of those errors, without committing anything. */
+int policy_check_masters(const struct master_server *m, char why[RAFT_TEXT_MAX]);
+
+#endif

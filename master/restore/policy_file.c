@@ -1,0 +1,80 @@
+/* Reads and writes files of policies. */
+#include "master/restore/policy_file.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/disk.h"
+
+#define MAGIC          UINT64_C(0x444653504f4c4359) /* "DFSPOLCY" */
+#define FORMAT         1u
+#define CRC_BYTES      4u
+#define FILE_BYTES_MAX (16u << 20)
+
+static void code_header(struct codec *c)
+{
+    uint64_t magic = MAGIC;
+    uint32_t format = FORMAT;
+
+    codec_u64(c, &magic);
+    codec_require(c, magic == MAGIC);
+    codec_u32(c, &format);
+    if (c->rc == 0 && format != FORMAT)
+        c->rc = DFS_EVERSION;
+}
+
+int policy_file_decode(struct bytes in, struct fsm_policies *out)
+{
+    if (in.n < CRC_BYTES || crc32c(0, in.p, in.n - CRC_BYTES) != be32_get(in.p + in.n - CRC_BYTES))
+        return DFS_ECORRUPT;
+    struct codec c = codec_reader(bytes_of(in.p, in.n - CRC_BYTES));
+
+    code_header(&c);
+    while (c.rc == 0 && c.in.n != 0) {
+        struct policy_change change = {0};
+
+        policy_change_code(&c, &change);
+        if (c.rc == 0)
+            c.rc = fsm_policies_apply(out, &change);
+    }
+    return c.rc;
+}
+
+static int path_of(const char *dir, const char *name, char out[PATH_MAX])
+{
+    return snprintf(out, PATH_MAX, "%s/%s", dir, name) < PATH_MAX ? 0 : DFS_ETOOBIG;
+}
+
+int policy_file_read(const char *dir, const char *name, struct fsm_policies *out)
+{
+    char path[PATH_MAX], *content = NULL;
+    size_t n = 0;
+    int rc = path_of(dir, name, path);
+
+    if (rc == 0)
+        rc = disk_read_file(path, FILE_BYTES_MAX, &content, &n);
+    if (rc == 0)
+        rc = policy_file_decode(bytes_of(content, n), out);
+    free(content);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int policy_file_write(const char *dir, const char *name, const struct fsm_policies *p)
+{
+    struct codec c = {0};
+    char path[PATH_MAX];
+    int rc = path_of(dir, name, path);
+
+    if (rc != 0 || p->count == 0)
+        return rc != 0 ? rc : disk_unlink(path);
+    code_header(&c);
+    for (uint32_t i = 0; i < p->count; i++)
+        policy_change_code(&c, &(struct policy_change){POLICY_FIELDS, p->all[i]});
+    codec_u32(&c, &(uint32_t){crc32c(0, c.out, c.n)});
+    rc = c.rc != 0 ? c.rc : disk_replace_file(path, c.out, c.n);
+    codec_release(&c);
+    return rc;
+}

@@ -1,0 +1,272 @@
+#!/usr/bin/env python3
+"""`dfs collection set`: a policy governs new files, limits a collection's size and age, and survives elections and restores.
+it waits"""
+import json
+import os
+import pathlib
+import shutil
+import struct
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, form, json_of, metric
+from kit.cluster import ReplicaCluster
+from kit.manual import commands
+from kit.node import Master, Server
+from kit.release import released_program
+from kit.s3.servers import S3Gateway, S3Server
+from kit.system import ROOT, preload, run, temp_dir
+
+DAY_S = 86400
+
+
+def dfs(s, *words):
+    return run([o.dfs, *words, '-master=' + s.masters])
+
+
+def set_policy(s, *words):
+    """The output of a change that must succeed.  The first policy is rejected while a master seems to be down."""
+    return s.wait(f'the policy {words}', lambda: (r := dfs(s, 'collection', 'set', *words))[0] == 0 and r[1],
+                  explain=lambda: dfs(s, 'collection', 'set', *words)[1])
+
+
+def policy_of(s, collection):
+    return s.wait('the policy', lambda: 'Policy' in (doc := s.ask_leader('/col/policy?collection=' + collection)) and doc)['Policy']
+
+
+def volume_of(fid):
+    return int(fid.split(',')[0])
+
+
+def settings_of(s, fid):
+    """The replication and the ttl in the superblock of the file's volume."""
+    path = s.wait('the volume', lambda: next((v.made_dats()[volume_of(fid)] for v in s.servers() if volume_of(fid) in v.made_dats()), None))
+    block = path.read_bytes()[:4]
+    return f'{block[1]:03d}', f'{block[2]}{" mhdwMy"[block[3]]}' if block[2] else ''
+
+
+def assign_reason(master, collection):
+    return ask(master.master, '/dir/assign?collection=' + collection)[1].get('x-dfs-reason')
+
+
+def findings(s, kind):
+    return [f for f in s.ask_leader('/cluster/health').get('Findings', []) if f['Kind'] == kind]
+
+
+def wrong_changes_are_rejected_in_one_line(c):
+    with ReplicaCluster(o.dfs, servers=2).up() as s:
+        s.put(b'x', '000', 'collection=photos')
+        for words, status, cause in (
+                (['photos'], 2, '-replication'), (['photos', '-quota=1x'], 2, 'size'), (['photos', '-ttl=3q'], 2, 'time to live'),
+                (['photos', '-replication=abc'], 2, 'placement'), (['-quota=1g'], 2, 'name one collection'),
+                (['a b\n', '-quota=1g'], 1, 'invalid collection name'), (['photos', '-disk=nvme'], 1, 'known types: hdd'),
+                (['photos', '-replication=002', '-force'], 1, 'cannot store replication 002'), (['photos', '-replication=010'], 1, 'rack')):
+            got, said = dfs(s, 'collection', 'set', *words)
+            c.ok(f'{words}', got == status and cause in said and said.count('\n') == 1, (got, said))
+        path = '/col/policy?collection=photos&'
+        c.equal('an empty value is not 000', ask(s[0].master, path + 'replication=&apply=true', 'POST')[0], 400)
+        c.equal('a GET changes nothing', ask(s[0].master, path + 'quota=1&apply=true')[0], 405)
+        said = dfs(s, 'collection', 'set', 'photos', '-replication=001', '-dryRun')[1]
+        c.ok('a dry run states the effect', '1 volume' in said and 'would be converted' in said, said)
+        c.ok('a mistyped name is evident', "no collection is named 'phots'" in dfs(s, 'collection', 'set', 'phots', '-ttl=1d', '-dryRun')[1])
+        set_policy(s, 'photos', '-quota=none')
+        c.equal('none of this raises the feature version', s.ask_leader('/vol/sets')['Level'], 2)
+
+
+def the_policy_governs_every_path(c):
+    with ReplicaCluster(o.dfs, masters=3, servers=2).up() as s:
+        old = s.put(b'old', '000', 'collection=photos')
+        c.ok('the command follows the conversion', 'All volumes' in set_policy(s, 'photos', '-replication=001', '-ttl=3d'))
+        c.equal('the old volume has two replicas', len(s.full(volume_of(old))), 2)
+        for master in s.nodes:
+            fids = {a['fid'] for _ in range(30) if 'fid' in (a := master.assign('collection=photos&replication=000'))}
+            c.equal(f'assigns at {master}', {settings_of(s, fid) for fid in fids}, {('001', '3d')})
+        body, headers = form(b'x')
+        for name, address, path in (('/submit', s[0].master, '/submit'), ('an upload without an id', s.servers()[0].volume, '/submit')):
+            fid = s.wait(name, lambda a=address, p=path: json_of(ask(a, p + '?collection=photos&ttl=1y', 'POST', body, headers)[2]).get('fid'))
+            c.equal(name, settings_of(s, fid), ('001', '3d'))
+        c.equal('a shorter ttl is kept', settings_of(s, s.put(b'x', '000', 'collection=photos&ttl=1h')), ('001', '1h'))
+        fid, server = s.assign('000', 'collection=photos&ttl=1y')
+        s.wait('an upload with a longer ttl', lambda: server.write(fid + '?ttl=1y', b'x') == 201)
+        before = set(s.sets())
+        s.wait('a growth', lambda: s.ask_leader('/vol/grow?count=1&collection=photos&replication=000').get('count'))
+        grown = s.wait('its set', lambda: set(s.sets()) - before)
+        c.equal('/vol/grow', {settings_of(s, f'{v},') for v in grown}, {('001', '3d')})
+        c.equal('other collections are not affected', settings_of(s, s.put(b'x', '000')), ('000', ''))
+        c.ok('removing a ttl says what remains', 'still expire' in set_policy(s, 'photos', '-ttl=none'))
+        c.equal('only the named field changes', policy_of(s, 'photos'), {'Replication': '001'})
+        s.wait('the removal', lambda: ask(s.leader().master, '/col/delete?collection=photos')[0] in (204, 400))
+        c.equal('a dropped collection keeps its policy', policy_of(s, 'photos'), {'Replication': '001'})
+        set_policy(s, 'photos', '-replication=none')
+        c.equal('a policy without fields is removed', s.ask_leader('/col/policy').get('Policies', []), [])
+
+
+def a_quota_holds_through_failures(c):
+    with ReplicaCluster(o.dfs, masters=3, servers=2).up() as s:
+        set_policy(s, 'photos', '-quota=1m')
+        early, server = s.assign('000', 'collection=photos')
+        big = s.put(b'x' * (1536 << 10), '000', 'collection=photos')
+        s.wait('the quota at every master', lambda: all(assign_reason(m, 'photos') == 'quota' for m in s.nodes))
+        s.wait('the quota at the volume server', lambda: server.write(early, b'x') == 406)
+        source = pathlib.Path(temp_dir(), 'f')
+        source.write_bytes(b'x')
+        status, said = run([o.dfs, 'upload', '-master=' + s.masters, '-collection=photos', str(source)])
+        c.ok('the error says all', status == 1 and all(x in said for x in ("'photos'", '1.5 MiB', '1.0 MiB', 'one heartbeat',
+                                                                           'dfs collection set photos -quota')), said)
+        s.wait('the finding', lambda: findings(s, 'quota'))
+        s.wait('the metric', lambda: metric(s.leader().master, 'dfs_master_collection_quota_bytes', {'collection': 'photos'}) == 1 << 20)
+        s.put(b'other collections take files', '000')
+
+        holder = s.full(volume_of(big))[0].kill()
+        s.wait('the loss of the server', lambda: holder.volume not in s.leader().nodes())
+        c.ok('offline volumes count', s.holds(lambda: 'fid' not in s[0].assign('collection=photos'), 3))
+        for master in s.nodes:
+            master.restart()
+        s.wait('the quota under masters that never saw the volume', lambda: assign_reason(s.leader(), 'photos') == 'quota')
+        c.ok('which goes on holding', s.holds(lambda: 'fid' not in s[0].assign('collection=photos'), 3))
+        holder.start()
+        s.wait('a delete', lambda: holder.delete(big) in (202, 404) and holder.read(big) == 404)
+        s.put(b'a delete frees the quota without a vacuum', '000', 'collection=photos')
+        s.wait('the end of the finding', lambda: not findings(s, 'quota'))
+        set_policy(s, 'photos', '-quota=0')
+        c.equal('-quota 0 removes it', policy_of(s, 'photos'), {})
+
+
+def old_volumes_expire_into_the_trash(c):
+    shift = pathlib.Path(temp_dir(), 'shift')
+
+    def shift_clocks(days):
+        with open(shift, 'r+b') as f:
+            f.write(struct.pack('q', days * DAY_S))
+
+    def restart_with_file_times(days_ago):
+        s.end()
+        for path in (path for v in s.volume_nodes for path in v.dats().values()):
+            os.utime(path, (time.time() - days_ago * DAY_S,) * 2)
+        shift_clocks(0)
+
+    def is_stored(fid):
+        return any(volume_of(fid) in v.dats() for v in s.volume_nodes)
+
+    shift.write_bytes(struct.pack('q', -10 * DAY_S))
+    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h'], env=env) as s:
+        s.up()
+        old, single = s.put(b'old', '001', 'collection=logs'), s.put(b'single', '000', 'collection=logs&ttl=1y')
+        other = s.put(b'other', '001', 'collection=photos')
+        restart_with_file_times(10)
+        young = s.up().put(b'young', '002', 'collection=logs')
+        restart_with_file_times(10)
+        s.up().converge()
+        status, said = dfs(s, 'collection', 'set', 'logs', '-ttl=5d')
+        c.ok('a ttl that deletes files needs -force', status == 1 and '-force' in said and policy_of(s, 'logs') == {}, said)
+        offline = next(v for v in s.full(volume_of(old)) if v not in s.full(volume_of(single))).kill()
+        set_policy(s, 'logs', '-ttl=5d', '-force')
+        s.wait('the expiry of the volume with a longer ttl', lambda: not is_stored(single))
+        s.wait('the finding', lambda: findings(s, 'expiry'))
+        c.equal('a volume with an offline replica is kept', sum(volume_of(old) in v.dats() for v in s.volume_nodes), 2)
+        offline.start()
+        s.wait('the expiry of the replicated volume', lambda: not is_stored(old))
+        s.wait('the rejection of the young volume', lambda: any('younger' in json.dumps(f) for f in findings(s, 'expiry')))
+        c.ok('a wrong file time deletes nothing', is_stored(young))
+        status, said = dfs(s, 'undo', '-collection=logs')
+        c.ok('undo restores both', status == 0 and '2 volumes' in said, said)
+        s.converge()
+        c.equal('with their files', [s.full(volume_of(fid))[0].read(fid) for fid in (old, single)], [b'old', b'single'])
+        s.end()
+        s.up().converge()
+        s.wait('a whole pass', lambda: findings(s, 'expiry'))
+        c.ok('restored volumes are kept, also after a restart', is_stored(old) and is_stored(single))
+        shift_clocks(30)
+        c.ok('a jump of all clocks deletes nothing', s.holds(lambda: all(map(is_stored, (old, single, young, other))), 4))
+
+
+def a_backup_carries_the_policies(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        s.put(b'x', '000', 'collection=photos')
+        set_policy(s, 'photos', '-replication=000', '-disk=hdd', '-ttl=2y', '-quota=1t')
+        set_policy(s, '', '-quota=5g')
+        backup = temp_dir()
+        s.wait('a backup', lambda: dfs(s, 'backup', backup)[0] == 0, explain=lambda: dfs(s, 'backup', backup)[1])
+    server = Server(o.dfs, wait=False).abort()
+    damaged = pathlib.Path(backup, 'dfs.policies')
+    intact = damaged.read_bytes()
+    damaged.write_bytes(intact[:-5] + b'?' + intact[-4:])
+    status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), backup])
+    c.ok('a damaged file stops the restore', status == 1 and 'dfs.policies' in said, said)
+    damaged.write_bytes(intact)
+    server.data = temp_dir()
+    status, said = run([o.dfs, 'restore', '-dir=' + server.data, backup])
+    c.ok('the restore', status == 0 and '2 collections' in said, said)
+    for start in ('first', 'second'):
+        server.start().wait_ready()
+        listed = {p['Collection']: {k: v for k, v in p['Policy'].items() if k != 'UsedBytes'} for p in server.get('/col/policy')['Policies']}
+        c.equal(f'the policies at the {start} start', listed,
+                {'': {'QuotaBytes': 5 << 30}, 'photos': {'Replication': '000', 'Disk': 'hdd', 'Ttl': '2y', 'QuotaBytes': 1 << 40}})
+        server.wait('a write', lambda: server.put(b'y', assign='collection=photos'))
+        server.abort()
+
+
+def the_manual_works(c):
+    with ReplicaCluster(o.dfs, servers=2).up() as s:
+        s.put(b'x', '000', 'collection=photos')
+        directory = temp_dir()
+        os.symlink(os.path.abspath(o.dfs), f'{directory}/dfs')
+        status, said = run(['bash', '-ec', commands('docs/administration.md', "Set a collection's policy")],
+                           env={'PATH': f'{directory}:{os.environ["PATH"]}', 'DFS_MASTER': s.masters})
+        c.ok('the commands', status == 0 and policy_of(s, 'photos') == {'Replication': '001'}, said)
+
+
+def the_gateway_collections_take_no_limits(c):
+    with S3Server(o.dfs) as server:
+        server.start().wait_serving()
+        for collection in ('dfs-log', 'dfs-data', 's3'):
+            for setting in ('-ttl=1d', '-quota=1g'):
+                status, said = dfs(server, 'collection', 'set', collection, setting, '-force')
+                c.ok(f'{collection} {setting}', status == 1 and 'cannot have' in said, said)
+
+
+def a_quota_from_before_s3_does_not_stop_it(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        for collection in ('dfs-log', 'dfs-data', 's3'):
+            set_policy(s, collection, '-quota=1', '-ttl=1m')
+        with S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
+            c.equal('requests', [s3.put('photos').status, *(s3.put('photos', str(i), bytes(1 << 20)).status for i in range(3))], [200] * 4)
+        c.equal('the policy is not enforced', policy_of(s, 's3'), {})
+
+
+def an_old_master_is_named(c):
+    with ReplicaCluster(o.dfs, masters=3, servers=1) as s:
+        old = s[2]
+        old.dfs = released_program('184e384')
+        s.up(0)
+
+        def rejection():
+            if s.leader() is old:
+                s.command('transfer', s[0].master)
+            status, said = dfs(s, 'collection', 'set', 'photos', '-quota=1g')
+            return status == 1 and 'without policies' in said and said
+        c.ok('in one line', old.master in (said := s.wait('the rejection', rejection)) and said.count('\n') == 1, said)
+        c.ok('the feature version stays', s.ask_leader('/vol/sets').get('Level', 0) < 5)
+
+
+def the_first_format_is_opened(c):
+    directory = temp_dir()
+    master = Master(o.dfs, directory, wait=False).abort()
+    shutil.rmtree(master.mdir, ignore_errors=True)
+    shutil.copytree(f'{ROOT}/tests/fixtures/released/policies', master.mdir)
+    listed = master.start().wait('the policies', lambda: master.get('/col/policy').get('Policies'))
+    master.abort()
+    c.equal('the policies', {p['Collection']: p['Policy'].get('QuotaBytes') or p['Policy'] for p in listed},
+            {'photos': {'Replication': '000', 'Disk': 'hdd', 'Ttl': '2y'}, '': 5 << 30})
+
+
+o = arguments(__doc__)
+checks = Checks()
+run_cases(checks, [wrong_changes_are_rejected_in_one_line, the_policy_governs_every_path, a_quota_holds_through_failures,
+                   old_volumes_expire_into_the_trash, a_backup_carries_the_policies, the_manual_works,
+                   the_gateway_collections_take_no_limits, a_quota_from_before_s3_does_not_stop_it, an_old_master_is_named,
+                   the_first_format_is_opened], at_once=4)
+checks.done()
