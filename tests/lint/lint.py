@@ -66,8 +66,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'tools/tools',
     'tools/choice',
     'injected_bugs',
-,
-    'move/store_move')}
+    'move/store_move',
+)}
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
