@@ -31,9 +31,10 @@ static bool is_broken(const struct replica_view *c)
     return c->report->state == STATE(BROKEN);
 }
 
+/* A heartbeat may show the replica in another directory before its server has reported that this is a local move. */
 static bool has_stepped_down(const struct set_view *s, const struct replica_view *c)
 {
-    return is_deleted(c) || c->elsewhere || says(s, c, STATE(STEPPED_DOWN)) || says(s, c, STATE(BROKEN)) ||
+    return is_deleted(c) || (c->elsewhere && c->heard) || says(s, c, STATE(STEPPED_DOWN)) || says(s, c, STATE(BROKEN)) ||
            says(s, c, STATE(ABSENT));
 }
 

@@ -447,6 +447,19 @@ static void the_set_follows_only_a_move_that_is_vouched_for(void **state)
     assert_false(judge_switch(2, MANAGED | SET_IS_UNCONFIRMED, "F F", 9, GENERATION).follows_move);
 }
 
+static void a_member_in_another_directory_stays_until_its_server_has_reported(void **state)
+{
+    struct decision v;
+
+    (void)state;
+    for (int heard = 0; heard < 2; heard++) {
+        build_view(2, MANAGED, heard ? "F F-" : "F F?");
+        s.replicas[1].elsewhere = true;
+        rules_judge(&s, &v);
+        assert_int_equal(set_record_role(&v.set, 2), heard ? ROLE_EXPECTED : ROLE_FULL);
+    }
+}
+
 static void a_move_begins_only_in_a_quiet_set(void **state)
 {
     static const char *const rejected[] = {"F F?", "F F I", "I F", "Fs F", "Fr F"};
@@ -489,6 +502,7 @@ int main(void)
                                        cmocka_unit_test(the_log_names_the_member_that_leaves_until_its_move_has_ended),
                                        cmocka_unit_test(an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers),
                                        cmocka_unit_test(the_set_follows_only_a_move_that_is_vouched_for),
+                                       cmocka_unit_test(a_member_in_another_directory_stays_until_its_server_has_reported),
                                        cmocka_unit_test(a_move_begins_only_in_a_quiet_set),
                                        cmocka_unit_test(what_a_move_has_left_does_not_count_as_moved_by_hand),
                                        cmocka_unit_test(whatever_servers_say)};
