@@ -34,6 +34,14 @@ def give_disks(node, *directories):
     return paths
 
 
+def give_a_bad_disk(node):
+    """(a directory that can fail, another one, the file that names the fault)."""
+    bad, good = give_disks(node, 'bad', 'good')
+    control = pathlib.Path(node.directory, 'fault')
+    node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(control), 'BAD_DISK_DIR': bad}
+    return bad, good, control
+
+
 def volumes_in(directory):
     return {int(m[1]) for name in os.listdir(directory) if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', name))}
 
@@ -167,9 +175,7 @@ def the_drains_of_a_disk_and_its_server_are_separate(c):
 def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER) as s:
         node = s.volume_nodes[0]
-        bad, good = give_disks(node, 'bad', 'good')
-        control = pathlib.Path(node.directory, 'fault')
-        node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(control), 'BAD_DISK_DIR': bad}
+        bad, good, control = give_a_bad_disk(node)
         files = fill(s.up(), 3, '002')
         s.converge()
         control.write_text(fault)
@@ -188,9 +194,7 @@ def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
 def the_only_replica_is_never_discarded(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node, = s.volume_nodes
-        bad, good = give_disks(node, 'bad', 'good')
-        control = pathlib.Path(node.directory, 'fault')
-        node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(control), 'BAD_DISK_DIR': bad}
+        bad, good, control = give_a_bad_disk(node)
         files = fill(s.up(0), 1, '000')
         s.wait('the dry run', lambda: '1 replica' in dfs(s, 'disk drain', node.volume, bad, '-dryRun')[1])
         control.write_text('EIO read .dat')
@@ -199,6 +203,24 @@ def the_only_replica_is_never_discarded(c):
         control.unlink()
         node.restart()
         s.wait('the drain', lambda: dfs(s, 'disk drain', node.volume, bad)[0] == 0)
+        check_files(c, s, files, 1)
+
+
+def the_only_replica_is_rescued_from_a_disk_that_cannot_write(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, = s.volume_nodes
+        bad, good, control = give_a_bad_disk(node)
+        files = fill(s.up(0), 1, '000')
+        fid = next(iter(files))
+        control.write_text('EIO write')
+        s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
+        status, said = dfs(s, 'disk drain', node.volume, bad)
+        c.ok('the drain', status == 0 and 'may be removed' in said and volume_of(fid) in volumes_in(good), said)
+        check_files(c, s, files, 1)
+        files[fid] = b'newer'
+        s.wait('an overwrite', lambda: node.write(fid, files[fid]) in (201, 204))
+        control.unlink()  # the old files are still there
+        node.restart().wait_loaded()
         check_files(c, s, files, 1)
 
 
@@ -253,5 +275,6 @@ def a_new_disk_gets_its_share(c):
 checks = Checks()
 run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault) for fault in ('hang all', 'EIO write', 'EIO read .dat')] +
           [the_named_replica_moves, a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
-           the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded, a_new_disk_gets_its_share], at_once=5)
+           the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
+           the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share], at_once=5)
 checks.done()

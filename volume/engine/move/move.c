@@ -211,7 +211,8 @@ static int await_disks(struct move *m)
     int rc;
 
     while ((rc = move_check(&m->copy)) == 0 &&
-           (disk_location_no_write(m->source->location) | disk_location_no_write(m->target->location)) != 0)
+           (disk_location_no_write(m->source->location) == VOLUME_DISK_STALLED ||
+            disk_location_no_write(m->target->location) != 0))
         clock_sleep_ms(STALL_STEP_MS);
     return rc;
 }

@@ -35,9 +35,11 @@ static int fail_at(struct move_copy *c, int rc, const char *verb, const struct v
     return move_fail(c, rc, "cannot %s '%s': %s", verb, v->location->dir_as_given, dfs_err_text(rc));
 }
 
+/* A disk that fails only with errors may still be readable, and a drain is the last chance for a single replica on it. */
 static int check_location(struct move_copy *c, const struct disk_location *loc)
 {
-    bool in_service = (disk_location_no_write(loc) & VOLUME_DISK_FAILED) == 0 && !atomic_load(&loc->offline) &&
+    bool is_rescued = loc == c->view.volume->location && atomic_load(&loc->draining) && !disk_monitor_hangs(loc->monitor);
+    bool in_service = ((disk_location_no_write(loc) & VOLUME_DISK_FAILED) == 0 || is_rescued) && !atomic_load(&loc->offline) &&
                       loc->state == DIR_IN_USE;
 
     if (in_service)
