@@ -106,6 +106,7 @@ static bool take_page(struct list_reader *r, struct bytes body, char next[ADDR_T
         take(arg, entry);
     if (r->warning[0] == '\0')
         copy_member(&page, "Warning", r->warning, sizeof r->warning);
+    r->is_local = bytes_eq(list_entry_get(&page, "Local"), BYTES_LIT("true"));
     copy_member(&page, "Next", next, ADDR_TEXT_MAX);
     return true;
 }
@@ -120,7 +121,7 @@ int list_reader_fetch(struct list_reader *r, const struct admin_target *target, 
         struct admin_target page = *target;
 
         admin_target_text(&page, "after", after[0] != '\0' ? after : NULL);
-        admin_target_flag(&page, "local", r->warning[0] != '\0'); /* without a leader, each page would wait for one */
+        admin_target_flag(&page, "local", r->is_local); /* without a leader, each page would wait for one */
         status = fetch_page(&r->admin, &page, &body);
         if (status == 0 && !take_page(r, bytes_of(body.data, body.len), after, take, arg))
             status = tool_complain(r->admin.tool, "the master's response is not a list of %s", r->format->array);

@@ -44,6 +44,7 @@ struct list_reader {
     struct table table;
     struct text_buffer scratch;
     uint64_t printed;  /* entries */
+    bool is_local;     /* the last page came from a master that is not the leader */
     char warning[256]; /* the master's reason why the list may be incomplete; or "" */
 };
 

@@ -253,7 +253,7 @@ static void offer_collection(struct table *table, const struct collection_entry 
     const char *used_by = e->role == COLLECTION_USER ? "" : e->role == COLLECTION_S3 ? "S3" : "virtual disks and S3";
     char state[COLLECTION_CELL_MAX] = "", replications[COLLECTION_CELL_MAX] = "", policy[COLLECTION_CELL_MAX] = "";
     struct table_row row = {
-        .severity = is_offline ? SEVERITY_UNREADABLE : e->states & 1u << COLLECTION_OVER_QUOTA ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .severity = is_offline ? SEVERITY_UNREADABLE : SEVERITY_FINE,
         .cells = {{.text = name}, {.text = state}, {.text = used_by}, {.text = replications},
                   {.number = e->usage.volumes + e->offline_volumes}, {.number = e->usage.files}, {.number = e->live_bytes},
                   {.number = e->usage.disk_bytes}, {.text = policy}},

@@ -116,7 +116,7 @@ static bool describe(struct master_server *m, const struct found_collection *c, 
     e->offline_volumes = count_offline(m, e);
     e->live_bytes = e->usage.bytes - min_u64(e->usage.bytes, e->usage.volumes * SUPERBLOCK_BYTES);
     if (fsm->feature_version >= FEATURE_SETS ? e->offline_volumes > 0 : c->had_offline_layout && m->topology.nodes_away > 0)
-        e->states = e->usage.volumes > 0 ? 1u << COLLECTION_OK | 1u << COLLECTION_PARTLY_UNAVAILABLE : 1u << COLLECTION_UNAVAILABLE;
+        e->states = e->usage.volumes > 0 ? 1u << COLLECTION_PARTLY_UNAVAILABLE : 1u << COLLECTION_UNAVAILABLE;
     else
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_OK : 1u << COLLECTION_EMPTY;
     if (e->policy == NULL)

@@ -13,10 +13,10 @@
 
 struct master_server;
 
-/* A collection is in one of the first three states, and in any of the others. */
+/* A collection is in one of the first four states, and in any of the others. */
 enum collection_state {
-    COLLECTION_OK, COLLECTION_EMPTY, COLLECTION_UNAVAILABLE,
-    COLLECTION_PARTLY_UNAVAILABLE, COLLECTION_CONVERTING, COLLECTION_OVER_QUOTA,
+    COLLECTION_OK, COLLECTION_EMPTY, COLLECTION_UNAVAILABLE, COLLECTION_PARTLY_UNAVAILABLE,
+    COLLECTION_CONVERTING, COLLECTION_OVER_QUOTA,
 };
 /* Their names, and a NULL. */
 extern const char *const collection_state_names[];

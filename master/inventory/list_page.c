@@ -152,7 +152,7 @@ static const char *why_incomplete(const struct list_page *p)
     const struct master_server *m = p->master;
 
     if (!master_leads(m))
-        return "no leader responds, so the list shows only what one master knows";
+        return "no leader has responded, so the list shows only what one master knows";
     if (p->kind->is_of_volumes && !controller_is_active(m->controller) && m->topology.nodes_away > 0)
         return "a volume server is down, and the volumes that only it has are missing from the list";
     if (lookup_may_miss(m) || (controller_is_active(m->controller) && !planner_ready(m->repair)))
@@ -167,6 +167,8 @@ void list_page_end(struct list_page *p)
     jsonw_array_end(&p->w);
     if (p->next[0] != '\0')
         jsonw_put_str(&p->w, "Next", p->next);
+    if (!master_leads(p->master))
+        jsonw_put_bool(&p->w, "Local", true);
     if (warning != NULL)
         jsonw_put_str(&p->w, "Warning", warning);
     jsonw_object_end(&p->w);

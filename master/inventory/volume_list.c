@@ -224,26 +224,25 @@ static void put_contents(struct jsonw *w, const struct topology *t, const struct
     jsonw_put_u64(w, "Files", replica_live_files(largest));
 }
 
-/* NULL if the name is not known. */
-static const char *collection_of(const struct list_page *p, const struct volume_entry *e)
+static void put_collection(struct list_page *p, const struct volume_entry *e)
 {
     const struct volume_walk *w = p->walk;
+    const char *name;
 
     if (e->volume != NULL)
-        return e->volume->layout->collection;
-    return w->by_collection ? w->collection : collection_name_of(p->master, e->collection_hash);
+        jsonw_put_str(&p->w, "Collection", e->volume->layout->collection);
+    else if ((name = w->by_collection ? w->collection : collection_name_of(p->master, e->collection_hash)) != NULL)
+        jsonw_put_str(&p->w, "Collection", name);
 }
 
 static void put_volume(struct list_page *p, const struct volume_entry *e)
 {
-    const char *collection = collection_of(p, e);
     struct jsonw *w = &p->w;
     char replication[4];
 
     list_page_add(p);
     jsonw_put_u64(w, "Id", e->id);
-    if (collection != NULL)
-        jsonw_put_str(w, "Collection", collection);
+    put_collection(p, e);
     list_page_put_states(p, e->states);
     if (e->not_writable != NULL && (e->states & STATE_BIT(READ_ONLY)) != 0)
         jsonw_put_str(w, "NotWritable", e->not_writable);

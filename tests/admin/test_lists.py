@@ -240,18 +240,27 @@ def ids_with_large_gaps(c):
         s.volume_nodes[1].kill()
         becomes(c, s, 'also those that are offline', lambda: [(e['Id'], e['State'] == 'unavailable') for e in entries(s.masters, 'volume')],
                 [(volume, i % 2 == 1) for i, volume in enumerate(ids)])
+        becomes(c, s, 'their collection', lambda: [(r['STATE'], r['VOLUMES']) for r in rows(s.masters, 'collection')],
+                [('partly-unavailable', str(len(ids)))])
         c.equal('also in pages', [e['Id'] for e in pages(s[0], '/vol/ls', 'Volumes')], ids)
 
 
 def many_collections(c):
     names = sorted(f'c{i}' for i in range(1100))  # more than a page holds, and than the master selects in one pass
-    with small_disk('1g') as disk, ReplicaCluster(o.dfs, servers=1) as s:
+    with small_disk('1g') as disk, ReplicaCluster(o.dfs, masters=3, servers=1) as s:
         s.volume_nodes[0].data = disk
         for volume, name in enumerate(names, 1):
             pathlib.Path(disk, f'{name}_{volume}.dat').write_bytes(EMPTY_VOLUME)
         s.up(0)
         becomes(c, s, 'each is listed once', lambda: [e['Collection'] for e in entries(s.masters, 'collection', '-sort=name')], names)
-        c.ok('the page shows the first', b'1,100 in total. These are the first 20.' in ask(s[0].master, '/?find=none')[2])
+        c.ok('the page shows the first', b'1,100 in total. These are the first 20.' in ask(s.leader().master, '/?find=none')[2])
+        s.settled()
+        with subprocess.Popen([o.dfs, 'volume', 'ls', '-json', '-timeout=60s', f'-master={s.masters}'], stdout=subprocess.PIPE,
+                              stderr=subprocess.DEVNULL) as p:
+            first = p.stdout.readline()  # the pipe holds less than a page, so the command waits before it asks for the second
+            s.leader().kill()
+            c.equal('a list continues on the next leader', [e['Id'] for e in json.loads(first + p.stdout.read())['Volumes']],
+                    list(range(1, len(names) + 1)))
 
 
 def older_servers(c):
