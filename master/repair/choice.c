@@ -60,7 +60,7 @@ struct placement choice_keep_after_move(const struct choice *c)
 
 bool choice_move_is_safe(const struct condition *v, const struct data_node *from, struct data_node *to)
 {
-    struct data_node *nodes[VIEW_REPLICAS_MAX];
+    struct data_node *nodes[VIEW_REPLICAS_MAX] = {NULL};
     struct placement before, after;
     uint32_t count = 0;
 
