@@ -125,6 +125,8 @@ static bool describe(struct master_server *m, const struct found_collection *c, 
         e->conversion = conversion_progress(m->repair, e->hash);
     if (e->conversion.volumes > 0)
         e->states |= 1u << COLLECTION_CONVERTING;
+    if (quota_is_reached(m, e->policy))
+        e->states |= 1u << COLLECTION_OVER_QUOTA;
     return true;
 }
 

@@ -220,6 +220,30 @@ def one_node_with_a_virtual_disk(c):
     s.end()
 
 
+def policies(c):
+    def set_policy(*words):
+        s.wait('the policy', lambda: run([o.dfs, 'collection', 'set', f'-master={s.masters}', '-wait=false', *words])[0] == 0)
+
+    with ReplicaCluster(o.dfs, servers=2, master_options=['-repairDelay=1h']).up() as s:
+        s.put(bytes(1_600_000), '000', 'collection=photos')
+        s.put(bytes(2_000_000), '000', 'collection=mail')
+        set_policy('photos', '-quota=1m')
+        set_policy('planned', '-replication=001', '-disk=hdd', '-ttl=3d', '-quota=1t')
+        s.converge()
+        set_policy('mail', '-replication=001')
+        becomes(c, s, 'by their use of the quota',
+                lambda: [[r[x] for x in ('COLLECTION', 'STATE', 'REPLICATION', 'POLICY', 'QUOTA', 'USED', 'TO-CONVERT')]
+                         for r in rows(s.masters, 'collection', '-sort=quota')],
+                [['photos', 'ok,over-quota', '000', '-', '1.0MiB', '152%', '-'],
+                 ['planned', 'empty', '-', 'replication=001,disk=hdd,ttl=3d', '1.0TiB', '0%', '-'],
+                 ['mail', 'ok', '001', 'replication=001', '-', '-', '-']])
+        c.ok('the page', b'replication 001, disk hdd, ttl 3d, quota 1.0 TiB' in ask(s[0].master, '/')[2])
+        s.converge().volume_nodes[0].kill()
+        set_policy('mail', '-replication=000', '-force')
+        becomes(c, s, 'a conversion that waits for a server',
+                lambda: [(r['COLLECTION'], r['TO-CONVERT']) for r in rows(s.masters, 'collection', '-state=converting')], [('mail', '1.9MiB')])
+
+
 def a_full_volume(c):
     with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1']).up(0) as s:
         volume = volume_of(s.put(bytes(1 << 20), '000'))
@@ -285,5 +309,5 @@ def older_servers(c):
 
 
 run_cases(checks, [a_healthy_cluster, servers_and_masters_that_are_down, hostile_names_stay_text, one_node_with_a_virtual_disk,
-                   a_full_volume, ids_with_large_gaps, many_collections, older_servers], 2)
+                   policies, a_full_volume, ids_with_large_gaps, many_collections, older_servers], 2)
 checks.done()
