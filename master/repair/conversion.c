@@ -184,10 +184,15 @@ static bool is_hindered(struct repair *r, struct work_item *c, const struct cond
     return false;
 }
 
+static bool has_failed(const struct work_item *c)
+{
+    return c->failures > 0 || c->local.failures > 0 || c->reconfiguration.failures > 0;
+}
+
 /* Why the step toward the policy was not taken.  `said` is the planner's sentence, if it has one. */
 static void note_outcome(struct repair *r, struct work_item *c, const struct condition *v, const struct stats_examples *said)
 {
-    bool failing = c->failures > 0 || c->reconfiguration.failures > 0;
+    bool failing = has_failed(c);
     enum conversion_wait wait = r->master->topology.nodes_away > 0 ? CONVERSION_SERVER_DOWN : CONVERSION_NO_ROOM;
 
     if (said->count == 0)
@@ -248,7 +253,7 @@ unsigned conversion_step(struct repair *r, struct work_item *c, const struct con
         note_repair(r, c, v);
     if (!c->conversion_waits)
         conversions_note_progress(&r->conversions, v->set_view.collection);
-    else if (v->traits == 0 && c->failures + c->reconfiguration.failures == 0) /* the next volume gets its turn */
+    else if (v->traits == 0 && !has_failed(c)) /* the next volume gets its turn */
         c->converting = false;
     return outcome;
 }
