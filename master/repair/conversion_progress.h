@@ -5,7 +5,7 @@
 #ifndef DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 #define DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 
-#include "master/raft/fsm_policies.h"
+#include "master/master.h"
 #include "master/topology/volume_layout.h"
 #include "net/metrics.h"
 #include "net/text/jsonw.h"
