@@ -254,6 +254,7 @@ static void offer_collection(struct table *table, const struct collection_entry 
     char state[COLLECTION_CELL_MAX] = "", replications[COLLECTION_CELL_MAX] = "", policy[COLLECTION_CELL_MAX] = "";
     struct table_row row = {
         .severity = is_offline ? SEVERITY_UNREADABLE : SEVERITY_FINE,
+        .unmeasured = (e->states & 1u << COLLECTION_UNAVAILABLE) != 0,
         .cells = {{.text = name}, {.text = state}, {.text = used_by}, {.text = replications},
                   {.number = e->usage.volumes + e->offline_volumes}, {.number = e->usage.files}, {.number = e->live_bytes},
                   {.number = e->usage.disk_bytes}, {.text = policy}},

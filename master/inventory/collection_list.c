@@ -28,9 +28,11 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
     jsonw_put_str(w, "Role", roles[e->role]);
     jsonw_put_u64(w, "Volumes", e->usage.volumes + e->offline_volumes);
     jsonw_put_u64(w, "OfflineVolumes", e->offline_volumes);
-    jsonw_put_u64(w, "Files", e->usage.files);
-    jsonw_put_u64(w, "Bytes", e->live_bytes);
-    jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes);
+    if ((e->states & STATE_BIT(COLLECTION_UNAVAILABLE)) == 0) {
+        jsonw_put_u64(w, "Files", e->usage.files);
+        jsonw_put_u64(w, "Bytes", e->live_bytes);
+        jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes);
+    }
     jsonw_put_array(w, "Replications");
     for (uint32_t i = 0; i < e->replication_count; i++)
         jsonw_string(w, bytes_str(e->replications[i]));

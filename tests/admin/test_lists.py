@@ -224,8 +224,8 @@ def policies(c):
     def set_policy(*words):
         s.wait('the policy', lambda: run([o.dfs, 'collection', 'set', f'-master={s.masters}', '-wait=false', *words])[0] == 0)
 
-    with ReplicaCluster(o.dfs, servers=2, master_options=['-repairDelay=1h']).up() as s:
-        s.put(bytes(1_600_000), '000', 'collection=photos')
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h']).up() as s:
+        s.put(bytes(1_600_000), '000', f'collection=photos&dataNode={s.volume_nodes[0].volume}')
         s.put(bytes(2_000_000), '000', 'collection=mail')
         set_policy('photos', '-quota=1m')
         set_policy('planned', '-replication=001', '-disk=hdd', '-ttl=3d', '-quota=1t')
@@ -239,9 +239,10 @@ def policies(c):
                  ['mail', 'ok', '001', 'replication=001', '-', '-', '-']])
         c.ok('the page', b'replication 001, disk hdd, ttl 3d, quota 1.0 TiB' in ask(s[0].master, '/')[2])
         s.converge().volume_nodes[0].kill()
-        set_policy('mail', '-replication=000', '-force')
+        set_policy('photos', '-replication=001')
         becomes(c, s, 'a conversion that waits for a server',
-                lambda: [(r['COLLECTION'], r['TO-CONVERT']) for r in rows(s.masters, 'collection', '-state=converting')], [('mail', '1.9MiB')])
+                lambda: [(r['COLLECTION'], r['STATE'], r['TO-CONVERT'] != '-') for r in rows(s.masters, 'collection', 'photos')],
+                [('photos', 'unavailable,converting,over-quota', True)])
 
 
 def a_full_volume(c):
@@ -249,8 +250,8 @@ def a_full_volume(c):
         volume = volume_of(s.put(bytes(1 << 20), '000'))
         becomes(c, s, 'it is not sealed', lambda: states(entries(s.masters, 'volume', str(volume)), 'Id'), {volume: 'full'})
         s.volume_nodes[0].kill()
-        becomes(c, s, 'its collection stays listed without replica sets', lambda: states(entries(s.masters, 'collection'), 'Collection'),
-                {'': 'unavailable'})
+        becomes(c, s, 'its collection stays listed', lambda: [(r['STATE'], r['SIZE']) for r in rows(s.masters, 'collection')],
+                [('unavailable', '-')])
         c.ok('the volumes are said to be incomplete', 'is down' in dfs(s.masters, 'volume')[2])
 
 
