@@ -170,7 +170,7 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
 
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
-    finding_say(f.what, "%s has restarted without a data directory that it had before, and without the files in it.", url);
+    finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir, fix that and restart the server.");
     if (e->stats == NULL)
         finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",

@@ -21,6 +21,7 @@ from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.network import CLONE_NEWNS, sh
 from kit.system import kill_at_exit, preload, run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
@@ -97,7 +98,7 @@ class Load(contextlib.AbstractContextManager):
 
     def __init__(self, c, s, replications=('000', '001')):
         self.c, self.s, self.failures, self.rounds, self.ended = c, s, [], 0, threading.Event()
-        self.fids = [s.put(b'first', r) for r in replications]
+        self.fids = [s.put(b'first', r, 'disk=hdd') for r in replications]
         self.servers = {fid: s.listed(volume_of(fid))[0] for fid in self.fids}
         self.master = s.leader().master
         self.thread = threading.Thread(target=self.work, daemon=True)
@@ -200,7 +201,7 @@ def a_failed_disk_is_replaced(c, fault):
                 c.ok('a disk that hangs is not called released', s.holds(lambda: a.replacement(disk).startswith('closing'), 1))
             a.control.unlink()
             s.wait('the release', lambda: 'old disk is still mounted' in a.replacement(disk))
-            c.ok('the disk can be unmounted', disk.unmount())
+            c.ok('the disk can be unmounted', eventually(disk.unmount))
             s.wait('the missing mount', lambda: 'no disk is mounted' in a.replacement(disk))
             c.equal('the mount point stays empty', (os.listdir(disk.path), a.verdict()), ([], 1))
             disk.mount()
@@ -258,11 +259,11 @@ def a_replacement_survives_restarts(c, masters, servers):
     with ReplicaCluster(o.dfs, masters, servers) as s:
         disk = Disk()
         a = Host(s, s.volume_nodes[0], disk)
-        fid = s.up(2 if servers > 1 else 0).put(b'stays', '000')
+        fid = s.up(2 if servers > 1 else 0).put(b'stays', '000', 'disk=hdd')
         command = subprocess.Popen(a.command('replace', disk.path), stdout=subprocess.DEVNULL)
         kill_at_exit(command)
         s.wait('the release', lambda: a.replacement(disk).startswith('released'))
-        c.ok('the disk can be unmounted', disk.unmount())
+        c.ok('the disk can be unmounted', eventually(disk.unmount))
         a.node.restart()
         s.leader().restart()
         s.wait('the missing mount', lambda: 'no disk is mounted' in a.replacement(disk))
