@@ -84,7 +84,10 @@ void resolver_touch(struct resolver *r, const struct addr *addr)
     if (!e->is_name)
         return;
     collect_query(r, e);
-    if (e->is_usable && e->query == NULL && loop_now_ms(r->loop) - e->ended_ms >= RESOLVER_REFRESH_MS)
+    if (!e->is_usable || e->query != NULL)
+        return;
+    uint64_t age_ms = loop_now_ms(r->loop) - e->ended_ms;
+    if (age_ms >= RESOLVER_REFRESH_MS || (age_ms >= RESOLVER_UNREACHED_MS && http_client_is_unreached(r->http, addr)))
         (void)start_query(r, e, false);
 }
 

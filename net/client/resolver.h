@@ -11,6 +11,7 @@
 
 #define RESOLVER_ADDRESSES_MAX 65536u
 #define RESOLVER_REFRESH_MS 60000u
+#define RESOLVER_UNREACHED_MS 1000u /* the same while connections fail: a restarted container may have a new address */
 #define RESOLVER_POLL_MS 2u
 #define RESOLVER_BLOCK UINT64_MAX
 

@@ -358,6 +358,13 @@ int http_client_set_address(struct http_client *c, const struct addr *name, cons
     return 0;
 }
 
+bool http_client_is_unreached(struct http_client *c, const struct addr *name)
+{
+    struct client_peer *peer;
+
+    return peer_get(c, name, &peer) == 0 && peer->is_unreached;
+}
+
 /* ---- the outside ---- */
 
 int http_call_start(struct http_client *c, const struct http_call_request *req, struct http_call **out)

@@ -102,5 +102,7 @@ void http_call_cancel(struct http_call *call);
 /* Makes new connections to `name` go to the addresses in `numeric`, a copy of it after addr_look_up().  DFS_EINVAL: `numeric` is
  * not numeric, or its port is 0; DFS_EBUSY; DFS_ENOMEM. */
 int http_client_set_address(struct http_client *c, const struct addr *name, const struct addr *numeric);
+/* Whether the last attempt to connect to `name` has failed, or is still in progress.  Loop thread. */
+bool http_client_is_unreached(struct http_client *c, const struct addr *name);
 
 #endif

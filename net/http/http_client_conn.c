@@ -266,6 +266,7 @@ void client_conn_open(struct client_peer *peer, struct http_call *call)
     if (open_channel(conn, call))
         return;
     conn->first = peer->to.first;
+    peer->is_unreached = true;
     c->stats.connects++;
     rc = conn_connect(conn);
     if (rc != 0) {
@@ -297,6 +298,7 @@ static void conn_connected(struct client_conn *conn)
         return;
     }
     conn->peer->to.first = conn_address(conn);
+    conn->peer->is_unreached = false;
     wheel_cancel(&conn->client->wheel, &conn->timeout);
     sock_wait_send(&conn->sock, false);
     if (!sock_wait_recv(&conn->sock, true)) {

@@ -109,6 +109,7 @@ struct client_peer {
     char host_text[ADDR_TEXT_MAX];
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
+    bool is_unreached;      /* no connection was established since the last attempt began */
     struct mux *mux;        /* the connection on which channels can be opened, or NULL */
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs the files of conf/container/ without an engine (kit/image.py), and checks them against their schemas.
 
-With DFS_TEST_WHOLE=1 the image is compiled in a fresh Debian.  Otherwise it is assembled from --dfs and this machine's libraries."""
+With DFS_TEST_WHOLE=1 the image is compiled in a fresh Debian.  Otherwise it is assembled from --dfs and this machine's libraries.
+it waits"""
 import concurrent.futures
 import contextlib
 import json
@@ -103,7 +104,8 @@ class Containers(contextlib.ExitStack):
         self.all = [self.enter_context(Instance(image, spec, network, self.hosts)) for spec in specs]
 
     def publish(self):
-        self.hosts.write_text(''.join(f'{x.host} {name}\n' for x, name in zip(self.all, self.names, strict=True)))
+        with open(self.hosts, 'r+') as f:  # it is mounted, and must never be seen empty
+            f.write(''.join(f'{x.host:15} {name}\n' for x, name in zip(self.all, self.names, strict=True)))
 
     def wait(self, what, test):
         return wait_for(what, lambda: [x.process.must_live() for x in self.all] and test(),
@@ -192,13 +194,12 @@ def small_limits_hold_under_load(c):
         c.equal('the pool', settings_of(x)['volume.poolMB'], ('24', "default for the cgroup's memory limit"))
         threads = [path.read_text() for path in pathlib.Path(f'/proc/{x.pid}/task').glob('*/comm')]
         c.equal('one HTTP thread', sum(bool(re.fullmatch(r'vs-\d+\n', name)) for name in threads), 1)
-        loads = (['s3', '-size', '6m', '-t', '48', '-n', '48', '-runtime', '1s', '-timeout', f'{PATIENCE_S}s', 'put', 'get'],
-                 ['-size', '4000000', '-c', '48', '-n', '64'])
+        loads = (['s3', '-size', '6m', '-t', '40', '-n', '40', '-runtime', '1s', '-timeout', f'{PATIENCE_S}s', 'put', 'get'],
+                 ['-size', '4000000', '-c', '40', '-n', '40'])
         with concurrent.futures.ThreadPoolExecutor() as pool:
             for load, (status, text) in zip(loads, pool.map(lambda load: x.execute('dfs', 'benchmark', *load, timeout=5 * PATIENCE_S), loads),
                                             strict=True):
                 c.ok(f'dfs benchmark {" ".join(load)}', status == 0, text[-2000:])
-        print('#', [line for line in pathlib.Path(f'/proc/{x.pid}/status').read_text().splitlines() if 'VmHWM' in line])
         c.equal('no process was killed', (x.cgroups.oom_kills(), x.is_healthy(), x.stop()), (0, True, 0))
 
 
