@@ -11,6 +11,7 @@
 #include "cli/config_meaning.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
+#include "conf/option_sources.h"
 #include "conf/security.h"
 #include "net/cluster/uuid.h"
 #include "net/sys/mounts.h"
@@ -168,7 +169,7 @@ static void show_all(const struct config *c)
 int config_check(struct config *c, int argc, char **argv)
 {
     enum command_id cmd = take_daemon(&argc, &argv);
-    int rest, rc = option_parse(c, cmd, argc, argv, &rest);
+    int rest, rc = option_sources_read(c, cmd, argc, argv, &rest);
 
     if (rc > 0 || (rc < 0 && c->ini_path == NULL))
         return rc;

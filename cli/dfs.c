@@ -17,6 +17,7 @@
 #include "conf/config_error.h"
 #include "conf/find_masters.h"
 #include "conf/option.h"
+#include "conf/option_sources.h"
 #include "conf/own_address.h"
 #include "conf/seaweedfs_options.h"
 #include "conf/security.h"
@@ -30,7 +31,7 @@
 
 static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
-    int rc = option_parse(c, cmd, argc, argv, rest);
+    int rc = option_sources_read(c, cmd, argc, argv, rest);
 
     if (rc == 0 && (cmd == CMD_MASTER || cmd == CMD_VOLUME || cmd == CMD_SERVER || cmd == CMD_S3) && !own_address_wait(c, cmd))
         exit(0);

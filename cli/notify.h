@@ -14,8 +14,8 @@ struct watchdog {
     char silent[LOOP_NAME_BYTES]; /* a loop that has not responded during the last period, or "" */
 };
 
-/* If systemd has enabled its watchdog, pings it as long as every loop of the process responds.  is_probed: keeps `silent` up to date
- * without systemd, too. */
+/* If systemd has enabled its watchdog, pings it as long as every loop of the process responds.  is_probed: keeps `silent` up to
+ * date without systemd, too. */
 void watchdog_start(struct watchdog *w, struct loop *loop, bool is_probed);
 /* Accepts a zeroed struct. */
 void watchdog_release(struct watchdog *w);

@@ -7,6 +7,7 @@
 
 #include "conf/config_error.h"
 #include "conf/ini.h"
+#include "conf/option_sources.h"
 #include "conf/security.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -27,7 +28,7 @@ static int reread_options(const struct config *started, struct config *c)
     if (config_init(c) != 0 || check_source(started->ini_path) != 0 || check_source(started->common.options_file) != 0)
         return -1;
     c->again = true;
-    return option_parse(c, started->cmd, started->argc, started->argv, &rest) != 0 ? -1 : config_finish(c, started->cmd);
+    return option_sources_read(c, started->cmd, started->argc, started->argv, &rest) != 0 ? -1 : config_finish(c, started->cmd);
 }
 
 static bool differs(const struct config *a, const struct config *b, const struct option *o)

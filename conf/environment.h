@@ -1,7 +1,7 @@
 /* The DFS_* variables.  Each option of a daemon has one: DFS_, and then the option's name in `dfs server` in upper case, with '_'
- * for '.'.  So -volume.port is DFS_VOLUME_PORT, also for `dfs volume`.  A variable only replaces the default, which lets a container
- * image set variables that every other source overrides.  DFS_MASTER is the exception to the rule: it has the addresses of the
- * masters, as for the tools, and the switch -master of `dfs server` is DFS_SERVER_MASTER.
+ * for '.'.  So -volume.port is DFS_VOLUME_PORT, also for `dfs volume`.  A variable only replaces the default, which lets a
+ * container image set variables that every other source overrides.  DFS_MASTER is the exception to the rule: it has the addresses
+ * of the masters, as for the tools, and the switch -master of `dfs server` is DFS_SERVER_MASTER.
  *
  * Main thread. */
 #ifndef DFS_CONF_ENVIRONMENT_H

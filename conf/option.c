@@ -12,13 +12,10 @@
 #include "conf/config.h"
 #include "conf/config_error.h"
 #include "conf/duration.h"
-#include "conf/environment.h"
 #include "conf/ini.h"
-#include "conf/memory_defaults.h"
 #include "conf/option_lenient.h"
 #include "conf/seaweedfs_options.h"
 #include "needle/check.h"
-#include "net/sys/cgroup.h"
 #include "net/text/ascii.h"
 
 static const char *command_prefix(const struct option *o, enum command_id cmd)
@@ -706,11 +703,7 @@ int option_parse(struct config *c, enum command_id cmd, int argc, char **argv, i
     rc |= ini_read(c, cmd, c->common.conf_file);
     if (options_file[0] == '\0') /* the command line wins over a variable */
         options_file = c->common.options_file;
-    if (options_file[0] == '\0')
-        options_file = environment_options_file(cmd);
     if (options_file[0] != '\0')
         rc |= options_file_read(c, cmd, options_file);
-    rc |= walk(c, cmd, argc, argv, NULL, rest);
-    rc |= environment_read(c, cmd);
-    return command_is_daemon(cmd) ? rc | memory_defaults_apply(c, cmd, cgroup_memory("").limit_bytes) : rc;
+    return rc | walk(c, cmd, argc, argv, NULL, rest);
 }

@@ -113,7 +113,8 @@ static void limit_cpus(uint32_t *cpus, uint64_t quota_us, uint64_t period_us)
 
 static void visit_cpu_v1(const char *dir, void *arg)
 {
-    limit_cpus(arg, kernel_file_number(dir, "cpu.cfs_quota_us", "", UINT64_MAX), kernel_file_number(dir, "cpu.cfs_period_us", "", 0));
+    limit_cpus(arg, kernel_file_number(dir, "cpu.cfs_quota_us", "", UINT64_MAX),
+               kernel_file_number(dir, "cpu.cfs_period_us", "", 0));
 }
 
 static void visit_cpu_v2(const char *dir, void *arg)

@@ -6,12 +6,12 @@
 
 #include <stdint.h>
 
-/* Each is UINT64_MAX, or nearly that, if there is no limit. */
 struct cgroup_memory {
     uint64_t limit_bytes;
     uint64_t unused_bytes; /* the least that is left under any limit, with the page cache counted as used */
 };
 
+/* Both values are huge if there is no limit. */
 struct cgroup_memory cgroup_memory(const char *root);
 
 /* The CPU time that the process may use, in whole CPUs and rounded up.  UINT32_MAX if there is no limit. */

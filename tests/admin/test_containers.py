@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the files of conf/container/ without an engine (kit/image.py), and checks them against their schemas.
+"""Runs the files of conf/container/ without an engine (kit/image/), and checks them against their schemas.
 
 With DFS_TEST_WHOLE=1 the image is compiled in a fresh Debian.  Otherwise it is assembled from --dfs and this machine's libraries.
 it waits"""
@@ -15,7 +15,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of
-from kit.image import Cgroups, Image, Instance, Spec
+from kit.image.engine import Cgroups, Image, Instance, Spec
 from kit.manual import commands
 from kit.network import Namespaces
 from kit.s3.client import Client, Key
@@ -108,8 +108,14 @@ class Containers(contextlib.ExitStack):
             f.write(''.join(f'{x.host:15} {name}\n' for x, name in zip(self.all, self.names, strict=True)))
 
     def wait(self, what, test):
-        return wait_for(what, lambda: [x.process.must_live() for x in self.all] and test(),
-                        explain=lambda: '\n'.join(x.process.log_text()[-1500:] for x in self.all))
+        def poll():
+            for x in self.all:
+                x.process.must_live()
+            return test()
+        return wait_for(what, poll, explain=self.describe)
+
+    def describe(self):
+        return '\n'.join(x.process.log_text()[-1500:] for x in self.all if x.process.p)
 
     def wait_until_well(self):
         """Each node must serve S3, and the command of each must find the cluster."""
@@ -146,8 +152,8 @@ def one_node_is_pid_1(c):
     with Containers([spec]) as g:
         x = g.all[0].start()
         g.wait_until_well()
-        c.equal('its user, its process id and its root', x.execute('sh', '-c', 'stat -c %u /proc/1; cat /proc/1/comm; touch /tmp/a')[1].split('\n'),
-                ['10001', 'dfs', 'touch: /tmp/a: Read-only file system', ''])
+        c.equal('its user, its process id and its root', x.execute('sh', '-c', 'stat -c %u /proc/1; cat /proc/1/comm; touch /tmp/a')[1],
+                '10001\ndfs\ntouch: /tmp/a: Read-only file system\n')
         if os.environ.get('DFS_TEST_WHOLE') and os.path.isdir(os.path.join(ROOT, '.git')):
             c.equal('the commit', x.execute('dfs', 'version')[1].split()[-1], run(['sh', 'conf/package/commit.sh'], cwd=ROOT)[1].strip())
         keys = variables(x.execute('sh', '-c', commands('docs/containers.md', 'One node with S3', 1).split(' exec dfs ')[1])[1])
@@ -251,7 +257,8 @@ def the_stateful_set(c):
     with Containers([pod_spec(name, POD) for name in pods], [f'{name}.{SET["serviceName"]}.{NAMESPACE}.svc' for name in pods]) as g:
         first = g.all[0].start()
         for probe in 'startupProbe', 'livenessProbe':
-            c.ok(f'{probe} passes without peers and names', g.wait(probe, lambda p=probe: first.execute(*container[p]['exec']['command'])[0] == 0))
+            c.ok(f'{probe} passes without peers and names',
+                 g.wait(probe, lambda p=probe: first.execute(*container[p]['exec']['command'])[0] == 0))
         c.ok('a pod is not ready alone, so neither its peers nor its name may wait for that',
              not is_ready(first) and SET['podManagementPolicy'] == 'Parallel' and headless['publishNotReadyAddresses'])
         for x in g.all[1:]:

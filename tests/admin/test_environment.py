@@ -63,7 +63,8 @@ def mistakes_are_named(c):
             (2, 'DFS_CLUSTER_KEY', KEY[1:], '64 hex digits'),
             (2, 'DFS_CLUSTER_KEY', ','.join([KEY] * 3), '64 hex digits')):
         got, _, said = check(**{variable: value})
-        c.ok(f'{variable}: {words}', got == status and len(said) == 1 and variable in said[0] and words in said[0] and KEY[1:] not in said[0], said)
+        c.ok(f'{variable}: {words}',
+             got == status and len(said) == 1 and variable in said[0] and words in said[0] and KEY[1:] not in said[0], said)
 
 
 def the_services_of_kubernetes_are_ignored(c):

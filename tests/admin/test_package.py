@@ -42,7 +42,8 @@ def it_upgrades_0_1_0(c):
         c.equal('the service runs the new program', node.type(f'/proc/{node.show("MainPID")}/exe version'), output(o.dfs, 'version'))
         wait_for('dfs status', lambda: node.attempt('dfs status')[0] == 0)
         c.equal('the file', node.type(f'dfs download {fid} >/dev/null; cat a.txt'), 'hello')
-        c.equal('dfs.ini, and the files of the package', (node.path('/etc/dfs/dfs.ini').read_text(), node.type('dpkg --verify dfs')), (options, ''))
+        c.equal('dfs.ini, and the files of the package',
+                (node.path('/etc/dfs/dfs.ini').read_text(), node.type('dpkg --verify dfs')), (options, ''))
 
 
 if os.geteuid() != 0:

@@ -174,8 +174,9 @@ class Instance(contextlib.ExitStack):
                 'cgroups': self.cgroups.mounts, 'mounts': {settings['VOLUME']: self.volume, '/etc/hosts': str(self.hosts)},
                 'argv': json.loads(settings['ENTRYPOINT']) + (self.spec.command or json.loads(settings['CMD']))}
         self.process.spawn([*self.wrap, 'setpriv', '--pdeathsig=KILL', 'unshare', '--mount', '--pid', '--uts', '--ipc', '--kill-child',
-                            sys.executable, '-I', os.path.join(ROOT, 'tests/kit/image_start.py'), json.dumps(plan)])
-        self.pid = self.process.wait(f'the start of {self.spec.name}', lambda: run(['pgrep', '-x', '-P', str(self.process.pid), 'dfs'])[1].strip())
+                            sys.executable, '-I', os.path.join(ROOT, 'tests/kit/image/start.py'), json.dumps(plan)])
+        self.pid = self.process.wait(f'the start of {self.spec.name}',
+                                     lambda: run(['pgrep', '-x', '-P', str(self.process.pid), 'dfs'])[1].strip())
         return self
 
     def execute(self, *argv, timeout=PATIENCE_S):

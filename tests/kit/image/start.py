@@ -1,4 +1,4 @@
-"""PID 1 of a container of image.py, until it executes the image's command.  Its argument is the plan, in JSON."""
+"""PID 1 of a container of engine.py, until it executes the image's command.  Its argument is the plan, in JSON."""
 import ctypes
 import json
 import os

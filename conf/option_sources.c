@@ -1,0 +1,18 @@
+#include "conf/option_sources.h"
+
+#include "conf/config.h"
+#include "conf/environment.h"
+#include "conf/memory_defaults.h"
+#include "net/sys/cgroup.h"
+
+int option_sources_read(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
+{
+    c->common.options_file = environment_options_file(cmd);
+    int rc = option_parse(c, cmd, argc, argv, rest);
+
+    if (rc == 0)
+        rc = environment_read(c, cmd);
+    if (rc == 0 && command_is_daemon(cmd))
+        rc = memory_defaults_apply(c, cmd, cgroup_memory("").limit_bytes);
+    return rc;
+}
