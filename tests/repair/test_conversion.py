@@ -309,7 +309,8 @@ def one_node_grows_to_three(c):
             checker.verdict(c)
         with others[0].client() as s3:
             s.wait('a new object', lambda: s3.put('photos', 'new', b'x').status == 200)
-            c.equal('objects that are wrong without the first node', [k for k, data in objects.items() if s3.get('photos', k).body != data], [])
+            wrong = [key for key, data in objects.items() if s3.get('photos', key).body != data]
+            c.equal('objects that are wrong without the first node', wrong, [])
         c.equal('the replication of all volumes, also of new ones', {x['Replication'] for x in s.sets().values()}, {'002'})
 
 
