@@ -208,6 +208,16 @@ static struct volume_info info_of(struct rig *r)
     return info;
 }
 
+/* Those that were added to the target's map while writes were held. */
+static uint64_t entries_replayed(struct rig *r)
+{
+    struct volume *v = store_get(r->e.store, VOLUME);
+    uint64_t count = atomic_load(&v->idx_rows_replayed);
+
+    volume_unref(v);
+    return count;
+}
+
 static unsigned dead_versions(struct rig *r, uint64_t key)
 {
     struct version_list all = {0}, keys = {.v = &(struct file_version){.key = key}, .count = 1};
@@ -416,6 +426,7 @@ static void test_a_corrupt_record_stays_corrupt(void **state)
     open_dirs(&r, BOTH);
     assert_int_equal(move_to(&r, TARGET), 0);
     assert_int_equal(check(&r, KEPT), DFS_ECORRUPT);
+    assert_int_equal(entries_replayed(&r), 0);
     engine_close(&r.e);
 }
 
@@ -487,9 +498,7 @@ static void test_the_state_moves_with_the_volume(void **state)
     assert_int_equal(move_to(&r, TARGET), 0);
     assert_int_equal(store_replica_facts(r.e.store, VOLUME, &after), 0);
     assert_true(after.summed && after.digest == before.digest && after.agreed_ns == 12345);
-    struct volume *v = store_get(r.e.store, VOLUME);
-    assert_int_equal(atomic_load(&v->idx_rows_replayed), 0); /* its leveldb map was built before writes were held */
-    volume_unref(v);
+    assert_int_equal(entries_replayed(&r), 0);
     expect_no_leftovers(&r);
     engine_close(&r.e);
     open_dirs(&r, BOTH);

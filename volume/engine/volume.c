@@ -283,6 +283,7 @@ void volume_unref(struct volume *v)
     disk_close(&v->idx_fd);
     free(v->idx_pending);
     free(v->recent_deletes);
+    needle_map_free(v->prepared_map);
     volume_unref(atomic_load(&v->successor));
     digest_state_free(v->digest_state);
     pthread_mutex_destroy(&v->lock);

@@ -108,6 +108,9 @@ struct volume {
     struct digest_state *digest_state; /* replica/digest_state.h */
     uint64_t allocated_ms; /* see struct volume_info */
     char base[VOLUME_PATH_MAX]; /* "<dir>/<collection>_<id>", the name as its bytes are: add ".dat" and so on */
+    /* The target of a move: a map in memory with its first index entries, for the loader to take.  NULL otherwise. */
+    struct needle_map *prepared_map;
+    uint64_t prepared_entries;
     bool index_in_dir_idx;      /* its .idx could not be moved beside it, so it is only read; set before it enters the table */
 
     /* set by the loader before publication, then by the writer only */

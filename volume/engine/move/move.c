@@ -249,6 +249,8 @@ static int open_target(struct move *m)
 
     volume_set_role(m->target, volume_role(m->source));
     (void)volume_load(m->target);
+    needle_map_free(m->target->prepared_map); /* if the loader could not use it */
+    m->target->prepared_map = NULL;
     volume_info_get(m->source, &source);
     volume_info_get(m->target, &target);
     if ((target.no_write & (VOLUME_BROKEN | VOLUME_FLUSH_FAILED | (VOLUME_DAMAGED & ~source.no_write))) != 0)

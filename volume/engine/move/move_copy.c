@@ -272,7 +272,7 @@ int move_copy_segments(struct move_copy *c)
     return copy_trash(c, TRASH_SEGMENT_SUFFIX);
 }
 
-/* ---- the leveldb map ---- */
+/* ---- the map ---- */
 
 struct map_build {
     struct move_copy *copy;
@@ -294,23 +294,40 @@ static int add_entry(void *arg, const struct idx_row *row)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-/* The map is only a cache. One that is not committed here is rebuilt when the target is opened. */
+static int new_map(const struct volume *target, uint64_t entry_count, struct needle_map **out)
+{
+    const struct store_options *o = &target->shared->options;
+    struct needle_map_checkpoint unused;
+    char path[PATH_BYTES];
+
+    if (o->index_kind == NEEDLE_MAP_MEMORY)
+        return needle_map_memory_new(NULL, target->offset_width, entry_count, out);
+    (void)volume_path(target, VOLUME_LDB_SUFFIX, path);
+    return needle_map_leveldb_new(path, target->offset_width, o->leveldb_cache_bytes, &unused, out);
+}
+
+/* A failure only leaves the work to the loader, which rebuilds a leveldb map that was not committed. */
 void move_copy_build_map(struct move_copy *c)
 {
     const struct volume *source = c->view.volume;
-    struct needle_map_checkpoint built;
+    struct volume *target = c->arrival.volume;
     struct volume_checkpoint ckp;
     struct map_build b = {.copy = c};
-    char path[PATH_BYTES];
 
-    if (source->shared->options.index_kind != NEEDLE_MAP_LEVELDB || volume_checkpoint_read(source->base, &ckp) != 0 ||
-        needle_map_leveldb_new(volume_path(c->arrival.volume, VOLUME_LDB_SUFFIX, path), source->offset_width,
-                               source->shared->options.leveldb_cache_bytes, &built, &b.map) != 0)
+    target->offset_width = source->offset_width;
+    if (volume_checkpoint_read(source->base, &ckp) != 0 || new_map(target, c->view.entry_count, &b.map) != 0)
         return;
     int rc = idx_file_each(c->arrival.fd[ARRIVAL_IDX], source->offset_width, 0, min_u64(ckp.idx_bytes, c->idx_end), add_entry, &b);
+    bool usable = rc == 0 || rc == STOP;
 
-    if (rc == 0 || rc == STOP) {
-        built = (struct needle_map_checkpoint){b.entry_count, min_u64(ckp.dat_bytes, c->dat_end), c->view.gen->revision};
+    if (usable && needle_map_kind_of(b.map) == NEEDLE_MAP_MEMORY) {
+        target->prepared_map = b.map;
+        target->prepared_entries = b.entry_count;
+        return;
+    }
+    if (usable) {
+        struct needle_map_checkpoint built = {b.entry_count, min_u64(ckp.dat_bytes, c->dat_end), c->view.gen->revision};
+
         needle_map_begin(b.map);
         (void)needle_map_commit(b.map, &built);
     }

@@ -29,7 +29,7 @@ int move_check(struct move_copy *c);
 int move_copy_round(struct move_copy *c);
 /* Copies the trash segments. */
 int move_copy_segments(struct move_copy *c);
-/* With a leveldb index: builds the target's map up to the source's checkpoint, so that opening the target has little to add. */
+/* Builds the target's map up to the source's checkpoint, so that opening the target has little to add. */
 void move_copy_build_map(struct move_copy *c);
 /* Copies and flushes what changes in place: the superblock, .vif, checkpoint and the trash's rollbacks. Writes must be held. */
 int move_copy_metadata(struct move_copy *c);

@@ -98,6 +98,20 @@ static int new_leveldb(struct load *l, bool empty, struct needle_map_checkpoint 
     return rc;
 }
 
+/* As with a leveldb map, the checkpoint must cover its entries. */
+static bool take_prepared_map(struct load *l)
+{
+    struct volume *v = l->v;
+
+    if (v->prepared_map == NULL || l->map_doubtful || !load_has_ckp(l) || l->width != v->offset_width ||
+        l->width_out != l->width || v->prepared_entries > l->ckp.idx_bytes / idx_row_bytes(l->width))
+        return false;
+    l->map = v->prepared_map;
+    l->map_rows = v->prepared_entries;
+    v->prepared_map = NULL;
+    return true;
+}
+
 int load_new_map(struct load *l, bool empty)
 {
     const struct store_options *o = &l->v->shared->options;
@@ -108,6 +122,8 @@ int load_new_map(struct load *l, bool empty)
     l->map = NULL;
     l->map_rows = 0;
     l->rows_applied = 0;
+    if (!empty && take_prepared_map(l))
+        return 0;
     if (o->index_kind == NEEDLE_MAP_MEMORY || l->map_from == LOAD_MAP_MEMORY || l->v->location->read_only)
         return needle_map_memory_new(NULL, l->width_out, l->width == 0 ? 0 : l->idx_bytes / idx_row_bytes(l->width),
                                      &l->map);
