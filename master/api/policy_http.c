@@ -230,6 +230,12 @@ static void apply(struct policy_request *r)
         http_req_hold(q->http);
 }
 
+/* The quota of an existing policy can be changed while a server is still opening its volumes, which may take minutes. */
+static bool needs_all_volumes(const struct master_server *m, const struct policy_change *change)
+{
+    return change->replaces != 0 && (change->replaces != POLICY_QUOTA || policy_find(m, change->to.collection) == NULL);
+}
+
 void master_policy(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
@@ -251,7 +257,7 @@ void master_policy(struct master_req *q)
         master_reply_rejected(q, 400, "parameter", "collection is required; the default collection has the empty name");
     } else if (applies && q->http->head.method != HTTP_POST) {
         http_reply_not_allowed(q->http, "POST, OPTIONS", "a policy is changed with POST");
-    } else if (change->replaces != 0 && lookup_may_miss(q->master)) {
+    } else if (needs_all_volumes(q->master, change) && lookup_may_miss(q->master)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
     } else {
         policy_effect_of(q->master, change, &r->effect);

@@ -1,9 +1,24 @@
 /* Fuzzes Raft log entries. What decodes must encode to the same bytes, and a snapshot must restore the state that the entries
- * produce. */
+ * produce.  The same bytes are also read as a file of policies. */
 #include "master/raft/fsm.h"
+#include "master/restore/policy_file.h"
 #include "needle/check.h"
+#include "needle/crc.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void read_as_policy_file(struct bytes in)
+{
+    struct fsm_policies policies = {0};
+    struct codec file = {0};
+
+    codec_append(&file, in);
+    codec_u32(&file, &(uint32_t){crc32c(0, in.p, in.n)});
+    policy_file_decode(in, &policies);
+    policy_file_decode(codec_written(&file), &policies);
+    fsm_policies_release(&policies);
+    codec_release(&file);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -37,5 +52,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     codec_release(&out);
     fsm_release(&state);
     fsm_release(&again);
+    read_as_policy_file(bytes_of(data, size));
     return 0;
 }
