@@ -29,7 +29,7 @@ static void report_quota(const struct cluster_check *e, struct affected a, bool 
 {
     struct finding f = finding_of(FINDING_QUOTA, SEVERITY_FINE, "");
 
-    if (a.count == 0)
+    if (a.first == NULL)
         return;
     finding_say(f.what, "Collection '%s' has %s its quota: it uses %s of %s%s.", a.first->collection,
                 is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->master, a.first)).text,
@@ -51,7 +51,7 @@ static void report_overdue(const struct cluster_check *e, struct affected a)
 {
     struct finding f = finding_of(FINDING_EXPIRY, SEVERITY_FINE, "");
 
-    if (a.count == 0)
+    if (a.first == NULL)
         return;
     struct expiry_overdue overdue = overdue_of(e->master, a.first);
 
