@@ -30,13 +30,6 @@ static json_t *post(struct admin *a, const struct named_disk *disk, const struct
     return admin_call(a, &(struct admin_request){.server = disk->server, .method = HTTP_POST, .target = target});
 }
 
-static const char *text_of(const json_t *response, const char *key)
-{
-    const char *text = json_string_value(json_object_get(response, key));
-
-    return text != NULL ? text : "";
-}
-
 /* ---- clear ---- */
 
 int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
@@ -65,7 +58,7 @@ int tool_disk_clear(const struct tool_options *o, int argc, char **argv)
 
 static bool is_pending(const json_t *response)
 {
-    return strcmp(text_of(response, "State"), "closing") == 0 || strcmp(text_of(response, "State"), "released") == 0;
+    return strcmp(survey_text(response, "State"), "closing") == 0 || strcmp(survey_text(response, "State"), "released") == 0;
 }
 
 /* Prints each new state until the replacement has ended.  The server may restart meanwhile.  Takes the response. */
@@ -83,11 +76,10 @@ static int follow(struct admin *a, const struct named_disk *disk, const struct a
             continue;
         if (!json_equal(response, shown))
             (void)admin_print(a, json_incref(response));
-        (void)fflush(stdout);
         json_decref(shown);
         shown = response;
     }
-    bool cancelled = strcmp(text_of(shown, "State"), "in_use") == 0;
+    bool cancelled = strcmp(survey_text(shown, "State"), "in_use") == 0;
 
     json_decref(shown);
     return cancelled ? tool_complain(REPLACE, "the replacement was cancelled") : 0;
@@ -98,8 +90,8 @@ static int replace(struct admin *a, const struct named_disk *disk, const json_t 
 {
     struct admin_target query = admin_target("/disk/replace"), order;
 
-    admin_target_text(&query, "dir", text_of(plan, "Dir"));
-    admin_target_text(&query, "uuid", text_of(plan, "Uuid"));
+    admin_target_text(&query, "dir", survey_text(plan, "Dir"));
+    admin_target_text(&query, "uuid", survey_text(plan, "Uuid"));
     order = query;
     admin_target_flag(&order, "force", a->options->force);
     admin_target_flag(&order, "apply", true);
@@ -108,7 +100,6 @@ static int replace(struct admin *a, const struct named_disk *disk, const json_t 
     if (response == NULL)
         return tool_complain(REPLACE, "%s", a->error);
     (void)admin_print(a, json_incref(response));
-    (void)fflush(stdout);
     if (a->options->wait)
         return follow(a, disk, &query, response);
     json_decref(response);

@@ -1,29 +1,34 @@
 /* Looks the named volumes up in the leader's list of volumes. */
 #include "cli/admin/named_volumes.h"
 
+#include "cli/admin/list_walk.h"
 #include "cli/admin/tool_run.h"
+
+static bool note_found(void *is_found, const json_t *volume)
+{
+    (void)volume;
+    *(bool *)is_found = true;
+    return false;
+}
 
 /* Returns the exit status.  key is the filter of /vol/ls, and `what` the noun for the message. */
 static int check_listed(struct admin *a, const char *key, const char *value, const char *what)
 {
-    char after[ADDR_TEXT_MAX] = "0";
-    size_t found = 0;
+    bool is_found = false;
+    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", note_found, &is_found, .is_patient = false};
 
-    while (found == 0 && after[0] != '\0') { /* a page that is not the last may be empty */
-        struct admin_target target = admin_target("/vol/ls");
+    admin_target_text(&walk.target, key, value);
+    admin_target_number(&walk.target, "limit", 1);
+    int status = list_walk_run(a, &walk);
 
-        admin_target_text(&target, key, value);
-        admin_target_text(&target, "after", after);
-        admin_target_number(&target, "limit", 1);
-        json_t *page = admin_get(a, &target);
-
-        if (page == NULL)
-            return 1;
-        found = json_array_size(json_object_get(page, "Volumes"));
-        snprintf(after, sizeof after, "%s", survey_text(page, "Next"));
-        json_decref(page);
-    }
-    return found > 0 ? 0 : tool_complain(a->tool, "there is no %s '%.100s'; `dfs %s ls` lists them", what, value, what);
+    walk.is_patient = true;
+    if (status == 0 && !is_found && walk.warning[0] != '\0')
+        status = list_walk_run(a, &walk);
+    if (status != 0 || is_found)
+        return status;
+    if (walk.warning[0] != '\0')
+        return tool_complain(a->tool, "%s '%.100s' is not known: %s", what, value, walk.warning);
+    return tool_complain(a->tool, "there is no %s '%.100s'; `dfs %s ls` lists them", what, value, what);
 }
 
 int named_volumes_open(struct admin *a, const char *tool, const struct tool_options *o, int argc, char **argv)

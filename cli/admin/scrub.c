@@ -1,6 +1,7 @@
 /* dfs scrub asks the volume servers to verify their replicas now, and follows their progress. */
 #include <string.h>
 
+#include "cli/admin/list_walk.h"
 #include "cli/admin/named_volumes.h"
 #include "cli/admin/tool_run.h"
 #include "net/sys/clock.h"
@@ -15,16 +16,13 @@
 struct scrub_run {
     struct admin admin;
     const char *volumes; /* a comma list, or NULL */
+    char node[ADDR_TEXT_MAX]; /* from -node, or "" */
+    uint64_t lost;            /* replicas that no server can scrub, such as those of a missing directory */
+    uint32_t lost_volume_id;
+    bool is_incomplete;
     /* An object with a member for each server: its latest response, and "Error" if it has stopped responding. */
     json_t *servers;
 };
-
-static uint64_t number_of(const json_t *object, const char *key)
-{
-    json_int_t n = json_integer_value(json_object_get(object, key));
-
-    return n > 0 ? (uint64_t)n : 0;
-}
 
 static uint64_t sum_of(const struct scrub_run *r, const char *key)
 {
@@ -33,35 +31,53 @@ static uint64_t sum_of(const struct scrub_run *r, const char *key)
     uint64_t sum = 0;
 
     json_object_foreach(r->servers, server, state)
-        sum += number_of(state, key);
+        sum += survey_number(state, key);
     return sum;
 }
 
 /* ---- which servers ---- */
 
+static bool take_volume(void *run, const json_t *volume)
+{
+    struct scrub_run *r = run;
+    const json_t *replica;
+    size_t i;
+
+    json_array_foreach(json_object_get(volume, "Replicas"), i, replica) {
+        const char *server = survey_text(replica, "Node"), *state = survey_text(replica, "State");
+
+        if ((r->node[0] != '\0' && strcmp(server, r->node) != 0) || strcmp(state, "unused") == 0)
+            continue;
+        if (strcmp(state, "lost") == 0) {
+            r->lost++;
+            r->lost_volume_id = (uint32_t)survey_number(volume, "Id");
+        } else if (json_object_get(r->servers, server) == NULL && json_object_set_new(r->servers, server, json_object()) != 0) {
+            r->is_incomplete = tool_complain(TOOL, "out of memory");
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Only the servers that have one of the volumes take part, so a server that is down matters only if it has one. */
 static int add_servers(struct scrub_run *r)
 {
     const struct tool_options *o = r->admin.options;
-    char after[ADDR_TEXT_MAX] = "";
+    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", take_volume, r, .is_patient = true};
 
-    do {
-        struct admin_target target = admin_target("/node/ls");
-        const json_t *node;
-        size_t i;
-
-        admin_target_text(&target, "node", o->node[0] != '\0' ? o->node : NULL);
-        admin_target_text(&target, "after", after[0] != '\0' ? after : NULL);
-        json_t *page = admin_get(&r->admin, &target);
-
-        if (page == NULL)
-            return 1;
-        json_array_foreach(json_object_get(page, "Nodes"), i, node)
-            if (strcmp(survey_text(node, "Role"), "volume") == 0)
-                json_object_set_new(r->servers, survey_text(node, "Node"), json_object());
-        snprintf(after, sizeof after, "%s", survey_text(page, "Next"));
-        json_decref(page);
-    } while (after[0] != '\0');
-    return json_object_size(r->servers) > 0 ? 0 : tool_complain(TOOL, "no volume server is known to the masters");
+    admin_target_text(&walk.target, "volumeId", r->volumes);
+    admin_target_text(&walk.target, "collection", o->names_collection ? o->collection : NULL);
+    admin_target_text(&walk.target, "node", r->node[0] != '\0' ? r->node : NULL);
+    if (list_walk_run(&r->admin, &walk) != 0)
+        return 1;
+    if (walk.warning[0] != '\0')
+        r->is_incomplete = tool_complain(TOOL, "some replicas may not be scrubbed: %s", walk.warning);
+    if (r->lost > 0)
+        r->is_incomplete = tool_complain(TOOL, "cannot scrub %s, as of volume %u; for details: dfs status",
+                                         phrase_count(r->lost, "lost replica", "lost replicas").text, r->lost_volume_id);
+    if (json_object_size(r->servers) == 0 && !r->is_incomplete && (r->volumes != NULL || o->names_collection))
+        return tool_complain(TOOL, "these volumes have no replica%s%s", r->node[0] != '\0' ? " on " : "", r->node);
+    return 0;
 }
 
 /* ---- progress ---- */
@@ -76,13 +92,13 @@ static void poll_server(struct scrub_run *r, const char *server, json_t *state)
 {
     const struct tool_options *o = r->admin.options;
     struct admin_target target = admin_target("/scrub/run");
-    uint64_t responded_ms = number_of(state, "RespondedMs");
+    uint64_t responded_ms = survey_number(state, "RespondedMs");
 
     admin_target_text(&target, "volumeId", r->volumes);
     admin_target_text(&target, "collection", o->names_collection ? o->collection : NULL);
     if (responded_ms != 0) {
-        admin_target_number(&target, "since", number_of(state, "Since"));
-        admin_target_number(&target, "lastVolumeId", number_of(state, "LastVolumeId"));
+        admin_target_number(&target, "since", survey_number(state, "Since"));
+        admin_target_number(&target, "lastVolumeId", survey_number(state, "LastVolumeId"));
     }
     json_t *response = admin_call(&r->admin, &(struct admin_request){.server = server, .method = HTTP_POST, .target = &target});
 
@@ -125,7 +141,7 @@ static void print_progress(const struct scrub_run *r)
 /* Returns whether the server has a problem. */
 static bool print_problem(const char *server, const json_t *state)
 {
-    uint64_t corrupt = number_of(state, "Corrupt"), unreadable = number_of(state, "Unreadable");
+    uint64_t corrupt = survey_number(state, "Corrupt"), unreadable = survey_number(state, "Unreadable");
 
     if (json_object_get(state, "Error") != NULL)
         return tool_complain(TOOL, "%s is not scrubbed: %s", server, survey_text(state, "Error"));
@@ -134,7 +150,7 @@ static bool print_problem(const char *server, const json_t *state)
     return tool_complain(TOOL, "%s has %s and %s, as in volume %u; for details: dfs status", server,
                          phrase_count(corrupt, "corrupt record", "corrupt records").text,
                          phrase_count(unreadable, "unreadable volume", "unreadable volumes").text,
-                         (uint32_t)number_of(state, "FaultyVolumeId"));
+                         (uint32_t)survey_number(state, "FaultyVolumeId"));
 }
 
 static int print_result(struct scrub_run *r, uint64_t repaired_before, bool is_done)
@@ -142,7 +158,7 @@ static int print_result(struct scrub_run *r, uint64_t repaired_before, bool is_d
     uint64_t repaired = sum_of(r, "Repaired");
     const char *server;
     json_t *state;
-    int status = 0;
+    int status = r->is_incomplete;
 
     json_object_foreach(r->servers, server, state) {
         json_object_del(state, "RespondedMs");
@@ -186,9 +202,9 @@ int tool_scrub(const struct tool_options *o, int argc, char **argv)
 {
     struct text_buffer volumes = {0};
     struct scrub_run r = {0};
-    int status = named_volumes_open(&r.admin, TOOL, o, argc, argv);
+    int status = o->node[0] != '\0' ? tool_parse_server(TOOL, o->node, r.node) : 0;
 
-    if (status != 0)
+    if (status != 0 || (status = named_volumes_open(&r.admin, TOOL, o, argc, argv)) != 0)
         return status;
     for (int i = 0; i < argc; i++)
         text_printf(&volumes, "%s%s", i > 0 ? "," : "", argv[i]);

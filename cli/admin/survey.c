@@ -8,6 +8,13 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 
+uint64_t survey_number(const json_t *object, const char *key)
+{
+    json_int_t n = json_integer_value(json_object_get(object, key));
+
+    return n > 0 ? (uint64_t)n : 0;
+}
+
 void survey_print_json(json_t *document)
 {
     json_dumpf(document, stdout, JSON_INDENT(2));

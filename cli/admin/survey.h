@@ -21,6 +21,9 @@ void survey_explain_failure(const char *tool, const struct tool_options *o);
 /* Returns the first master whose admin port is reachable from here, and sets *out to that port.  NULL if there is none. */
 const struct surveyed *survey_find_admin_port(const struct survey *s, struct sync_client *c, struct addr *out);
 
+/* The member of a JSON object as a number; 0 if it is missing, negative or no integer. */
+uint64_t survey_number(const json_t *object, const char *key);
+
 /* Print to standard output: a document, which is released; the strings of an array, which may be NULL. */
 void survey_print_json(json_t *document);
 void survey_print_lines(const json_t *texts);

@@ -17,14 +17,6 @@ static bool applies(const struct master_req *q)
     return http_params_bool(&q->params, "apply", false);
 }
 
-static struct reporter begin_story(const struct master_req *q, struct jsonw *w)
-{
-    jsonw_init(w, master_req_pretty(q));
-    jsonw_object(w);
-    jsonw_put_array(w, "Story");
-    return (struct reporter){loop_wall_s(q->master->loop), report_to_json, w};
-}
-
 /* ---- what a request names ---- */
 
 /* Returns the volume that volumeId names, or responds with an error and returns NULL. */
@@ -169,7 +161,7 @@ static void reply_marked(struct master_req *q)
     const char *state = seals(q) ? "sealed" : "unsealed", *offline;
     uint32_t id = 0;
     struct jsonw w;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
 
     (void)volume_id_parse(http_params_get(&q->params, "volumeId"), &id);
     offline = offline_member(q->master, id);
@@ -227,7 +219,7 @@ static void reply_contents(struct master_req *q, const char *name)
     uint64_t all = fsm_sets_count(&raft_cluster_fsm(q->master->raft)->sets, fsm_collection_hash(name));
     struct topo_usage usage = usage_of(q->master, name);
     struct jsonw w;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
 
     reportf(&s, "Collection '%s' has %s with %s in %s.", name, phrase_files(usage.files).text, phrase_bytes(usage.bytes).text,
             phrase_count(usage.volumes, "volume", "volumes").text);
@@ -244,7 +236,7 @@ static void reply_contents(struct master_req *q, const char *name)
 static void reply_removed(struct master_req *q, const char *name)
 {
     struct jsonw w;
-    struct reporter s = begin_story(q, &w);
+    struct reporter s = master_req_begin_story(q, &w);
 
     if (fsm_policies_find_name(&raft_cluster_fsm(q->master->raft)->policies, name) != NULL)
         reportf(&s, "The policy of '%s' is kept.", name);
