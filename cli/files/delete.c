@@ -126,5 +126,11 @@ int tool_delete(const struct tool_options *o, int argc, char **argv)
 
 int tool_rm(const struct tool_options *o, int argc, char **argv)
 {
+    struct fid fid;
+
+    /* Unlike delete, it deletes nothing if a word is wrong: that word may be a mistyped -dryRun. */
+    for (int i = 0; i < argc; i++)
+        if (strcmp(argv[i], "-") != 0 && tool_parse_fid("rm", argv[i], &fid) != 0)
+            return 2;
     return run("rm", o, argc, argv);
 }

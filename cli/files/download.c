@@ -15,6 +15,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/files/file_source.h"
+#include "cli/files/manifest_fetch.h"
 #include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -57,7 +58,6 @@ struct fetch {
     uint64_t bytes;   /* of the whole file, once it is fetched */
     bool may_join;    /* a file that consists of chunks is to be joined here */
     struct chunk_reader chunks;
-    char *manifest;   /* its JSON */
     uint64_t modified_s; /* 0: the server did not send it */
     char disposition[HEADER_MAX]; /* "" when absent or longer */
 };
@@ -116,27 +116,12 @@ static int on_chunk_bytes(struct chunk_reader *r, uint64_t at, struct bytes in)
     return f->is_stream ? write_stream(f, &r->op, in) : write_at(f, at, in);
 }
 
-static int on_manifest_bytes(struct object_op *op, uint64_t at, struct bytes in)
-{
-    struct fetch *f = op->req.arg;
-
-    if (in.n > MANIFEST_JSON_MAX - at)
-        return DFS_ETOOBIG;
-    memcpy(f->manifest + at, in.p, in.n);
-    return 0;
-}
-
 /* Reads the manifest of the version whose headers f->op has seen. */
 static int read_manifest(struct download *d, struct fetch *f, struct manifest *out)
 {
-    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = f->op.fid, .query = BYTES_LIT(MANIFEST_RAW_QUERY), .arg = f,
-                                   .etag = bytes_str(f->op.etag), .allow_stale = f->op.is_stale, .take = on_manifest_bytes}};
-    int rc = (f->manifest = malloc(MANIFEST_JSON_MAX)) != NULL ? sync_object(d->client, &op) : DFS_ENOMEM;
+    struct object_op op = {.req = {.fid = f->op.fid, .etag = bytes_str(f->op.etag), .allow_stale = f->op.is_stale}};
 
-    if (rc == 0)
-        rc = manifest_parse(bytes_of(f->manifest, op.got_bytes), out);
-    free(f->manifest);
-    return rc;
+    return manifest_fetch(d->client, &op, out);
 }
 
 static int join_chunks(struct download *d, struct fetch *f, const struct manifest *m)

@@ -4,9 +4,10 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "cli/admin/admin_call.h"
+#include "cli/admin/list_walk.h"
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
+#include "cli/files/chunk_guard.h"
 #include "cli/files/stream.h"
 #include "cli/undo/since.h"
 #include "needle/check.h"
@@ -16,6 +17,7 @@
 #include "net/pb/files.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
+#include "net/text/reporter.h"
 #include "volume/engine/tools/choice.h"
 
 #define TOOL "ls"
@@ -23,16 +25,19 @@
 #define RETRY_MS 500u
 #define IDLE_ROUNDS_MAX 4u    /* over all replicas of a volume, without progress */
 #define UNREADABLE_MAX 100u   /* records of one volume that are named before it is given up */
-#define STARTUP_WAIT_MS 20000u /* for a new leader to hear from all volume servers */
 
 struct listing {
     const struct tool_options *o;
     struct admin admin;
     struct grpc_caller *caller;
     struct table table;
+    const char *volumes; /* with the next two, the filter of this pass */
     uint64_t since_ns, until_ns;
+    bool seeks_manifests; /* the second pass of finish_guarded() */
+    uint64_t selected_until_ns;
+    struct chunk_guard guard;
     uint64_t volume_count; /* that matched the options */
-    bool has_warned, is_stopped;
+    bool is_stopped;
     int status;
 };
 
@@ -113,14 +118,32 @@ static int print_json(const struct volume_listing *v, const char *id, const DfsP
     return rc;
 }
 
-static int print_file(const struct volume_listing *v, const DfsPb__ListedFile *f)
+/* A manifest is written after its chunks, so -since alone never selects a chunk without its manifest. */
+static bool guards_chunks(const struct tool_options *o)
 {
+    return o->only_ids && (o->volumes[0] != '\0' || o->until[0] != '\0');
+}
+
+/* Whether the options select a file that the second pass has found. */
+static bool is_selected(const struct listing *l, uint32_t volume_id, uint64_t written_ns)
+{
+    return volume_choice_has(l->o->volumes, volume_id) && (l->selected_until_ns == 0 || written_ns < l->selected_until_ns);
+}
+
+static int take_file(const struct volume_listing *v, const DfsPb__ListedFile *f)
+{
+    struct listing *l = v->listing;
+    struct fid fid = {v->id, f->cookie, f->key};
     char id[FID_TEXT_MAX];
 
-    fid_format(&(struct fid){v->id, f->cookie, f->key}, id);
-    if (v->listing->o->json)
+    if (l->seeks_manifests)
+        return f->is_manifest && !is_selected(l, v->id, f->written_ns) ? chunk_guard_add_manifest(&l->guard, fid) : 0;
+    if (guards_chunks(l->o) && !f->is_manifest && chunk_guard_suspects(text_of(f->name)))
+        return chunk_guard_hold(&l->guard, fid);
+    fid_format(&fid, id);
+    if (l->o->json)
         return print_json(v, id, f);
-    if (v->listing->o->only_ids)
+    if (l->o->only_ids)
         puts(id);
     else
         print_row(v, id, f);
@@ -137,7 +160,7 @@ static int take_page(void *arg, const ProtobufCMessage *message)
     int rc = 0;
 
     for (size_t i = 0; i < page->n_files && rc == 0; i++)
-        rc = print_file(v, page->files[i]);
+        rc = take_file(v, page->files[i]);
     table_flush(&l->table);
     if (rc != 0 || fflush(stdout) != 0 || ferror(stdout) != 0) {
         stream_exit_if_closed(rc == 0 ? errno : 0);
@@ -234,58 +257,52 @@ static void list_volume(struct listing *l, uint32_t id, const json_t *volume)
         l->status = tool_complain(TOOL, "collection '%.100s' " COLLECTION_OF_GATEWAYS ", which only the gateways may change: "
                                   "use `dfs nbd ls` or an S3 client", v.collection);
         l->is_stopped = true;
-    } else if (l->o->volumes[0] != '\0') {
+    } else if (l->volumes[0] != '\0') {
         tool_complain(TOOL, "volume %u " COLLECTION_OF_GATEWAYS ", and is not listed", id);
     }
 }
 
 /* ---- all volumes ---- */
 
-/* Returns the leader's next page of volumes, or NULL after an error message. */
-static json_t *get_volumes(struct listing *l, uint32_t after)
+static bool take_volume(void *listing, const json_t *volume)
 {
-    struct admin_target target = admin_target("/vol/ls");
+    uint32_t id = (uint32_t)survey_number(volume, "Id");
+    struct listing *l = listing;
 
-    admin_target_number(&target, "after", after);
-    admin_target_text(&target, "collection", l->o->names_collection ? l->o->collection : NULL);
-    for (uint64_t until_ms = clock_mono_ms() + STARTUP_WAIT_MS;; clock_sleep_ms(RETRY_MS)) {
-        json_t *page = admin_get(&l->admin, &target);
-        const char *warning = survey_text(page, "Warning");
-
-        if (warning[0] == '\0' || l->has_warned)
-            return page;
-        if (clock_mono_ms() >= until_ms) {
-            l->status = tool_complain(TOOL, "%s", warning);
-            l->has_warned = true;
-            return page;
-        }
-        json_decref(page);
+    if (volume_choice_has(l->volumes, id)) {
+        l->volume_count++;
+        list_volume(l, id, volume);
     }
+    return !l->is_stopped;
 }
 
 static void list_volumes(struct listing *l)
 {
-    for (uint32_t after = 0, next;; after = next) {
-        json_t *page = get_volumes(l, after), *volumes = json_object_get(page, "Volumes");
+    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", take_volume, l, .is_patient = true};
 
-        if (!json_is_array(volumes)) {
-            l->status = page == NULL ? 1 : tool_complain(TOOL, "the leader's response has no list of volumes");
-            l->is_stopped = true;
-        }
-        for (size_t i = 0; i < json_array_size(volumes) && !l->is_stopped; i++) {
-            const json_t *volume = json_array_get(volumes, i);
-            uint32_t id = (uint32_t)json_integer_value(json_object_get(volume, "Id"));
+    admin_target_text(&walk.target, "collection", l->o->names_collection ? l->o->collection : NULL);
+    if (list_walk_run(&l->admin, &walk) != 0)
+        l->status = 1;
+    if (walk.warning[0] != '\0')
+        l->status = tool_complain(TOOL, "%s", walk.warning);
+}
 
-            if (!volume_choice_has(l->o->volumes, id))
-                continue;
-            l->volume_count++;
-            list_volume(l, id, volume);
-        }
-        bool has_more = volume_id_parse(bytes_str(survey_text(page, "Next")), &next) == 0 && next > after;
-        json_decref(page);
-        if (!has_more || l->is_stopped)
-            return;
-    }
+/* Prints the files that were held back, after a second pass has found the manifests that the filter excludes. */
+static void finish_guarded(struct listing *l)
+{
+    int status = l->status;
+
+    l->seeks_manifests = true;
+    l->selected_until_ns = l->until_ns;
+    l->since_ns = l->volumes[0] == '\0' ? l->until_ns : l->since_ns;
+    l->until_ns = 0;
+    l->volumes = "";
+    l->status = 0;
+    list_volumes(l);
+    if (l->status != 0 || chunk_guard_print(&l->guard, TOOL, l->admin.client) != 0)
+        status = tool_complain(TOOL, "left out %s that may be chunks of large files, because not all manifests could be read",
+                               phrase_count(l->guard.held.count, "file", "files").text);
+    l->status = status;
 }
 
 /* An empty list is correct for a collection without files, but must not hide a mistyped name or number. */
@@ -312,7 +329,7 @@ static int parse_time(const char *option, const char *text, uint64_t *out_ns)
 
 int tool_ls(const struct tool_options *o, int argc, char **argv)
 {
-    struct listing l = {.o = o};
+    struct listing l = {.o = o, .volumes = o->volumes};
 
     (void)argc, (void)argv;
     if (o->json && o->only_ids)
@@ -328,6 +345,9 @@ int tool_ls(const struct tool_options *o, int argc, char **argv)
     int rc = grpc_caller_new(TLS_GRPC_CLIENT, &l.caller);
     if (rc == 0)
         list_volumes(&l);
+    if (l.guard.held.count > 0 && !l.is_stopped)
+        finish_guarded(&l);
+    chunk_guard_release(&l.guard);
     if (table_end(&l.table) != 0 || rc != 0)
         l.status = tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
     if (l.status == 0 && l.volume_count == 0)

@@ -229,7 +229,7 @@ static int start_chunks(struct upload *u)
 
     w->each = (struct object_request){.verb = "store", .assign_query = bytes_str(u->assign_query),
                                       .query = query_or_none(u->upload_query)};
-    w->name = u->path[0] != '\0' ? basename(u->path) : NULL;
+    w->name = u->path[0] != '\0' ? basename(u->path) : "chunk"; /* chunk_guard.h relies on the names */
     w->done = on_chunks_stored;
     u->chunks_rc = DFS_EAGAIN;
     if (chunk_writer_start(sync_client_objects(u->client), w) != 0)

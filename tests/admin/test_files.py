@@ -145,6 +145,27 @@ def streams(c):
     s.end()
 
 
+def a_filter_does_not_separate_chunks_from_their_manifest(c):
+    s = Server(DFS, options=SMALL)
+    dfs, data = Shell(s.master), random.Random(2).randbytes(2 * MIB)
+    lookalike = dfs.put(b'x', '-name=photo-1')
+    upload = dfs.start('put', '-', '-maxMB=1')
+    upload.stdin.write(data[:MIB + 1])
+    wait_for('the first chunk', lambda: len(dfs.ids()) == 2)
+    boundary = int(time.time()) + 1
+    wait_for('the next second', lambda: time.time() > boundary + 0.1)
+    fid = json.loads(upload.communicate(data[MIB + 1:], PATIENCE_S)[0])[0]['fid']
+    until = '-until=' + time.strftime('%FT%TZ', time.gmtime(boundary))
+    c.equal('-json shows the chunk', len(dfs.files(until)), 2)
+    c.equal('-ids leaves it out', dfs('ls', '-ids', until)[:2], (0, f'{lookalike}\n'.encode()))
+    c.equal('but not together with its manifest', dfs.ids('-volumes=1-999'), dfs.ids())
+    elsewhere = s.assign('ttl=3d')['fid']
+    manifest = ask(s.volume, f'/{fid}?cm=false')[2]
+    c.equal('a manifest in another volume', Client(s.volume)('PUT', f'/{elsewhere}?cm=true', manifest)[0], 201)
+    c.equal('-volumes', dfs.ids(f'-volumes={volume_of(fid)}'), sorted([lookalike, fid]))
+    s.end()
+
+
 def lists(c):
     s = Server(DFS, options=SMALL)
     dfs = Shell(s.master)
@@ -158,6 +179,7 @@ def lists(c):
                          (f'[{{"fid":"{fids[0]}"}},'.encode(), 'truncated'), (f'{fids[0]}\n{{"id":1}}'.encode(), 'valid "fid"')):
         (dfs.dir / 'list').write_bytes(text)
         rejected(c, dfs('rm', '-list=list'), 1, phrase)
+    rejected(c, dfs('rm', fids[0], 'dryRun'), 2, 'not a file id')
     c.equal('nothing is deleted so far', dfs.ids(), sorted(fids))
     rejected(c, dfs('rm', '-', stdin=f'{fids[0]}\noops\n{fids[1]}\n'.encode()), 1, 'the rest of the list was not used')
     c.equal('a pipe is deleted up to its error', dfs.ids(), sorted(fids[1:]))
@@ -266,5 +288,6 @@ def an_older_server(c):
 
 
 checks = Checks()
-run_cases(checks, [filters, streams, lists, the_manual, failures, gateways, permission, an_older_server])
+run_cases(checks, [filters, streams, a_filter_does_not_separate_chunks_from_their_manifest, lists, the_manual, failures, gateways,
+                   permission, an_older_server])
 checks.done()
