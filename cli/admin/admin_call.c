@@ -150,6 +150,11 @@ static void call_server(struct attempt *t, const char *server)
         set_error(t->admin, "cannot call %.100s: %s", server, dfs_err_text(rc));
 }
 
+static bool is_rejected_by_port(const struct admin *a)
+{
+    return a->http_status == 401 || (a->http_status == 404 && strstr(a->error, "runs with -disableHttp") != NULL);
+}
+
 /* A request that the HTTP port rejects goes to the admin port of any master: a follower forwards it. */
 static void call_master(struct attempt *t)
 {
@@ -159,7 +164,7 @@ static void call_master(struct attempt *t)
     struct addr admin_port;
 
     send_request(t, &best->at, best->name);
-    if (a->http_status != 401 || admin_address[0] == '\0')
+    if (!is_rejected_by_port(a) || admin_address[0] == '\0')
         return;
     other = survey_find_admin_port(a->survey, a->client, &admin_port);
     if (other != NULL) {
