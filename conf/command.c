@@ -86,6 +86,8 @@ static int find_nearest(const char *of, const char *word)
         const char *name = behind(command_table[i].name, of);
         unsigned d = name != NULL ? name_distance(word, name) : UINT_MAX;
 
+        if (name != NULL && strcmp(word, "list") == 0 && strcmp(name, "ls") == 0)
+            return i;
         if (name != NULL && strlen(word) >= ABBREVIATION_MIN && strncmp(name, word, strlen(word)) == 0)
             d = d > 0;
         if (name == NULL || d > best || d >= strlen(name))

@@ -46,13 +46,19 @@ static const char *check_ttl(const char *value)
     return ttl_parse(bytes_str(value), &ttl) == 0 ? NULL : "is not a time to live such as 5m, 3h, 2d, 4w, 6M or 1y";
 }
 
+/* Elsewhere "2" is short for 002, but it could be meant as two replicas. */
 static const char *check_policy_replication(const char *value)
 {
+    if (value[0] != '\0' && strlen(value) < 3)
+        return "must be a replica placement of three digits, such as 001 for two replicas, or none";
     return strcmp(value, "none") == 0 ? NULL : check_replication(value);
 }
 
+/* Elsewhere a bare number means minutes, but here a forgotten unit would delete the files of a whole collection. */
 static const char *check_policy_ttl(const char *value)
 {
+    if (value[0] != '\0' && value[strspn(value, "0123456789")] == '\0')
+        return "must be a time to live with a unit, such as 12h or 30d, or none";
     return strcmp(value, "none") == 0 ? NULL : check_ttl(value);
 }
 

@@ -9,10 +9,10 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.cluster import ReplicaCluster
+from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import flip_bit, key_of, last_records, volume_of
 from kit.manual import commands
-from kit.system import run
+from kit.system import free_port, run
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
@@ -68,6 +68,8 @@ def wrong_arguments_get_one_line_and_change_nothing(c):
                 (['scrub', '-node', '127.0.0.1:1'], 1, '127.0.0.1:1'), (['collection', 'rm', ''], 1, 'default collection'),
                 (['collection', 'rm', 'photos', 'videos'], 2, 'one collection'), (['collection', 'rm', 'photos&x=\n\033'], 1,
                                                                                   r'photos&x=\x0a\x1b'),
+                (['collection', 'set', 'photos', '-ttl=30'], 2, 'with a unit'),
+                (['collection', 'set', 'photos', '-replication=1'], 2, 'three digits'),
                 (['collection', 'rm', 'p' * 5000], 1, 'too long')):
             status, text = dfs(s, *words)
             c.ok(repr(' '.join(words))[:60], status == expected and text.count('\n') == 1 and cause in text, (status, text))
@@ -137,9 +139,15 @@ def a_scrub_repairs_or_reports(c):
         c.ok('a record that is corrupt everywhere is reported', status == 1 and '1 corrupt record' in text and f'volume {volume}' in text, text)
         c.equal('-node chooses a server', list(report(s, 'scrub', '-node', s.volume_nodes[1].volume).get('Servers', {})),
                 [s.volume_nodes[1].volume])
-        s.volume_nodes[0].kill()
+        lone = volume_of(s.put(b'x', '000', '&collection=lone'))
+        other = next(v for v in s.volume_nodes if lone not in v.dats())
+        s.converge()
+        status, text = dfs(s, 'scrub', str(lone), '-node', other.volume)
+        c.ok('a server without the volume is an error', status == 1 and 'no replica on' in text, text)
+        other.kill()
+        c.equal('and may be down', dfs(s, 'scrub', str(lone))[0], 0)
         status, text = dfs(s, 'scrub')
-        c.ok('a server that is down is named', status == 1 and f'{s.volume_nodes[0].volume} is not scrubbed' in text, text)
+        c.ok('a server that is down is named', status == 1 and f'{other.volume} is not scrubbed' in text, text)
 
 
 def a_collection_is_removed_and_restored(c):
@@ -156,7 +164,15 @@ def a_collection_is_removed_and_restored(c):
         s.wait('the files', lambda: all_read(s, files))
 
 
+def commands_use_the_admin_port_of_a_master_without_http(c):
+    with Cluster(o.dfs, 1, options=['-disableHttp', f'-port.admin={free_port()}']).start() as s:
+        s.leader()
+        status, text = dfs(s, 'node', 'ls')
+        c.ok('a list', status == 0 and s[0].master in text, text)
+
+
 checks = Checks()
 run_cases(checks, [the_manual_works, wrong_arguments_get_one_line_and_change_nothing, a_seal_stops_writes_and_survives_a_restart,
-                   a_vacuum_reports_what_it_removes, a_scrub_repairs_or_reports, a_collection_is_removed_and_restored], at_once=3)
+                   a_vacuum_reports_what_it_removes, a_scrub_repairs_or_reports, a_collection_is_removed_and_restored,
+                   commands_use_the_admin_port_of_a_master_without_http], at_once=3)
 checks.done()
