@@ -37,6 +37,7 @@ def tools_find_the_masters(c):
     port, nobody = server.master.rpartition(':')[2], f'127.0.0.1:{free_port()}'
     wrong = node_with(f'[volume]\nmaster = {nobody}\n')
     right = node_with(f'[volume]\nmaster = {server.full}\n')
+    server.wait('a healthy status', lambda: dfs(right, 'status', '-master', server.full)[0] == 0)
     for words in TOOLS:
         for how, result in (('dfs.ini', dfs(right, *words)), ('DFS_MASTER, before dfs.ini', dfs(wrong, *words, master=server.full))):
             c.ok(f'{" ".join(words)} uses {how}', result[0] == 0, result)
