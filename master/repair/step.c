@@ -463,6 +463,15 @@ static unsigned follow_plan(const struct step *s)
     return outcome;
 }
 
+/* A stale replica on a drained disk counts too: the operator waits for its retirement. */
+static bool is_being_moved(const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_is_in_the_way(c))
+            return true;
+    return (v->traits & TRAIT(MOVING)) != 0;
+}
+
 static unsigned decide(const struct step *s)
 {
     const struct condition *v = s->volume;
@@ -478,7 +487,7 @@ static unsigned decide(const struct step *s)
         return 0;
     if (v->unmanaged && v->full < set_record_count(&v->set_view.set, ROLE_FULL))
         return forget_absent_member(s);
-    held = (v->brought && waits(s, s->work_item->held_ms, BROUGHT_MS)) || ((v->traits & TRAIT(MOVING)) == 0 && is_held(s));
+    held = (v->brought && waits(s, s->work_item->held_ms, BROUGHT_MS)) || (!is_being_moved(v) && is_held(s));
     stale = find_unlisted(s, held);
     if (stale != NULL)
         return retire(s, stale, "the others are enough");
