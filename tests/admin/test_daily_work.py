@@ -165,7 +165,7 @@ def set_a_quota_and_hit_it():
     c.ok('the quota is set', result[0] == 0, result)
     is_healthy_and_serving()
     path = Path(temp_dir(), 'photo')
-    path.write_bytes(bytes(PHOTO_BYTES))
+    path.write_bytes(rng.randbytes(PHOTO_BYTES))
     errors = s.wait('the quota', lambda: 'quota' in (errors := dfs('put', '-collection', 'photos', str(path))[2]) and errors)
     c.ok('the error names the collection and the command', 'photos' in errors and 'dfs collection set' in errors, errors)
     kill_leader()
