@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/version.h"
+#include "needle/check.h"
 
 const char *version_text(void)
 {
@@ -17,14 +18,42 @@ const char *version_text(void)
 #endif
 }
 
+/* A command is listed under the first heading that has it. */
+static const struct {
+    const char *title;
+    option_scope commands;
+} headings[] = {
+    {"run a daemon", IN(SERVER) | IN(MASTER) | IN(VOLUME) | IN_GATEWAYS},
+    {"look at the cluster", IN(STATUS) | IN_LISTS},
+    {"files", IN(LS) | IN(PUT) | IN(GET) | IN(RM) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE)},
+    {"collections and volumes", IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM) | IN(SEAL) | IN(UNSEAL)},
+    {"servers and their disks", IN(CLUSTER) | IN_MOVES | IN(DISK_REPLACE) | IN(DISK_CLEAR)},
+    {"S3", IN_S3_TOOLS},
+    {"virtual disks", IN_DISKS},
+    {"backup and recovery", IN(BACKUP) | IN(RESTORE) | IN(ACCEPT) | IN_JOURNALS | IN(CHECK) | IN(FIX) | IN(EXPORT) | IN(SHOW)},
+    {"benchmarks", IN(BENCHMARK) | IN_MODES | IN(BENCHMARK_S3) | IN(PLOT)},
+    {"setup and help", ~(option_scope)0},
+};
+
+static void print_summary(FILE *out, const char *name, const char *summary)
+{
+    fprintf(out, "  %-18s %s\n", name, summary);
+}
+
 void help_overview(FILE *out)
 {
-    fprintf(out, "dfs %s: a distributed blob store\n\nusage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n\ncommands:\n",
-            DFS_VERSION);
-    for (int i = 0; i < CMD_COUNT; i++)
-        fprintf(out, "  %-18s %s\n", command_table[i].name, command_table[i].summary);
-    fprintf(out, "  %-18s %s\n  %-18s %s\n", "version", "print the version", "help",
-            "print this list; `dfs help COMMAND` describes one command");
+    option_scope listed = 0;
+
+    fprintf(out, "dfs %s: a distributed blob store\n\nusage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n", DFS_VERSION);
+    for (size_t h = 0; h < ARRAY_LEN(headings); h++) {
+        fprintf(out, "\n%s:\n", headings[h].title);
+        for (int i = 0; i < CMD_COUNT; i++)
+            if (((headings[h].commands & ~listed) >> i & 1) != 0)
+                print_summary(out, command_table[i].name, command_table[i].summary);
+        listed |= headings[h].commands;
+    }
+    print_summary(out, "version", "print the version");
+    print_summary(out, "help", "print this list; `dfs help COMMAND` describes one command");
     fprintf(out, "\nto run a cluster on this machine and benchmark it:\n  dfs server -dir ./data\n"
                  "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
 }
@@ -40,7 +69,7 @@ bool help_group(FILE *out, const char *word)
         if (!is_group)
             fprintf(out, "usage: dfs %s COMMAND [OPTION ...] [ARGUMENT ...]\n\ncommands, each with its own -h:\n", word);
         is_group = true;
-        fprintf(out, "  %-18s %s\n", command_table[i].name, command_table[i].summary);
+        print_summary(out, command_table[i].name, command_table[i].summary);
     }
     return is_group;
 }

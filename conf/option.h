@@ -32,7 +32,7 @@ enum option_type {
     OPTION_REFUSED, /* exit 2 with the help text as the reason */
 };
 
-/* In the order of `dfs help`. */
+/* `dfs help` keeps this order under each of its headings. */
 enum command_id {
     CMD_SERVER,
     CMD_MASTER,
@@ -117,19 +117,17 @@ typedef __uint128_t option_scope;
 #define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
 #define IN_TOOLS (IN(LS) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
-#define IN_MAINTENANCE (IN(SEAL) | IN(UNSEAL) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM))
-#define IN_DISK_SWAP (IN(DISK_REPLACE) | IN(DISK_CLEAR))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
-#define IN_ADMIN (IN_LISTS | IN_MAINTENANCE | IN_DISK_SWAP | IN(COLLECTION_SET) | IN(STATUS) | IN(CLUSTER) | IN_MOVES | IN(ACCEPT))
+/* The administration commands that have -dryRun, and all of them. */
+#define IN_CHANGES \
+    (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
+#define IN_ADMIN (IN_CHANGES | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
-#define IN_DRY_RUN \
-    (IN(DELETE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) | IN(COLLECTION_SET) | \
-     IN(UNDO) | IN(PURGE) | (IN_MAINTENANCE & ~IN(SCRUB)) | \
-     IN_MOVES | IN(ACCEPT) | IN(DISK_REPLACE))
+#define IN_DRY_RUN (IN_CHANGES | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

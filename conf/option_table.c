@@ -821,7 +821,10 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_MASTER] = {"master", NULL, "run a master, which assigns file ids and tracks where volumes are",
                     "dfs master -mdir ./master -ip 127.0.0.1 -port 9333", false},
     [CMD_VOLUME] = {"volume", NULL, "run a volume server, which stores the files",
-                    "dfs volume -dir /disk1,/disk2 -master 127.0.0.1:9333 -port 8080", false},
+                    "dfs volume -dir /disk1,/disk2 -master 127.0.0.1:9333 -port 8080\n\n"
+                    "commands for volumes, each with its own options (dfs volume ls -h):\n"
+                    "  dfs volume ls|seal|unseal|move|drain|accept",
+                    false},
     [CMD_NBD] = {"nbd", NULL, "run an NBD gateway, which serves virtual disks",
                  "dfs nbd -master 127.0.0.1:9333 -listen " NBD_DEFAULT_LISTEN "\n\n"
                  "commands for disks, each with its own options (dfs nbd create -h):\n"
@@ -867,11 +870,11 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_PUT] = {"put", "[FILE ... | -]", "store files or standard input, and print their ids as JSON", "dfs put photo.jpg", true},
     [CMD_GET] = {"get", "FID ... | -", "fetch files by id, or by a list on standard input", "dfs get 3,01637037d6 -o -", true},
     [CMD_RM] = {"rm", "FID ... | -", "delete files by id, or by a list on standard input", "dfs rm 3,01637037d6 -dryRun", true},
-    [CMD_UPLOAD] = {"upload", "[FILE ...]", "upload files and print their ids as JSON",
+    [CMD_UPLOAD] = {"upload", "[FILE ...]", "the older name of put",
                     "dfs upload -master 127.0.0.1:9333 photo.jpg", false},
-    [CMD_DOWNLOAD] = {"download", "FID ...", "download files by id", "dfs download -master 127.0.0.1:9333 -dir . 3,01637037d6",
+    [CMD_DOWNLOAD] = {"download", "FID ...", "the older name of get", "dfs download -master 127.0.0.1:9333 -dir . 3,01637037d6",
                       false},
-    [CMD_DELETE] = {"delete", "FID ...", "delete files by id", "dfs delete -master 127.0.0.1:9333 3,01637037d6", false},
+    [CMD_DELETE] = {"delete", "FID ...", "the older name of rm", "dfs delete -master 127.0.0.1:9333 3,01637037d6", false},
     [CMD_NBD_CREATE] = {"nbd create", "NAME", "create a virtual disk", "dfs nbd create vm1 -size 10g", true},
     [CMD_NBD_LS] = {"nbd ls", NULL, "list the virtual disks", "dfs nbd ls -master 127.0.0.1:9333", true},
     [CMD_NBD_INFO] = {"nbd info", "NAME", "show a disk's holder, space and snapshots, and why it waits", "dfs nbd info vm1", true},
