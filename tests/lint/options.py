@@ -4,10 +4,12 @@
 usage: options.py --dfs PROGRAM [--write]
 
 A page has a line `.\\" BEGIN OPTIONS [COMMAND]` and a line `.\\" END OPTIONS`; what stands between them is the output of
-`dfs help -man COMMAND`.  Without a command the page's name tells it (dfs-master.8).  --write brings pages and file up to
-date, else those that differ are named.
+`dfs help -man COMMAND`.  Without a command the page's name tells it (dfs-master.8).  If the page has a block
+`.\\" BEGIN SHARED OPTIONS`, the options that more than a third of its commands have alike are described only there.
+--write brings pages and file up to date, else those that differ are named.
 """
 import argparse
+import collections
 import glob
 import os
 import re
@@ -16,6 +18,8 @@ import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\n)', re.M | re.S)
+SHARED_BLOCK = re.compile(r'(^\.\\" BEGIN SHARED OPTIONS\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
+ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
 
 
@@ -30,8 +34,7 @@ def said(dfs, *args):
 
 def commands(dfs):
     """The commands that have options, as `dfs help` lists them."""
-    listed = said(dfs).split('commands:\n')[1].split('\n\n')[0]
-    return [c for c in re.findall(r'^  (\S+(?: \S+)?)  ', listed, re.M) if c not in ('help', 'version')]
+    return [c for c in re.findall(r'^  (\S+(?: \S+)?)  ', said(dfs), re.M) if c not in ('help', 'version')]
 
 
 def read(path):
@@ -39,17 +42,26 @@ def read(path):
         return f.read()
 
 
+def item_list(items):
+    return '.Bl -tag -width indent\n' + ''.join(items) + '.El\n' if items else ''
+
+
+def option_block(items, shared):
+    """The options of one command, of which the shared ones are only named."""
+    names = [item.split()[2] for item in items if item in shared]
+    return ('Shared options:\n.Fl ' + ' , '.join(names) + ' .\n' if names else '') + item_list([i for i in items if i not in shared])
+
+
 def renewed(dfs, path):
     """(what the file should hold, the commands whose options it lists)."""
     if path == INI:
         return said(dfs, '-ini'), []
-    found = []
-
-    def block(m):
-        command = m.group(2) or re.sub(r'^dfs-|\.\d$', '', os.path.basename(path))
-        found.append(command)
-        return m.group(1) + said(dfs, '-man', *command.split()) + m.group(4)
-    return BLOCK.sub(block, read(path)), found
+    text, default = read(path), re.sub(r'^dfs-|\.\d$', '', os.path.basename(path))
+    items = {c: ITEM.findall(said(dfs, '-man', *c.split())) for c in (m[2] or default for m in BLOCK.finditer(text))}
+    uses = collections.Counter(item for own in items.values() for item in own)
+    shared = [item for item, n in uses.items() if 3 * n > len(items) and SHARED_BLOCK.search(text)]
+    text = BLOCK.sub(lambda m: m[1] + option_block(items[m[2] or default], shared) + m[4], text)
+    return SHARED_BLOCK.sub(lambda m: m[1] + item_list(shared) + m[2], text), list(items)
 
 
 def main():
