@@ -15,6 +15,7 @@
 #include "conf/ini.h"
 #include "conf/option_lenient.h"
 #include "conf/seaweedfs_options.h"
+#include "conf/size.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
@@ -207,32 +208,6 @@ static bool parse_count(const char *text, uint64_t *out)
     return errno == 0 && *end == '\0';
 }
 
-bool option_parse_bytes(const char *text, uint64_t *out)
-{
-    static const struct {
-        const char *unit;
-        unsigned shift;
-    } units[] = {{"", 0}, {"b", 0}, {"k", 10}, {"kb", 10}, {"kib", 10}, {"m", 20}, {"mb", 20},
-                 {"mib", 20}, {"g", 30}, {"gb", 30}, {"gib", 30}, {"t", 40}, {"tb", 40}, {"tib", 40}};
-    size_t n = strspn(text, "0123456789");
-    char number[32];
-    uint64_t v;
-
-    if (n == 0 || n >= sizeof number)
-        return false;
-    memcpy(number, text, n);
-    number[n] = '\0';
-    if (!parse_count(number, &v))
-        return false;
-    for (size_t i = 0; i < ARRAY_LEN(units); i++) {
-        if (strcasecmp(text + n, units[i].unit) == 0 && v <= UINT64_MAX >> units[i].shift) {
-            *out = v << units[i].shift;
-            return true;
-        }
-    }
-    return false;
-}
-
 static int choice_index(const char *choices, const char *text)
 {
     size_t n = strlen(text);
@@ -308,7 +283,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
             *(double *)at = d;
         return why;
     case OPTION_BYTES:
-        if (!option_parse_bytes(text, &u))
+        if (!size_parse_bytes(text, &u))
             return "must be a size such as 4096, 4k, 4m or 10g";
         why = check_range(o, (double)u, buf, cap);
         if (why == NULL)

@@ -201,9 +201,6 @@ const char *command_nearest(const char *of, const char *word);
  * longer than OPTION_NAME_MAX. */
 unsigned name_distance(const char *a, const char *b);
 
-/* Parses a value of OPTION_BYTES: "4m", "4MB" and "4MiB" are 4194304.  Returns false if it is invalid. */
-bool option_parse_bytes(const char *text, uint64_t *out);
-
 struct config;
 
 /* Sets every default.  config is zeroed by the caller. */

@@ -5,6 +5,7 @@
 #include "conf/config.h"
 #include "conf/duration.h"
 #include "conf/option.h"
+#include "conf/size.h"
 #include "gateway/map/partitions/partitions.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -65,7 +66,7 @@ static const char *check_policy_ttl(const char *value)
 static const char *check_policy_quota(const char *value)
 {
     uint64_t bytes;
-    bool fine = value[0] == '\0' || strcmp(value, "none") == 0 || (option_parse_bytes(value, &bytes) && bytes <= INT64_MAX);
+    bool fine = value[0] == '\0' || strcmp(value, "none") == 0 || (size_parse_bytes(value, &bytes) && bytes <= INT64_MAX);
 
     return fine ? NULL : "must be a size such as 500m, 10g or 1t, or none";
 }

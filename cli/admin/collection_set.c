@@ -3,7 +3,7 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
-#include "conf/option.h"
+#include "conf/size.h"
 
 #define TOOL_NAME "collection set"
 
@@ -33,7 +33,7 @@ int tool_collection_set(const struct tool_options *o, int argc, char **argv)
     add_setting(&change, "replication", o->replication);
     add_setting(&change, "disk", o->disk);
     add_setting(&change, "ttl", o->ttl);
-    if (is_set(o->quota) && option_parse_bytes(o->quota, &quota_bytes))
+    if (is_set(o->quota) && size_parse_bytes(o->quota, &quota_bytes))
         admin_target_number(&change, "quota", quota_bytes);
     else
         add_setting(&change, "quota", o->quota);

@@ -1,7 +1,6 @@
 /* Escapes cells, measures them in terminal columns, and prints them in batches. */
 #include "cli/admin/table.h"
 
-#include <inttypes.h>
 #include <locale.h>
 #include <stdarg.h>
 #include <string.h>
@@ -148,11 +147,6 @@ void table_name(struct table *t, struct bytes name)
     for (const char *special = " \"\\"; is_plain && *special != '\0'; special++)
         is_plain = memchr(name.p, *special, name.n) == NULL;
     add_cell(t, name, !is_plain);
-}
-
-void table_number(struct table *t, uint64_t n)
-{
-    table_printf(t, "%" PRIu64, n);
 }
 
 void table_bytes(struct table *t, uint64_t bytes)

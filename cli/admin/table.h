@@ -48,7 +48,6 @@ void table_printf(struct table *t, const char *fmt, ...) __attribute__((format(p
 /* A name that a user has chosen.  It is enclosed in double quotes if it is empty or "-", or has a blank, a double quote, a
  * backslash or a byte that is not printable.  Double quotes and backslashes are then escaped. */
 void table_name(struct table *t, struct bytes name);
-void table_number(struct table *t, uint64_t n);
 /* A size as one word, such as "48.0MiB", so that a row can be split at its blanks. */
 void table_bytes(struct table *t, uint64_t bytes);
 

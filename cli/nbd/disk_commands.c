@@ -8,6 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/nbd/disk_report.h"
 #include "cli/nbd/journal_admin.h"
+#include "conf/size.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/check.h"
@@ -394,7 +395,7 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     if (cmd == CMD_NBD_CLONE)
         return parse_name(v, argv[1], A_DISK, &v->clone);
     if (cmd == CMD_NBD_RESIZE)
-        return check_size(v, option_parse_bytes(argv[1], &v->size_bytes), "20g");
+        return check_size(v, size_parse_bytes(argv[1], &v->size_bytes), "20g");
     v->size_bytes = v->options->size_bytes;
     return cmd != CMD_NBD_CREATE || check_size(v, true, "-size 10g");
 }
