@@ -44,6 +44,8 @@ static void describe_result(const struct vacuum_tally *t, const struct reporter 
     else if (t->vacuumed > 0)
         reportf(s, "Vacuumed %s of %s, and removed %s of garbage from their replicas. Files that can still be undone stay in the "
                    "trash until they expire or are purged.", phrase_number(t->vacuumed).text, checked.text, garbage.text);
+    else if (t->skipped > 0) /* those may have garbage */
+        reportf(s, "%s no volume.", t->is_dry_run ? "Would vacuum" : "Vacuumed");
     else if (t->failed == 0 && t->threshold > 0)
         reportf(s, "Checked %s: none has %.3g%% of garbage or more; -garbageThreshold lowers that limit.", checked.text,
                 100 * t->threshold);
