@@ -255,8 +255,6 @@ void master_policy(struct master_req *q)
         reply_all(q);
     } else if (name.p == NULL) {
         master_reply_rejected(q, 400, "parameter", "collection is required; the default collection has the empty name");
-    } else if (applies && q->http->head.method != HTTP_POST) {
-        http_reply_not_allowed(q->http, "POST, OPTIONS", "a policy is changed with POST");
     } else if (needs_all_volumes(q->master, change) && lookup_may_miss(q->master)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
     } else {

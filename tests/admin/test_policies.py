@@ -67,7 +67,7 @@ def wrong_changes_are_rejected_in_one_line(c):
             c.ok(f'{words}', got == status and cause in said and said.count('\n') == 1, (got, said))
         path = '/col/policy?collection=photos&'
         c.equal('an empty value is not 000', ask(s[0].master, path + 'replication=&apply=true', 'POST')[0], 400)
-        c.equal('a GET changes nothing', ask(s[0].master, path + 'quota=1&apply=true')[0], 405)
+        c.equal('a request without apply is a dry run', ask(s[0].master, path + 'quota=1', 'POST')[0], 200)
         said = dfs(s, 'collection', 'set', 'photos', '-replication=001', '-dryRun')[1]
         c.ok('a dry run states the effect', '1 volume' in said and 'would be converted' in said, said)
         c.ok('a mistyped name is evident', "no collection is named 'phots'" in dfs(s, 'collection', 'set', 'phots', '-ttl=1d', '-dryRun')[1])
@@ -80,6 +80,9 @@ def the_policy_governs_every_path(c):
         old = s.put(b'old', '000', 'collection=photos')
         c.ok('the command follows the conversion', 'All volumes' in set_policy(s, 'photos', '-replication=001', '-ttl=3d'))
         c.equal('the old volume has two replicas', len(s.full(volume_of(old))), 2)
+        for master in s.nodes:
+            s.wait(f'a change through {master}',
+                   lambda m=master: ask(m.master, '/col/policy?collection=photos&ttl=3d&apply=true', 'POST')[0] == 200)
         for master in s.nodes:
             fids = {a['fid'] for _ in range(30) if 'fid' in (a := master.assign('collection=photos&replication=000'))}
             c.equal(f'assigns at {master}', {settings_of(s, fid) for fid in fids}, {('001', '3d')})
