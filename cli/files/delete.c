@@ -47,7 +47,7 @@ static void print_result(struct deletion *d, const char *id, const struct object
 
 static void delete_files(struct deletion *d, size_t count)
 {
-    struct object_op *ops[WINDOW];
+    struct object_op *ops[WINDOW] = {NULL};
 
     for (size_t i = 0; i < count; i++) {
         ops[i] = &d->ops[i];
