@@ -160,6 +160,21 @@ bool condition_is_checked(const struct condition *v)
     return v->full == set_record_count(&v->set_view.set, ROLE_FULL) && (v->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
 }
 
+/* A disk that is being drained may be failing too.  A peer with corrupt records may need those of the unreadable member. */
+bool condition_has_sound_source(const struct condition *v)
+{
+    bool found = false;
+
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (!replica_serves(c) || replica_view_is_unmovable(c))
+            continue;
+        if (c->report->corrupt > 0)
+            return false;
+        found |= !c->disk_draining;
+    }
+    return found;
+}
+
 bool condition_is_unlisted(const struct condition *v, const struct replica_view *c)
 {
     const struct set_view *s = &v->set_view;

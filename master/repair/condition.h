@@ -55,6 +55,8 @@ bool replica_is_lost(const struct replica_view *c);
 bool condition_members_have(const struct condition *v, uint8_t replication);
 /* Whether all full members are up, and were verified to be equal. */
 bool condition_is_checked(const struct condition *v);
+/* Whether the other members can be trusted with every record of one that cannot be read (replica_view_is_unmovable()). */
+bool condition_has_sound_source(const struct condition *v);
 /* Why that replica may hold data that the other full members lack, as a static string; NULL if it does not. */
 const char *condition_why_keep(const struct condition *v, const struct replica_view *c);
 /* Whether it is a non-member that is kept only for records that are corrupt in all members.  A backfill preserves those. */

@@ -60,6 +60,7 @@ struct work_item {
     struct {
         uint64_t retry_ms;
         uint8_t failures;
+        uint8_t turn; /* the index of the member that is tried first */
         bool failure_noted;
     } local; /* of its moves within a server */
 };

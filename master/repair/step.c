@@ -342,17 +342,24 @@ static bool awaits_absent_server(const struct step *s)
 
 /* ---- leaving a directory ---- */
 
-/* Moves a draining member to another directory of its server.  Returns false if no member can move or wait for that. */
-static bool move_locally(const struct step *s, bool any_type)
+/* Moves a draining member to another directory of its server.  Returns that member, also if it has to wait, or NULL.  The members
+ * take turns, so that one whose moves fail does not hold up another. */
+static const struct replica_view *move_locally(const struct step *s, bool any_type)
 {
-    FOREACH_REPLICA (c, &s->volume->set_view) {
+    const struct set_view *view = &s->volume->set_view;
+
+    for (uint32_t i = 0; i < view->count; i++) {
+        uint32_t at = (s->work_item->local.turn + i) % view->count;
+        const struct replica_view *c = &view->replicas[at];
         uint32_t dir = replica_serves(c) && c->draining ? local_move_target(s->volume, c, any_type) : DIR_NONE;
         int rc = dir != DIR_NONE ? local_move_begin(s->repair, s->work_item, s->volume, c, dir) : DFS_ENOSPC;
 
+        if (rc == 0)
+            s->work_item->local.turn = (uint8_t)(at + 1);
         if (rc == 0 || rc == DFS_EBUSY)
-            return true;
+            return c;
     }
-    return false;
+    return NULL;
 }
 
 /* A member that cannot be read is retired, so that its peers can rebuild it in another directory of the same server. */
@@ -360,10 +367,8 @@ static unsigned give_up_unmovable(const struct step *s, bool any_type)
 {
     const struct condition *v = s->volume;
 
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) && !replica_view_is_unmovable(c) && c->report->corrupt > 0) /* it may need the other */
-            return 0;
-    if (v->unmanaged || v->full < v->set_view.wanted || v->set_view.wanted == 1 || !condition_is_checked(v))
+    if (v->unmanaged || v->full < v->set_view.wanted || v->set_view.wanted == 1 || !condition_is_checked(v) ||
+        !condition_has_sound_source(v))
         return 0;
     FOREACH_REPLICA (c, &v->set_view)
         if (replica_serves(c) && replica_view_is_unmovable(c) && local_move_target(v, c, any_type) != DIR_NONE)
@@ -379,14 +384,12 @@ static bool stay_on_server(const struct step *s, unsigned *outcome)
     *outcome = give_up_unmovable(s, any_type);
     if (*outcome != 0)
         return true;
-    if (!move_locally(s, any_type))
-        return false;
-    if (s->work_item->local.failures < FAILURES_TOLD)
-        return true;
-    FOREACH_REPLICA (c, &s->volume->set_view)
-        if (c->move == MOVE_FAILED && c->report->move_why != NULL)
-            reportf(&s->blocked, "Volume %u repeatedly fails to move to another disk of %s: %s. Its replica stays where it is.",
-                    s->id, c->url, c->report->move_why);
+    const struct replica_view *c = move_locally(s, any_type);
+
+    if (c == NULL || s->work_item->local.failures < FAILURES_TOLD)
+        return c != NULL;
+    reportf(&s->blocked, "Volume %u repeatedly fails to move to another disk of %s: %s. Its replica stays where it is.", s->id,
+            c->url, c->move == MOVE_FAILED && c->report->move_why != NULL ? c->report->move_why : "that server's log says why");
     *outcome = TRAIT(BLOCKED);
     return true;
 }
@@ -493,7 +496,7 @@ static unsigned decide(const struct step *s)
         return retire(s, stale, "the others are enough");
     if (held)
         return TRAIT(WAITING);
-    if (local_move_is_running(v) || (now.count < wanted && s->work_item->local.failures == 0 && move_locally(s, false)))
+    if (local_move_is_running(v) || (now.count < wanted && s->work_item->local.failures == 0 && move_locally(s, false) != NULL))
         return 0;
     if (now.count < wanted || (now.hosts < wanted && s->repair->round.many_hosts && why_no_replica(s) == NULL))
         return improve(s, &choice, &now);

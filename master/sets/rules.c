@@ -507,6 +507,8 @@ static void take_out(const struct set_view *s, struct decision *v, const struct 
         put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
     else if (says(s, c, STATE(BROKEN)) && !c->report->stalled)
         put(s, v, c, ROLE_OUTSIDE, CAUSE_STEPPED_DOWN);
+    else if (has_stepped_down(s, c) && c->retiring && replica_view_is_unmovable(c)) /* it must not be backfilled in place */
+        put(s, v, c, ROLE_OUTSIDE, CAUSE_RETIRED);
     else if (has_stepped_down(s, c))
         put(s, v, c, ROLE_EXPECTED, c->retiring ? CAUSE_RETIRED : CAUSE_STEPPED_DOWN);
     else if (c->fenced || (c->legacy && (c->missing || c->role == ROLE_BACKFILLING)))

@@ -3,7 +3,7 @@
  *   FAULT CALLS [SUFFIX]
  *   FAULT    hang (until the file is changed or removed), freeze (the same, and the log hangs with the writes), slow (2.5 s a call),
  *            EIO, EROFS, ENOSPC or EMFILE
- *   CALLS    write, flush, read, open, stat (also statvfs) or all
+ *   CALLS    write, flush, read, open, stat (also statvfs), all, or page (reads of a file's second page)
  *   SUFFIX   only files whose names end so */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #define SLOW_US 2500000
+#define PAGE_BYTES 4096
 #define NEXT(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
 static bool has_fault(const char *path, const char *call, char fault[16])
@@ -104,21 +105,29 @@ int fsync(int fd)
     return fd_fails(fd, "flush") ? -1 : NEXT(fsync)(fd);
 }
 
+static bool read_fails(int fd, size_t n, off_t at)
+{
+    return fd_fails(fd, "read") || (at < 2 * PAGE_BYTES && at + (off_t)n > PAGE_BYTES && fd_fails(fd, "page"));
+}
+
 ssize_t pread(int fd, void *p, size_t n, off_t at)
 {
-    return fd_fails(fd, "read") ? -1 : NEXT(pread)(fd, p, n, at);
+    return read_fails(fd, n, at) ? -1 : NEXT(pread)(fd, p, n, at);
 }
 
 /* While reads are faulty the page cache has nothing. */
 ssize_t preadv2(int fd, const struct iovec *iov, int count, off_t at, int flags)
 {
     char path[PATH_MAX], fault[16];
+    size_t n = 0;
 
-    if ((flags & RWF_NOWAIT) != 0 && has_fault(path_of(fd, path), "read", fault)) {
+    for (int i = 0; i < count; i++)
+        n += iov[i].iov_len;
+    if ((flags & RWF_NOWAIT) != 0 && (has_fault(path_of(fd, path), "read", fault) || has_fault(path, "page", fault))) {
         errno = EAGAIN;
         return -1;
     }
-    return (flags & RWF_NOWAIT) == 0 && fd_fails(fd, "read") ? -1 : NEXT(preadv2)(fd, iov, count, at, flags);
+    return (flags & RWF_NOWAIT) == 0 && read_fails(fd, n, at) ? -1 : NEXT(preadv2)(fd, iov, count, at, flags);
 }
 
 int open(const char *path, int flags, ...)

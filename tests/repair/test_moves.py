@@ -176,10 +176,10 @@ def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
     with ReplicaCluster(o.dfs, servers=3, master_options=NEVER) as s:
         node = s.volume_nodes[0]
         bad, good, control = give_a_bad_disk(node)
-        files = fill(s.up(), 3, '002')
+        files = fill(s.up(), 3, '002', size=10000)
         s.converge()
         control.write_text(fault)
-        if not fault.endswith('.dat'):
+        if '.' not in fault:
             s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
         status, said = dfs(s, 'disk drain', node.volume, bad)
         c.ok('the drain', status == 0 and 'may be removed' in said and set(map(volume_of, files)) <= volumes_in(good), said)
@@ -273,7 +273,8 @@ def a_new_disk_gets_its_share(c):
 
 
 checks = Checks()
-run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault) for fault in ('hang all', 'EIO write', 'EIO read .dat')] +
+run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
+                   for fault in ('hang all', 'EIO write', 'EIO read .dat', 'EIO page .dat')] +
           [the_named_replica_moves, a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
            the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
            the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share], at_once=5)

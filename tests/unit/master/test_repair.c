@@ -191,6 +191,24 @@ static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **sta
     assert_true(stay.count == 2 && placement_has(stay.nodes, stay.count, &nodes[2]));
 }
 
+static void an_unreadable_replica_is_not_given_up_for_one_on_another_drained_disk(void **state)
+{
+    static const struct replica_report unreadable = {.move_unreadable = true};
+    static struct condition v;
+
+    (void)state;
+    v = *volume_of("FF");
+    for (uint32_t i = 0; i < 2; i++) {
+        struct replica_view *c = &v.set_view.replicas[i];
+
+        c->disk_draining = true;
+        assert_int_equal(condition_has_sound_source(&v), i == 0);
+        c->move = MOVE_FAILED;
+        c->report = &unreadable;
+        assert_int_equal(condition_has_sound_source(&v), i == 0);
+    }
+}
+
 static void a_move_keeps_the_racks_and_the_hosts(void **state)
 {
     const struct condition *v = volume_of("FF");
@@ -275,6 +293,7 @@ int main(void)
         cmocka_unit_test(a_replica_needs_a_slot_and_its_bytes_in_one_directory),
         cmocka_unit_test(a_drained_replica_gets_the_best_other_directory),
         cmocka_unit_test(the_replica_that_an_operator_moves_is_the_one_that_leaves),
+        cmocka_unit_test(an_unreadable_replica_is_not_given_up_for_one_on_another_drained_disk),
         cmocka_unit_test(a_move_keeps_the_racks_and_the_hosts),
         cmocka_unit_test(advice_that_does_not_fit_becomes_a_note),
         cmocka_unit_test(a_repair_is_told_in_sentences),
