@@ -84,6 +84,13 @@ void conversion_aim(const struct collection_policy *p, const struct disk_types *
     out->wanted_disk_type = type;
 }
 
+void conversion_mark_leaving(const struct condition *v, const struct condition *aim, struct condition *out)
+{
+    *out = *v;
+    for (uint32_t i = 0; i < v->set_view.count; i++)
+        out->set_view.replicas[i].leaving |= aim->set_view.replicas[i].draining && !v->set_view.replicas[i].draining;
+}
+
 /* ---- counting ---- */
 
 static void note_wait(struct repair *r, struct work_item *c, const struct condition *v, enum conversion_wait wait, const char *why)
@@ -209,6 +216,7 @@ static unsigned repair_step(struct repair *r, struct work_item *c, const struct 
 static unsigned step_toward(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)
 {
     struct stats_examples said = {.count = 0};
+    struct condition marked;
     unsigned outcome = step_take(r, c, aim, &said);
     bool has_begun = aim->converting != CONVERTING_DISK_TYPE && v->full + v->backfilling > v->set_view.wanted;
 
@@ -216,7 +224,10 @@ static unsigned step_toward(struct repair *r, struct work_item *c, const struct 
         return outcome & (TRAIT(BACKFILLING) | TRAIT(CHANGING));
     note_outcome(r, c, v, &said);
     /* The replicas that it has gained are kept, unless a drain would have to wait for the conversion. */
-    return (v->traits & NEEDS_REPAIR) != 0 || (has_begun && (v->traits & TRAIT(MOVING)) == 0) ? 0 : repair_step(r, c, v);
+    if ((v->traits & NEEDS_REPAIR) != 0 || (has_begun && (v->traits & TRAIT(MOVING)) == 0))
+        return 0;
+    conversion_mark_leaving(v, aim, &marked);
+    return repair_step(r, c, &marked);
 }
 
 static unsigned choose_step(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)

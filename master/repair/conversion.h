@@ -14,6 +14,9 @@ enum converting conversion_stage(const struct collection_policy *p, const struct
 /* Stores a copy of v that is judged by the policy instead of the volume's own settings.  Pure. */
 void conversion_aim(const struct collection_policy *p, const struct disk_types *types, const struct condition *v,
                     struct condition *out);
+/* Stores a copy of v in which the members on the wrong disk type are retired first.  While a conversion waits, the planner would
+ * otherwise retire a replica that it has just made, and make it again.  Pure. */
+void conversion_mark_leaving(const struct condition *v, const struct condition *aim, struct condition *out);
 
 /* Decides whether the volume is converted in this round, and counts it.  Call it after c->traits and c->urgency are set, which it
  * adjusts. */

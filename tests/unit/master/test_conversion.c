@@ -147,6 +147,23 @@ static void the_replicas_on_the_wrong_disk_type_are_those_that_leave(void **stat
     }
 }
 
+static void a_conversion_that_waits_keeps_its_new_replica(void **state)
+{
+    static const char *const orders[] = {"SHH", "HSH", "HHS"};
+    static struct condition aim, marked;
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
+        const struct condition *v = volume_of("001", orders[i]);
+
+        conversion_aim(policy_of(NULL, "ssd"), &types, v, &aim);
+        conversion_mark_leaving(v, &aim, &marked);
+        struct placement stay = choice_keep_after_move(&(struct choice){.volume = &marked, .work_item = &(struct work_item){0}});
+
+        assert_true(stay.count == 2 && placement_has(stay.nodes, stay.count, v->set_view.replicas[i].node));
+    }
+}
+
 static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **state)
 {
     static struct repair_stats stats = {
@@ -177,6 +194,7 @@ int main(void)
         cmocka_unit_test(a_volume_is_not_misplaced_while_the_log_has_its_old_replication),
         cmocka_unit_test(a_conversion_never_uses_volume_copy),
         cmocka_unit_test(the_replicas_on_the_wrong_disk_type_are_those_that_leave),
+        cmocka_unit_test(a_conversion_that_waits_keeps_its_new_replica),
         cmocka_unit_test(a_conversion_is_a_note_unless_it_cannot_add_replicas),
     };
 
