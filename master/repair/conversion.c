@@ -7,8 +7,6 @@
 
 #include "master/repair/step.h"
 
-/* Repair is due whatever the policy says. */
-#define NEEDS_REPAIR (TRAIT(UNDER_REPLICATED) | TRAIT(UNAVAILABLE) | TRAIT(MISPLACED))
 /* With one of these, a volume that matches its policy still has replicas to retire. */
 #define UNFINISHED (TRAIT(OVER_REPLICATED) | TRAIT(BACKFILLING) | TRAIT(CHANGING))
 

@@ -10,9 +10,6 @@
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
 
-#define NEEDS_REPAIR \
-    (TRAIT(UNDER_REPLICATED) | TRAIT(UNAVAILABLE) | TRAIT(MISPLACED) | TRAIT(INCONSISTENT) | TRAIT(CORRUPT))
-
 struct request {
     struct repair *repair;
     const struct move *move;
@@ -96,7 +93,7 @@ static int check_volume(const struct request *q)
 
     if (v->legacy)
         return reject(q, "it has a replica on a server that runs SeaweedFS or an older dfs");
-    if ((v->traits & NEEDS_REPAIR) != 0 || !replica_serves(q->source))
+    if ((v->traits & (NEEDS_REPAIR | TRAIT(INCONSISTENT) | TRAIT(CORRUPT))) != 0 || !replica_serves(q->source))
         return reject(q, "it must be repaired first, and `dfs cluster status` says why");
     if (v->backfilling > 0 || local_move_is_running(v) || (w != NULL && w->move.to != NULL))
         return reject(q, "another move or a backfill of it is in progress");

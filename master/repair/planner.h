@@ -19,6 +19,11 @@
 #define URGENCY_LEAST 4u
 #define URGENCY_CONVERSION 5u /* after every repair and drain */
 
+/* With one of these traits, repair comes before a move or a conversion. */
+#define NEEDS_REPAIR (TRAIT(UNDER_REPLICATED) | TRAIT(UNAVAILABLE) | TRAIT(MISPLACED))
+/* After this many consecutive failures of one kind of step, the status asks for an operator. */
+#define FAILURES_TOLD 3u
+
 #define MOVE_FAILURES_KEPT 32u
 
 /* A move of a balance or of an operator.  Within one server, `from` equals `to`. */

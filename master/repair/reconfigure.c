@@ -16,8 +16,6 @@
 #define REPORTED_MS         2000u
 #define RETRY_MS            500ull
 #define RETRY_DOUBLINGS_MAX 7u
-/* After this many consecutive failures, the status asks for an operator. */
-#define FAILURES_TOLD 3u
 
 struct configure_call {
     struct repair *repair;

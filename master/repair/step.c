@@ -17,8 +17,6 @@
 #define BROUGHT_MS 120000u
 /* Searches for a target in one round.  Volumes that find none skip some rounds, so that all get their turn. */
 #define SEARCHES_MAX 2000u
-/* After this many consecutive failed backfills, the status asks for an operator. */
-#define FAILURES_TOLD 3u
 #define DISK_DRAINED  "its disk is being drained"
 #define UNMOUNTED     "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
