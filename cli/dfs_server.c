@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "cli/daemon.h"
 #include "cli/version.h"
@@ -187,7 +188,9 @@ static int start_volume(struct process *p)
 {
     const struct config *c = p->config;
     struct volume_options o = c->volume;
+    struct stat st;
 
+    o.master_device = p->master != NULL && stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
     o.state_dirs[0] = p->master != NULL ? c->master.dir : NULL;
     o.state_dirs[1] = config_runs_nbd(c, c->cmd) ? c->nbd.core.dir : NULL;
     o.state_dirs[2] = config_runs_s3(c, c->cmd) ? c->s3.core.dir : NULL;

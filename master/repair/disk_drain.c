@@ -94,6 +94,7 @@ struct stats_server disk_drain_left(const struct repair_node *d, uint32_t dir)
     memcpy(left.url, d->url, sizeof left.url);
     if (disk != NULL)
         left.volumes = (uint32_t)min_u64(max_u64(left.volumes, (uint64_t)disk->volumes + disk->unserved), UINT32_MAX);
+    left.holds_master = disk != NULL && disk->holds_master;
     /* Until the server knows of the drain, it may create another volume there. */
     left.is_unconfirmed = !t->counted || disk == NULL || !disk->draining || d->node->loading;
     return left;

@@ -43,6 +43,7 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
             .free_bytes = min_u64(r->free_bytes, r->total_bytes),
             .trash_bytes = min_u64(r->trash_bytes, r->total_bytes),
             .draining = r->draining != 0,
+            .holds_master = r->holds_master != 0,
             .unserved = r->unserved,
         };
         if (uuid_is_text(bytes_str(r->uuid)))

@@ -36,6 +36,7 @@ struct disk_report {
     uint64_t total_bytes, free_bytes; /* of its file system */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
     bool draining;                    /* the server has learned of its drain */
+    bool holds_master;                /* the master in its server's process has its directory on the same device */
     uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
 };
 

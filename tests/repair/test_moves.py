@@ -15,7 +15,7 @@ import threading
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
-from kit.cluster import ReplicaCluster
+from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.system import preload, run, small_disk
 
@@ -272,10 +272,26 @@ def a_new_disk_gets_its_share(c):
         c.equal('nothing moves back', moves(), [])
 
 
+def a_drained_disk_has_no_free_space_and_may_hold_the_master(c):
+    with small_disk('200m') as first, small_disk('200m') as second, Cluster(o.dfs, 1, 'server') as s:
+        node = s[0]
+        node.mdir, node.data = None, f'{first},{second}'
+        node.options.append('-volume.minFreeSpace=0')
+
+        def free_mb():
+            return s.ask_leader('/cluster/health').get('Capacity', {}).get('FreeBytes', 0) >> 20
+        s.up(0).wait('both disks', lambda: free_mb() > 300)
+        for disk in 0, 1:
+            said = s.wait('the drain', lambda d=disk: (r := dfs(s, 'disk drain', node.volume, d))[0] == 0 and r[1])
+            c.equal(f'disk {disk} holds the master', "holds the master's state" in said, disk == 0)
+            s.wait('less free space', lambda d=disk: free_mb() <= 200 * (1 - d))
+
+
 checks = Checks()
 run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
                    for fault in ('hang all', 'EIO write', 'EIO read .dat', 'EIO page .dat')] +
           [the_named_replica_moves, a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
            the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
-           the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share], at_once=5)
+           the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share,
+           a_drained_disk_has_no_free_space_and_may_hold_the_master], at_once=5)
 checks.done()

@@ -62,6 +62,7 @@ struct volume_options {
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
     uint32_t dir_count;
     const char *state_dirs[VOLUME_STATE_DIRS]; /* of the master and the gateways in this process, or NULL */
+    uint64_t master_device;                    /* st_dev of that master's directory, or 0 */
     const char *dir_idx;    /* -dir.idx: indexes found there are moved beside their volumes; "" = none */
     enum needle_map_kind index_kind; /* -index */
     uint32_t leveldb_cache_bytes;    /* each volume; by -index leveldb, leveldbMedium, leveldbLarge */

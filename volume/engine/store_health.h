@@ -12,6 +12,8 @@
 /* Returns a number below STORE_LOCATIONS_MAX that identifies the directory's device, and stays the same while the directory is in
  * use. After a start, it is the index of the first directory on that device. */
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
+/* The st_dev of that device. */
+uint64_t store_device_of(const struct store *s, uint32_t dir_index);
 /* Whether no directory with a lower index uses the same device. */
 bool store_is_first_on_disk(const struct store *s, uint32_t dir_index);
 /* Returns a counter that increases whenever a client's write is throttled on the disk, or a read from it is slow. */

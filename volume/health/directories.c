@@ -134,9 +134,23 @@ static void report_full(const struct visit *v)
     add(v, &f);
 }
 
-static void check_space(const struct visit *v, struct min_free keep)
+/* Whether every directory on that disk is being drained, so that its free space takes no new files. */
+static bool disk_is_drained(struct store *s, uint32_t disk)
+{
+    for (uint32_t i = 0; i < store_location_count(s); i++) {
+        struct location_info l;
+
+        store_location_info(s, i, &l);
+        if (store_disk_of(s, i) == disk && !l.released && !l.draining)
+            return false;
+    }
+    return true;
+}
+
+static void check_space(const struct visit *v, bool is_drained)
 {
     const struct location_info *l = &v->location;
+    struct min_free keep = l->min_free;
     uint64_t room = l->free_bytes + l->trash_bytes;
     uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
     struct capacity c = {
@@ -148,6 +162,8 @@ static void check_space(const struct visit *v, struct min_free keep)
     char words[FINDING_TEXT_MAX];
 
     v->out->capacity.total_bytes += c.total_bytes;
+    if (is_drained)
+        return;
     v->out->capacity.free_bytes += c.free_bytes;
     v->out->capacity.bytes_per_day += c.bytes_per_day;
     if (l->low_space || !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
@@ -208,7 +224,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     else if (h->disk.create_error != 0)
         report_cannot_create(&v, h->disk.create_error);
     if (store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
-        check_space(&v, v.location.min_free);
+        check_space(&v, v.location.draining && disk_is_drained(s->store, store_disk_of(s->store, index)));
     if (v.location.flush_seconds != NULL)
         check_speed(&v);
 }

@@ -24,7 +24,7 @@ static uint32_t volumes_of(const struct location_info *loc)
     return loc->volumes == 0 && loc->draining && loc->has_moves && loc->disk.state == DISK_HEALTHY ? 1 : loc->volumes;
 }
 
-void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_reports *storage)
+void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device, struct disk_reports *storage)
 {
     m->disks = storage->pointers;
     m->n_disks = 0;
@@ -51,6 +51,7 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_repo
         r->trash_bytes = loc.trash_bytes;
         r->draining = loc.draining;
         r->unserved = loc.draining ? store_count_unserved(s, i) : 0;
+        r->holds_master = master_device != 0 && store_device_of(s, i) == master_device;
         m->disks[m->n_disks++] = r;
     }
 }

@@ -14,7 +14,8 @@ struct disk_reports {
     char paths[STORE_LOCATIONS_MAX][DISK_REPORTS_PATH_BYTES];
 };
 
-/* Sets m->disks, which then points into `storage` and into the store.  Does not block. */
-void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, struct disk_reports *storage);
+/* Sets m->disks, which then points into `storage` and into the store.  `master_device` is that of volume_options.
+ * Does not block. */
+void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device, struct disk_reports *storage);
 
 #endif

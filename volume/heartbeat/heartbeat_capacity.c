@@ -74,7 +74,7 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
         d->type = type;
         d->slots += loc.volumes + loc.free_slots;
         d->total_bytes += loc.total_bytes;
-        d->free_bytes += loc.free_bytes + loc.trash_bytes;
+        d->free_bytes += loc.draining ? 0 : loc.free_bytes + loc.trash_bytes;
     }
 }
 

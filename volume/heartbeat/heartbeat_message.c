@@ -283,7 +283,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.cluster_ids = clusters;
     m.leadership = &leadership;
     fill_room(&m, now, &maps);
-    disk_reports_fill(&m, deps->store, &disks);
+    disk_reports_fill(&m, deps->store, deps->node->o.master_device, &disks);
     state.maintenance = atomic_load(&deps->node->maintenance);
     state.version = atomic_load(&deps->node->state_version);
     m.state = &state;

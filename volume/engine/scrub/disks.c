@@ -10,6 +10,12 @@ uint32_t store_disk_of(const struct store *s, uint32_t dir_index)
     return s->locations[dir_index]->disk;
 }
 
+uint64_t store_device_of(const struct store *s, uint32_t dir_index)
+{
+    CHECK(dir_index < s->location_count);
+    return s->locations[dir_index]->dev;
+}
+
 bool store_is_first_on_disk(const struct store *s, uint32_t dir_index)
 {
     for (uint32_t i = 0; i < dir_index; i++)
