@@ -131,7 +131,7 @@ static bool skip_separator(struct id_list *l, int c)
 
 bool id_list_is_ready(struct id_list *l)
 {
-    while (l->at < l->end || l->is_at_end || stream_is_readable(l->fd))
+    while (l->at < l->end || l->is_at_end || stream_is_readable(l->fd, 0))
         if (!skip_separator(l, peek(l)))
             return true;
     return false;

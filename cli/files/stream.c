@@ -17,9 +17,9 @@ static bool should_retry(int fd, short events)
     return errno == EINTR || (errno == EAGAIN && (is_ready(fd, events, -1) || errno == EINTR));
 }
 
-bool stream_is_readable(int fd)
+bool stream_is_readable(int fd, int timeout_ms)
 {
-    return is_ready(fd, POLLIN, 0);
+    return is_ready(fd, POLLIN, timeout_ms);
 }
 
 ssize_t stream_read(int fd, void *out, size_t n)

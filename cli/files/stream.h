@@ -7,8 +7,8 @@
 
 #include "needle/bytes.h"
 
-/* Whether a read would return at once. */
-bool stream_is_readable(int fd);
+/* Whether a read would return at once.  Waits at most timeout_ms for that, and only until a signal is handled. */
+bool stream_is_readable(int fd, int timeout_ms);
 /* Waits for input, and reads at most n bytes.  Returns their number, 0 at the end, or -1 with errno. */
 ssize_t stream_read(int fd, void *out, size_t n);
 /* Writes all bytes.  Returns 0, or -1 with errno. */

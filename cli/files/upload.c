@@ -1,7 +1,8 @@
 /* dfs upload and dfs put: files, standard input, or all files below a directory; large ones in chunks behind a manifest.
  *
  * Prints what `weed upload` prints: one JSON array for the named files, one for each file of a directory.  A file that fails has
- * the error beside its name, a line on standard error, and its chunks are deleted again. */
+ * the error beside its name, a line on standard error, and its chunks are deleted again.  So are the chunks of a file whose upload
+ * is interrupted by a signal. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/files/interrupt.h"
 #include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -32,6 +34,7 @@
 #define OVERLAP_CHUNK_MAX (64u << 20) /* up to this size, one chunk is read while another is written */
 #define GROWN_CHUNK_MAX (128u << 20)  /* of standard input; below the default limit of a volume server */
 #define DELETE_WINDOW 8u
+#define INTERRUPT_CHECK_MS 500      /* for a signal that comes just before a wait for input */
 
 struct upload {
     const char *tool;
@@ -115,6 +118,16 @@ static void add_file_time(const struct upload *u, char *query, size_t cap)
     object_query_add(query, cap, has_ttl(u) ? "mtime" : "ts", text);
 }
 
+/* An interrupt counts as a failed read, so that the chunks are deleted. */
+static bool is_interrupted(struct upload *u)
+{
+    if (interrupt_is_pending() && !u->read_failed) {
+        u->read_failed = true;
+        tool_complain(u->tool, "interrupted: deleting the chunks that are stored so far");
+    }
+    return interrupt_is_pending();
+}
+
 /* Reads exactly n bytes of the file.  Returns 0, or DFS_EIO after an error message. */
 static int read_file(struct upload *u, uint64_t offset, char *out, size_t n)
 {
@@ -177,7 +190,7 @@ static void feed_chunks(struct chunk_writer *w)
         bool is_last = u->size - w->list.size <= n;
 
         n = is_last ? (size_t)(u->size - w->list.size) : n;
-        if (read_file(u, w->list.size, room, n) == 0)
+        if (!is_interrupted(u) && read_file(u, w->list.size, room, n) == 0)
             chunk_writer_commit(w, n);
         if (is_last || u->read_failed) { /* after a cancel, a chunk in flight could be stored behind its rollback */
             chunk_writer_finish(w);
@@ -234,6 +247,7 @@ static int start_chunks(struct upload *u)
     u->chunks_rc = DFS_EAGAIN;
     if (chunk_writer_start(sync_client_objects(u->client), w) != 0)
         return tool_complain(u->tool, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
+    interrupt_defer();
     return 0;
 }
 
@@ -244,11 +258,14 @@ static int finish_chunks(struct upload *u, struct stored *out)
 
     while (u->chunks_rc == DFS_EAGAIN)
         loop_run(sync_client_objects(u->client)->loop);
-    int status = u->read_failed ? 1 : u->chunks_rc == 0 ? store_manifest(u, out) : tool_complain(u->tool, "%s", w->error);
+    int status = is_interrupted(u) || u->read_failed ? 1
+                 : u->chunks_rc == 0                 ? store_manifest(u, out)
+                                                     : tool_complain(u->tool, "%s", w->error);
     u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
     if (status != 0)
         sync_delete_batch(u->client, &u->rollback);
     chunk_writer_release(w);
+    interrupt_resume();
     return status;
 }
 
@@ -270,10 +287,11 @@ static int store_chunks(struct upload *u, struct stored *out)
 static size_t read_input(struct upload *u, char *out, size_t n)
 {
     size_t got = 0;
-    ssize_t r = 0;
+    ssize_t r = 1;
 
-    while (got < n && (r = stream_read(STDIN_FILENO, out + got, n - got)) > 0)
-        got += (size_t)r;
+    while (got < n && r > 0 && !is_interrupted(u))
+        if (stream_is_readable(STDIN_FILENO, INTERRUPT_CHECK_MS) && (r = stream_read(STDIN_FILENO, out + got, n - got)) > 0)
+            got += (size_t)r;
     if (r == -1) {
         u->read_failed = true;
         tool_complain(u->tool, "cannot read standard input: %s", strerror(errno));

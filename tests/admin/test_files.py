@@ -145,6 +145,19 @@ def streams(c):
     s.end()
 
 
+def an_interrupted_put_leaves_no_chunks(c):
+    s = Server(DFS, options=SMALL)
+    dfs = Shell(s.master)
+    p = dfs.start('put', '-', '-maxMB=1')
+    with open(p.stdin.fileno(), 'wb', closefd=False) as pipe:
+        pipe.write(bytes(2 * MIB + 1))
+    wait_for('two chunks', lambda: len(dfs.ids()) == 2)
+    p.terminate()
+    c.equal('the signal ends it', p.wait(PATIENCE_S), -signal.SIGTERM)
+    c.equal('no chunk is left', dfs.ids(), [])
+    s.end()
+
+
 def a_filter_does_not_separate_chunks_from_their_manifest(c):
     s = Server(DFS, options=SMALL)
     dfs, data = Shell(s.master), random.Random(2).randbytes(2 * MIB)
@@ -288,6 +301,6 @@ def an_older_server(c):
 
 
 checks = Checks()
-run_cases(checks, [filters, streams, a_filter_does_not_separate_chunks_from_their_manifest, lists, the_manual, failures, gateways,
-                   permission, an_older_server])
+run_cases(checks, [filters, streams, an_interrupted_put_leaves_no_chunks, a_filter_does_not_separate_chunks_from_their_manifest, lists,
+                   the_manual, failures, gateways, permission, an_older_server])
 checks.done()
