@@ -23,6 +23,7 @@
 #define TOOL "ls"
 #define SECOND_NS 1000000000ull
 #define RETRY_MS 500u
+#define FLUSH_EVERY_MS 2000u  /* rows that are printed together are aligned */
 #define IDLE_ROUNDS_MAX 4u    /* over all replicas of a volume, without progress */
 #define UNREADABLE_MAX 100u   /* records of one volume that are named before it is given up */
 
@@ -31,6 +32,7 @@ struct listing {
     struct admin admin;
     struct grpc_caller *caller;
     struct table table;
+    uint64_t flush_at_ms;
     const char *volumes; /* with the next two, the filter of this pass */
     uint64_t since_ns, until_ns;
     bool seeks_manifests; /* the second pass of finish_guarded() */
@@ -150,6 +152,16 @@ static int take_file(const struct volume_listing *v, const DfsPb__ListedFile *f)
     return 0;
 }
 
+/* Stops the listing if rc, the result of take_file(), is a failure, or if the output cannot be written. */
+static void check_output(struct listing *l, int rc)
+{
+    if (rc == 0 && fflush(stdout) == 0 && ferror(stdout) == 0)
+        return;
+    stream_exit_if_closed(rc == 0 ? errno : 0);
+    l->status = tool_complain(TOOL, "cannot write the list: %s", rc != 0 ? dfs_err_text(rc) : strerror(errno));
+    l->is_stopped = true;
+}
+
 /* ---- one volume ---- */
 
 static int take_page(void *arg, const ProtobufCMessage *message)
@@ -161,13 +173,13 @@ static int take_page(void *arg, const ProtobufCMessage *message)
 
     for (size_t i = 0; i < page->n_files && rc == 0; i++)
         rc = take_file(v, page->files[i]);
-    table_flush(&l->table);
-    if (rc != 0 || fflush(stdout) != 0 || ferror(stdout) != 0) {
-        stream_exit_if_closed(rc == 0 ? errno : 0);
-        l->status = tool_complain(TOOL, "cannot write the list: %s", rc != 0 ? dfs_err_text(rc) : strerror(errno));
-        l->is_stopped = true;
-        return DFS_ECANCELLED;
+    if (clock_mono_ms() >= l->flush_at_ms) {
+        table_flush(&l->table);
+        l->flush_at_ms = clock_mono_ms() + FLUSH_EVERY_MS;
     }
+    check_output(l, rc);
+    if (l->is_stopped)
+        return DFS_ECANCELLED;
     if (page->next_key > v->next_key) {
         v->next_key = page->next_key;
         v->is_unreadable = false;
@@ -270,7 +282,8 @@ static bool take_volume(void *listing, const json_t *volume)
     struct listing *l = listing;
 
     if (volume_choice_has(l->volumes, id)) {
-        l->volume_count++;
+        if (l->volume_count++ == 0)
+            l->flush_at_ms = clock_mono_ms() + FLUSH_EVERY_MS;
         list_volume(l, id, volume);
     }
     return !l->is_stopped;
@@ -350,6 +363,8 @@ int tool_ls(const struct tool_options *o, int argc, char **argv)
     chunk_guard_release(&l.guard);
     if (table_end(&l.table) != 0 || rc != 0)
         l.status = tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+    if (!l.is_stopped)
+        check_output(&l, 0);
     if (l.status == 0 && l.volume_count == 0)
         report_no_match(&l);
     grpc_caller_stop(l.caller);
