@@ -241,7 +241,7 @@ static void reply_removed(struct master_req *q, const char *name)
     if (fsm_policies_find_name(&raft_cluster_fsm(q->master->raft)->policies, name) != NULL)
         reportf(&s, "The policy of '%s' is kept.", name);
     reportf(&s, "Collection '%s' is removed. While the trash keeps it (-undoDays), this restores it: %s", name,
-            advice_command("dfs undo -collection %s", name).text);
+            advice_command("dfs undo -collection %s -master %s", name, q->master->self).text);
     jsonw_array_end(&w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);

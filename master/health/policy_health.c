@@ -36,7 +36,7 @@ static void report_quota(const struct cluster_check *e, struct affected a, bool 
                 phrase_bytes(a.first->quota_bytes).text, is_reached ? ", and new files are rejected" : "");
     say_others(&f, a);
     finding_say(f.advice, "Delete files, or raise the quota: %s",
-                advice_command("dfs collection set %s -quota SIZE", a.first->collection).text);
+                advice_command("dfs collection set -master %s -quota SIZE %s", e->master->self, a.first->collection).text);
     findings_add(e->out, &f);
 }
 

@@ -61,6 +61,14 @@ static void put_word(struct writer *w, const char *word)
     put(w, "'", 1);
 }
 
+/* Whether the %s at `directive` is the command's last word, and not the value of an option. */
+static bool is_last_argument(const char *fmt, const char *directive)
+{
+    const char *blank = directive > fmt ? memrchr(fmt, ' ', (size_t)(directive - fmt) - 1) : NULL;
+
+    return directive[2] == '\0' && blank != NULL && blank[1] != '-';
+}
+
 struct advice_command advice_command(const char *fmt, ...)
 {
     struct writer w = {0};
@@ -68,13 +76,17 @@ struct advice_command advice_command(const char *fmt, ...)
     va_list ap;
 
     va_start(ap, fmt);
-    for (; *fmt != '\0'; fmt++) {
-        if (*fmt != '%') {
-            put(&w, fmt, 1);
-        } else if (*++fmt == 's') {
-            put_word(&w, va_arg(ap, const char *));
+    for (const char *p = fmt; *p != '\0'; p++) {
+        if (*p != '%') {
+            put(&w, p, 1);
+        } else if (*++p == 's') {
+            const char *word = va_arg(ap, const char *);
+
+            if (word[0] == '-' && is_last_argument(fmt, p - 1))
+                put(&w, "-- ", 3);
+            put_word(&w, word);
         } else {
-            CHECK(*fmt == 'u');
+            CHECK(*p == 'u');
             put(&w, number, (size_t)snprintf(number, sizeof number, "%u", va_arg(ap, unsigned)));
         }
     }
@@ -92,16 +104,34 @@ void advice_set_config_dir(const char *path)
     given.config_dir = path;
 }
 
+/* Returns the length of the command before a "--" that ends its options, or the whole length. */
+static size_t options_length(const char *command, size_t length)
+{
+    bool is_quoted = false;
+
+    for (size_t i = 0; i < length; i++) {
+        if (!is_quoted && length - i >= 4 && memcmp(command + i, " -- ", 4) == 0)
+            return i;
+        if (!is_quoted && command[i] == '\\')
+            i++;
+        else if (command[i] == '\'')
+            is_quoted = !is_quoted;
+    }
+    return length;
+}
+
 void advice_print(FILE *out, const char *line, size_t length)
 {
     const char *start = memmem(line, length, COMMAND_START, strlen(COMMAND_START));
     size_t head = start != NULL ? (size_t)(start - line) + strlen(COMMAND_START) : length;
     bool is_command = start != NULL && line[length - 1] != '.';
+    size_t tail = head + options_length(line + head, length - head);
 
     printable_write(out, bytes_of(line, head));
     if (is_command && given.config_dir != NULL)
         fputs(advice_command("-config_dir %s ", given.config_dir).text, out);
-    printable_write(out, bytes_of(line + head, length - head));
+    printable_write(out, bytes_of(line + head, tail - head));
     if (is_command && given.security_file != NULL)
         fputs(advice_command(" -security %s", given.security_file).text, out);
+    printable_write(out, bytes_of(line + tail, length - tail));
 }

@@ -11,8 +11,9 @@ struct advice_command {
     char text[ADVICE_COMMAND_MAX];
 };
 
-/* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if necessary.  A result that does not
- * fit is replaced by a remark, because a truncated command might do something else. */
+/* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if necessary.  A name that may begin
+ * with a dash belongs last, where it gets "--" before it.  A result that does not fit is replaced by a remark, because a truncated
+ * command might do something else. */
 struct advice_command advice_command(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 /* For tools: the file or directory from which this process takes its keys and certificates, which a server cannot know.  Either

@@ -6,7 +6,7 @@
 
 void quota_error_text(const char *collection, uint64_t used_bytes, uint64_t quota_bytes, char out[QUOTA_ERROR_MAX])
 {
-    struct advice_command raise = advice_command("dfs collection set %s -quota SIZE", collection);
+    struct advice_command raise = advice_command("dfs collection set -quota SIZE %s", collection);
 
     if (snprintf(out, QUOTA_ERROR_MAX,
                  QUOTA_ERROR_PREFIX "collection '%.100s' uses %s, and its quota is %s (a quota may be exceeded by the writes of "

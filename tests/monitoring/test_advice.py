@@ -64,6 +64,28 @@ def commands_work(c, setup):
             c.equal(f'cluster {verb}', [tool('cluster', verb, server.volume, str(n))[0] for n in (number, 999)], [0, 1])
 
 
+def commands_for_a_collection_work(c):
+    """The master is not on the default port, the name looks like an option, and -security must be added before it."""
+    cwd = temp_dir()
+    security = os.path.join(cwd, 'empty.toml')
+    open(security, 'w').close()
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        def tool(*words):
+            return run([o.dfs, *words[:2], '-master=' + s.masters, '-security=' + security, *words[2:]], cwd=cwd)[1]
+
+        def follow(verb, output):
+            command = s.wait(verb, lambda: re.search(f': (dfs {verb} .*)', output()))[1].replace('SIZE', '1g')
+            s.wait(command, lambda: paste(command, cwd)[0] == 0)
+        fid = s.put(b'x', '000', 'collection=-x')
+        tool('volume', 'seal', fid.split(',')[0])
+        tool('collection', 'set', '-quota=1', '--', '-x')
+        for verb in ('volume unseal', 'collection set'):
+            follow(verb, lambda: tool('status', '-json=false'))
+        removal = tool('collection', 'rm', '--', '-x')
+        follow('undo', lambda: removal)
+        c.equal('the file is back', s.wait('the file', lambda: s.volume_nodes[0].read(fid) == b'x'), True)
+
+
 def a_collection_keeps_its_name(c, servers):
     """A single server has no replica sets in the log."""
     with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
@@ -100,6 +122,6 @@ def a_new_leader_knows_the_name(c):
 
 
 checks = Checks()
-run_cases(checks, [a_new_leader_knows_the_name, *((a_collection_keeps_its_name, n) for n in (2, 1)),
+run_cases(checks, [a_new_leader_knows_the_name, commands_for_a_collection_work, *((a_collection_keeps_its_name, n) for n in (2, 1)),
                    *((commands_work, x) for x in ('plain', 'ipv6', '-security', '-config_dir'))], 4)
 checks.done()

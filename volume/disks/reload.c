@@ -92,7 +92,7 @@ static int check_removal(struct plan *p, uint32_t index)
     if (has.replicas > 0 && !has.has_failed)
         return dir_fail(why, DFS_EBUSY, "data directory '%s' still holds %s; drain it first: %s", dir->dir_as_given,
                         phrase_count(has.replicas, "replica", "replicas").text,
-                        advice_command("dfs disk drain %s %s", server, dir->dir).text);
+                        advice_command("dfs disk drain %s %s -master %s", server, dir->dir, p->disks->deps.node->o.masters).text);
     if (has.needed > 0)
         return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to "
                         "give them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,

@@ -131,7 +131,7 @@ static int check_contents(struct disk_request *q)
     if (has.replicas > 0 && !has.has_failed && !q->force)
         return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path,
                         phrase_count(has.replicas, "replica", "replicas").text,
-                        advice_command("dfs disk drain %s %s", server, q->dir.dir).text);
+                        advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
     if (has.needed > 0 && !q->force)
         return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);

@@ -40,7 +40,7 @@ static void report_awaited(const struct visit *v)
     finding_say(f.doing, v->location.state == DIR_CLOSED ? "The server has released it, and waits for the new disk."
                                                          : "The server is closing its files.");
     finding_say(f.advice, "Mount the new disk, and create the empty directory. To see what the server waits for: %s",
-                replace_command(v).text);
+                advice_command("dfs disk replace -dryRun %s %s", v->server, v->location.dir).text);
     add(v, &f);
 }
 

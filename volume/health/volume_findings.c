@@ -19,6 +19,7 @@ static const struct {
     enum finding_kind kind;
     enum severity severity;
     const char *state, *doing, *advice;
+    bool suggests_unseal; /* the command follows the advice */
 } problems[PROBLEMS] = {
     [LOST] = {FINDING_BROKEN, SEVERITY_UNREADABLE, "unreadable, with no other current replica", "The files are left as they are.",
               "Check the disk (dmesg). Restore the files, from a backup if necessary, and restart the server."},
@@ -28,7 +29,7 @@ static const struct {
                    "Make the files writable (chmod u+w), or mount the disk writable and restart the server."},
     [READS_FAIL] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after read errors",
                     "Reads go to other replicas, if there are any.",
-                    "Check the disk (dmesg, smartctl). When it is healthy, run volume.mark -writable in weed shell."},
+                    "Check the disk (dmesg, smartctl). When it is healthy, run", true},
     [DAMAGED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after a fault",
                  "Reads still work; writes and deletes are rejected.",
                  "Check the disk (dmesg, smartctl), then restart the server without a reboot."},
@@ -43,7 +44,7 @@ static const struct {
                      "The missing data is being backfilled from the other replicas.", ""},
     [OUTSIDE] = {FINDING_STALE, SEVERITY_AT_RISK, "stale, and not in use",
                  "Once a current replica is online, a stale one catches up or is quarantined.", ""},
-    [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To undo that, run volume.mark -writable in weed shell."},
+    [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To accept writes again", true},
 };
 
 static bool is_sole(const struct volume_info *v)
@@ -107,9 +108,10 @@ struct volume_verdict volume_verdict_of(const struct health_sources *s, const st
     return verdict;
 }
 
-static void report_problem(const char *server, enum problem t, const struct volume_info *first, uint32_t count,
+static void report_problem(const struct health_sources *s, enum problem t, const struct volume_info *first, uint32_t count,
                            struct findings *out)
 {
+    const char *server = s->node->self_url;
     struct finding f = finding_of(problems[t].kind, problems[t].severity, server);
 
     if (count == 1)
@@ -119,7 +121,11 @@ static void report_problem(const char *server, enum problem t, const struct volu
     if (t < LOADING && first->reason[0] != '\0')
         finding_say(f.what, "The cause: %s.", first->reason);
     finding_say(f.doing, "%s", problems[t].doing);
-    finding_say(f.advice, "%s", problems[t].advice);
+    if (problems[t].suggests_unseal)
+        finding_say(f.advice, "%s: %s", problems[t].advice,
+                    advice_command("dfs volume unseal %u -master %s", first->id, s->node->o.masters).text);
+    else
+        finding_say(f.advice, "%s", problems[t].advice);
     findings_add(out, &f);
 }
 
@@ -225,7 +231,7 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
     }
     for (enum problem t = 0; t < PROBLEMS; t++)
         if (first[t] != NULL)
-            report_problem(s->node->self_url, t, first[t], with[t], out);
+            report_problem(s, t, first[t], with[t], out);
     free(all);
     check_leftovers(s, out);
     check_records(s, out);

@@ -102,6 +102,8 @@ static void a_long_table_is_printed_while_it_grows(void **state)
 static void a_suggested_command_has_no_control_character(void **state)
 {
     (void)state;
+    assert_string_equal(advice_command("dfs x -y %s %s", "-a", "-b").text, "dfs x -y -a -- -b");
+    assert_string_equal(advice_command("dfs x -y %s", "-a").text, "dfs x -y -a");
     assert_string_equal(advice_command("dfs x %s", "a b'c").text, "dfs x 'a b'\\''c'");
     assert_string_equal(advice_command("dfs x %s", "a'\n1\\\033é").text, "dfs x $'a\\047\\0121\\134\\033é'");
 }
