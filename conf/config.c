@@ -582,15 +582,26 @@ static int check_service(const struct config *c, int cmd)
     return cmd == CMD_SERVER && !config_given(c, "dir", IN(MASTER)) ? check_not_left(c, CMD_MASTER, SERVICE_DATA, "state") : 0;
 }
 
-/* An empty filter, as from an unset variable, would list every file, and the list may go to `dfs rm`. */
-static int finish_ls(struct config *c)
+/* An empty value, as from an unset variable, must not count as no option.  `dfs ls` would list every file, and the list may go to
+ * `dfs rm`.  `dfs collection set` would succeed without that setting. */
+static int check_not_empty(const struct config *c, int cmd)
 {
-    const char *const filters[][2] = {{"volumes", c->tool.volumes}, {"since", c->tool.since}, {"until", c->tool.until}};
+    const struct {
+        int cmd;
+        const char *name, *value;
+    } options[] = {
+        {CMD_LS, "volumes", c->tool.volumes},
+        {CMD_LS, "since", c->tool.since},
+        {CMD_LS, "until", c->tool.until},
+        {CMD_COLLECTION_SET, "replication", c->tool.replication},
+        {CMD_COLLECTION_SET, "disk", c->tool.disk},
+        {CMD_COLLECTION_SET, "ttl", c->tool.ttl},
+        {CMD_COLLECTION_SET, "quota", c->tool.quota},
+    };
 
-    c->tool.names_collection = config_given(c, "collection", IN(LS));
-    for (size_t i = 0; i < sizeof filters / sizeof *filters; i++)
-        if (filters[i][1][0] == '\0' && config_given(c, filters[i][0], IN(LS)))
-            return config_error("ls", NULL, "option '-%s' needs a value", filters[i][0]);
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++)
+        if (options[i].cmd == cmd && options[i].value[0] == '\0' && config_given(c, options[i].name, command_scope(cmd)))
+            return config_error(command_table[cmd].name, NULL, "option '-%s' needs a value", options[i].name);
     return 0;
 }
 
@@ -604,7 +615,9 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(SCRUB));
     if (cmd == CMD_VOLUME_LS)
         c->tool.names_collection = config_given(c, "collection", IN(VOLUME_LS));
-    if (cmd == CMD_LS && finish_ls(c) != 0)
+    if (cmd == CMD_LS)
+        c->tool.names_collection = config_given(c, "collection", IN(LS));
+    if (check_not_empty(c, cmd) != 0)
         return -1;
     if (cmd == CMD_S3_BUCKET) {
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));

@@ -44,7 +44,8 @@ static const char *check_ttl(const char *value)
 {
     struct ttl ttl;
 
-    return ttl_parse(bytes_str(value), &ttl) == 0 ? NULL : "is not a time to live such as 5m, 3h, 2d, 4w, 6M or 1y";
+    return ttl_parse(bytes_str(value), &ttl) == 0 ? NULL
+                                                  : "is not a time to live such as 5m, 3h, 2d, 4w, 6M or 1y, of at most 255 units";
 }
 
 /* Elsewhere "2" is short for 002, but it could be meant as two replicas. */
@@ -68,7 +69,7 @@ static const char *check_policy_quota(const char *value)
     uint64_t bytes;
     bool fine = value[0] == '\0' || strcmp(value, "none") == 0 || (size_parse_bytes(value, &bytes) && bytes <= INT64_MAX);
 
-    return fine ? NULL : "must be a size such as 500m, 10g or 1t, or none";
+    return fine ? NULL : "must be none, or a size below 8 EiB without a fraction, such as 1500m, 10g or 1t";
 }
 
 static const char *check_collection(const char *value)

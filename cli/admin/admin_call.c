@@ -94,10 +94,11 @@ static int on_body(void *arg, struct bytes in)
     return rc;
 }
 
-/* A master answers an unknown path in plain text.  A volume server takes it for a file id. */
+/* A master answers an unknown path in plain text.  A volume server takes it for a file id, and so does SeaweedFS's. */
 static bool is_unknown_route(int status, const char *error)
 {
-    return (status == 404 && error[0] == '\0') || (status == 400 && strstr(error, "not a file id") != NULL);
+    return (status == 404 && error[0] == '\0') ||
+           (status == 400 && (strstr(error, "not a file id") != NULL || strstr(error, "strconv.ParseUint") != NULL));
 }
 
 static void take_response(struct attempt *t, const char *name, const struct sync_answer *answer)
@@ -110,6 +111,8 @@ static void take_response(struct attempt *t, const char *name, const struct sync
     t->is_transient = answer->status == 502 || answer->status == 503;
     if (answer->status / 100 == 2 && json_is_object(body))
         t->response = json_incref(body);
+    else if (t->request->server != NULL && answer->status == 404 && error[0] == '\0')
+        set_error(t->admin, "%s is not a volume server; `dfs node ls` lists them", name);
     else if (is_unknown_route(answer->status, error))
         set_error(t->admin, "%s runs an older version of dfs, or SeaweedFS: upgrade it to use this command", name);
     else if (error[0] != '\0')

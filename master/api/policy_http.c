@@ -84,7 +84,7 @@ static bool parse_name(struct master_req *q, struct bytes name, char text[COLLEC
 
     if (rc != DFS_EINVAL && (rc != DFS_ENOTFOUND || name_is_safe(name) || policy_find(q->master, text) != NULL))
         return true;
-    master_reply_rejected(q, 400, "parameter", "invalid collection name '%.*s': use letters, digits, '_', '-' and '.'",
+    master_reply_rejected(q, 400, "parameter", "invalid collection name '%.*s': use at most 200 letters, digits, '_', '-' and '.'",
                           BYTES_SHOWN(name, 100));
     return false;
 }

@@ -246,7 +246,9 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
     return gate_allowlist(v->gate)->n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
            reject(v, REJECTED_ADMIN,
-                  "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback");
+                  v->gate->o.of_master
+                      ? "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback"
+                      : "this request requires the cluster key, an entry in -whiteList, or a client certificate");
 }
 
 static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)

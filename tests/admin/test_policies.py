@@ -61,6 +61,7 @@ def wrong_changes_are_rejected_in_one_line(c):
         for words, status, cause in (
                 (['photos'], 2, '-replication'), (['photos', '-quota=1x'], 2, 'size'), (['photos', '-ttl=3q'], 2, 'time to live'),
                 (['photos', '-replication=abc'], 2, 'placement'), (['-quota=1g'], 2, 'name one collection'),
+                (['photos', '-quota=', '-ttl=1d'], 2, "'-quota' needs a value"), (['photos', '-ttl=400d'], 2, 'at most 255'),
                 (['a b\n', '-quota=1g'], 1, 'invalid collection name'), (['photos', '-disk=nvme'], 1, 'known types: hdd'),
                 (['photos', '-replication=002', '-force'], 1, 'cannot store replication 002'), (['photos', '-replication=010'], 1, 'rack')):
             got, said = dfs(s, 'collection', 'set', *words)
