@@ -118,7 +118,7 @@ def a_quota_holds_through_failures(c):
         source.write_bytes(b'x')
         status, said = run([o.dfs, 'upload', '-master=' + s.masters, '-collection=photos', str(source)])
         c.ok('the error says all', status == 1 and all(x in said for x in ("'photos'", '1.5 MiB', '1.0 MiB', 'one heartbeat',
-                                                                           'dfs collection set photos -quota')), said)
+                                                                           'dfs collection set -quota SIZE photos')), said)
         s.wait('the finding', lambda: findings(s, 'quota'))
         s.wait('the metric', lambda: metric(s.leader().master, 'dfs_master_collection_quota_bytes', {'collection': 'photos'}) == 1 << 20)
         s.put(b'other collections take files', '000')
