@@ -9,7 +9,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "cli/daemon.h"
 #include "cli/version.h"
@@ -18,6 +17,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
+#include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
@@ -190,7 +190,7 @@ static int start_volume(struct process *p)
     struct volume_options o = c->volume;
     struct stat st;
 
-    o.master_device = p->master != NULL && stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
+    o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
     o.state_dirs[0] = p->master != NULL ? c->master.dir : NULL;
     o.state_dirs[1] = config_runs_nbd(c, c->cmd) ? c->nbd.core.dir : NULL;
     o.state_dirs[2] = config_runs_s3(c, c->cmd) ? c->s3.core.dir : NULL;
