@@ -9,8 +9,8 @@ version=$("$program" version | cut -d ' ' -f 2)
 # The time of the commit makes each later build an upgrade.
 stamp=$(git log -1 --format=%ct 2>/dev/null || date +%s)
 version=${3:-$version+$(date -u -d "@$stamp" +%Y%m%d.%H%M%S)}
-# The project has no address, so the default is one that reaches nobody.
-maintainer="${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-dfs@example.org}>"
+# Debian requires an address, and the project has none.  The domain "invalid" is reserved for saying so.
+maintainer="${DEBFULLNAME:-dfs maintainers} <${DEBEMAIL:-maintainers@dfs.invalid}>"
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -18,7 +18,11 @@ root=$work/debian/dfs
 doc=$root/usr/share/doc/dfs
 
 MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr zshdir=share/zsh/vendor-completions
-strip --remove-section=.comment "$root/usr/bin/dfs"
+# Debian requires a stripped program.  Debuggers and systemd-coredump find the names of its functions in .gnu_debugdata.
+objcopy --only-keep-debug "$root/usr/bin/dfs" "$work/symbols"
+strip --strip-debug "$work/symbols"
+xz "$work/symbols"
+objcopy --strip-all --remove-section=.comment --add-section .gnu_debugdata="$work/symbols.xz" "$root/usr/bin/dfs"
 mkdir -p "$root/DEBIAN" "$root/lib/systemd/system" "$root/usr/share/dfs" "$2"
 mv "$doc"/*.service "$root/lib/systemd/system"
 sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty, \./data is#empty, /var/lib/dfs is#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The Debian package passes lintian, and replaces that of release 0.1.0 on a running node."""
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -24,6 +25,14 @@ def lintian_finds_nothing(c):
     c.ok('no error', status == 0, text)
     print(text, end='')
     c.ok('the README', './usr/share/doc/dfs/README.md\n' in output('dpkg-deb', '--contents', PACKAGE))
+
+
+def backtraces_have_names(c):
+    top = pathlib.Path(temp_dir())
+    output('dpkg-deb', '--extract', PACKAGE, top)
+    output('objcopy', '--dump-section', '.gnu_debugdata=symbols.xz', 'usr/bin/dfs', cwd=top)
+    output('xz', '--decompress', top / 'symbols.xz')
+    c.ok('the symbol table', ' daemon_started\n' in output('nm', top / 'symbols'))
 
 
 def it_upgrades_0_1_0(c):
@@ -52,5 +61,5 @@ try:
     released_program('184e384')
 except LookupError as why:
     checks.skip_all(why)
-run_cases(checks, [lintian_finds_nothing, it_upgrades_0_1_0])
+run_cases(checks, [lintian_finds_nothing, backtraces_have_names, it_upgrades_0_1_0])
 checks.done()
