@@ -172,10 +172,10 @@ static bool parse_seconds(const char *value, uint64_t *out)
     return fraction[strspn(fraction, "0123456789")] == '\0' && bytes_u64(bytes_of(value, whole), out) && *out <= UINT32_MAX;
 }
 
-/* Detects PEM, PEM in base64 or a cluster key pasted in place of a file name, because messages would repeat it. */
+/* Detects PEM, PEM in base64 or cluster keys pasted in place of a file name, because messages would repeat it. */
 static bool is_content_of_file(const char *value)
 {
-    size_t digits = strspn(value, "0123456789abcdefABCDEF");
+    size_t digits = strspn(value, "0123456789abcdefABCDEF,");
 
     return strstr(value, "-----BEGIN") != NULL || strchr(value, '\n') != NULL || strstr(value, "LS0tLS1CRUdJT") == value ||
            (digits >= PASTED_KEY_DIGITS_MIN && value[digits] == '\0');

@@ -61,6 +61,7 @@ def mistakes_are_named(c):
             (2, 'DFS_VOLUME_POOLMB', '1g', 'without a unit'),
             (2, 'DFS_MASTER', 'false', 'DFS_SERVER_MASTER=false'),
             (2, 'DFS_CLUSTER_KEY', KEY[1:], '64 hex digits'),
+            (2, 'DFS_CLUSTER_KEY_FILE', f'{KEY},{KEY}', 'not its contents'),
             (2, 'DFS_CLUSTER_KEY', ','.join([KEY] * 3), '64 hex digits')):
         got, _, said = check(**{variable: value})
         c.ok(f'{variable}: {words}',
