@@ -105,25 +105,30 @@ class Image:
 
 
 class Cgroups(contextlib.ExitStack):
-    """The limits of one container, in new groups below this process's own.  `mounts` maps the places in the container to them."""
+    """The limits of one container, in new groups below this process's own.  `mounts` maps the places in the container to them.
+
+    It sets no limits without a writable cgroup v1.  In version 2, a group that has processes cannot have children with limits, and the
+    test must not leave its own group."""
 
     def __init__(self, memory_bytes, cpus):
         super().__init__()
         self.mounts = {}
-        quota_us = int(cpus * CPU_PERIOD_US) if cpus else None
-        if os.path.exists('/sys/fs/cgroup/cgroup.controllers'):
-            # In version 2, a group with processes cannot have children with limits.
-            self.memory = self.add('', '/', {'memory.max': memory_bytes, 'cpu.max': f'{quota_us or "max"} {CPU_PERIOD_US}'})
-        else:
-            self.memory = self.add('memory', self.own('memory'), {'memory.limit_in_bytes': memory_bytes})
-            self.add('cpu', self.own('cpu'), {'cpu.cfs_period_us': CPU_PERIOD_US, 'cpu.cfs_quota_us': quota_us or -1})
+        if self.possible():
+            self.memory = self.add('memory', {'memory.limit_in_bytes': memory_bytes})
+            self.add('cpu', {'cpu.cfs_period_us': CPU_PERIOD_US, 'cpu.cfs_quota_us': int(cpus * CPU_PERIOD_US) if cpus else -1})
 
     @staticmethod
     def own(controller):
-        return re.search(rf'(?m)[:,]{controller}(?:,[^:]*)?:(.*)', pathlib.Path('/proc/self/cgroup').read_text())[1]
+        found = re.search(rf'(?m)[:,]{controller}(?:,[^:]*)?:(.*)', pathlib.Path('/proc/self/cgroup').read_text())
+        return found and f'/sys/fs/cgroup/{controller}{found[1]}'
 
-    def add(self, controller, parent, values):
-        group = pathlib.Path(tempfile.mkdtemp(prefix='dfs-test-', dir=f'/sys/fs/cgroup/{controller}{parent}'))
+    @classmethod
+    def possible(cls):
+        return all(cls.own(controller) and os.access(os.path.join(cls.own(controller), name), os.W_OK)
+                   for controller, name in (('memory', 'memory.limit_in_bytes'), ('cpu', 'cpu.cfs_quota_us')))
+
+    def add(self, controller, values):
+        group = pathlib.Path(tempfile.mkdtemp(prefix='dfs-test-', dir=self.own(controller)))
         self.callback(wait_for, 'the removal of a cgroup', lambda: run(['rmdir', group])[0] == 0)
         group.chmod(0o755)
         for name, value in values.items():
@@ -132,8 +137,7 @@ class Cgroups(contextlib.ExitStack):
         return group
 
     def oom_kills(self):
-        text = ''.join(path.read_text() for name in ('memory.events', 'memory.oom_control') if (path := self.memory / name).exists())
-        return int(re.search(r'oom_kill (\d+)', text)[1])
+        return int(re.search(r'oom_kill (\d+)', (self.memory / 'memory.oom_control').read_text())[1])
 
 
 @dataclasses.dataclass
