@@ -6,7 +6,7 @@
 #include "conf/config.h"
 #include "needle/check.h"
 
-/* All of them are in MB. */
+/* All of them are in MB.  -master.fileSizeLimitMB is not among them, because a lower value would reject files that fit. */
 static const struct share {
     enum command_id daemon;
     unsigned divisor;
@@ -18,7 +18,6 @@ static const struct share {
     {CMD_S3, 8, "poolMB"},
     {CMD_S3, 32, "cacheMB"},
     {CMD_NBD, 4, "bufferMB"},
-    {CMD_MASTER, 2, "fileSizeLimitMB"}, /* /submit holds a whole file in memory */
 };
 
 int memory_defaults_apply(struct config *c, enum command_id cmd, uint64_t limit_bytes)
