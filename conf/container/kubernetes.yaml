@@ -39,8 +39,6 @@ spec:
   replicas: 3
   # A new cluster waits for all its masters, so the first pod cannot become ready alone.
   podManagementPolicy: Parallel
-  # During an update, the replicas of a restarted pod get this time to catch up before the next pod stops.
-  minReadySeconds: 60
   selector:
     matchLabels: {app.kubernetes.io/name: dfs}
   template:
@@ -97,8 +95,15 @@ spec:
           # The pod has opened its volumes and has a master.
           readinessProbe:
             httpGet: {path: /readyz, port: volume}
+            # The replicas of a restarted pod get this time to catch up before an update or an eviction stops the next pod.
+            # minReadySeconds cannot do that, because many releases of Kubernetes ignore it under the policy Parallel.
+            initialDelaySeconds: 60
             periodSeconds: 5
             timeoutSeconds: 3
+          # The service goes on sending S3 clients to a terminating pod for a moment.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {cpu: "2", memory: 1Gi}

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Assembles the file system of the container image: the program, BusyBox for a shell, and the libraries that they load, all taken
-# from this Debian system.  Run it from the top of the tree.
+# from this Debian system.  Run it as root from the top of the tree.
 #
 # usage: make-root.sh PROGRAM DIR ["LIBRARY ..."]     the libraries are those that dfs loads on demand, such as libgd.so.3
 set -eu
@@ -19,7 +19,7 @@ add_file() {
 
 mkdir -p "$root/etc/dfs" "$root/usr/bin" "$root/usr/share" "$root/var/lib/dpkg/status.d"
 ln -s usr/bin "$root/bin"
-install --strip "$1" "$root/usr/bin/dfs"
+strip --strip-debug -o "$root/usr/bin/dfs" "$1"
 install -D -m 0644 -t "$root/usr/share/doc/dfs" conf/package/copyright
 cp -RL /usr/share/common-licenses "$root/usr/share"
 cp -L /etc/os-release /etc/debian_version "$root/etc"
@@ -41,4 +41,5 @@ printf '%s\n' root:x:0:0::/:/bin/sh dfs:x:10001:10001::/data:/bin/sh >"$root/etc
 printf '%s\n' root:x:0: dfs:x:10001: >"$root/etc/group"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 # A new volume inherits the mode of /data, so that any user id can run the image.  Other users cannot read what dfs creates there.
-install -d -m 1777 "$root/data" "$root/tmp"
+install -d -m 1777 -o 10001 -g 10001 "$root/data"
+install -d -m 1777 "$root/tmp"

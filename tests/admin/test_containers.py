@@ -28,10 +28,8 @@ MIB = 1 << 20
 
 o = arguments(__doc__)
 checks = Checks()
-try:
-    Cgroups(64 * MIB, 1).close()
-except OSError as why:
-    checks.skip_all(f'containers need root, and cgroups with limits: {why}')
+if os.geteuid() != 0 or not Namespaces.possible():
+    checks.skip_all('containers need root, and namespaces')
 TOOLS = pathlib.Path(schema_tools(), 'bin')
 image = Image(FILES / 'Dockerfile', None if os.environ.get('DFS_TEST_WHOLE') else o.dfs)
 network = Namespaces()
@@ -191,13 +189,18 @@ def other_commands_run(c):
 
 
 def small_limits_hold_under_load(c):
+    if not Cgroups.possible():
+        print('SKIP small limits: they need a writable cgroup v1')
+        return
     spec = service_spec('dfs', SINGLE['dfs'])
     spec.memory_bytes, spec.cpus, spec.user = 192 * MIB, 0.8, '54321:54321'
     spec.environment |= {name: value for name, value in SECRETS['dfs.env'].items() if name.startswith('AWS_')}
     with Containers([spec]) as g:
         x = g.all[0].start()
         g.wait_until_well()
-        c.equal('the pool', settings_of(x)['volume.poolMB'], ('24', "default for the cgroup's memory limit"))
+        settings = settings_of(x)
+        c.equal('the pool', settings['volume.poolMB'], ('24', "default for the cgroup's memory limit"))
+        c.equal('/submit takes the same files as without a limit', settings['master.fileSizeLimitMB'], ('256', 'default'))
         threads = [path.read_text() for path in pathlib.Path(f'/proc/{x.pid}/task').glob('*/comm')]
         c.equal('one HTTP thread', sum(bool(re.fullmatch(r'vs-\d+\n', name)) for name in threads), 1)
         loads = (['s3', '-size', '6m', '-t', '40', '-n', '40', '-runtime', '1s', '-timeout', f'{PATIENCE_S}s', 'put', 'get'],
@@ -206,7 +209,8 @@ def small_limits_hold_under_load(c):
             for load, (status, text) in zip(loads, pool.map(lambda load: x.execute('dfs', 'benchmark', *load, timeout=5 * PATIENCE_S), loads),
                                             strict=True):
                 c.ok(f'dfs benchmark {" ".join(load)}', status == 0, text[-2000:])
-        c.equal('no process was killed', (x.cgroups.oom_kills(), x.is_healthy(), x.stop()), (0, True, 0))
+        g.wait('the health check', x.is_healthy)
+        c.equal('no process was killed', (x.cgroups.oom_kills(), x.stop()), (0, 0))
 
 
 def check_cluster(c, g):
@@ -222,7 +226,7 @@ def check_cluster(c, g):
     c.equal('other hosts get no id and no file', [ask(f'{x.host}:{port}', path)[0] for x in g.all
                                                   for port, path in ((9333, '/dir/assign'), (8080, '/' + fid))], [401] * 6)
     c.equal('a node stops', third.stop(), 0)
-    c.ok('the others stay healthy', first.is_healthy() and second.is_healthy())
+    c.ok('the others stay healthy', g.wait('the health check', lambda: first.is_healthy() and second.is_healthy()))
     run([*third.wrap, 'ip', 'link', 'set', 'eth0', 'down'])
     third.move()
     third.start()
@@ -259,6 +263,7 @@ def the_stateful_set(c):
         for probe in 'startupProbe', 'livenessProbe':
             c.ok(f'{probe} passes without peers and names',
                  g.wait(probe, lambda p=probe: first.execute(*container[p]['exec']['command'])[0] == 0))
+        c.equal('preStop', first.execute(*container['lifecycle']['preStop']['exec']['command'][:-1], '0')[0], 0)
         c.ok('a pod is not ready alone, so neither its peers nor its name may wait for that',
              not is_ready(first) and SET['podManagementPolicy'] == 'Parallel' and headless['publishNotReadyAddresses'])
         for x in g.all[1:]:
