@@ -22,6 +22,7 @@
 #include "tests/support/tmpdir.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash.h"
 
 #define VOLUME 7
@@ -507,6 +508,41 @@ static void test_the_state_moves_with_the_volume(void **state)
     engine_close(&r.e);
 }
 
+static void *move_main(void *rig)
+{
+    return move_to(rig, TARGET) == 0 ? rig : NULL;
+}
+
+/* A slow reader delays the removal of the source's files, and a backfill creates the volume there again. */
+static void test_a_new_replica_in_the_source_directory_is_kept(void **state)
+{
+    struct rig r = {0};
+    pthread_t mover;
+    char reason[256];
+    void *moved;
+
+    (void)state;
+    write_history(&r);
+    open_dirs(&r, BOTH);
+    struct volume *source = store_get(r.e.store, VOLUME);
+    struct volume_gen *reader = volume_gen_ref(source);
+    struct superblock sb = source->sb;
+    volume_unref(source);
+    assert_int_equal(pthread_create(&mover, NULL, move_main, &r), 0);
+    while (volume_gen_peek(source) != NULL)
+        clock_sleep_ms(1);
+    assert_int_equal(store_quarantine(r.e.store, VOLUME), 0);
+    assert_int_equal(store_allocate_in(r.e.store, SOURCE, VOLUME, BYTES_LIT(""), sb.placement, sb.ttl, sb.version, reason), 0);
+    assert_int_equal(put(&r, AFTER), 0);
+    volume_gen_unref(reader);
+    assert_int_equal(pthread_join(mover, &moved), 0);
+    assert_non_null(moved);
+    engine_close(&r.e);
+    open_dirs(&r, BOTH);
+    assert_int_equal(check(&r, AFTER), 0);
+    engine_close(&r.e);
+}
+
 struct writer {
     struct rig *rig;
     pthread_t thread;
@@ -570,6 +606,7 @@ int main(void)
         cmocka_unit_test(test_the_state_moves_with_the_volume),
         cmocka_unit_test(test_no_request_fails_during_moves),
         cmocka_unit_test(test_a_cancelled_move_leaves_nothing),
+        cmocka_unit_test(test_a_new_replica_in_the_source_directory_is_kept),
         cmocka_unit_test(test_a_corrupt_record_stays_corrupt),
         cmocka_unit_test(test_a_target_that_changes_bytes_is_rejected),
         cmocka_unit_test(test_an_unreadable_page_matters_only_in_a_live_record),

@@ -328,12 +328,13 @@ static int switch_held(struct move *m)
     return rc;
 }
 
-/* While the move hung on its source, a backfill may have quarantined its files and created the volume in their place. */
-static bool is_target_taken(const struct move *m)
+/* While the move waited for a disk or a reader, a backfill may have quarantined the files of the source or the target, and created
+ * the volume in their place. */
+static bool is_path_taken(const struct volume *side)
 {
     struct volume_info info;
 
-    return store_volume_info(m->target->location->store, m->target->id, &info) && info.location_index == m->target->location->index;
+    return store_volume_info(side->location->store, side->id, &info) && info.location_index == side->location->index;
 }
 
 static void remove_target(struct move *m)
@@ -343,7 +344,7 @@ static void remove_target(struct move *m)
         (void)volume_wait_for_generations(m->target);
     }
     arrival_discard_files(&m->copy.arrival);
-    if (m->has_files && !is_target_taken(m))
+    if (m->has_files && !is_path_taken(m->target))
         move_remove_target(m->target);
     m->has_files = false;
 }
@@ -444,7 +445,7 @@ static int run(struct move *m, struct disk_location *to)
     replica_view_close(&m->copy.view);
     if (rc == 0) {
         (void)volume_wait_for_generations(m->source); /* a slow reader keeps its descriptor */
-        if (m->mark.source_removed)
+        if (m->mark.source_removed && !is_path_taken(m->source))
             move_finish_source(m->target, m->source);
         log_info("volume %" PRIu32 " has moved from '%s' to '%s': %" PRIu64 " bytes; writes were held for %" PRIu64 " ms", id,
                  m->source->location->dir_as_given, to->dir_as_given, order->total_bytes, m->pause_ms);
