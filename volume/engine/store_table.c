@@ -194,6 +194,7 @@ bool store_table_replace(struct store *s, struct volume *v, struct volume *next)
     if (found) {
         volume_ref(next);
         digest_state_set_guard(next->digest_state, key_table_get(&s->guards, v->id));
+        digest_state_close(next->digest_state, atomic_load(&v->digest_state->closed_ns));
         assign_role_locked(s, next);
         atomic_store_explicit(&table_of(s)->slots[slot], next, memory_order_release);
         atomic_fetch_sub_explicit(&v->location->volume_count, 1, memory_order_relaxed);

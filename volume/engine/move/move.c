@@ -16,7 +16,6 @@
 #include "volume/engine/move/move_copy.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/raw/arrival_files.h"
-#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/intake.h"
@@ -268,7 +267,6 @@ static int open_target(struct move *m)
 static void inherit_state(struct volume *target, struct volume *source)
 {
     volume_set_no_write(target, atomic_load(&source->no_write) & (VOLUME_MARKED | VOLUME_MARKED_PUTS | VOLUME_SEALED), NULL);
-    digest_state_close(target->digest_state, atomic_load(&source->digest_state->closed_ns));
     atomic_store(&target->last_modified_s, atomic_load(&source->last_modified_s));
     atomic_store(&target->raw_read_ms, atomic_load(&source->raw_read_ms));
     atomic_store(&target->corrupt_count, atomic_load(&source->corrupt_count));

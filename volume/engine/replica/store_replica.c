@@ -27,11 +27,12 @@ int store_replica_guard(struct store *s, uint32_t volume_id, struct replica_guar
 
 void store_replica_close_async(struct store *s, uint32_t volume_id, uint64_t time_ns)
 {
-    struct volume *v = store_get(s, volume_id);
+    pthread_mutex_lock(&s->lock); /* store_table_replace() passes the watermark on under this lock */
+    struct volume *v = store_find(s, volume_id);
 
     if (v != NULL)
         digest_state_close(v->digest_state, time_ns);
-    volume_unref(v);
+    pthread_mutex_unlock(&s->lock);
 }
 
 int store_replica_facts(struct store *s, uint32_t volume_id, struct replica_facts *out)
