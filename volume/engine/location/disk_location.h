@@ -118,6 +118,7 @@ struct disk_location {
     _Atomic uint64_t trash_bytes, trash_losses;
     struct disk_location *next_trash;
     struct trash_guard trash_guard;
+    pthread_mutex_t arrival_lock;   /* keeps a second arrival of a volume from starting between the renames of the first */
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 

@@ -217,6 +217,7 @@ static struct disk_location *location_new(struct store *store, const struct dir_
     (void)snprintf(loc->disk_type, sizeof loc->disk_type, "%s", spec->disk_type);
     uuid_new(loc->placeholder_uuid);
     pthread_mutex_init(&loc->lock, NULL);
+    pthread_mutex_init(&loc->arrival_lock, NULL);
     pthread_mutex_init(&loc->vif_lock, NULL);
     pthread_mutex_init(&loc->names_lock, NULL);
     pthread_cond_init(&loc->call_done, NULL);
@@ -333,6 +334,7 @@ void disk_location_free(struct disk_location *loc)
     disk_monitor_free(loc->monitor);
     pthread_cond_destroy(&loc->call_done);
     pthread_mutex_destroy(&loc->lock);
+    pthread_mutex_destroy(&loc->arrival_lock);
     pthread_mutex_destroy(&loc->vif_lock);
     pthread_mutex_destroy(&loc->names_lock);
     free(loc);

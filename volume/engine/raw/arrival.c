@@ -12,9 +12,6 @@
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define UNWRITTEN_BYTES (8u << 20) /* flushes of clients' writes wait behind at most this much */
 
-/* Keeps a second arrival of a volume from starting between the renames of the first. */
-static pthread_mutex_t naming = PTHREAD_MUTEX_INITIALIZER;
-
 static int reject(struct arrival *a, int rc, const char *why)
 {
     (void)snprintf(a->why, sizeof a->why, "%s", why);
@@ -54,13 +51,13 @@ int arrival_create_files(struct arrival *a)
     char path[PATH_BYTES];
     int rc = 0;
 
-    pthread_mutex_lock(&naming);
+    pthread_mutex_lock(&a->volume->location->arrival_lock);
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
         rc = disk_open(volume_path(a->volume, arriving_suffixes[i], path), O_RDWR | O_CREAT | O_EXCL, &a->fd[i]);
         if (rc == 0)
             rc = disk_sync_folder(a->volume->location->dir);
     }
-    pthread_mutex_unlock(&naming);
+    pthread_mutex_unlock(&a->volume->location->arrival_lock);
     return rc;
 }
 
@@ -169,9 +166,9 @@ static int take_names(struct arrival *a)
 
 int arrival_name_files(struct arrival *a)
 {
-    pthread_mutex_lock(&naming);
+    pthread_mutex_lock(&a->volume->location->arrival_lock);
     int rc = take_names(a);
-    pthread_mutex_unlock(&naming);
+    pthread_mutex_unlock(&a->volume->location->arrival_lock);
     return rc;
 }
 
