@@ -262,6 +262,18 @@ static void close_volumes(struct disk_location *loc)
     loc->unlisted = NULL;
 }
 
+static void do_nothing(struct writer_cmd *cmd)
+{
+    (void)cmd;
+}
+
+/* The writer may still be closing and renaming volumes that store_quarantine() has abandoned.  It runs a command without a volume
+ * only after all earlier work. */
+static void await_writer(struct disk_location *loc)
+{
+    writer_run(loc->inbox, &(struct writer_cmd){.run = do_nothing});
+}
+
 /* The writer and the pools stay, idle, because a request that began earlier may still pass work to them. */
 static void *close_main(void *arg)
 {
@@ -270,6 +282,7 @@ static void *close_main(void *arg)
     while (atomic_load(&loc->moves) > 0) /* they fail at their next step */
         clock_sleep_ms(CLOSE_POLL_MS);
     close_volumes(loc);
+    await_writer(loc);
     disk_location_join_calls(loc);
     taken_ids_forget(loc->store, loc->index);
     trash_dir_detach(loc);
