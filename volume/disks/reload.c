@@ -75,18 +75,13 @@ static void compare(struct plan *p)
 
 /* ---- checks ---- */
 
-static int check_removal(struct plan *p, uint32_t index)
+static int check_contents(struct plan *p, uint32_t index)
 {
     const struct location_info *dir = &p->dirs[index];
-    const char *server = p->disks->deps.node->self_url, *state_dir = slot_state_dir(p->disks, dir);
+    const char *server = p->disks->deps.node->self_url;
     char *why = p->request->why;
     struct slot_contents has;
 
-    if (state_dir != NULL)
-        return dir_fail(why, DFS_EBUSY, "data directory '%s' cannot be removed without a restart: the master or a gateway uses "
-                        "'%s'", dir->dir_as_given, state_dir);
-    store_dir_fence(p->disks->deps.store, index, true);
-    p->fenced[index] = true;
     if (slot_examine(p->disks, index, &has) != 0)
         return dir_fail(why, DFS_ENOMEM, "out of memory");
     if (has.replicas > 0 && !has.has_failed)
@@ -101,6 +96,23 @@ static int check_removal(struct plan *p, uint32_t index)
         return dir_fail(why, DFS_EBUSY, "data directory '%s' holds %s that the server does not serve (see /status): move those "
                         "files away first", dir->dir_as_given, phrase_count(has.unserved, "volume", "volumes").text);
     return 0;
+}
+
+/* A fence makes the directory's moves fail, so a reload that comes during a drain is rejected before it sets one. */
+static int check_removal(struct plan *p, uint32_t index)
+{
+    const struct location_info *dir = &p->dirs[index];
+    const char *state_dir = slot_state_dir(p->disks, dir);
+
+    if (state_dir != NULL)
+        return dir_fail(p->request->why, DFS_EBUSY, "data directory '%s' cannot be removed without a restart: the master or a "
+                        "gateway uses '%s'", dir->dir_as_given, state_dir);
+    int rc = check_contents(p, index);
+    if (rc != 0)
+        return rc;
+    store_dir_fence(p->disks->deps.store, index, true);
+    p->fenced[index] = true;
+    return check_contents(p, index);
 }
 
 static bool is_free(const struct plan *p, uint32_t index, uint32_t chosen)
