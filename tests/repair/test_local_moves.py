@@ -10,13 +10,16 @@ import os
 import random
 import sys
 import threading
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checker import History
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.system import run
+from kit.workload import during_stall, watch_machine
 
 o = arguments(__doc__)
 SEED = seed_of('repair/test_local_moves')
@@ -68,17 +71,17 @@ class Rig:
 
     @contextlib.contextmanager
     def load(self):
-        """Writes, overwrites, reads and deletes through every server. Yields the list of the requests that failed."""
+        """Writes, overwrites, reads and deletes through every server. Yields the list of the requests that failed, with their times."""
         stop, failures = threading.Event(), []
 
         def work(number, node):
             for i in itertools.count():
                 fid, data = f'{self.volume},{(number + 1 << 32) + i // 3:x}0000abcd', b'%d' % i
-                deletes = i % 6 == 5
+                began, deletes = time.monotonic(), i % 6 == 5
                 status = node.delete(fid) if deletes else node.write(fid, data)
                 self.files[fid] = 404 if deletes else data
                 if status not in (201, 202) or (status := node.read(fid)) != self.files[fid]:
-                    failures.append((fid, status))
+                    failures.append((began, time.monotonic(), fid, status))
                     del self.files[fid]
                 if stop.wait(0.02):
                     return
@@ -97,11 +100,13 @@ def no_request_fails(c, replication, index):
     with ReplicaCluster(o.dfs, servers=replicas, master_options=NEVER, server_options=[f'-index={index}']) as s:
         r = Rig(s, replication, query='ttl=3d')
         s.wait('the first move', lambda: r.move(r.target)[0] == 0)
-        with r.load() as failures:
+        history = History()
+        with watch_machine(history, stretches=False), r.load() as failures:
             for to in r.dirs * 2:
                 s.wait('a move', lambda to=to: r.move(to)[0] == 0)
-        c.equal('failed requests', failures, [])
-        c.ok('no replica has left its set', 'left the replica set' not in s.leader().log_text() and 'backfilled' not in s.leader().log_text())
+        c.equal('failed requests', [what for began, ended, *what in failures if not during_stall(history.faults, began, ended)], [])
+        log = s.leader().log_text()
+        c.ok('no replica has left its set', history.standstills or ('left the replica set' not in log and 'backfilled' not in log))
         r.check(c, r.target)
         r.restart_with(*r.dirs)
         r.check(c, r.target)

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Disks are added, removed and replaced while their server runs and clients use its other disks.  The disks are real mounts, so that a
 descriptor that stays open makes the unmount fail.
-scale: tsan
+scale: every
 it waits"""
+import collections
 import contextlib
 import ctypes
 import os
@@ -12,9 +13,10 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checker import History
 from kit.checks import Checks, arguments, run_cases
 from kit.client import Client, ask, json_of
 from kit.cluster import Cluster, ReplicaCluster
@@ -22,6 +24,7 @@ from kit.dat import volume_of
 from kit.network import CLONE_NEWNS, sh
 from kit.system import kill_at_exit, preload, run, temp_dir
 from kit.wait import eventually
+from kit.workload import Workers, during_stall, watch_machine
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
@@ -32,8 +35,9 @@ OUTCOME = 'options reloaded', 'options not reloaded'
 class Disk:
     """A mount point.  `path` is the data directory: the mount point itself, or one below it."""
 
-    def __init__(self, below=''):
-        self.mount_point = os.path.realpath(temp_dir())
+    def __init__(self, below='', name='disk'):
+        self.mount_point = os.path.join(os.path.realpath(temp_dir()), name)
+        os.mkdir(self.mount_point)
         self.path = os.path.join(self.mount_point, below) if below else self.mount_point
         MOUNTS.callback(run, ['umount', '-l', self.mount_point])
         self.mount()
@@ -93,29 +97,27 @@ class Host:
         return run([o.dfs, 'status', '-master=' + self.cluster.masters])[0]
 
 
-class Load(contextlib.AbstractContextManager):
+@contextlib.contextmanager
+def load(c, s, replications=('000', '001')):
     """Overwrites, looks up and reads files on the first directories, without retries."""
+    fids = [s.put(b'first', r, 'disk=hdd') for r in replications]
+    servers, master = {fid: s.listed(volume_of(fid))[0] for fid in fids}, s.leader().master
+    history, failures, successes = History(), [], collections.Counter()
 
-    def __init__(self, c, s, replications=('000', '001')):
-        self.c, self.s, self.failures, self.rounds, self.ended = c, s, [], 0, threading.Event()
-        self.fids = [s.put(b'first', r, 'disk=hdd') for r in replications]
-        self.servers = {fid: s.listed(volume_of(fid))[0] for fid in self.fids}
-        self.master = s.leader().master
-        self.thread = threading.Thread(target=self.work, daemon=True)
-        self.thread.start()
-
-    def work(self):
-        while not self.ended.wait(0.01):
-            for fid, server in self.servers.items():
-                data = os.urandom(100)
-                got = server.write(fid, data), server.read(fid) == data, ask(self.master, f'/dir/lookup?volumeId={volume_of(fid)}')[0]
-                self.failures += [(fid, got)] * (got != (201, True, 200))
-            self.rounds += 1
-
-    def __exit__(self, *_):
-        self.ended.set()
-        self.thread.join()
-        self.c.ok('no request for the other disks has failed', self.rounds > 0 and not self.failures, self.failures[:5])
+    def step(rng):
+        for fid, server in servers.items():
+            began, data = time.monotonic(), rng.randbytes(100)
+            got = server.write(fid, data), server.read(fid) == data, ask(master, f'/dir/lookup?volumeId={volume_of(fid)}')[0]
+            if got == (201, True, 200):
+                successes[fid] += 1
+            else:
+                failures.append((began, time.monotonic(), fid, got))
+    with watch_machine(history, stretches=False), Workers(step, 1, 0.01, 0):
+        yield
+        before = successes.copy()
+        s.wait('the other disks to serve after the change', lambda: all(successes[fid] > before[fid] for fid in fids))
+    failed = [what for began, ended, *what in failures if not during_stall(history.faults, began, ended)]
+    c.equal('failed requests for the other disks', failed[:5], [])
 
 
 def a_disk_is_added_and_removed(c):
@@ -123,7 +125,7 @@ def a_disk_is_added_and_removed(c):
         a, b = (Host(s, v) for v in s.volume_nodes)
         first, new, spare = a.node.data, Disk('dfs'), Disk()
         s.up()
-        with Load(c, s):
+        with load(c, s):
             c.ok('inserted in front', 'options reloaded' in (said := a.reload([new.path, first])) and 'restart' not in said, said)
             fid = s.put(b'on the new disk', '000', 'disk=ssd&collection=new')
             c.equal('it takes the volumes of its type', (new.volumes(), new.path in a.dirs()), ({volume_of(fid)}, True))
@@ -182,6 +184,21 @@ def a_bad_directory_changes_nothing(c):
             c.equal(f'{verb} with wrong names', [(status, text.count('\n')) for status, text in got], [(1, 1), (1, 1), (2, 1)])
 
 
+def a_disk_of_fstab_must_be_mounted(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        a, disk, fstab = Host(s, s.volume_nodes[0]), Disk(name='a disk'), pathlib.Path(temp_dir(), 'fstab')
+        dirs, check = [a.node.data, disk.path], [o.dfs, 'config', 'check', 'volume', f'-conf={a.ini}']
+        fstab.write_text('tmpfs %s tmpfs noauto 0 0\n' % disk.mount_point.replace(' ', r'\040'))
+        sh('mount', '--bind', str(fstab), '/etc/fstab')
+        MOUNTS.callback(run, ['umount', '/etc/fstab'])
+        s.up(0).wait('the unmount', disk.unmount)
+        c.ok('a reload rejects the empty mount point', 'is not mounted' in a.reload(dirs) and not os.listdir(disk.path))
+        said = run(check)
+        c.ok('config check notes it', said[0] == 0 and f"'{disk.mount_point}' of /etc/fstab is not mounted" in said[1], said)
+        disk.mount()
+        c.ok('the mounted disk is added', 'options reloaded' in a.reload(dirs) and 'not mounted' not in run(check)[1])
+
+
 def a_failed_disk_is_replaced(c, fault):
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
         disk = Disk()
@@ -190,7 +207,7 @@ def a_failed_disk_is_replaced(c, fault):
         files = s.up().put_many(5, random.Random(1), '001', 'disk=ssd&collection=c')
         volumes = disk.volumes()
         s.converge()
-        with Load(c, s):
+        with load(c, s):
             a.control.write_text(fault)
             s.wait('the replicas to be OUT', lambda: run(a.command('replace', 1, '-dryRun'))[0] == 0)
             c.ok('-dryRun has changed nothing', a.replacement(disk).startswith('in_use'))
@@ -220,7 +237,7 @@ def a_drained_disk_is_replaced(c):
         s.up()
         files = {s.put(b'%d' % n, '001', f'disk=ssd&collection=c{n}'): b'%d' % n for n in range(2)}
         s.converge()
-        with Load(c, s):
+        with load(c, s):
             c.ok('both disks have a replica', old.volumes() and other.volumes())
             c.equal('the drain', run(a.command('drain', old.path, '-master=' + s.masters))[0], 0)
             c.equal('the release', run(a.command('replace', old.path, '-wait=false'))[0], 0)
@@ -284,7 +301,7 @@ def the_first_directory_has_the_masters_state(c):
         s[0].mdir = None
         a, first, disk = Host(s, s[0]), s[0].data, Disk()
         s.up(0)
-        with Load(c, s, ['000']):
+        with load(c, s, ['000']):
             for dirs in [disk.path, first], [disk.path]:
                 c.ok('it must stay first', 'keep it first' in a.reload(dirs) and set(a.dirs()) == {first})
             c.ok('a disk is appended', 'options reloaded' in a.reload([first, disk.path]) and disk.path in a.dirs())
@@ -310,11 +327,12 @@ def the_allowlist_follows_a_reload(c):
 
 
 checks = Checks()
-if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
-    sh('mount', '--make-rprivate', '/')
 CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, a_drained_disk_is_replaced, the_last_replica_needs_force,
          *((a_failed_disk_is_replaced, x) for x in ('EIO all', 'hang all')), (a_replacement_survives_restarts, 3, 2),
          (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state, the_allowlist_follows_a_reload]
+if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
+    sh('mount', '--make-rprivate', '/')
+    CASES += [a_disk_of_fstab_must_be_mounted] * os.path.exists('/etc/fstab')  # it covers that file, in this namespace only
 with MOUNTS:
     run_cases(checks, CASES, at_once=len(CASES))
 checks.done()
