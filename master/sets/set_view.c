@@ -21,6 +21,13 @@ static bool has_followed_move(const struct set_view *s, const struct replica_not
     return note != NULL && replica_report_says_switched(&note->report) && set_record_role(&s->set, move_target(note)) == ROLE_FULL;
 }
 
+/* Whether the source of a switched move is no member, so that the set will never follow.  The server reports the switch for as
+ * long as the target has its mark, which outlasts a crash.  That target is a stale replica like any other. */
+static bool is_void_move(const struct set_view *s, const struct replica_report *r)
+{
+    return replica_report_says_switched(r) && set_record_role(&s->set, r->move_from) != ROLE_FULL;
+}
+
 /* The location of the server's replica; 0 = not known. */
 static uint32_t location_of(const struct set_view *s, const struct session *a, const struct replica_note *note,
                             const struct replica *r)
@@ -43,7 +50,7 @@ static void add_move(const struct set_view *s, struct replica_view *c, const str
     c->move_order = note->move_order;
     if (requested && !replica_report_says_switched(c->report))
         c->move_to = note->move_to;
-    else if (!has_followed_move(s, note))
+    else if (!has_followed_move(s, note) && !is_void_move(s, c->report))
         c->move_to = move_target(note);
     if (c->move_to != 0)
         c->move = !requested && c->report->move_state == DFS_PB__MOVE_STATE__MOVE_STATE_FAILED ? MOVE_FAILED : MOVE_RUNNING;

@@ -32,7 +32,8 @@ struct replica_report {
     char *move_why; /* or NULL */
 };
 
-/* The state of a local move (controller_move()).  MOVE_RUNNING lasts from the request until the set names the target. */
+/* The state of a local move (controller_move()).  MOVE_RUNNING lasts from the request until the set names the target, or
+ * no longer has the source. */
 enum move_state { MOVE_NONE, MOVE_RUNNING, MOVE_FAILED };
 
 struct replica_view {

@@ -137,6 +137,23 @@ def the_switch_needs_no_leader(c, replication, source_returns):
             c.ok('no backfill was needed', 'catching up' not in master.log_text() and 'backfilled' not in master.log_text())
 
 
+def a_replaced_target_is_retired(c):
+    """The server is killed after the switch, and returns with the move's mark when its replica has been rebuilt elsewhere."""
+    with ReplicaCluster(o.dfs, servers=2, master_options=NEVER, server_options=SLOW) as s:
+        r = Rig(s, '001', 2000000)
+        r.begin_move()
+        master = s.leader().kill()
+        s.wait('the source to be removed', lambda: not r.names(r.source))
+        r.node.kill()
+        spare = s.add_server().start()
+        master.start()
+        s.wait('the repair', lambda: s.command('repair', '-now') and spare in s.full(r.volume))
+        r.node.start().wait_loaded()
+        s.wait('the quarantine', lambda: s.command('repair', '-now') and f'{r.volume}.dat' not in r.names(r.target))
+        c.equal('the members', set(s.converge().full(r.volume)), set(s.volume_nodes[1:]))
+        c.equal('files that are not quarantined', [name for name in r.names(r.target) if '.aside-' not in name], [])
+
+
 def a_source_that_remains_is_not_current(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         r = Rig(s, '000')
@@ -162,5 +179,5 @@ checks = Checks()
 run_cases(checks, [(no_request_fails, '000', 'leveldb'), (no_request_fails, '002', 'memory'), the_server_is_killed_during_the_copy,
                    (the_switch_needs_no_leader, '000', True), (the_switch_needs_no_leader, '000', False),
                    (the_switch_needs_no_leader, '001', True), (the_switch_needs_no_leader, '001', False),
-                   a_source_that_remains_is_not_current], at_once=4)
+                   a_replaced_target_is_retired, a_source_that_remains_is_not_current], at_once=4)
 checks.done()
