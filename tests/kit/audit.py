@@ -12,14 +12,14 @@ from kit.workload import version_in
 
 DIRECTORY_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'dfs.collections',
                    'vol_dir.uuid'}
-VOLUME_FILE = re.compile(r'(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
+VOLUME_FILE = re.compile(r'(?:\w+_)?(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
 FINDINGS_TOLD, LINES_TOLD = 3, 20
 
 
 def leftovers(server):
-    volumes = server.dats()
-    return [f'{server}: {name}' for name in os.listdir(server.data)
-            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and int(m[1]) in volumes)]
+    homes = {volume_id: str(path.parent) for volume_id, path in server.dats().items()}
+    return [f'{server}: {directory}/{name}' for directory in server.directories() for name in os.listdir(directory)
+            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and homes.get(int(m[1])) == directory)]
 
 
 def replicas_of(s, server):
@@ -85,7 +85,7 @@ def explain(s, h, finding):
             with contextlib.suppress(KeyError, FileNotFoundError):
                 lines += [f'{v} has {r}' for r in dat.records(v.dats()[volume_id]) if r.key == dat.key_of(finding.fid)]
     if volume_id:
-        about = re.compile(rf'volume {volume_id}\b|\b{volume_id}(\.dat|,[0-9a-f]{{9}})')
+        about = re.compile(rf'[Vv]olume {volume_id}\b|(\b|_){volume_id}(\.dat|,[0-9a-f]{{9}})')
         said = sorted(f'{x.partition(" ")[2]} ({n})' for n in s.everybody() for x in n.log_text().splitlines() if about.search(x))
         lines += [x for x in said if x < checker.clock(until)][-LINES_TOLD:]
     return '\n      '.join(lines)

@@ -5,12 +5,22 @@ import os
 import pathlib
 import shutil
 import struct
+import threading
 
 from kit.network import Namespaces, preloaded, sh
+from kit.node import empty_directory
 from kit.system import preload, run, small_disk, temp_dir
 
 DISK_MB = 128
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
+
+
+def mount_new(image, mount_point, disk_mb):
+    """Makes a file system and mounts it.  Returns whether that has succeeded."""
+    if run(['mkfs.ext4', '-q', '-m0', '-b4096', '-N2000', image, f'{disk_mb}M'])[0] or run(['mount', '-o', 'loop', image, mount_point])[0]:
+        return False
+    os.rmdir(os.path.join(mount_point, 'lost+found'))
+    return True
 
 
 class Machines(contextlib.ExitStack):
@@ -18,7 +28,8 @@ class Machines(contextlib.ExitStack):
 
     def __init__(self, network):
         super().__init__()
-        self.network, self.images = network, {}
+        self.network, self.images = network, {}  # {mount point: image}
+        self.lock = threading.Lock()  # held while a disk is unmounted
         self.shims = preload('node_faults') + ' ' + preload('shift_clock')
         self.mounts = isinstance(network, Namespaces)
         self.faults = pathlib.Path(temp_dir()) if self.mounts else network.faults
@@ -31,67 +42,87 @@ class Machines(contextlib.ExitStack):
 
     def equip(self, node, disk_mb=DISK_MB):
         self.network.connect(node)
-        node.data = node.mdir = self.new_disk(node, disk_mb) if self.mounts else temp_dir()
+        node.data = node.mdir = self.new_disk(disk_mb)
         clock = pathlib.Path(node.directory, 'clock')
         clock.write_bytes(bytes(8))
         node.env = {**(node.env or {}), **preloaded(node, self.shims, FAULTS=str(self.faults), NODE_HOST=node.host, SHIFT_CLOCK=str(clock))}
 
-    def new_disk(self, node, disk_mb):
-        """ext4 on an image in memory; without a loop device, that memory itself."""
+    def give_disks(self, node, types):
+        """Gives an equipped volume server one disk of each of these types, including the one that it has."""
+        node.use_disks(dict(zip([node.data, *(self.new_disk(DISK_MB) for _ in types[1:])], types)))
+
+    def new_disk(self, disk_mb):
+        """ext4 on an image in memory; without a loop device, that memory itself; without root, a directory."""
+        if not self.mounts:
+            return temp_dir()
         memory = self.enter_context(small_disk(f'{disk_mb + 1}m'))
         image, mount_point = pathlib.Path(memory, 'image'), os.path.join(memory, 'disk')
         os.mkdir(mount_point)
-        if (shutil.which('mkfs.ext4') and run(['mkfs.ext4', '-q', '-m0', '-b4096', '-N2000', image, f'{disk_mb}M'])[0] == 0 and
-                run(['mount', '-o', 'loop', image, mount_point])[0] == 0):
-            os.rmdir(os.path.join(mount_point, 'lost+found'))
-            self.images[node] = image
+        if shutil.which('mkfs.ext4') and mount_new(image, mount_point, disk_mb):
+            self.images[mount_point] = image
         else:
             image.unlink(missing_ok=True)
         return mount_point
+
+    def swap_disk(self, disk):
+        """Puts an empty disk in the place of one of give_disks().  Returns False if a process still uses the old one."""
+        with self.lock:
+            if disk not in self.images:
+                empty_directory(disk)
+                return True
+            if run(['umount', disk])[0] != 0:
+                return False
+            self.images[disk].unlink()
+            if not mount_new(self.images[disk], disk, DISK_MB):
+                raise RuntimeError(f'cannot mount a new disk at {disk}')
+            return True
 
     def cut_power(self, nodes):
         """Each disk stops at once, and its image is mounted again as it stands.  How many lost a file that was not flushed."""
         for node in nodes:
             node.freeze()
-        return sum(self.stop_disk(node) for node in nodes if node.kill() in self.images)
+        with self.lock:
+            return sum(self.stop_disk(disk) for node in nodes for disk in node.kill().directories() if disk in self.images)
 
-    def stop_disk(self, node):
-        unflushed = pathlib.Path(node.data, 'unflushed')
+    def stop_disk(self, disk):
+        unflushed = pathlib.Path(disk, 'unflushed')
         unflushed.write_text('lost')
-        self.shut_down_file_system(node)
-        self.remount(node)
+        self.shut_down_file_system(disk)
+        self.remount(disk)
         kept = unflushed.exists() and unflushed.read_text() == 'lost'
         unflushed.unlink(missing_ok=True)
         return not kept
 
     @staticmethod
-    def shut_down_file_system(node):
+    def shut_down_file_system(disk):
         """From now on it returns EIO, and what was not flushed is lost."""
-        directory = os.open(node.data, os.O_RDONLY)
+        directory = os.open(disk, os.O_RDONLY)
         fcntl.ioctl(directory, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
         os.close(directory)
 
-    def remount(self, node):
-        sh('umount', node.data)
-        sh('mount', '-o', 'loop', self.images[node], node.data)
+    def remount(self, disk):
+        sh('umount', disk)
+        sh('mount', '-o', 'loop', self.images[disk], disk)
 
     @contextlib.contextmanager
-    def dead_disk(self, node):
+    def dead_disk(self, node, disk):
         """The disk returns errors while its server runs on; without a loop device only its flushes do.  Afterwards the disk works
         again, and the server has been killed."""
-        if node in self.images:
-            self.shut_down_file_system(node)
-        with self.flushes(node, 'failing'):
+        if disk in self.images:
+            with self.lock:
+                self.shut_down_file_system(disk)
+        with self.flushes(node, 'failing', disk):
             yield
             node.kill()
-        if node in self.images:
-            self.remount(node)
+        if disk in self.images:
+            with self.lock:
+                self.remount(disk)
 
     @contextlib.contextmanager
-    def flushes(self, node, how):
-        """'slow', 'failing' or 'hanging'; with the last, writes hang too."""
+    def flushes(self, node, how, disk=None):
+        """'slow', 'failing' or 'hanging'; with the last, writes hang too.  The default disk is the node's first."""
         flag = self.faults / f'{node.host}-{how}'
-        flag.touch()
+        flag.symlink_to(os.path.realpath(disk or node.mdir))
         yield
         flag.unlink(missing_ok=True)
 

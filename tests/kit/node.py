@@ -32,6 +32,7 @@ class Node(Process):
         self.dfs, self.kind, self.options, self.host = dfs, kind, list(options), host
         self.peers, self.wrap, self.started = [], [], 0.0
         self.center = self.rack = self.weed = None
+        self.disks = {}  # set by use_disks()
         self.supervised = False  # set by Cluster: kill() fails if the daemon has already exited
         self.mdir, self.data = os.path.join(self.directory, 'm'), os.path.join(self.directory, 'data')
         self.use_ports(ports or [free_port() for _ in range(4 if kind == 'server' else 2)])
@@ -53,7 +54,7 @@ class Node(Process):
         also valid for the first release."""
         own = [f'-port={self.port}', f'-port.grpc={self.grpc}']
         if self.kind == 'volume':
-            own = [f'-dir={self.data}', *own, '-master=' + ','.join(self.peers), *self.location()]
+            own = ['-conf=disks.ini' if self.disks else f'-dir={self.data}', *own, '-master=' + ','.join(self.peers), *self.location()]
         elif self.peers:
             own += ['-peers=' + ','.join(self.peers), f'-raftPort={self.raft}']
         if self.kind == 'master':
@@ -125,9 +126,19 @@ class Node(Process):
         """{volume id: the replica set as this server sees it}."""
         return {x['Id']: x for x in json_of(ask(self.volume, '/status', timeout=STATUS_TIMEOUT_S)[2]).get('Sets') or []}
 
+    def use_disks(self, disks):
+        """From its next start or reload on, a `dfs volume` has the data directories {path: disk type} in place of `data`."""
+        self.disks, new = disks, pathlib.Path(self.directory, 'disks.new')
+        new.write_text(f"[volume]\ndir = {','.join(disks)}\ndisk = {','.join(disks.values())}\n")
+        new.replace(new.with_suffix('.ini'))
+
+    def directories(self):
+        return list(self.disks) or [self.data]
+
     def dats(self):
         """{volume id: path of its .dat}."""
-        return {int(m[1]): p for p in pathlib.Path(self.data).iterdir() if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', p.name))}
+        return {int(m[1]): p for directory in self.directories() for p in pathlib.Path(directory).iterdir()
+                if (m := re.fullmatch(r'(?:.*_)?(\d+)\.dat', p.name))}
 
     def made_dats(self):
         """dats() without the empty files of volumes that are being created."""

@@ -78,6 +78,11 @@ class ReplicaNemesis(Nemesis):
     def any_master(self):
         return self.pick(self.s.nodes + [self.leader] * 3)
 
+    def any_disk(self):
+        """(a server, one of its data directories)."""
+        node = self.pick(self.ours())
+        return node, self.rng.choice(node.directories())
+
     def command(self, words, *more):
         status, text = run([self.s.dfs, *words.split(), '-master=' + self.s.masters, *more])
         say(f"dfs {words} {' '.join(more)}: {status} {text.strip()[-200:]!r}")
@@ -261,19 +266,20 @@ class ReplicaNemesis(Nemesis):
 
     @fault()
     def slow_disk(self):
-        with self.m.flushes(self.pick(self.ours()), 'slow'):
+        node, disk = self.any_disk()
+        with self.m.flushes(node, 'slow', disk):
             yield
 
     @fault('replicas')
     def fail_flushes(self):
         """A volume whose flush has failed takes writes again after a restart."""
-        node = self.pick(self.ours())
-        with self.m.flushes(node, 'failing'):
+        node, disk = self.any_disk()
+        with self.m.flushes(node, 'failing', disk):
             yield
         self.caller.onset()
         node.restart()
 
-    def with_failed_disk(self):
+    def with_failed_disk(self, _disk):
         """The fault lasts long enough for the status to be judged, and for the replicas to be rebuilt elsewhere."""
         began = time.monotonic()
         self.outlast_detection()
@@ -283,14 +289,15 @@ class ReplicaNemesis(Nemesis):
     @fault('replicas')
     def hang_disk(self):
         """The disk recovers, and its server is not restarted."""
-        with self.m.flushes(self.pick(self.ours()), 'hanging'):
-            yield from self.with_failed_disk()
+        node, disk = self.any_disk()
+        with self.m.flushes(node, 'hanging', disk):
+            yield from self.with_failed_disk(disk)
 
     @fault('replicas')
     def kill_disk(self):
-        node = self.pick(self.ours())
-        with self.caller.disks.disturbed(node), self.m.dead_disk(node):
-            yield from self.with_failed_disk()
+        node, disk = self.any_disk()
+        with self.caller.disks.disturbed(node), self.m.dead_disk(node, disk):
+            yield from self.with_failed_disk(disk)
             self.caller.onset()
         node.start()
 
@@ -456,8 +463,9 @@ def settled_beside_seaweedfs(s, weed, replicas):
 def keep_evidence(s, history, directory):
     """The logs, the disks and all requests."""
     for node in s.everybody():
-        with contextlib.suppress(shutil.Error):  # files come and go
-            shutil.copytree(node.data, directory / node.name, ignore=shutil.ignore_patterns('filler', '*ballast'), dirs_exist_ok=True)
+        for i, disk in enumerate(node.directories()):
+            with contextlib.suppress(shutil.Error):  # files come and go
+                shutil.copytree(disk, directory / f'{node}-{i}', ignore=shutil.ignore_patterns('filler', '*ballast'), dirs_exist_ok=True)
         (directory / f'{node}.log').write_text(node.log_text())
     (directory / 'requests').write_text(''.join(f'{r}\n' for r in sorted(history.requests, key=lambda r: r.began)))
 

@@ -62,13 +62,21 @@ class Caller:
         self.history.requests.append(request)
         return request
 
+    def query(self, replication):
+        """What an assign, or an upload without an id, asks for."""
+        return f'replication={replication}'
+
+    def expect(self, r):
+        """(the fewest replicas that the placement of the write's volume may have had, the name of its files without a suffix)."""
+        return self.wanted.get(dat.volume_of(r.fid), 1), dat.volume_of(r.fid)
+
     def note_id(self, r, fid, replication):
         self.wanted[dat.volume_of(fid)] = 1 + sum(map(int, replication))
         return self.note(r._replace(kind='assign', fid=fid, outcome=DONE))
 
     def try_assign(self, master, replication):
         """(the Request, the server or None)."""
-        r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?replication={replication}&dataSize=5000')
+        r, _, _, body = self.ask('assign', None, master, 'GET', f'/dir/assign?{self.query(replication)}&dataSize=5000')
         a = json_of(body)
         return (self.note_id(r, a['fid'], replication), self.s.at(a['url'])) if 'fid' in a else (self.note(r), None)
 
@@ -92,11 +100,11 @@ class Caller:
         return self.note(r._replace(outcome=DONE if done else DECLINED if declined else r.outcome))
 
     def with_ack(self, r, data, headers, must_claim):
-        wanted = self.wanted.get(dat.volume_of(r.fid), 1)
+        wanted, base = self.expect(r)
         if wanted == 1 or not self.min_replicas:
             return r
         claimed = int(headers['x-dfs-replicas']) if 'x-dfs-replicas' in headers else 0 if must_claim else None
-        disks = self.disks.count(dat.volume_of(r.fid), data[:MARKER_BYTES], r.began, claimed or wanted)
+        disks = self.disks.count(base, data[:MARKER_BYTES], r.began, claimed or wanted)
         return r._replace(ack=Ack(self.min_replicas, wanted, claimed, disks, time.monotonic()))
 
     def all_current(self):
@@ -113,7 +121,7 @@ class Caller:
     def submit(self, server, replication):
         """Uploads a file without an id.  A success is noted as an assign and a write, and a failure as a write without a fid."""
         version, must_claim = next(self.versions), self.all_current()
-        data, target = bytes_of(NO_ID, version), f'/submit?replication={replication}'
+        data, target = bytes_of(NO_ID, version), f'/submit?{self.query(replication)}'
         for _ in range(1 + REDIRECTS_MAX):
             r, status, headers, body = self.ask('write', None, server, 'PUT', target, data, BINARY)
             if status != 307:

@@ -15,13 +15,15 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, seed_of
 from kit.network import make_network
+from kit.operator_faults import OperatorNemesis, run_operator_nemesis
 from kit.release import BEFORE_SETS, released_program
 from kit.replica_faults import LAYOUTS, ReplicaNemesis, run_replica_nemesis
 from kit.system import ROOT, temp_dir, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
 # The clusters of the rounds, in turn.  Their number has no common factor with that of the layouts.
-CLUSTERS = ('majority', 'upgraded-184e384', 'majority', 'mixed-184e384', 'all', 'majority', f'upgraded-{BEFORE_SETS}')
+CLUSTERS = ('majority', 'upgraded-184e384', 'majority', 'mixed-184e384', 'all', 'majority', f'upgraded-{BEFORE_SETS}',
+            'operator', 'operator')
 
 
 def one_round(directory):
@@ -29,15 +31,20 @@ def one_round(directory):
     cluster = o.cluster or ('majority' if weed else CLUSTERS[SEED % len(CLUSTERS)])
     kind, _, commit = cluster.partition('-')
     print(f'# the cluster: {cluster}')
-    faults = [f for f in ReplicaNemesis.faults() if any(word in f.__name__ for word in o.faults.split(','))]
+    faults = (OperatorNemesis if kind == 'operator' else ReplicaNemesis).faults()
+    faults = [f for f in faults if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a replica in a set with SeaweedFS responds before it is compared, and SeaweedFS is not kept away for long
         faults = [f for f in faults if f.__name__ not in ('restore_backup', 'stop_all_and_one_stays_away', 'lose_second_server')]
     if kind == 'mixed':  # beside that release, a replica that stops becomes stale at once
         faults = [f for f in faults if f is not ReplicaNemesis.stop_all_and_one_stays_away]
     with make_network() as network:
-        counts = run_replica_nemesis(checks, o.dfs, network, SEED, min(o.seconds, o.round), faults, SEED % len(LAYOUTS), o.stretch, directory,
-                                     min_replicas='all' if kind == 'all' else 'majority', weed=weed,
-                                     release=commit and released_program(commit), mixed=kind == 'mixed')
+        common = checks, o.dfs, network, SEED, min(o.seconds, o.round), faults
+        if kind == 'operator':
+            counts = run_operator_nemesis(*common, o.stretch, directory)
+        else:
+            counts = run_replica_nemesis(*common, SEED % len(LAYOUTS), o.stretch, directory, weed=weed,
+                                         min_replicas='all' if kind == 'all' else 'majority',
+                                         release=commit and released_program(commit), mixed=kind == 'mixed')
     (directory / 'counts').write_text(json.dumps({**counts, f'(rounds: {cluster})': 1}))
 
 

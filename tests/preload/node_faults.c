@@ -5,7 +5,8 @@
  *     FROM-TO-PORT             what FROM sends to TO is lost if one end has that port (0 = any)
  *     FROM-full                nothing can be written below NODE_DIR
  *     FROM-slow, FROM-failing  flushes there are slow, or fail
- *     FROM-hanging             writes and flushes there block */
+ *     FROM-hanging             writes and flushes there block
+ *                    If the file of a disk's fault is a symbolic link, its target takes the place of NODE_DIR. */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -28,27 +29,40 @@
 #define HANG_POLL_US  50000
 #define NEXT(name)    ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
-static bool in_dir(int fd)
+static bool is_below(int fd, const char *dir)
 {
-    const char *dir = getenv("NODE_DIR");
     char link[32], path[PATH_MAX] = "";
 
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     return dir != NULL && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, dir, strlen(dir)) == 0;
 }
 
-static bool has_fault(const char *what)
+/* `path` receives the name of the fault's file. */
+static bool has_fault(const char *what, char path[PATH_MAX])
 {
     const char *dir = getenv("FAULTS"), *host = getenv("NODE_HOST");
-    char path[PATH_MAX];
 
     if (dir == NULL || host == NULL)
         return false;
-    snprintf(path, sizeof path, "%s/%s-%s", dir, host, what);
+    snprintf(path, PATH_MAX, "%s/%s-%s", dir, host, what);
     return access(path, F_OK) == 0;
 }
 
 /* ---- the disk ---- */
+
+static bool disk_has_fault(int fd, const char *what)
+{
+    char path[PATH_MAX], target[PATH_MAX];
+
+    if (!has_fault(what, path))
+        return false;
+    ssize_t n = readlink(path, target, sizeof target - 1);
+
+    if (n < 0)
+        return errno == EINVAL && is_below(fd, getenv("NODE_DIR"));
+    target[n] = '\0';
+    return is_below(fd, target);
+}
 
 static void count_flush(int fd)
 {
@@ -56,13 +70,14 @@ static void count_flush(int fd)
     const char *last = getenv("DIE_AT_FLUSH");
     struct stat st;
 
-    if (last != NULL && in_dir(fd) && fstat(fd, &st) == 0 && st.st_nlink > 0 && ++flushes == strtol(last, NULL, 10))
+    if (last != NULL && is_below(fd, getenv("NODE_DIR")) && fstat(fd, &st) == 0 && st.st_nlink > 0 &&
+        ++flushes == strtol(last, NULL, 10))
         raise(SIGKILL);
 }
 
 static void block_while_hanging(int fd)
 {
-    while (has_fault("hanging") && in_dir(fd))
+    while (disk_has_fault(fd, "hanging"))
         usleep(HANG_POLL_US);
 }
 
@@ -70,9 +85,9 @@ static bool flush_fails(int fd)
 {
     count_flush(fd);
     block_while_hanging(fd);
-    if (has_fault("slow") && in_dir(fd))
+    if (disk_has_fault(fd, "slow"))
         usleep(SLOW_FLUSH_US);
-    if (!has_fault("failing") || !in_dir(fd))
+    if (!disk_has_fault(fd, "failing"))
         return false;
     errno = EIO;
     return true;
@@ -90,7 +105,7 @@ int fdatasync(int fd)
 
 static bool no_space(int fd)
 {
-    if (!has_fault("full") || !in_dir(fd))
+    if (!disk_has_fault(fd, "full"))
         return false;
     errno = ENOSPC;
     return true;
@@ -123,10 +138,10 @@ int connect(int fd, __CONST_SOCKADDR_ARG to, socklen_t size)
 
 static bool is_cut_at(struct in_addr to, in_port_t port)
 {
-    char host[INET_ADDRSTRLEN], what[32];
+    char host[INET_ADDRSTRLEN], what[32], path[PATH_MAX];
 
     snprintf(what, sizeof what, "%s-%u", inet_ntop(AF_INET, &to, host, sizeof host), ntohs(port));
-    return has_fault(what);
+    return has_fault(what, path);
 }
 
 static bool is_cut(int fd)
