@@ -17,6 +17,7 @@ __attribute__((constructor)) static void choose_mistake(void)
         [BUG_DIGEST_BLIND] = "digest_blind",
         [BUG_TOO_FEW_REPLICAS] = "too_few_replicas",
         [BUG_SILENT_PEER_COUNTS] = "silent_peer_counts",
+        [BUG_MOVE_DROPS_LAST_WRITES] = "move_drops_last_writes",
     };
     static const char *const journal_names[] = {
         [JOURNAL_BUG_NONE] = "none",

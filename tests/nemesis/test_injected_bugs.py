@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Eight known bugs (volume/engine/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker catches a
+"""Nine known bugs (volume/engine/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker catches a
 program with that bug.
 scale: full
 it waits"""
+import itertools
 import os
 import sys
 
@@ -16,7 +17,7 @@ from kit.cluster import ReplicaCluster
 from kit.grpc_client import VOLUME, Peer, message
 from kit.machines import Machines
 from kit.network import Preload
-from kit.system import ROOT
+from kit.system import ROOT, run
 from kit.wait import eventually
 from kit.workload import Caller, Workers
 
@@ -141,17 +142,29 @@ class Scenario:
         self.s.wait('a read', lambda: self.caller.read(self.b, self.fids[0]).outcome == DONE)
         self.a.start()
 
+    def move_drops_last_writes(self):
+        """The only replica of a volume takes new files while it moves to a disk with slow flushes."""
+        fid, server = self.s.wait('an id', lambda: self.caller.assign(self.master, '000'))
+        volume_id = dat.volume_of(fid)
+        target, = set(server.directories()) - {str(server.dats()[volume_id].parent)}
+        fids = (f'{volume_id},{key:x}0000abcd' for key in itertools.count(1 << 40))
+        move = [o.dfs, 'volume', 'move', f'-master={self.s.masters}', str(volume_id), f'{server.volume}:{target}']
+        with Workers(lambda _: self.caller.put(server, next(fids)), 1, 0.2, 0), self.m.flushes(server, 'slow', target):
+            self.s.wait('the move', lambda: run(move)[0] == 0)
+
 
 CAUGHT_BY = {'rollbacks_forgotten': [checker.unequal_records], 'digest_blind': [checker.wrong_digests],
              'no_generation_check': [checker.wrong_reads], 'no_spool': [checker.wrong_reads],
              'returned_replica_serves': [checker.wrong_reads], 'vacuum_drops_tombstones': [checker.wrong_reads],
              'too_few_replicas': [checker.too_few_claimed, checker.too_few_stored],
-             'silent_peer_counts': [checker.too_few_stored, checker.wrong_reads]}
+             'silent_peer_counts': [checker.too_few_stored, checker.wrong_reads], 'move_drops_last_writes': [checker.wrong_at_the_end]}
 
 
 def play(program, name, verdict):
     with Preload() as network, Machines(network) as machines, ReplicaCluster(program, 0, 0, *OPTIONS, env={'MISTAKE': name}) as s:
         machines.populate(s, 1, ['r1'] * 3)
+        for node in s.volume_nodes if name == 'move_drops_last_writes' else ():
+            machines.give_disks(node, ['hdd', 'hdd'])
         scenario = Scenario(machines, s.up().requires('majority'), '002' if name in THREE_REPLICAS else '001')
         with scenario.caller.fault():
             scenario.begin()

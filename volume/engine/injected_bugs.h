@@ -13,6 +13,7 @@ enum injected_bug_kind {
     BUG_DIGEST_BLIND,            /* an overwrite does not subtract the old version from the digest */
     BUG_TOO_FEW_REPLICAS,        /* the primary requires one replica, whatever -minReplicas says */
     BUG_SILENT_PEER_COUNTS,      /* the primary counts a peer that did not respond as having stored the write */
+    BUG_MOVE_DROPS_LAST_WRITES,  /* a local move switches without its last round, and without comparing the two sides */
 };
 
 extern enum injected_bug_kind injected_bug;
