@@ -224,6 +224,21 @@ def the_only_replica_is_rescued_from_a_disk_that_cannot_write(c):
         check_files(c, s, files, 1)
 
 
+def a_conversion_names_the_local_move_that_fails(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, = s.volume_nodes
+        bad, good, control = give_a_bad_disk(node)
+        node.options.append('-disk=hdd,ssd')
+        files = {s.up(0).put(b'data', '000', 'collection=photos&disk=hdd'): b'data'}
+        control.write_text('EIO read .idx')
+        s.wait('the policy', lambda: dfs(s, 'collection set', 'photos', '-disk=ssd', '-wait=false')[0] == 0)
+        s.wait('the cause', lambda: 'repeatedly fails to move to another disk' in ' '.join(dfs(s, 'status')[1].split()))
+        c.ok('the replica stays', volumes_in(bad) and not volumes_in(good))
+        control.unlink()
+        s.wait('the move', lambda: volumes_in(good) and not volumes_in(bad))
+        check_files(c, s, files, 1)
+
+
 def the_named_replica_moves(c):
     with ReplicaCluster(o.dfs, masters=3, servers=['r1', 'r1', 'r1', 'r2'], master_options=NEVER, server_options=SLOW).up() as s:
         files = fill(s, 1, '001', size=2000000)
@@ -293,5 +308,5 @@ run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
           [the_named_replica_moves, a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
            the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
            the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share,
-           a_drained_disk_has_no_free_space_and_may_hold_the_master], at_once=5)
+           a_drained_disk_has_no_free_space_and_may_hold_the_master, a_conversion_names_the_local_move_that_fails], at_once=5)
 checks.done()
