@@ -18,10 +18,19 @@ struct data_node *disk_name_server(struct topology *t, const char *name, const s
     return NULL;
 }
 
+static struct bytes without_trailing_slashes(const char *path)
+{
+    size_t length = strlen(path);
+
+    while (length > 1 && path[length - 1] == '/')
+        length--;
+    return bytes_of(path, length);
+}
+
 static const struct disk_report *find_by_path(const struct data_node *n, const char *path)
 {
-    for (uint32_t i = 0; i < n->disk_count; i++)
-        if (strcmp(n->disks[i].path, path) == 0)
+    for (uint32_t i = 0; path[0] != '\0' && i < n->disk_count; i++)
+        if (strcmp(n->disks[i].path, path) == 0 || bytes_eq(without_trailing_slashes(n->disks[i].path_as_given), bytes_str(path)))
             return &n->disks[i];
     return NULL;
 }
@@ -33,9 +42,7 @@ const struct disk_report *disk_name_dir(const struct data_node *n, const char *n
     char path[DISK_REPORT_PATH_MAX + 1];
     const struct disk_report *disk;
 
-    while (length > 1 && name[length - 1] == '/')
-        length--;
-    label_text(bytes_of(name, length), path, sizeof path);
+    label_text(without_trailing_slashes(name), path, sizeof path);
     disk = is_number ? data_node_disk(n, (uint32_t)strtoul(name, NULL, 10)) : find_by_path(n, path);
     if (n->disk_count == 0)
         reportf(why, "%s does not report its data directories: it needs a newer version of dfs.", n->url);

@@ -14,26 +14,35 @@ static size_t path_capacity(const char *path)
     return min_u64(3 * strlen(path) + 16, DISK_REPORT_PATH_MAX + 1);
 }
 
+/* Writes the path at *space, and advances that. */
+static const char *keep_path(char **space, const char *path)
+{
+    char *kept = *space;
+
+    label_text(bytes_str(path), kept, path_capacity(path));
+    *space += path_capacity(path);
+    return kept;
+}
+
 void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb__DiskReport *const *reports, size_t count)
 {
     size_t kept = min_u64(count, DATA_NODE_UUIDS_MAX), bytes = kept * sizeof *n->disks;
-    char *path;
+    char *space;
 
     for (size_t i = 0; i < kept; i++)
-        bytes += path_capacity(reports[i]->path);
+        bytes += path_capacity(reports[i]->path) + path_capacity(reports[i]->path_as_given);
     free(n->disks);
     n->disks = kept > 0 ? malloc(bytes) : NULL;
     n->disk_count = n->disks != NULL ? (uint32_t)kept : 0;
     if (n->disks == NULL)
         return;
-    path = (char *)(n->disks + kept);
+    space = (char *)(n->disks + kept);
     for (size_t i = 0; i < kept; i++) {
         const MasterPb__DiskReport *r = reports[i];
 
         n->disks[i] = (struct disk_report){
             .number = r->number,
             .device = r->device,
-            .path = path,
             .disk_type = disk_types_add(types, r->disk_type),
             .state = (enum disk_report_state)min_u64((uint32_t)r->state, DISK_REPORT_UNKNOWN),
             .volumes = r->volumes,
@@ -48,8 +57,8 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
         };
         if (uuid_is_text(bytes_str(r->uuid)))
             memcpy(n->disks[i].uuid, r->uuid, sizeof n->disks[i].uuid);
-        label_text(bytes_str(r->path), path, path_capacity(r->path));
-        path += path_capacity(r->path);
+        n->disks[i].path = keep_path(&space, r->path);
+        n->disks[i].path_as_given = keep_path(&space, r->path_as_given);
     }
 }
 

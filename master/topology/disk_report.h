@@ -30,6 +30,7 @@ struct disk_report {
     uint32_t device;                     /* the number of the server's first directory on the same device */
     char uuid[DATA_NODE_UUID_BYTES + 1]; /* "" if the directory has none */
     const char *path;                    /* absolute, as label_text() writes it */
+    const char *path_as_given;           /* in the server's -dir, likewise written; it may be relative or contain links */
     uint8_t disk_type;                   /* a number of topology.disk_types */
     enum disk_report_state state;
     uint32_t volumes, max_volumes, free_slots;

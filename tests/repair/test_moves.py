@@ -17,7 +17,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
-from kit.system import preload, run, small_disk
+from kit.system import preload, run, small_disk, temp_dir
 
 o = arguments(__doc__)
 SEED = seed_of('repair/test_moves')
@@ -137,6 +137,17 @@ def a_single_node_drains_a_disk(c):
         check_files(c, s, files, 1)
         c.equal('cancel', dfs(s, 'disk drain', node.volume, 0, '-cancel')[0], 0)
         s.wait('a volume on the disk again', lambda: fill(s, 1, '000') and volumes_in(old))
+
+
+def a_directory_is_named_as_in_the_options(c):
+    link = os.path.join(temp_dir(), 'link')
+    os.symlink(temp_dir(), link)
+    with ReplicaCluster(o.dfs, 1, 1) as s:
+        node = s.volume_nodes[0]
+        node.data = f'{temp_dir()},{link}/'
+        s.up(0)
+        for name in (link, os.path.realpath(link)):
+            c.ok('it is found', s.wait(name, lambda name=name: dfs(s, 'disk drain', node.volume, name, '-dryRun')[0] == 0))
 
 
 def three_nodes_drain_a_disk_through_an_election(c):
@@ -305,7 +316,8 @@ def a_drained_disk_has_no_free_space_and_may_hold_the_master(c):
 checks = Checks()
 run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
                    for fault in ('hang all', 'EIO write', 'EIO read .dat', 'EIO page .dat')] +
-          [the_named_replica_moves, a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
+          [the_named_replica_moves, a_directory_is_named_as_in_the_options,
+           a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
            the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
            the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share,
            a_drained_disk_has_no_free_space_and_may_hold_the_master, a_conversion_names_the_local_move_that_fails], at_once=5)

@@ -36,11 +36,13 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         if (!location_is_listed(&loc))
             continue;
         label_text(bytes_str(loc.dir), storage->paths[i], sizeof storage->paths[i]); /* a string must be valid UTF-8 */
+        label_text(bytes_str(loc.dir_as_given), storage->paths_as_given[i], sizeof storage->paths_as_given[i]);
         master_pb__disk_report__init(r);
         r->number = i;
         r->device = store_disk_of(s, i);
         r->uuid = pb_text(loc.uuid != NULL && !loc.released ? loc.uuid : "");
         r->path = storage->paths[i];
+        r->path_as_given = storage->paths_as_given[i];
         r->disk_type = pb_text(store_disk_type(s, i));
         r->state = state_of(&loc);
         r->volumes = volumes_of(&loc);

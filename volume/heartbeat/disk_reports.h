@@ -11,7 +11,7 @@
 /* Storage for the reports of one message. */
 struct disk_reports {
     MasterPb__DiskReport reports[STORE_LOCATIONS_MAX], *pointers[STORE_LOCATIONS_MAX];
-    char paths[STORE_LOCATIONS_MAX][DISK_REPORTS_PATH_BYTES];
+    char paths[STORE_LOCATIONS_MAX][DISK_REPORTS_PATH_BYTES], paths_as_given[STORE_LOCATIONS_MAX][DISK_REPORTS_PATH_BYTES];
 };
 
 /* Sets m->disks, which then points into `storage` and into the store.  `master_device` is that of volume_options.
