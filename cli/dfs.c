@@ -75,7 +75,9 @@ static int no_command(const char *of, const char *name)
 {
     const char *near = command_nearest(of, name);
 
-    if (near != NULL)
+    if (strcmp(name, "disk add") == 0)
+        config_error(NULL, NULL, "unknown command '%s'; add the directory to `dir` in dfs.ini, and reload the server", name);
+    else if (near != NULL)
         config_error(NULL, NULL, "unknown command '%.100s'; did you mean %s?", name, near);
     else
         config_error(NULL, NULL, "unknown command '%.100s'; `dfs help` lists the commands", name);

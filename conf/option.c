@@ -649,7 +649,7 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return config_error(command, NULL, "'%s' must come before the options: dfs %s [OPTION ...]", argv[rest], near);
     if (near != NULL)
         return config_error(command, NULL, "unknown mode '%s'; did you mean %s?", argv[rest], near);
-    if (command_is_gateway(cmd) && rest == 0)
+    if ((command_is_gateway(cmd) || cmd == CMD_VOLUME) && rest == 0)
         return config_error(command, NULL, "unknown command '%s'; `dfs %s -h` lists the commands", argv[rest], command);
     after = argc - rest - 1;
     if (after == 0)

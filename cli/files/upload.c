@@ -368,7 +368,7 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
     if (fd == -1)
         return tool_complain(u->tool, "cannot read '%s': %s", path, strerror(errno));
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        status = tool_complain(u->tool, "cannot read '%s': it is not a regular file", path);
+        status = tool_complain(u->tool, "cannot read '%s': it is not a regular file; -dir stores a directory, and - a pipe", path);
     } else if (st.st_size == 0 && pread(fd, &byte, 1, 0) != 0) {
         status = tool_complain(u->tool, "cannot store '%s', which is not empty but reports size 0: copy it first", path);
     } else {

@@ -137,6 +137,8 @@ ends('an unknown option', 2, ['server', '-nosuch=1'], 'nosuch')
 # What was mistyped is named, and what is most like it: as it is spelled for this command.
 for words, says in (
         (['benchmark', 'objcts'], "unknown mode 'objcts'; did you mean benchmark objects"),
+        (['volume', 'sel', '1'], "unknown command 'sel'"),
+        (['disk', 'add', '/data'], 'reload the server'),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
         (['nbd', 'snap', 'create'], 'did you mean nbd snapshot'),
         (['nbd', 'list'], 'did you mean nbd ls'),
