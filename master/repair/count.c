@@ -320,9 +320,17 @@ static void list_server(struct stats_servers *list, const struct stats_server *s
         list->first[list->count - 1] = *server;
 }
 
+/* A server that has added or released a directory stays up, but is not heard until it has reported its replicas again. */
+static bool is_reporting_again(const struct repair *r, const struct repair_node *d)
+{
+    const uint64_t patience_ms = 2000;
+
+    return repair_node_is_up(d) && planner_now_ms(r) - d->went_ms < patience_ms;
+}
+
 static void record_absence(struct repair *r, struct repair_node *d)
 {
-    if (d->now.absent > 0 && !d->now.heard && !d->told.away) {
+    if (d->now.absent > 0 && !d->now.heard && !d->told.away && !is_reporting_again(r, d)) {
         planner_note(r, (struct event){EVENT_DOWN, d->url, 0, d->now.absent, NULL});
         d->told.away = true;
         d->told.went_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->went_ms) / 1000;
