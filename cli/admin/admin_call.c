@@ -108,12 +108,13 @@ static void take_response(struct attempt *t, const char *name, const struct sync
     const char *error = survey_text(body, "error");
 
     t->admin->http_status = answer->status;
+    t->admin->is_too_old = is_unknown_route(answer->status, error);
     t->is_transient = answer->status == 502 || answer->status == 503;
     if (answer->status / 100 == 2 && json_is_object(body))
         t->response = json_incref(body);
     else if (t->request->server != NULL && answer->status == 404 && error[0] == '\0')
         set_error(t->admin, "%s is not a volume server; `dfs node ls` lists them", name);
-    else if (is_unknown_route(answer->status, error))
+    else if (t->admin->is_too_old)
         set_error(t->admin, "%s runs an older version of dfs, or SeaweedFS: upgrade it to use this command", name);
     else if (error[0] != '\0')
         set_error(t->admin, "%s", error);
@@ -242,6 +243,7 @@ json_t *admin_call(struct admin *a, const struct admin_request *request)
     uint64_t until_ms = clock_mono_ms() + ADMIN_PATIENCE_MS;
 
     a->http_status = 0;
+    a->is_too_old = false;
     if (request->target->length >= sizeof request->target->text) {
         set_error(a, "the arguments are too long: a request has at most %u bytes", ADMIN_TARGET_MAX - 1);
     } else if (request->server != NULL) {

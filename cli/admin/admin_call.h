@@ -39,12 +39,13 @@ struct admin {
     struct sync_client *client;
     struct survey *survey; /* the latest in which a master responded */
     int http_status;       /* of the last call; 0 if it got no response */
+    bool is_too_old;       /* the server does not know the route of the last call */
     bool is_quiet;         /* set by a caller that reports failures itself, from `error` */
     char error[1024];      /* of the last call that failed */
 };
 
 struct admin_request {
-    const char *server; /* a volume server as "host:port"; NULL for the leader */
+    const char *server; /* one server as "host:port"; NULL for the leader */
     enum http_method method;
     const struct admin_target *target;
     /* Receives the body of a 2xx response in pieces; a negative return ends the call without a message.  If NULL, the body must be

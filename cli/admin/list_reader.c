@@ -66,9 +66,10 @@ static int on_body(void *body, struct bytes in)
     return 0;
 }
 
-static int fetch_page(struct admin *a, const struct admin_target *target, struct text_buffer *body)
+/* master is NULL for the leader. */
+static json_t *request_page(struct admin *a, const char *master, const struct admin_target *target, struct text_buffer *body)
 {
-    struct admin_request request = {.method = HTTP_GET, .target = target, .sink = on_body, .arg = body};
+    struct admin_request request = {.server = master, .method = HTTP_GET, .target = target, .sink = on_body, .arg = body};
     json_t *response;
     uint32_t broken = 0;
 
@@ -76,6 +77,38 @@ static int fetch_page(struct admin *a, const struct admin_target *target, struct
         body->len = 0;
         response = admin_call(a, &request);
     } while (response == NULL && body->len > 0 && ++broken < BROKEN_RESPONSES_MAX);
+    return response;
+}
+
+/* In a rolling upgrade, each restart passes the leadership on, so the leader is often the last master that has no lists.  If no
+ * follower has them either, the leader's error stands. */
+static json_t *request_page_of_follower(struct list_reader *r, const struct admin_target *target, struct text_buffer *body)
+{
+    const json_t *members = json_object_get(survey_best(r->admin.survey)->group, "Members");
+    struct admin_target local = *target;
+
+    admin_target_flag(&local, "local", !r->is_local);
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const char *master = survey_text(json_array_get(members, i), "Address");
+        struct admin attempt = r->admin;
+        json_t *response = request_page(&attempt, master, &local, body);
+
+        if (response != NULL) {
+            snprintf(r->warning, sizeof r->warning, "the leader runs an older version, so the list shows only what %.100s knows",
+                     master);
+            return response;
+        }
+    }
+    return NULL;
+}
+
+static int fetch_page(struct list_reader *r, const struct admin_target *target, struct text_buffer *body)
+{
+    struct admin *a = &r->admin;
+    json_t *response = request_page(a, NULL, target, body);
+
+    if (response == NULL && a->is_too_old)
+        response = request_page_of_follower(r, target, body);
     if (response == NULL)
         return a->http_status == 400 ? tool_usagef(a->tool, "%s", a->error) : tool_complain(a->tool, "%s", a->error);
     json_decref(response);
@@ -122,7 +155,7 @@ int list_reader_fetch(struct list_reader *r, const struct admin_target *target, 
 
         admin_target_text(&page, "after", after[0] != '\0' ? after : NULL);
         admin_target_flag(&page, "local", r->is_local); /* without a leader, each page would wait for one */
-        status = fetch_page(&r->admin, &page, &body);
+        status = fetch_page(r, &page, &body);
         if (status == 0 && !take_page(r, bytes_of(body.data, body.len), after, take, arg))
             status = tool_complain(r->admin.tool, "the master's response is not a list of %s", r->format->array);
         table_flush(&r->table);

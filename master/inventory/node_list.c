@@ -1,5 +1,6 @@
 /* /node/ls and /disk/ls: the masters, and the volume servers or their data directories in the order of the servers' addresses. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
@@ -138,16 +139,25 @@ static void put_master(struct list_page *p, const struct raft_view *v, const str
     jsonw_object_end(&p->w);
 }
 
+static int order_members(const void *a, const void *b)
+{
+    return order_by_address((*(const struct raft_member *const *)a)->address, (*(const struct raft_member *const *)b)->address);
+}
+
 static void begin_nodes(struct list_page *p)
 {
     const struct raft_view *v = raft_view(p->master->raft);
+    const struct raft_member *members[RAFT_MEMBERS_MAX];
     struct server_walk *w = p->walk;
 
     begin_walk(p);
     if (w->after[0] != '\0' || !placement_filter_empty(&p->where))
         return;
     for (uint32_t i = 0; i < v->member_count; i++)
-        put_master(p, v, &v->members[i]);
+        members[i] = &v->members[i];
+    qsort(members, v->member_count, sizeof(const struct raft_member *), order_members);
+    for (uint32_t i = 0; i < v->member_count; i++)
+        put_master(p, v, members[i]);
 }
 
 static uint32_t states_of_server(const struct master_server *m, const struct data_node *n)

@@ -94,6 +94,10 @@ def a_rolling_upgrade_is_a_note(c):
         for leader in s[1], s[0]:
             lead(s, leader)
             is_noted(c, s, f'1 master and 1 volume server run {OWN}.', '2 masters and 1 volume server run dfs 0.1.0.')
+            status, text = run([o.dfs, 'node', 'ls', '-master=' + s.masters])
+            c.equal('`dfs node ls`, which the note suggests, lists the masters in order',
+                    (status, re.findall(r'^(\S+) +master ', text, re.M), 'the leader runs an older version' in text),
+                    (0, sorted((n.master for n in s.nodes), key=lambda a: list(map(int, re.findall(r'\d+', a)))), leader is s[1]))
         c.equal('the members', {m['Address']: (m['Release'], m['Commit']) for m in s[0].group()['Members']},
                 {n.full: (WORDS[1], WORDS[-1]) if n is s[0] else ('0.1.0', '') for n in s.nodes})
         upgrade(s, s[1], s[2], s.volume_nodes[1])
