@@ -104,18 +104,20 @@ int tool_disk_drain(const struct tool_options *o, int argc, char **argv)
     return run(o, &op);
 }
 
-/* The word is SERVER, SERVER:/PATH or SERVER:NUMBER.  The port follows the first colon after any "[IPv6]". */
+/* The word is SERVER, SERVER:/PATH, SERVER:NUMBER, or SERVER#NUMBER as in `dfs volume ls`.  The port follows the first colon
+ * after any "[IPv6]". */
 static int add_end(struct admin_target *t, const char *word, const char *server_key, const char *dir_key)
 {
     const char *host_end = word[0] == '[' ? strchr(word, ']') : word;
-    const char *port = host_end != NULL ? strchr(host_end, ':') : NULL, *dir = port != NULL ? strchr(port + 1, ':') : NULL;
+    const char *port = host_end != NULL ? strchr(host_end, ':') : NULL, *dir = port != NULL ? strpbrk(port + 1, ":#") : NULL;
     char given[ADDR_TEXT_MAX + 1], server[ADDR_TEXT_MAX];
 
     snprintf(given, sizeof given, "%.*s", (int)min_u64(dir != NULL ? (size_t)(dir - word) : strlen(word), ADDR_TEXT_MAX), word);
     if (tool_parse_server("volume move", given, server) != 0)
         return 2;
     if (dir != NULL && dir[1] == '\0')
-        return tool_usagef("volume move", "'%s' ends with a colon: add a data directory, or remove the colon", word);
+        return tool_usagef("volume move", "'%s' ends with a %s: add a data directory, or remove that character", word,
+                           dir[0] == ':' ? "colon" : "'#'");
     admin_target_text(t, server_key, server);
     admin_target_text(t, dir_key, dir != NULL ? dir + 1 : NULL);
     return 0;

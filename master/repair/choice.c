@@ -242,17 +242,21 @@ static struct phrase phrase_more(unsigned count, const char *where)
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
 {
     const struct condition *v = c->volume;
-    uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0;
+    uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0, failed = 0, others;
     struct choice wider = last_resort(c);
     uint8_t disk_type = allowed_type(&wider);
     char rp[4], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
         const struct repair_node *d = r->repair_nodes.all[i];
+        const struct replica_view *there;
 
         if (!repair_node_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
             continue;
-        if (!repair_node_is_open(d))
+        there = condition_replica_at(v, d->node);
+        if (there != NULL && replica_waits_for_disk(there))
+            failed++;
+        else if (!repair_node_is_open(d))
             closed++;
         else if ((!d->node->keeps_sets && !c->by_volume_copy) || is_too_old(c, d->node))
             legacy++;
@@ -268,18 +272,20 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     if (other_type > 0)
         snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
+    others = closed + legacy + full + old + elsewhere + other_type + failed;
     replica_placement_format(v->rp, rp);
-    reportf(s,
-            "Volume %u (%s) can place only %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s. Add a server or free some "
-            "space%s.",
+    reportf(s, "Volume %u (%s) can place only %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s%s. %s%s.",
             v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
             phrase_count(v->set_view.wanted, "replica", "replicas").text, rp,
             phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
             phrase_more(v->rp.other_racks, " more in other racks").text,
             phrase_more(v->rp.other_data_centers, " more in other data centers").text,
-            phrase_count(closed + legacy + full + old + elsewhere + other_type, "other server is", "other servers are").text,
+            others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
             phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,
+            phrase_more(failed, " with its replica on a failed disk").text,
             phrase_more(elsewhere, " in an unsuitable rack or data center").text,
+            failed > 0 ? "Run `dfs disk drain` or `dfs disk replace` for that disk, or add a server"
+                       : "Add a server or free some space",
             legacy + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

@@ -118,6 +118,8 @@ def a_single_node_drains_a_disk(c):
         c.ok('one file system is not balanced', 'Nothing to move' in dfs(s, 'balance', '-dryRun')[1])
         volume = min(volumes_in(old))
         c.ok('the dry run of a move', 'would move' in dfs(s, 'volume move', volume, f'{node.volume}:{new}', '-dryRun')[1])
+        c.ok('with disks as `volume ls` shows them',
+             'would move' in dfs(s, 'volume move', volume, f'{node.volume}#0', f'{node.volume}#1', '-dryRun')[1])
         c.equal('dry runs change nothing', (s.ask_leader('/vol/sets')['Level'], len(volumes_in(old))), (0, 2))
         check_rejected(c, s, 1, 'has no data directory', 'disk drain', node.volume, '/nowhere')
         check_rejected(c, s, 1, 'has no data directory', 'disk drain', node.volume, 2)
@@ -192,6 +194,8 @@ def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
         control.write_text(fault)
         if '.' not in fault:
             s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
+        if fault == 'EIO write':  # the repair for a disk that hangs waits for -repairDelay
+            s.wait('the advice', lambda: 'with its replica on a failed disk' in dfs(s, 'cluster status')[1])
         status, said = dfs(s, 'disk drain', node.volume, bad)
         c.ok('the drain', status == 0 and 'may be removed' in said and set(map(volume_of, files)) <= volumes_in(good), said)
         c.equal('every volume is complete by then', {len(x['Full']) for x in s.sets().values()}, {3})
