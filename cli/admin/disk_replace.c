@@ -61,6 +61,27 @@ static bool is_pending(const json_t *response)
     return strcmp(survey_text(response, "State"), "closing") == 0 || strcmp(survey_text(response, "State"), "released") == 0;
 }
 
+static bool has_sentence(const json_t *story, const json_t *sentence)
+{
+    for (size_t i = 0; i < json_array_size(story); i++)
+        if (json_equal(json_array_get(story, i), sentence))
+            return true;
+    return false;
+}
+
+/* Leaves out the sentences that the previous response had too.  Takes the response. */
+static void print_change(const struct admin *a, const json_t *previous, json_t *response)
+{
+    json_t *story = json_object_get(response, "Story");
+
+    for (size_t i = 0; !a->options->json && i < json_array_size(story);)
+        if (has_sentence(json_object_get(previous, "Story"), json_array_get(story, i)))
+            json_array_remove(story, i);
+        else
+            i++;
+    (void)admin_print(a, response);
+}
+
 /* Prints each new state until the replacement has ended.  The server may restart meanwhile.  Takes the response. */
 static int follow(struct admin *a, const struct named_disk *disk, const struct admin_target *query, json_t *shown)
 {
@@ -75,7 +96,7 @@ static int follow(struct admin *a, const struct named_disk *disk, const struct a
         if (response == NULL)
             continue;
         if (!json_equal(response, shown))
-            (void)admin_print(a, json_incref(response));
+            print_change(a, shown, json_deep_copy(response));
         json_decref(shown);
         shown = response;
     }
