@@ -115,7 +115,7 @@ def reload(c):
     c.ok('the journal has the cause', eventually(lambda: 'decimal point' in first.type('journalctl')))
     c.ok('and holds an upgrade back', 'old version' in first.type('/var/lib/dpkg/info/dfs.postinst configure 1'))
     first.type(f'install -d -o dfs /disk2; sed -i "s/3,5/3.5/; s#= /data/dfs#&,/disk2#" {INI}; systemctl reload dfs-server')
-    wait_for('the status', lambda: first.show('StatusText').endswith('a restart is needed for dir'))
+    wait_for('the status', lambda: first.show('StatusText').endswith('options reloaded'))
     c.equal('the same process has the new value', (first.show('MainPID'), json_of(ask(f'{first.host}:8080', '/status')[2])['Scrub']['Days']),
             (pid, 3.5))
 
