@@ -28,7 +28,7 @@ def follow_readme(victim, host):
     os.symlink(o.dfs, directory + '/dfs')
     with open(directory + '/dfs.ini', 'w') as f:
         f.write(f'[common]\nip = {host}\n')
-    number = f"$(until ./dfs cluster status -master $M | grep -m1 -oP ':933\\K.(?=  +{victim})'; do sleep 0.1; done)"
+    number = f"$(until ./dfs cluster status | grep -m1 -oP ':933\\K.(?=  +{victim})'; do sleep 0.1; done)"
     script = COMMANDS.replace('127.0.0.1', host).replace('node1.pid', f'node{number}.pid')
     shell = subprocess.Popen(['bash', '-c', script + 'kill $(jobs -p); wait'], cwd=directory, stdout=subprocess.PIPE,
                              stderr=subprocess.STDOUT, text=True, start_new_session=True)
