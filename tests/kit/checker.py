@@ -15,6 +15,7 @@ SETTLE_S = 60  # then all must be in order
 GONE, GARBAGE = 'nothing', 'garbage'  # in place of the number of a version
 # The outcomes of a request.  DECLINED is no failure: the volume is full, or the server has no replica to write to.
 DONE, STALE, DECLINED, FAILED, NO_RESPONSE = 'done', 'marked stale', 'declined', 'failed', 'unanswered'
+SEALED = 'rejected by a seal'  # no failure either, but a replica without the seal may have stored the write
 WALL_CLOCK = time.time() - time.monotonic()
 
 # Times are time.monotonic(): `asked` before the request, `responded` after its response, `started` before the process began.

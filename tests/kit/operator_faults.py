@@ -2,8 +2,11 @@
 data.  Meanwhile an operator converts collections, moves replicas, and drains, removes, adds and replaces disks."""
 import collections
 import contextlib
+import functools
+import math
 import os
 import pathlib
+import re
 import signal
 import time
 
@@ -38,8 +41,8 @@ class PolicyCaller(Caller):
         super().__init__(s, TIMEOUT_S, 'majority')
         self.collections = {}  # {volume id: its collection}
         # {collection: [replicas, until when a volume may have had so few]}
-        self.eras = {name: [[replica_count(name[1:]), float('inf')]] for name in COLLECTIONS}
-        self.sealed = set()  # the volumes that have been sealed at some time
+        self.eras = {name: [[replica_count(name[1:]), math.inf]] for name in COLLECTIONS}
+        self.sealed = {}  # {volume id: until when a replica may have been sealed}
 
     def query(self, replication):
         return f'replication={replication}&collection=c{replication}'
@@ -53,8 +56,9 @@ class PolicyCaller(Caller):
         return min(replicas for replicas, until in self.eras[name] if until > r.began), f'{name}_{volume_id}'
 
     def note_write(self, r, reason, done, listed):
-        is_sealed = reason == 'readonly' and (r.fid is None or dat.volume_of(r.fid) in self.sealed)
-        return super().note_write(r, 'full' if is_sealed else reason, done, listed)
+        if (m := re.search(r'volume (\d+) is read only: marked read-only', r.said)) and self.sealed.get(int(m[1]), 0) > r.began:
+            r = r._replace(outcome=checker.SEALED)
+        return super().note_write(r, reason, done, listed)
 
 
 class Operator:
@@ -94,7 +98,7 @@ class Operator:
         replication = rng.choice(PLACEMENTS)
         settings = rng.sample([f'-replication={replication}', '-disk=' + rng.choice(['hdd', 'ssd'])], rng.choice([1, 1, 2]))
         if any(replication in x for x in settings):
-            self.caller.eras[name].append([replica_count(replication), float('inf')])
+            self.caller.eras[name].append([replica_count(replication), math.inf])
         return self.command('collection set', name, '-wait=false', *settings)
 
     def move(self, rng, volume, node, local):
@@ -123,7 +127,7 @@ class Operator:
         elif dice < 0.76:
             self.command('balance', '-apply')
         elif dice < 0.8:
-            self.caller.sealed.add(volume_id)
+            self.caller.sealed[volume_id] = math.inf
             self.command('volume seal', volume_id)
         elif dice < 0.86 and self.caller.sealed:
             self.command('volume unseal', rng.choice(sorted(self.caller.sealed)))
@@ -142,7 +146,8 @@ class Operator:
         return found
 
     def await_conversions(self):
-        """Call it between faults, with both steps suspended.  From then on, puts are judged by the replication that each volume has."""
+        """Call it between faults, with both steps suspended.  From then on, puts are judged by the replication that each volume has,
+        and no volume is sealed."""
         def why_not():
             with contextlib.suppress(FileNotFoundError):  # a replica has moved just now
                 return self.s.not_converged() or self.unconverted()
@@ -150,7 +155,10 @@ class Operator:
         self.s.wait('the conversions', lambda: time.sleep(OPERATOR_PAUSE_S) or not why_not(), explain=why_not)
         for name, replication in {v['Collection']: v['Replication'] for v in self.volumes()}.items():
             ended = [[replicas, min(until, time.monotonic())] for replicas, until in self.caller.eras[name]]
-            self.caller.eras[name] = [*ended, [replica_count(replication), float('inf')]]
+            self.caller.eras[name] = [*ended, [replica_count(replication), math.inf]]
+        for volume_id in [volume_id for volume_id, until in self.caller.sealed.items() if until == math.inf]:
+            self.s.wait('the unsealing', functools.partial(self.command, 'volume unseal', volume_id))
+            self.caller.sealed[volume_id] = time.monotonic()
         self.counts['(times that all conversions finished)'] += 1
 
     # ---- disks ----

@@ -10,7 +10,7 @@ import time
 import urllib.parse
 
 from kit import dat
-from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, GRACE_S, STALE, NO_RESPONSE, Ack, Green, History, Request
+from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, GRACE_S, SEALED, STALE, NO_RESPONSE, Ack, Green, History, Request
 from kit.client import BINARY, Client, NoResponse, json_of
 from kit.disks import Disks
 from kit.system import run
@@ -253,7 +253,7 @@ class StatusCheck:
         """The request that failed, or None.  A volume may fill up between the assign and the write; then the client asks for another id."""
         for _ in range(ASSIGNS_MAX):
             r, server = self.caller.try_assign(rng.choice(self.s.nodes), placement)
-            if server is None or (r := self.caller.put(server, r.fid)).outcome != DECLINED:
+            if server is None or (r := self.caller.put(server, r.fid)).outcome not in (DECLINED, SEALED):
                 break
         if r.outcome == DONE:
             r, servers = self.caller.try_lookup(rng.choice(self.s.nodes), r.fid)
