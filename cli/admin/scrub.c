@@ -9,6 +9,8 @@
 #include "net/text/text_buffer.h"
 
 #define TOOL "scrub"
+/* The servers are called in turn, so one that hangs delays the others by this much. */
+#define CALL_TIMEOUT_MS 15000u
 #define POLL_FIRST_MS 100u
 #define POLL_EVERY_MS 2000u
 #define PROGRESS_EVERY_MS 5000u
@@ -202,9 +204,11 @@ int tool_scrub(const struct tool_options *o, int argc, char **argv)
 {
     struct text_buffer volumes = {0};
     struct scrub_run r = {0};
+    struct tool_options own = *o;
     int status = o->node[0] != '\0' ? tool_parse_server(TOOL, o->node, r.node) : 0;
 
-    if (status != 0 || (status = named_volumes_open(&r.admin, TOOL, o, argc, argv)) != 0)
+    own.timeout_ms = (uint32_t)max_u64(o->status_timeout_ms, CALL_TIMEOUT_MS);
+    if (status != 0 || (status = named_volumes_open(&r.admin, TOOL, &own, argc, argv)) != 0)
         return status;
     for (int i = 0; i < argc; i++)
         text_printf(&volumes, "%s%s", i > 0 ? "," : "", argv[i]);
