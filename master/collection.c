@@ -37,11 +37,9 @@ struct search {
     bool online, offline; /* it has volumes on servers that are up; it had some on one that went down */
 };
 
-uint64_t collection_hash_of(struct volume_layout *l)
+uint64_t collection_hash_of(const struct volume_layout *l)
 {
-    if (l->collection_hash == 0)
-        l->collection_hash = fsm_collection_hash(l->collection);
-    return l->collection_hash;
+    return policy_hash_of(l->totals);
 }
 
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l)

@@ -187,7 +187,7 @@ int collection_find(struct master_server *m, struct bytes name, char text[COLLEC
 /* Whether the layout is to be listed: it has volumes, even if their servers are down. */
 bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
 /* The fsm_collection_hash() of the layout's collection, which is computed once. */
-uint64_t collection_hash_of(struct volume_layout *l);
+uint64_t collection_hash_of(const struct volume_layout *l);
 /* The name that the log knows only by this fsm_collection_hash(), valid for the current step of the loop.  NULL: no server has
  * reported it since this master started, and it has no policy. */
 const char *collection_name_of(struct master_server *m, uint64_t hash);

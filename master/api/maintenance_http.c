@@ -238,7 +238,7 @@ static void reply_removed(struct master_req *q, const char *name)
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    if (fsm_policies_find_name(&raft_cluster_fsm(q->master->raft)->policies, name) != NULL)
+    if (policy_find(q->master, name) != NULL)
         reportf(&s, "The policy of '%s' is kept.", name);
     reportf(&s, "Collection '%s' is removed. While the trash keeps it (-undoDays), this restores it: %s", name,
             advice_command("dfs undo -collection %s -master %s", name, q->master->self).text);

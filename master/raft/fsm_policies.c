@@ -80,11 +80,6 @@ const struct collection_policy *fsm_policies_find(const struct fsm_policies *p, 
     return at < p->count && p->all[at].hash == hash ? &p->all[at] : NULL;
 }
 
-const struct collection_policy *fsm_policies_find_name(const struct fsm_policies *p, const char *collection)
-{
-    return p->count != 0 ? fsm_policies_find(p, fsm_collection_hash(collection)) : NULL;
-}
-
 /* ---- changes ---- */
 
 /* The policy that has the field's value after the change. */

@@ -67,10 +67,8 @@ static inline bool policy_sets(const struct collection_policy *p, uint32_t field
 /* Encodes or decodes a change.  A reader fails with DFS_EVERSION on an unknown field, and with DFS_ECORRUPT on an invalid value. */
 void policy_change_code(struct codec *c, struct policy_change *change);
 
-/* The policy of the collection with that fsm_collection_hash(), or with that name.  NULL if there is none; valid until the next
- * entry is applied. */
+/* The policy of the collection with that fsm_collection_hash().  NULL if there is none; valid until the next entry is applied. */
 const struct collection_policy *fsm_policies_find(const struct fsm_policies *p, uint64_t hash);
-const struct collection_policy *fsm_policies_find_name(const struct fsm_policies *p, const char *collection);
 
 /* The policy that the change would result in.  Its `fields` are 0 if the change removes the policy. */
 struct collection_policy fsm_policies_preview(const struct fsm_policies *p, const struct policy_change *change);

@@ -57,7 +57,6 @@ struct volume_layout {
     uint32_t writable_count;
     uint64_t used_s;              /* wall clock: its last assign, or the last write that a server has reported; 0 = unknown */
     uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */
-    uint64_t collection_hash;     /* fsm_collection_hash(), once collection.c has needed it; else 0 */
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
     uint32_t degraded_count;      /* writable ones that are degraded */
     struct disk_index open,

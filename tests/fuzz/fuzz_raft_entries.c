@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (uint32_t i = 0; i < state.journals.count; i++)
         CHECK(fsm_journals_find(&state.journals, state.journals.all[i].reg.id) == &state.journals.all[i].reg);
     for (const struct collection_policy *p = state.policies.all; p != NULL && p < state.policies.all + state.policies.count; p++)
-        CHECK(fsm_policies_find_name(&state.policies, p->collection) == p && policy_sets(p, POLICY_SETTINGS));
+        CHECK(fsm_policies_find(&state.policies, fsm_collection_hash(p->collection)) == p && policy_sets(p, POLICY_SETTINGS));
     fsm_encode(&state, &out);
     CHECK(fsm_apply_bytes(&again, codec_written(&out)) == 0 && fsm_digest(&again) == fsm_digest(&state));
     codec_release(&out);

@@ -69,11 +69,11 @@ static void the_stored_bytes_stay_readable(void **state)
 
     (void)state;
     assert_int_equal(fsm_apply_bytes(&a, BYTES_LIT(STORED_ENTRY)), 0);
-    assert_is_stored_policy(fsm_policies_find_name(&a.policies, "photos"));
+    assert_is_stored_policy(fsm_policies_find(&a.policies, fsm_collection_hash("photos")));
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), DFS_ECORRUPT);
     be32_put((uint8_t *)file + n - 4, crc32c(0, file, n - 4));
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), 0);
-    assert_is_stored_policy(fsm_policies_find_name(&from_file, "photos"));
+    assert_is_stored_policy(fsm_policies_find(&from_file, fsm_collection_hash("photos")));
     fsm_policies_release(&from_file);
     entry[19] |= 32; /* a later field */
     assert_int_equal(fsm_apply_bytes(&a, bytes_of(entry, sizeof entry - 1)), DFS_EVERSION);
@@ -89,7 +89,7 @@ static void a_change_touches_only_its_fields(void **state)
     CHANGE(POLICY_QUOTA, .fields = POLICY_QUOTA, .quota_bytes = 9);
     CHANGE(POLICY_REPLICATION | POLICY_TTL, .fields = POLICY_REPLICATION);
     CHANGE(POLICY_USAGE, .fields = POLICY_USAGE, .usage_bytes = 7);
-    const struct collection_policy *p = fsm_policies_find_name(&a.policies, "");
+    const struct collection_policy *p = fsm_policies_find(&a.policies, fsm_collection_hash(""));
 
     assert_true(p->fields == (POLICY_QUOTA | POLICY_REPLICATION | POLICY_USAGE) && p->quota_bytes == 9 && p->usage_bytes == 7);
     assert_int_not_equal(fsm_digest(&a), empty);
@@ -110,12 +110,12 @@ static void their_number_is_limited_and_a_snapshot_has_all(void **state)
         snprintf(c.to.collection, sizeof c.to.collection, "c%u", i);
         change(c);
     }
-    assert_null(fsm_policies_find_name(&a.policies, c.to.collection));
+    assert_null(fsm_policies_find(&a.policies, fsm_collection_hash(c.to.collection)));
     CHANGE(POLICY_QUOTA, .fields = POLICY_QUOTA, .quota_bytes = 2, .collection = "c0");
     fsm_encode(&a, &bytes);
     assert_int_equal(fsm_apply_bytes(&copy, codec_written(&bytes)), 0);
     assert_true(copy.policies.count == FSM_POLICIES_MAX && fsm_digest(&copy) == fsm_digest(&a));
-    assert_int_equal(fsm_policies_find_name(&copy.policies, "c0")->quota_bytes, 2);
+    assert_int_equal(fsm_policies_find(&copy.policies, fsm_collection_hash("c0"))->quota_bytes, 2);
     codec_release(&bytes);
     fsm_release(&copy);
 }
