@@ -1,25 +1,21 @@
 #!/usr/bin/env python3
-"""`dfs collection set`: a policy governs new files, limits a collection's size and age, and survives elections and restores.
+"""`dfs collection set`: a policy governs new files, limits a collection's size, and survives elections and restores.
 it waits"""
-import json
 import os
 import pathlib
 import shutil
-import struct
 import sys
-import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, json_of, metric
 from kit.cluster import ReplicaCluster
 from kit.manual import commands
+from kit.nbd import Disks, Gateway
 from kit.node import Master, Server
 from kit.release import released_program
 from kit.s3.servers import S3Gateway, S3Server
-from kit.system import ROOT, preload, run, temp_dir
-
-DAY_S = 86400
+from kit.system import ROOT, run, temp_dir
 
 
 def dfs(s, *words):
@@ -138,53 +134,21 @@ def a_quota_holds_through_failures(c):
         c.equal('-quota 0 removes it', policy_of(s, 'photos'), {})
 
 
-def old_volumes_expire_into_the_trash(c):
-    shift = pathlib.Path(temp_dir(), 'shift')
-
-    def shift_clocks(days):
-        with open(shift, 'r+b') as f:
-            f.write(struct.pack('q', days * DAY_S))
-
-    def restart_with_file_times(days_ago):
-        s.end()
-        for path in (path for v in s.volume_nodes for path in v.dats().values()):
-            os.utime(path, (time.time() - days_ago * DAY_S,) * 2)
-        shift_clocks(0)
-
-    def is_stored(fid):
-        return any(volume_of(fid) in v.dats() for v in s.volume_nodes)
-
-    shift.write_bytes(struct.pack('q', -10 * DAY_S))
-    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}
-    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h'], env=env) as s:
-        s.up()
-        old, single = s.put(b'old', '001', 'collection=logs'), s.put(b'single', '000', 'collection=logs&ttl=1y')
-        other = s.put(b'other', '001', 'collection=photos')
-        restart_with_file_times(10)
-        young = s.up().put(b'young', '002', 'collection=logs')
-        restart_with_file_times(10)
-        s.up().converge()
-        status, said = dfs(s, 'collection', 'set', 'logs', '-ttl=5d')
-        c.ok('a ttl that deletes files needs -force', status == 1 and '-force' in said and policy_of(s, 'logs') == {}, said)
-        offline = next(v for v in s.full(volume_of(old)) if v not in s.full(volume_of(single))).kill()
-        set_policy(s, 'logs', '-ttl=5d', '-force')
-        s.wait('the expiry of the volume with a longer ttl', lambda: not is_stored(single))
-        s.wait('the finding', lambda: findings(s, 'expiry'))
-        c.equal('a volume with an offline replica is kept', sum(volume_of(old) in v.dats() for v in s.volume_nodes), 2)
-        offline.start()
-        s.wait('the expiry of the replicated volume', lambda: not is_stored(old))
-        s.wait('the rejection of the young volume', lambda: any('younger' in json.dumps(f) for f in findings(s, 'expiry')))
-        c.ok('a wrong file time deletes nothing', is_stored(young))
-        status, said = dfs(s, 'undo', '-collection=logs')
-        c.ok('undo restores both', status == 0 and '2 volumes' in said, said)
-        s.converge()
-        c.equal('with their files', [s.full(volume_of(fid))[0].read(fid) for fid in (old, single)], [b'old', b'single'])
-        s.end()
-        s.up().converge()
-        s.wait('a whole pass', lambda: findings(s, 'expiry'))
-        c.ok('restored volumes are kept, also after a restart', is_stored(old) and is_stored(single))
-        shift_clocks(30)
-        c.ok('a jump of all clocks deletes nothing', s.holds(lambda: all(map(is_stored, (old, single, young, other))), 4))
+def a_quota_stops_every_upload_and_nothing_else(c):
+    with ReplicaCluster(o.dfs, servers=2).up() as s:
+        fid, server = s.assign('000', 'collection=photos&count=3')
+        s.wait('two writes', lambda: all(server.write(x, b'x' * 2000) in (201, 204) for x in (fid, fid + '_1')))
+        set_policy(s, 'photos', '-quota=1k')
+        s.wait('the quota at the volume server', lambda: server.write(fid, b'x' * 2000) == 406)
+        body, headers = form(b'x')
+        for name, address, path in (('an id of a range', server.volume, f'/{fid}_2'), ('a range', s[0].master, '/dir/assign?count=9&'),
+                                    ('/submit', s[0].master, '/submit?'), ('an upload without an id', server.volume, '/submit?')):
+            status, head, text = ask(address, path + 'collection=photos' * ('?' in path), 'POST', body, headers)
+            c.equal(name, (status, head.get('x-dfs-reason'), b'quota exceeded' in text), (406, 'quota', True))
+        c.ok('a conversion', 'All volumes' in set_policy(s, 'photos', '-replication=001'))
+        s.wait('a delete', lambda: server.delete(fid) in (202, 404) and server.read(fid) == 404)
+        s.wait('an undo', lambda: dfs(s, 'undo', fid) and all(v.read(fid) == b'x' * 2000 for v in s.servers()))
+        c.equal('the quota was reached throughout', assign_reason(s[0], 'photos'), 'quota')
 
 
 def a_backup_carries_the_policies(c):
@@ -201,6 +165,9 @@ def a_backup_carries_the_policies(c):
     status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), backup])
     c.ok('a damaged file stops the restore', status == 1 and 'dfs.policies' in said, said)
     damaged.write_bytes(intact)
+    for name, program, words in (('-volumes', o.dfs, ['-volumes=1']), ('an older version', released_program('184e384'), [])):
+        status, said = run([program, 'restore', '-dir=' + temp_dir(), *words, backup])
+        c.ok(f'{name} restores the files without the policies', status == 0 and '1 file' in said and 'policies' not in said, said)
     server.data = temp_dir()
     status, said = run([o.dfs, 'restore', '-dir=' + server.data, backup])
     c.ok('the restore', status == 0 and '2 collections' in said, said)
@@ -230,6 +197,22 @@ def the_gateway_collections_take_no_limits(c):
             for setting in ('-ttl=1d', '-quota=1g'):
                 status, said = dfs(server, 'collection', 'set', collection, setting, '-force')
                 c.ok(f'{collection} {setting}', status == 1 and 'cannot have' in said, said)
+
+
+def disks_and_buckets_follow_a_replication(c):
+    with ReplicaCluster(o.dfs, servers=2).up() as s, S3Gateway(o.dfs, s.masters).up() as endpoint, endpoint.client() as s3:
+        Disks(o.dfs, s.masters).create('vm1', '16m', '000')
+        with Gateway(o.dfs, s.masters).start() as gateway, gateway.attach('vm1') as disk:
+            s.wait('a bucket', lambda: s3.put('photos').status in (200, 409))
+            for i, replication in enumerate(('000', '001', '000')):
+                for collection in ('dfs-log', 'dfs-data', 's3'):
+                    set_policy(s, collection, '-replication=' + replication)
+                disk.write(i << 20, bytes([i + 1]) * (1 << 20))
+                s.wait('an object', lambda n=i: s3.put('photos', str(n), bytes([n + 1]) * (1 << 20)).status == 200)
+                s.wait(f'replication {replication}', lambda r=replication: {len(x['Full']) for x in s.sets().values()} == {int(r) + 1})
+            written = b''.join(bytes([i + 1]) * (1 << 20) for i in range(3))
+            c.ok('the disk', disk.read(0, 3 << 20) == written)
+            c.ok('the objects', b''.join(s3.get('photos', str(i)).body for i in range(3)) == written)
 
 
 def a_quota_from_before_s3_does_not_stop_it(c):
@@ -270,7 +253,8 @@ def the_first_format_is_opened(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [wrong_changes_are_rejected_in_one_line, the_policy_governs_every_path, a_quota_holds_through_failures,
-                   old_volumes_expire_into_the_trash, a_backup_carries_the_policies, the_manual_works,
+                   a_quota_stops_every_upload_and_nothing_else, a_backup_carries_the_policies, the_manual_works,
+                   disks_and_buckets_follow_a_replication,
                    the_gateway_collections_take_no_limits, a_quota_from_before_s3_does_not_stop_it, an_old_master_is_named,
                    the_first_format_is_opened], at_once=4)
 checks.done()

@@ -420,27 +420,42 @@ int store_drop_volume(struct store *s, uint32_t volume_id)
     return close_and_delete(s, volume_id, (struct closing){.remove = true, .to_trash = true});
 }
 
-/* A copy may have reset the file's time, and records before version 3 have none, so the later of the two counts. */
-static bool is_unwritten_since(struct volume *v, void *cutoff_s)
+struct expiry_terms {
+    uint64_t cutoff_s, ttl_s;
+};
+
+/* A copy may have reset the file's time, and records before version 3 have none, so the later of the two counts.  The monotonic
+ * clock protects the writes that were stamped while the wall clock was behind. */
+static int check_expired(struct volume *v, const struct expiry_terms *t)
 {
     const unsigned in_doubt = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED;
     struct volume_info info;
 
     volume_info_get(v, &info);
-    return (info.no_write & in_doubt) == 0 && !digest_state_guard(v->digest_state).backfilling &&
-           max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S) < *(const uint64_t *)cutoff_s;
+    if ((info.no_write & in_doubt) != 0 || digest_state_guard(v->digest_state).backfilling)
+        return DFS_EBUSY;
+    uint64_t written_s = max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S), now_s = clock_wall_s();
+    int64_t written_mono_s = atomic_load(&v->last_modified_mono_s); /* before the clock is read, so the age is not negative */
+    uint64_t age_s = min_u64(now_s - min_u64(now_s, written_s), (uint64_t)((int64_t)(clock_mono_ms() / 1000) - written_mono_s));
+
+    return written_s < t->cutoff_s && age_s > t->ttl_s ? 0 : DFS_EEXIST;
 }
 
-int store_expire_volume(struct store *s, uint32_t volume_id, uint64_t cutoff_s, bool apply)
+static bool has_expired(struct volume *v, void *terms)
 {
+    return check_expired(v, terms) == 0;
+}
+
+int store_expire_volume(struct store *s, uint32_t volume_id, uint64_t cutoff_s, uint64_t ttl_s, bool apply)
+{
+    struct expiry_terms terms = {cutoff_s, ttl_s};
     struct volume *v = store_get(s, volume_id);
-    int rc = v == NULL ? DFS_ENOVOLUME : is_unwritten_since(v, &cutoff_s) ? 0 : DFS_EBUSY;
+    int rc = v == NULL ? DFS_ENOVOLUME : check_expired(v, &terms);
 
     volume_unref(v);
     if (rc != 0 || !apply)
         return rc;
-    return close_and_delete(s, volume_id,
-                            (struct closing){.may = is_unwritten_since, .arg = &cutoff_s, .remove = true, .to_trash = true});
+    return close_and_delete(s, volume_id, (struct closing){.may = has_expired, .arg = &terms, .remove = true, .to_trash = true});
 }
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)

@@ -149,6 +149,7 @@ struct volume {
     /* numbers for /status and heartbeats; written by the writer or loader, relaxed */
     _Atomic uint64_t dat_bytes;       /* append_pos */
     _Atomic uint64_t last_modified_s; /* newest write */
+    _Atomic int64_t last_modified_mono_s; /* the same by clock_mono_ms(); negative if that was before the machine started */
     _Atomic uint64_t last_append_seen_ns;
     _Atomic uint64_t corrupt_count;   /* records that failed verification since start */
     _Atomic uint64_t suspects[DIGEST_BUCKETS / 64]; /* where those are, until scrub asks: volume_suspect() */
@@ -249,6 +250,8 @@ void volume_clear_no_write(struct volume *v, unsigned bits);
 /* The record of that key is corrupt or cannot be read: scrub is to look at it.  Any thread. */
 void volume_suspect(struct volume *v, uint64_t key);
 
+/* Sets both of its modification times to now; any thread. */
+void volume_note_write(struct volume *v);
 /* Snapshot for status and heartbeats; any thread. */
 void volume_info_get(struct volume *v, struct volume_info *out);
 

@@ -172,7 +172,7 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
     v->append_pos = SUPERBLOCK_BYTES;
     v->appends.synced_pos = SUPERBLOCK_BYTES;
     atomic_store(&v->dat_bytes, SUPERBLOCK_BYTES);
-    atomic_store(&v->last_modified_s, clock_wall_s());
+    volume_note_write(v);
     volume_publish(v, g);
     volume_clear_no_write(v, VOLUME_LOADING);
     return 0;

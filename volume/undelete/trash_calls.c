@@ -6,14 +6,15 @@
 #include "needle/err.h"
 #include "net/client/manifest.h"
 #include "net/pb/trash.pb-c.h"
-#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
+#include "volume/base/collection_limits.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
+#include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets.h"
 #include "volume/undelete/restore.h"
@@ -132,22 +133,24 @@ static int run_return(struct rpc *c)
     return rpc_send(c, NULL);
 }
 
+/* A call may arrive after the ttl was raised or removed, so it must agree with what the leader has sent last. */
 static int run_expire(struct rpc *c)
 {
     const DfsPb__ExpireRequest *q = c->request;
-    uint64_t now_s = clock_wall_s(), cutoff_s = min_u64(q->cutoff_s, now_s - min_u64(now_s, q->ttl_s));
+    struct collection_limit limit;
     struct volume_info info;
 
     if (!store_volume_info(deps_of(c)->store, q->volume_id, &info))
         return access_failed(c, q->volume_id, DFS_ENOVOLUME);
-    if (q->ttl_s == 0 || info.role != COLLECTION_USER || strcmp(info.collection, q->collection) != 0)
-        return rpc_fail(c, DFS_EINVAL, "the ttl does not apply to its collection '%.100s'", info.collection);
-    int rc = store_expire_volume(deps_of(c)->store, q->volume_id, cutoff_s, q->apply);
+    if (info.role != COLLECTION_USER || strcmp(info.collection, q->collection) != 0 ||
+        !collection_limits_find(deps_of(c)->data->limits, info.collection, &limit) || ttl_is_none(limit.ttl) ||
+        (uint64_t)ttl_minutes(limit.ttl) * 60 != q->ttl_s)
+        return rpc_fail(c, DFS_EINVAL, "it does not know of this ttl for the collection '%.100s'", info.collection);
+    int rc = store_expire_volume(deps_of(c)->store, q->volume_id, q->cutoff_s, q->ttl_s, q->apply);
+    if (rc == DFS_EEXIST)
+        return rpc_fail(c, rc, "by that server's clocks and records, it has a write that is younger than the ttl");
     if (rc == DFS_EBUSY)
-        return rpc_fail(c, rc, "%s",
-                        max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S) >= cutoff_s
-                            ? "by that server's clock and records, it has a write that is younger than the ttl"
-                            : "the replica is busy, damaged or write-protected");
+        return rpc_fail(c, rc, "the replica is busy, damaged or write-protected");
     return rc != 0 ? access_failed(c, q->volume_id, rc) : rpc_send(c, NULL);
 }
 

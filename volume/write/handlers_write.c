@@ -451,6 +451,7 @@ static void fill_meta(struct write_op *op)
     n->mime = u->manifest && !u->replicate ? BYTES_NONE : u->mime;
     n->pairs = u->pairs;
     n->last_modified_s = u->ts_s;
+    u->terms.explicit_ts |= u->renews; /* the record is then appended in any case */
     n->ttl = u->ttl;
     n->flags = NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_LAST_MODIFIED;
     if (u->stored_flags >= 0)

@@ -294,7 +294,7 @@ static int check_ttl(struct upload *u, struct ttl most)
     return DFS_EINVAL;
 }
 
-/* The master has lowered the assign's TTL to the policy's, and the upload's is lowered to match. */
+/* Enforces the collection's policy.  The upload's TTL is lowered as the master has lowered that of the assign. */
 static int apply_limits(struct upload *u, const struct volume_facts *v)
 {
     struct collection_limit limit;
@@ -303,6 +303,7 @@ static int apply_limits(struct upload *u, const struct volume_facts *v)
         return 0;
     if (!ttl_is_none(limit.ttl) && ttl_minutes(limit.ttl) <= ttl_minutes(v->ttl) && ttl_minutes(v->ttl) < ttl_minutes(u->ttl))
         u->ttl = v->ttl;
+    u->renews = !ttl_is_none(limit.ttl);
     if (limit.quota_bytes == 0)
         return 0;
     quota_error_text(v->collection, limit.used_bytes, limit.quota_bytes, text);

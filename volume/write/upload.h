@@ -25,6 +25,7 @@ struct upload {
     uint64_t ts_s;
     uint64_t mtime_s; /* takes the place of ts_s where that cannot shorten a TTL; 0: none */
     struct ttl ttl;
+    bool renews; /* its collection has a TTL, which must start again even if the content is unchanged */
     int stored_flags; /* what the first server stored, or -1 (X-Dfs-Flags) */
 
     /* the body */

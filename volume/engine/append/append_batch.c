@@ -574,7 +574,7 @@ static void publish_numbers(struct append_batch *b)
     atomic_store_explicit(&v->dat_bytes, b->end_pos, memory_order_relaxed);
     atomic_store_explicit(&v->last_append_seen_ns, b->end_ns, memory_order_relaxed);
     if (b->end_pos != b->start_pos)
-        atomic_store_explicit(&v->last_modified_s, clock_wall_s(), memory_order_relaxed);
+        volume_note_write(v);
     /* Before the map: whoever finds an entry must find that its bytes are inside. */
     atomic_store_explicit(&b->gen->end, b->end_pos, memory_order_release);
 }
