@@ -32,7 +32,7 @@ ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_d
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 'quick', 'pins': 'quick', 'clones': 'slow',
-          'tickets': 'quick', 'journal': 'slow'}
+          'tickets': 'quick', 'journal': 'slow', 'moves': 'slow', 'expiry': 'slow'}
 
 # The directories of the scripts, simplest first.
 SUBJECTS = ('http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'disks', 's3', 'security', 'monitoring', 'admin',
