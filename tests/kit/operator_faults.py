@@ -286,7 +286,8 @@ def run_operator_nemesis(c, dfs, network, seed, seconds, faults, stretches=True,
         operator, h = Operator(caller, machines), caller.history
         workers = Workers(mix := Mix(caller, PLACEMENTS), CLIENTS, PAUSE_S, seed)
         monitor = Workers(StatusCheck(caller, PLACEMENTS), 1, STATUS_PAUSE_S, f'status {seed}')
-        steps = [Workers(step, 1, OPERATOR_PAUSE_S, f'{step.__name__} {seed}') for step in (operator.administer, operator.change_disks)]
+        steps = [Workers(operator.administer, 2, OPERATOR_PAUSE_S, f'operator {seed}'),  # one may be waiting for a server or a leader
+                 Workers(operator.change_disks, 1, OPERATOR_PAUSE_S, f'disks {seed}')]
         nemesis = OperatorNemesis(operator, steps, workers, monitor, seed)
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
