@@ -1,6 +1,7 @@
 /* Escapes cells, measures them in terminal columns, and prints them in batches. */
 #include "cli/admin/table.h"
 
+#include <inttypes.h>
 #include <locale.h>
 #include <stdarg.h>
 #include <string.h>
@@ -152,11 +153,12 @@ void table_name(struct table *t, struct bytes name)
 void table_bytes(struct table *t, uint64_t bytes)
 {
     struct phrase size = phrase_bytes(bytes);
-    char *blank = strchr(size.text, ' ');
+    const char *blank = strchr(size.text, ' ');
 
-    if (blank != NULL)
-        memmove(blank, blank + 1, strlen(blank));
-    table_text(t, size.text);
+    if (bytes < 1024)
+        table_printf(t, "%" PRIu64 "B", bytes);
+    else
+        table_printf(t, "%.*s%s", (int)(blank - size.text), size.text, blank + 1);
 }
 
 int table_end(struct table *t)

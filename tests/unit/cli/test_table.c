@@ -55,9 +55,11 @@ static void columns_are_aligned_by_their_width_on_a_terminal(void **state)
     (void)state;
     begin(&o);
     add_row(&o, BYTES_LIT("größe"), 48u << 20, "");
+    add_row(&o, BYTES_LIT("a"), 1023, "");
     add_row(&o, BYTES_LIT("写真"), 3u << 10, "two words");
     expect(&o, "NAME      SIZE  NOTE\n"
                "größe  48.0MiB  -\n"
+               "a        1023B  -\n"
                "写真    3.0KiB  two words\n");
 }
 
