@@ -116,6 +116,8 @@ def the_server_is_killed_during_the_copy(c):
     with ReplicaCluster(o.dfs, servers=1, server_options=SLOW) as s:
         r = Rig(s, '000', 2000000)
         r.begin_move()
+        r.dfs('disk replace', '-dryRun', r.node.volume, r.source)  # the server searches its directories for unserved files
+        c.ok('the files of the move are not reported as left over', 'is taken by' not in r.node.log_text(), r.node.warnings())
         r.restart_with(*r.dirs)
         s.wait('the move', lambda: r.move(r.target)[0] == 0)
         r.check(c, r.target)

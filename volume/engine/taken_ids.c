@@ -99,8 +99,12 @@ static int on_name(const char *name, void *arg)
     if (id == 0 || (l->id != 0 && id != l->id))
         return 0;
     v = store_get(l->loc->store, id);
-    if (v == NULL || !is_served(l->loc, v, name))
-        rc = note(l, id, name, kind_of(l->loc, name, suffix, v));
+    if (v == NULL || !is_served(l->loc, v, name)) {
+        enum kind kind = kind_of(l->loc, name, suffix, v);
+
+        if (v == NULL || !v->in_move || (kind != LEFTOVER && kind != SECOND)) /* a move looks again when it ends */
+            rc = note(l, id, name, kind);
+    }
     volume_unref(v);
     return rc;
 }

@@ -126,6 +126,7 @@ struct volume {
     struct read_sections read_sections; /* of the readers that hole punching must wait for */
     _Atomic uint64_t raw_read_ms;       /* when a raw reader (store_raw.h) last ended; 0 = never */
     atomic_bool swapping; /* a vacuum exchanges the files: names and the open file differ for a moment */
+    atomic_bool in_move;  /* the source or the target of a move that has files in both directories */
     /* After a move: the same volume in its new directory, with a reference.  Writes that still arrive here are passed on to it. */
     _Atomic(struct volume *) successor;
     _Atomic(struct volume_gen *) gen; /* NULL while loading or broken */

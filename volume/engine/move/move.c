@@ -441,6 +441,7 @@ static int run(struct move *m, struct disk_location *to)
         return move_fail(&m->copy, rc, "the volume cannot be read: %s", dfs_err_text(rc));
     m->copy.arrival = (struct arrival){.volume = m->target, .fd = {-1, -1, -1}};
     atomic_fetch_add(&to->volume_count, 1);
+    m->source->in_move = m->target->in_move = true;
     rc = m->copy.view.volume == m->source ? copy_and_switch(m) : DFS_EAGAIN;
     if (rc != 0)
         atomic_fetch_sub(&to->volume_count, 1);
@@ -452,6 +453,7 @@ static int run(struct move *m, struct disk_location *to)
         log_info("volume %" PRIu32 " has moved from '%s' to '%s': %" PRIu64 " bytes; writes were held for %" PRIu64 " ms", id,
                  m->source->location->dir_as_given, to->dir_as_given, order->total_bytes, m->pause_ms);
     }
+    m->source->in_move = m->target->in_move = false;
     taken_ids_look(to->store, id);
     return rc;
 }
