@@ -10,6 +10,7 @@ import threading
 from kit.network import Namespaces, preloaded, sh
 from kit.node import empty_directory
 from kit.system import preload, run, small_disk, temp_dir
+from kit.wait import wait_for
 
 DISK_MB = 128
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
@@ -101,7 +102,7 @@ class Machines(contextlib.ExitStack):
         os.close(directory)
 
     def remount(self, disk):
-        sh('umount', disk)
+        wait_for(f'the unmount of {disk}', lambda: run(['umount', disk])[0] == 0)  # a child has our descriptors until its exec
         sh('mount', '-o', 'loop', self.images[disk], disk)
 
     @contextlib.contextmanager
