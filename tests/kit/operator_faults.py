@@ -27,7 +27,7 @@ SERVERS = (('r1', 'hdd hdd ssd'), ('r1', 'hdd ssd ssd'), ('r1', 'ssd hdd'), ('r1
 COLLECTIONS = [f'c{placement}' for placement in PLACEMENTS]  # each is named after the replication that its clients ask for
 DESTRUCTIVE = ('lose_second_server', 'empty_disk', 'restore_backup', 'flip_bits')  # a conversion to 000 may keep the damaged replica
 NEED_A_QUIET_CLUSTER = ('stop_all_and_one_stays_away', 'drain')
-OPERATOR_PAUSE_S, MOVE_BEGINS_S = 0.5, 3
+OPERATOR_PAUSE_S, MOVE_BEGINS_S, MOVE_TRIES = 0.5, 3, 10
 
 
 def replica_count(replication):
@@ -237,9 +237,12 @@ class OperatorNemesis(ReplicaNemesis):
     @fault()
     def cut_power_in_a_move(self):
         """The power fails during the copy of a local move, or around its switch."""
-        node = self.pick([v for v in self.s.volume_nodes if len(v.disks) > 2] + self.s.volume_nodes[:1])
-        replica = self.operator.any_replica(self.rng, self.operator.volumes(), [node])
-        if target := replica and self.operator.move(self.rng, *replica, local=True):
+        node = self.pick(v for v, (_, types) in zip(self.s.volume_nodes, SERVERS) if len(types.split()) > 2)
+        for _ in range(MOVE_TRIES):  # many replicas have no other disk of their type, or are being converted
+            replica = self.operator.any_replica(self.rng, self.operator.volumes(), [node])
+            if target := replica and self.operator.move(self.rng, *replica, local=True):
+                break
+        if target:
             file = pathlib.Path(target, f"{replica[0]['Collection']}_{replica[0]['Id']}.{self.rng.choice(['move', 'dat', 'dat'])}")
             end = time.monotonic() + MOVE_BEGINS_S
             while not os.path.exists(file) and time.monotonic() < end:  # a switch takes milliseconds
