@@ -19,7 +19,6 @@ static const struct {
     enum finding_kind kind;
     enum severity severity;
     const char *state, *doing, *advice;
-    bool suggests_unseal; /* the command follows the advice */
 } problems[PROBLEMS] = {
     [LOST] = {FINDING_BROKEN, SEVERITY_UNREADABLE, "unreadable, with no other current replica", "The files are left as they are.",
               "Check the disk (dmesg). Restore the files, from a backup if necessary, and restart the server."},
@@ -29,7 +28,7 @@ static const struct {
                    "Make the files writable (chmod u+w), or mount the disk writable and restart the server."},
     [READS_FAIL] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after read errors",
                     "Reads go to other replicas, if there are any.",
-                    "Check the disk (dmesg, smartctl). When it is healthy, run", true},
+                    "Check the disk (dmesg, smartctl). When it is healthy, run"},
     [DAMAGED] = {FINDING_READ_ONLY, SEVERITY_AT_RISK, "read-only after a fault",
                  "Reads still work; writes and deletes are rejected.",
                  "Check the disk (dmesg, smartctl), then restart the server without a reboot."},
@@ -44,7 +43,7 @@ static const struct {
                      "The missing data is being backfilled from the other replicas.", ""},
     [OUTSIDE] = {FINDING_STALE, SEVERITY_AT_RISK, "stale, and not in use",
                  "Once a current replica is online, a stale one catches up or is quarantined.", ""},
-    [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To accept writes again", true},
+    [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To accept writes again"},
 };
 
 static bool is_sole(const struct volume_info *v)
@@ -121,7 +120,7 @@ static void report_problem(const struct health_sources *s, enum problem t, const
     if (t < LOADING && first->reason[0] != '\0')
         finding_say(f.what, "The cause: %s.", first->reason);
     finding_say(f.doing, "%s", problems[t].doing);
-    if (problems[t].suggests_unseal)
+    if (t == READS_FAIL || t == MARKED)
         finding_say(f.advice, "%s: %s", problems[t].advice,
                     advice_command("dfs volume unseal %u -master %s", first->id, s->node->o.masters).text);
     else
