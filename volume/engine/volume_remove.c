@@ -37,7 +37,7 @@ int volume_remove_folder(const char *path)
 int volume_remove_files(struct volume *v)
 {
     static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
-                                           ".cpx", ".cpc", VOLUME_CHECKPOINT_SUFFIX ".tmp"};
+                                           ".cpx", ".cpc", (VOLUME_CHECKPOINT_SUFFIX ".tmp")};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc = disk_location_verify(v->location);
 
@@ -47,7 +47,7 @@ int volume_remove_files(struct volume *v)
     if (rc == 0)
         rc = disk_sync_folder(v->location->dir);
     if (rc != 0) {
-        log_error("cannot remove '%s.dat': %s", v->base, strerror(errno));
+        log_error("cannot remove '%s.dat': %s", v->base, dfs_err_text(rc));
         return rc;
     }
     /* The volume no longer exists. Files that a crash leaves behind from here on are recognized as orphans. */
