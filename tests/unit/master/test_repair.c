@@ -255,7 +255,7 @@ static void a_repair_is_told_in_sentences(void **state)
                              .with = {[TRAIT_UNDER_REPLICATED] = 12, [TRAIT_BACKFILLING] = 2},
                              .bytes_per_s = 48u << 20,
                              .left_bytes = 17ull << 30,
-                             .absent = {{{"10.0.0.7:8080", 12, 120, 0, 0}}, 1}};
+                             .absent = {{{.url = "10.0.0.7:8080", .volumes = 12, .since_s = 120}}, 1}};
 
     (void)state;
     report(&c);
