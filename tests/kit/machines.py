@@ -21,6 +21,7 @@ def mount_new(image, mount_point, disk_mb):
     if run(['mkfs.ext4', '-q', '-m0', '-b4096', '-N2000', image, f'{disk_mb}M'])[0] or run(['mount', '-o', 'loop', image, mount_point])[0]:
         return False
     os.rmdir(os.path.join(mount_point, 'lost+found'))
+    run(['sync', '--file-system', mount_point])  # or a power cut would bring that directory back
     return True
 
 

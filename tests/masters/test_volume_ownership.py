@@ -13,8 +13,11 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form
+from kit.cluster import ReplicaCluster
+from kit.dat import volume_of
 from kit.grpc_client import VOLUME, Peer, message
 from kit.node import Master, VolumeServer
+from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -223,6 +226,19 @@ def replicas_may_be_configured_one_after_the_other(a):
     c.equal('nobody was rejected', rejected(a.m), [])
 
 
+def a_new_disk_does_not_make_a_stale_replica_foreign():
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1s']).up() as s:
+        volume = volume_of(s.put(b'x'))
+        away = s.converge().full(volume)[0].kill()
+        s.wait('the rebuild', lambda: len(full := s.full(volume)) == 2 and away not in full)
+        new_disk = temp_dir()
+        away.start(f'-dir={away.data},{new_disk}')
+        s.wait('the cluster id on the new disk', lambda: os.path.exists(new_disk + '/dfs.cluster'))
+        s.wait('the end of the stale replica', lambda: sum(volume in v.dats() for v in s.volume_nodes) == 2)
+        c.equal('a server with a new disk is trusted', rejected(s[0]), [])
+
+
+a_new_disk_does_not_make_a_stale_replica_foreign()
 a = Fixture('a')
 a_first_start_asks_no_questions(a)
 replicas_may_be_configured_one_after_the_other(a)

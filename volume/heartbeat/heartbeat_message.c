@@ -242,6 +242,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     struct cluster_mark marks[STORE_LOCATIONS_MAX];
     uint64_t room[STORE_LOCATIONS_MAX], newest_ns[STORE_LOCATIONS_MAX];
     MasterPb__DuplicateOf duplicate = MASTER_PB__DUPLICATE_OF__INIT;
+    size_t new_dirs = 0;
     find_newest_writes(now, newest_ns);
     fill_node(&m, deps);
     m.has_no_ec_shards = true;
@@ -267,10 +268,17 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         if (loc.released)
             continue;
         store_cluster(deps->store, i, &marks[i]);
-        clusters[m.n_cluster_ids++] = marks[i].id;
+        if (marks[i].id[0] == '\0' && loc.volumes == 0 && !loc.loading)
+            new_dirs++;
+        else
+            clusters[m.n_cluster_ids++] = marks[i].id;
         if (marks[i].volume_id > m.known_volume_id)
             m.known_volume_id = marks[i].volume_id;
     }
+    /* A directory without an id makes the masters distrust all volumes of the server, for which an empty one gives no cause. */
+    if (m.n_cluster_ids == 0)
+        while (m.n_cluster_ids < new_dirs)
+            clusters[m.n_cluster_ids++] = pb_text("");
     m.location_uuids = uuids;
     m.released_uuids = released;
     m.location_disk_types = disk_types;
