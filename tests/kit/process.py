@@ -12,6 +12,8 @@ from kit.wait import PATIENCE_S, eventually, wait_for
 
 TCP_LISTEN = '0A'  # the state in /proc/net/tcp
 
+SANITIZER_STATUSES = (98, 99)  # set in steps.py
+
 
 def daemon_environment(extra=None):
     """The environment of every Process.  A setting that all daemons of all tests need belongs here."""
@@ -55,10 +57,13 @@ class Process:
         self.running = False
         self.p.terminate()
         try:
-            return self.p.wait(timeout)
+            status = self.p.wait(timeout)
         except subprocess.TimeoutExpired:
             self.abort()
             return None
+        if status in SANITIZER_STATUSES:
+            print(f'# {self} ended with a report of a sanitizer:\n{self.last_log_text()[-20000:]}', flush=True)
+        return status
 
     def abort(self):
         """Sends SIGKILL, whether or not the program is still alive."""
