@@ -90,7 +90,8 @@ def run_cases(checks, cases, at_once=1):
         try:
             function(checks.named(name), *more)
         except Exception:
-            checks.ok(name, False, traceback.format_exc()[-12000:])
+            text = traceback.format_exc()
+            checks.ok(name, False, text if len(text) <= 12000 else f'{text[:4000]}\n...\n{text[-8000:]}')
         print(f'# {name}: {time.monotonic() - began:.1f} s', flush=True)
     with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
         list((pool.map if at_once > 1 else map)(run_one, cases))

@@ -11,7 +11,6 @@ from kit.system import kill_at_exit
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 TCP_LISTEN = '0A'  # the state in /proc/net/tcp
-
 SANITIZER_STATUSES = (98, 99)  # set in steps.py
 
 
