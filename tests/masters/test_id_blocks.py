@@ -52,7 +52,6 @@ def by_http_and_grpc(c):
     for node in (g.leader(), follower):
         _, head, _ = g.wait('an upload', lambda n=node: (r := ask(n.master, '/submit?' + REPLICATED, 'POST', *form(b'x')))[0] == 201 and r)
         c.equal("a master's /submit says how many replicas have the file", head.get('x-dfs-replicas'), '2')
-    g.wait('the deletion', lambda: ask(follower.master, '/col/delete?collection=two')[0] in (204, 400))  # it would prevent a drain
     for v in (a, b):
         c.equal('they obey a filter', {x['url'] for x in with_blocks(follower, 'dataNode=' + v.volume)}, {v.volume})
     with Peer(f'{follower.host}:{follower.grpc}') as peer:
@@ -81,7 +80,11 @@ def closed_volumes(c):
     time.sleep(LIFE_S)
     c.equal('no id is for a dropped volume', dropped & {split_fid(x['fid'])[0] for x in with_blocks(follower, 'collection=dropped')}, set())
     g.wait('both servers in use', lambda: len({x['url'] for x in with_blocks(follower)}) == 2)
-    g.wait('a drain', lambda: ask(follower.master, '/vol/drain?apply=true&server=' + a.volume, 'POST')[0] == 200)
+
+    def drain():
+        ask(follower.master, '/col/delete?collection=two')  # its replicas would have nowhere to go
+        return ask(follower.master, '/vol/drain?apply=true&server=' + a.volume, 'POST')[0] == 200
+    g.wait('a drain', drain)
     g.wait('the leader to avoid it', lambda: {x['url'] for x in burst(g.leader())} == {b.volume})
     time.sleep(LIFE_S)
     c.equal('no id is for that server', {x['url'] for x in with_blocks(follower)}, {b.volume})
