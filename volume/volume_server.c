@@ -796,6 +796,8 @@ void volume_server_free(struct volume_server *s)
     /* Its threads may still be waking a loop that has taken their message already. */
     if (s->store != NULL)
         store_free(s->store);
+    /* This joins the last thread of the server, which reads the cluster key.  What threads share is released only below. */
+    grpc_caller_free(s->caller);
     for (uint32_t i = 0; i < s->data.loop_count; i++)
         loop_free(s->data.loops[i].loop);
     if (s->control != NULL)
@@ -815,6 +817,5 @@ void volume_server_free(struct volume_server *s)
     budget_free(s->budget);
     sets_free(s->sets);
     fence_free(s->fence);
-    grpc_caller_free(s->caller);
     free(s);
 }
