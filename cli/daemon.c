@@ -86,6 +86,11 @@ int daemon_prepare(const struct config *c)
         fprintf(stderr, "dfs: cannot open -accessLog '%s': %s\n", c->common.access_log, dfs_err_text(rc));
         return -1;
     }
+    rc = log_start_thread();
+    if (rc != 0) {
+        fprintf(stderr, "dfs: cannot start the thread that writes the log: %s\n", dfs_err_text(rc));
+        return -1;
+    }
     security_log();
     raise_open_files();
     rc = rand_init();

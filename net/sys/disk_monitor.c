@@ -247,45 +247,11 @@ static void set_hangs(struct disk_monitor *m, bool hangs)
         atomic_fetch_add(&hanging_disks, hangs ? 1u : -1u);
 }
 
-struct state_change {
-    struct disk_status status;
-    char dir[];
-};
-
-static void *log_change(void *arg)
-{
-    struct state_change *c = arg;
-    char text[DISK_STATUS_TEXT_MAX];
-
-    if (c->status.state == DISK_HEALTHY)
-        log_info("the disk of '%s' is back in service", c->dir);
-    else
-        log_error("the disk of '%s' has %s: %s", c->dir, disk_state_name(c->status.state), disk_status_text(&c->status, text));
-    free(c);
-    return NULL;
-}
-
-/* The log may be on the disk that hangs, and the monitor must go on ticking. */
-static void log_change_on_a_thread(const char *dir, struct disk_status status)
-{
-    size_t dir_bytes = strlen(dir) + 1;
-    struct state_change *c = malloc(sizeof *c + dir_bytes);
-    pthread_t thread;
-
-    if (c == NULL)
-        return;
-    c->status = status;
-    memcpy(c->dir, dir, dir_bytes);
-    if (thread_start(&thread, log_change, c) == 0)
-        pthread_detach(thread);
-    else
-        log_change(c);
-}
-
 static void publish_and_unlock(struct disk_monitor *m)
 {
     struct disk_status s = m->health.status;
     bool changed = atomic_exchange(&m->state, s.state) != s.state;
+    char text[DISK_STATUS_TEXT_MAX];
 
     set_hangs(m, s.hangs);
     pthread_mutex_unlock(&m->lock);
@@ -293,7 +259,10 @@ static void publish_and_unlock(struct disk_monitor *m)
         return;
     if (m->o.on_change != NULL)
         m->o.on_change(m->o.arg);
-    log_change_on_a_thread(m->o.dir, s);
+    if (s.state == DISK_HEALTHY)
+        log_info("the disk of '%s' is back in service", m->o.dir);
+    else
+        log_error("the disk of '%s' has %s: %s", m->o.dir, disk_state_name(s.state), disk_status_text(&s, text));
 }
 
 static void *monitor_main(void *arg)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log_queue.h"
 #include "net/text/ascii.h"
 
 #define LINE_MAX_BYTES 4096u
@@ -54,6 +56,25 @@ static void write_all(int fd, const char *p, size_t n)
     }
 }
 
+static void write_line(const char *line, size_t n)
+{
+    write_all(__atomic_load_n(&log_fd, __ATOMIC_RELAXED), line, n);
+}
+
+static void report_dropped(uint64_t lines)
+{
+    char text[256];
+    size_t prefix = write_prefix(text, LOG_WARNING, __FILE__, __LINE__);
+
+    snprintf(text + prefix, sizeof text - prefix, "%" PRIu64 " log lines were dropped while the log was hanging\n", lines);
+    write_line(text, strlen(text));
+}
+
+int log_start_thread(void)
+{
+    return log_queue_start((struct log_queue_ops){write_line, report_dropped});
+}
+
 static bool had_error;
 
 bool log_had_error(void)
@@ -83,7 +104,8 @@ void log_printf(enum log_level level, const char *file, int line, const char *fm
     }
     blunt_controls(text + prefix, len);
     text[prefix + len] = '\n';
-    write_all(__atomic_load_n(&log_fd, __ATOMIC_RELAXED), text, prefix + len + 1);
+    if (!log_queue_put(text, prefix + len + 1))
+        write_line(text, prefix + len + 1);
     errno = saved_errno;
 }
 

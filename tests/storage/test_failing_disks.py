@@ -19,7 +19,7 @@ from kit.client import ask, json_of, metric
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.health import AT_RISK, FINE, HealthCheck
-from kit.system import preload, run
+from kit.system import preload, run, temp_dir
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
@@ -118,6 +118,16 @@ def the_log_is_on_the_disk_that_hangs(c):
         s.wait('the new replica', lambda: set(s.full(volume)) == {good, s.volume_nodes[2]})
         disk.fix()
         HealthCheck(c, s).fine()
+        c.ok('the log catches up', bad.says('writes are hanging'))
+
+
+def a_hanging_log_does_not_block_a_stop(c):
+    with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
+        server = s.volume_nodes[0]
+        disk = Disk(server, temp_dir())  # the log hangs, and the data directory works
+        s.up()
+        disk.set('freeze write')
+        c.equal('the server stops cleanly', server.end(), 0)
 
 
 def a_stall_moves_no_replica(c):
@@ -307,7 +317,7 @@ CASES = [the_other_disk_goes_on, an_operator_clears_it, the_only_disk_of_a_leadi
          *((a_bad_disk_is_repaired_around, x) for x in FAULTS),
          *((a_dead_disk_is_no_target, x) for x in ('fixed', 'spares')), all_replicas_hang_and_return, a_stop_does_not_wait_forever,
          a_stall_moves_no_replica, *((the_last_replica_returns_by_itself, x) for x in ('000', '001')),
-         a_probe_without_descriptors_does_not_pass, the_log_is_on_the_disk_that_hangs,
+         a_probe_without_descriptors_does_not_pass, the_log_is_on_the_disk_that_hangs, a_hanging_log_does_not_block_a_stop,
          *((it_is_not_condemned, x) for x in ('slow flush', 'ENOSPC write', 'paused')),
          (the_disk_of_a_master, 1, 'hang flush'), (the_disk_of_a_master, 3, 'hang all'), (the_disk_of_a_master, 3, 'EIO write')]
 run_cases(checks, CASES, at_once=len(CASES))

@@ -1,0 +1,109 @@
+#include "net/sys/log_queue.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "net/sys/thread.h"
+
+#define EXIT_WAIT_MS 5000u
+
+static struct log_queue_ops queue_ops;
+
+/* The lock protects everything below, except that the queue's thread reads the lines already in `text` without it. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t has_lines = PTHREAD_COND_INITIALIZER, has_written = PTHREAD_COND_INITIALIZER;
+static char text[LOG_QUEUE_BYTES];
+static size_t text_bytes;
+static uint64_t written_bytes; /* since the start; text[0] is the next one */
+static uint64_t dropped_lines;
+static bool is_stalled;
+
+/* One call for each line, because a pipe keeps only short writes from mixing with those of other processes. */
+static void write_lines(size_t n)
+{
+    for (size_t at = 0; at < n;) {
+        const char *newline = memchr(text + at, '\n', n - at);
+        size_t end = newline != NULL ? (size_t)(newline - text) + 1 : n;
+
+        queue_ops.write(text + at, end - at);
+        at = end;
+    }
+}
+
+static void *writer_main(void *arg)
+{
+    (void)pthread_setname_np(pthread_self(), "dfs-log");
+    pthread_mutex_lock(&lock);
+    for (;;) {
+        while (text_bytes == 0 && dropped_lines == 0) {
+            is_stalled = false;
+            pthread_cond_wait(&has_lines, &lock);
+        }
+        size_t n = text_bytes;
+        uint64_t dropped = dropped_lines;
+
+        dropped_lines = 0;
+        pthread_mutex_unlock(&lock);
+        write_lines(n);
+        if (dropped > 0)
+            queue_ops.report_dropped(dropped);
+        pthread_mutex_lock(&lock);
+        text_bytes -= n;
+        memmove(text, text + n, text_bytes);
+        written_bytes += n;
+        pthread_cond_broadcast(&has_written);
+    }
+    return arg;
+}
+
+/* Waits for the lines that are in the queue now. */
+static void wait_locked(uint32_t ms)
+{
+    struct timespec deadline = thread_deadline(ms);
+    uint64_t target = written_bytes + text_bytes;
+
+    while (written_bytes < target && thread_wait(&has_written, &lock, &deadline) == 0)
+        continue;
+    is_stalled |= written_bytes < target;
+}
+
+static void wait_at_exit(void)
+{
+    pthread_mutex_lock(&lock);
+    wait_locked(EXIT_WAIT_MS);
+    pthread_mutex_unlock(&lock);
+}
+
+int log_queue_start(struct log_queue_ops ops)
+{
+    pthread_t thread;
+
+    queue_ops = ops;
+    int rc = thread_start(&thread, writer_main, NULL);
+
+    if (rc != 0) {
+        queue_ops.write = NULL;
+        return rc;
+    }
+    pthread_detach(thread);
+    (void)atexit(wait_at_exit);
+    return 0;
+}
+
+bool log_queue_put(const char *line, size_t n)
+{
+    if (queue_ops.write == NULL)
+        return false;
+    pthread_mutex_lock(&lock);
+    if (n <= sizeof text - text_bytes) {
+        memcpy(text + text_bytes, line, n);
+        text_bytes += n;
+    } else {
+        dropped_lines++;
+    }
+    pthread_cond_signal(&has_lines);
+    if (!is_stalled)
+        wait_locked(LOG_QUEUE_WAIT_MS);
+    pthread_mutex_unlock(&lock);
+    return true;
+}
