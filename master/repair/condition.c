@@ -175,6 +175,15 @@ bool condition_has_sound_source(const struct condition *v)
     return found;
 }
 
+bool condition_will_join(const struct condition *v, const struct replica_view *c)
+{
+    const struct set_view *s = &v->set_view;
+
+    return (s->set.flags & (SET_IS_UNMANAGED | SET_WAS_MANAGED)) == SET_IS_UNMANAGED && !s->partial &&
+           s->set.count < FSM_MEMBERS_MAX && c->role == ROLE_OUTSIDE && c->replica != NULL && !c->retiring &&
+           !replica_is_lost(c) && !replica_report_says_gone(c->report);
+}
+
 bool condition_is_unlisted(const struct condition *v, const struct replica_view *c)
 {
     const struct set_view *s = &v->set_view;

@@ -61,6 +61,8 @@ bool condition_has_sound_source(const struct condition *v);
 const char *condition_why_keep(const struct condition *v, const struct replica_view *c);
 /* Whether it is a non-member that is kept only for records that are corrupt in all members.  A backfill preserves those. */
 bool condition_may_heal(const struct condition *v, const struct replica_view *c);
+/* Whether the controller is about to admit this non-member: a set that was never managed takes every usable replica. */
+bool condition_will_join(const struct condition *v, const struct replica_view *c);
 /* Whether the set of a replicated volume hides this replica from clients, so that it gets no writes. */
 bool condition_is_unlisted(const struct condition *v, const struct replica_view *c);
 

@@ -83,6 +83,24 @@ static void the_better_replica_is_never_retired(void **state)
     }
 }
 
+static void a_new_replica_of_an_unmanaged_set_is_left_to_the_controller(void **state)
+{
+    static const struct replica_report broken = {.state = DFS_PB__REPLICA_STATE__REPLICA_BROKEN};
+    static struct condition v;
+    struct replica_view *newcomer = &v.set_view.replicas[2];
+
+    (void)state;
+    v = *volume_of("FFo");
+    assert_false(condition_will_join(&v, newcomer));
+    v.set_view.set.flags = SET_IS_UNMANAGED | SET_WAS_MANAGED;
+    assert_false(condition_will_join(&v, newcomer));
+    v.set_view.set.flags = SET_IS_UNMANAGED;
+    assert_true(condition_will_join(&v, newcomer));
+    assert_false(condition_will_join(&v, &v.set_view.replicas[0]));
+    newcomer->report = &broken;
+    assert_false(condition_will_join(&v, newcomer));
+}
+
 /* A letter a server: . is there, x has just gone, o went long ago.  Blanks part the racks. */
 static uint32_t mass_loss(const char *letters)
 {
@@ -289,6 +307,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_better_replica_is_never_retired),
+        cmocka_unit_test(a_new_replica_of_an_unmanaged_set_is_left_to_the_controller),
         cmocka_unit_test(the_mass_failure_guard_is_for_a_quarter_or_a_rack),
         cmocka_unit_test(a_replica_needs_a_slot_and_its_bytes_in_one_directory),
         cmocka_unit_test(a_drained_replica_gets_the_best_other_directory),
