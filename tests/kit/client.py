@@ -135,6 +135,11 @@ def nodes_of(master, query=''):
         return {}
 
 
+def starting_nodes(master):
+    """The volume servers that have not yet told this master that all their volumes are open.  Only dfs 0.2.0 and later list them."""
+    return [n['Node'] for n in json_of(get(f'http://{master}/node/ls?state=starting&local=true', PATIENCE_S)[2]).get('Nodes') or []]
+
+
 def volumes_of(volume):
     """{id: its entry} as the volume server's /status has them."""
     try:

@@ -6,7 +6,7 @@ import shutil
 import time
 
 from kit import dat
-from kit.client import BINARY, ask, get, json_of, nodes_of
+from kit.client import BINARY, ask, get, json_of, nodes_of, starting_nodes
 from kit.process import Process
 from kit.system import free_port, temp_dir
 from kit.wait import PATIENCE_S
@@ -181,8 +181,9 @@ class Server(Node):
             self.wait_ready()
 
     def wait_ready(self):
-        """Waits until the master knows a volume server."""
+        """Waits until the master knows a volume server, and that its volumes are open.  Until then an unknown volume gets 503."""
         self.wait('the server', lambda: self.get('/dir/status', 2).get('Topology', {}).get('DataCenters'))
+        self.wait('its volumes', lambda: self.volume not in starting_nodes(self.master))
 
     def put(self, data, query='', name='x.bin', assign=''):
         """Assigns an id and uploads the data.  Returns the file's path, or None."""
@@ -212,7 +213,7 @@ class VolumeServer(Node):
 
     def wait_known(self, master):
         http_address = re.sub(r'\.\d+$', '', master.split(',')[0])
-        self.wait(self.name, lambda: self.volume in nodes_of(http_address))
+        self.wait(self.name, lambda: self.volume in nodes_of(http_address) and self.volume not in starting_nodes(http_address))
 
     def become_weed(self, weed):
         """From its next start on, it runs SeaweedFS."""
