@@ -22,6 +22,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk_monitor.h"
 #include "net/sys/log.h"
+#include "net/sys/log_queue.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
 
@@ -113,11 +114,17 @@ static void on_reloaded(struct reload *r)
 
 static void on_hang_up(struct daemon *d)
 {
-    log_open(d->config->common.log_file[0] != '\0' ? d->config->common.log_file : NULL);
+    log_queue_reopen();
     if (d->stopping)
         on_reloaded(&d->reload);
     else
         reload_options(&d->reload);
+}
+
+static _Noreturn void exit_now(void)
+{
+    log_queue_flush(LOG_QUEUE_WAIT_MS);
+    _exit(1);
 }
 
 /* A stop joins threads, and one that waits for a disk that hangs would never end.  What was acknowledged is as safe as after a
@@ -128,7 +135,7 @@ static void *exit_if_a_disk_hangs(void *arg)
     while (!disk_monitor_any_hangs())
         clock_sleep_ms(DISK_TICK_MS);
     log_error("a disk hangs: exiting without closing what is still open");
-    _exit(1);
+    exit_now();
 }
 
 static void limit_stop(const struct daemon *d)
@@ -167,7 +174,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
             continue;
         if (d->stopping) {
             log_warning("second signal %u: exiting immediately", info.ssi_signo);
-            _exit(1);
+            exit_now();
         }
         d->stopping = true;
         d->stop_ms = clock_mono_ms();

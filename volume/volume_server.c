@@ -66,7 +66,7 @@ struct volume_server {
     struct gate gate;
     struct cluster_key cluster_key;
     struct collection_limits limits;
-    struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed last */
+    struct grpc_caller *caller; /* for threads that call other servers; stopped first, freed after them */
     struct stamps stamps;
     struct budget *budget;
     struct fence *fence;

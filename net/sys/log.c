@@ -1,9 +1,10 @@
-/* Formats a line on the stack and hands it to the kernel in one write(2), so that lines of threads never mix. */
+/* Formats a line on the stack.  It reaches the kernel in one write(2), so that lines of threads never mix. */
 #include "net/sys/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -23,6 +24,7 @@ _Atomic enum log_level log_threshold = LOG_INFO;
  * middle of a write never holds a closed one. */
 static int log_fd = STDERR_FILENO, access_fd = -1;
 static _Atomic bool access_wanted;
+static char log_path[PATH_MAX]; /* "" = standard error */
 
 static size_t write_prefix(char *line, enum log_level level, const char *file, int at)
 {
@@ -68,11 +70,6 @@ static void report_dropped(uint64_t lines)
 
     snprintf(text + prefix, sizeof text - prefix, "%" PRIu64 " log lines were dropped while the log was hanging\n", lines);
     write_line(text, strlen(text));
-}
-
-int log_start_thread(void)
-{
-    return log_queue_start((struct log_queue_ops){write_line, report_dropped});
 }
 
 static bool had_error;
@@ -143,7 +140,23 @@ static int open_as(int *kept, const char *path)
 
 int log_open(const char *path)
 {
-    return open_as(&log_fd, path);
+    int rc = open_as(&log_fd, path);
+
+    if (rc == 0)
+        snprintf(log_path, sizeof log_path, "%s", path != NULL ? path : "");
+    return rc;
+}
+
+/* After a failure the lines go on into the previous file. */
+static void reopen(void)
+{
+    if (log_path[0] != '\0')
+        (void)open_as(&log_fd, log_path);
+}
+
+int log_start_thread(void)
+{
+    return log_queue_start((struct log_queue_ops){write_line, report_dropped, reopen});
 }
 
 int log_access_open(const char *path)

@@ -25,8 +25,8 @@ void log_printf(enum log_level level, const char *file, int line, const char *fm
 #define log_warning(...) log_at(LOG_WARNING, __VA_ARGS__)
 #define log_error(...) log_at(LOG_ERROR, __VA_ARGS__)
 
-/* From now on, a log that hangs does not block the threads that log (log_queue.h).  A daemon calls this once, before it starts
- * other threads.  DFS_ENOTHREAD. */
+/* From now on, a log that hangs does not block the threads that log (log_queue.h).  A daemon calls this once, after
+ * log_open() and before it starts other threads.  log_queue_reopen() then reopens the file.  DFS_ENOTHREAD. */
 int log_start_thread(void);
 
 /* Whether this process has logged an error. */

@@ -5,18 +5,16 @@
 
 #include "net/sys/thread.h"
 
-#define EXIT_WAIT_MS 5000u
-
 static struct log_queue_ops queue_ops;
 
 /* The lock protects everything below, except that the queue's thread reads the lines already in `text` without it. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t has_lines = PTHREAD_COND_INITIALIZER, has_written = PTHREAD_COND_INITIALIZER;
+static pthread_cond_t has_requests = PTHREAD_COND_INITIALIZER, has_finished = PTHREAD_COND_INITIALIZER;
 static char text[LOG_QUEUE_BYTES];
 static size_t text_bytes;
-static uint64_t written_bytes; /* since the start; text[0] is the next one */
 static uint64_t dropped_lines;
-static bool is_stalled;
+static uint64_t requests, finished_requests; /* a request is a line, even a dropped one, or a reopening */
+static bool must_reopen, is_stalled;
 
 /* One call for each line, because a pipe keeps only short writes from mixing with those of other processes. */
 static void write_lines(size_t n)
@@ -35,43 +33,61 @@ static void *writer_main(void *arg)
     (void)pthread_setname_np(pthread_self(), "dfs-log");
     pthread_mutex_lock(&lock);
     for (;;) {
-        while (text_bytes == 0 && dropped_lines == 0) {
+        while (finished_requests == requests) {
             is_stalled = false;
-            pthread_cond_wait(&has_lines, &lock);
+            pthread_cond_wait(&has_requests, &lock);
         }
         size_t n = text_bytes;
-        uint64_t dropped = dropped_lines;
+        uint64_t dropped = dropped_lines, taken = requests;
+        bool reopens = must_reopen;
 
         dropped_lines = 0;
+        must_reopen = false;
         pthread_mutex_unlock(&lock);
+        if (reopens)
+            queue_ops.reopen();
         write_lines(n);
         if (dropped > 0)
             queue_ops.report_dropped(dropped);
         pthread_mutex_lock(&lock);
         text_bytes -= n;
         memmove(text, text + n, text_bytes);
-        written_bytes += n;
-        pthread_cond_broadcast(&has_written);
+        finished_requests = taken;
+        pthread_cond_broadcast(&has_finished);
     }
     return arg;
 }
 
-/* Waits for the lines that are in the queue now. */
+/* Waits for the requests that have been made so far. */
 static void wait_locked(uint32_t ms)
 {
     struct timespec deadline = thread_deadline(ms);
-    uint64_t target = written_bytes + text_bytes;
+    uint64_t target = requests;
 
-    while (written_bytes < target && thread_wait(&has_written, &lock, &deadline) == 0)
+    while (finished_requests < target && thread_wait(&has_finished, &lock, &deadline) == 0)
         continue;
-    is_stalled |= written_bytes < target;
+    is_stalled |= finished_requests < target;
 }
 
-static void wait_at_exit(void)
+static void request_and_unlock(void)
+{
+    requests++;
+    pthread_cond_signal(&has_requests);
+    if (!is_stalled)
+        wait_locked(LOG_QUEUE_WAIT_MS);
+    pthread_mutex_unlock(&lock);
+}
+
+void log_queue_flush(uint32_t ms)
 {
     pthread_mutex_lock(&lock);
-    wait_locked(EXIT_WAIT_MS);
+    wait_locked(ms);
     pthread_mutex_unlock(&lock);
+}
+
+static void flush_at_exit(void)
+{
+    log_queue_flush(LOG_QUEUE_EXIT_MS);
 }
 
 int log_queue_start(struct log_queue_ops ops)
@@ -86,7 +102,7 @@ int log_queue_start(struct log_queue_ops ops)
         return rc;
     }
     pthread_detach(thread);
-    (void)atexit(wait_at_exit);
+    (void)atexit(flush_at_exit);
     return 0;
 }
 
@@ -101,9 +117,13 @@ bool log_queue_put(const char *line, size_t n)
     } else {
         dropped_lines++;
     }
-    pthread_cond_signal(&has_lines);
-    if (!is_stalled)
-        wait_locked(LOG_QUEUE_WAIT_MS);
-    pthread_mutex_unlock(&lock);
+    request_and_unlock();
     return true;
+}
+
+void log_queue_reopen(void)
+{
+    pthread_mutex_lock(&lock);
+    must_reopen = true;
+    request_and_unlock();
 }

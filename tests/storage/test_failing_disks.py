@@ -124,9 +124,12 @@ def the_log_is_on_the_disk_that_hangs(c):
 def a_hanging_log_does_not_block_a_stop(c):
     with ReplicaCluster(o.dfs, master_options=LONG_DELAY) as s:
         server = s.volume_nodes[0]
-        disk = Disk(server, temp_dir())  # the log hangs, and the data directory works
+        logs = temp_dir()
+        disk = Disk(server, logs)
+        server.options = [*server.options, f'-logFile={logs}/log']
         s.up()
-        disk.set('freeze write')
+        disk.set('freeze all')
+        server.hang_up()  # reopening the file hangs too
         c.equal('the server stops cleanly', server.end(), 0)
 
 

@@ -1,4 +1,5 @@
 /* The queue of log lines: a log that hangs stops no caller, and every line is either written in order or counted. */
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +10,6 @@
 #include <cmocka.h>
 
 #include "net/sys/log_queue.h"
-#include "net/sys/thread.h"
 
 #define LINE_BYTES 64u
 #define LINES_THAT_FIT (LOG_QUEUE_BYTES / LINE_BYTES)
@@ -18,7 +18,7 @@
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static bool hangs;
-static uint64_t written, dropped, misplaced, last_number;
+static uint64_t written, dropped, misplaced, reopened, last_number;
 
 static void write_line(const char *line, size_t n)
 {
@@ -30,7 +30,6 @@ static void write_line(const char *line, size_t n)
     misplaced += n != LINE_BYTES || number <= last_number;
     last_number = number;
     written++;
-    pthread_cond_broadcast(&changed);
     pthread_mutex_unlock(&lock);
 }
 
@@ -38,7 +37,13 @@ static void report_dropped(uint64_t lines)
 {
     pthread_mutex_lock(&lock);
     dropped += lines;
-    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
+}
+
+static void reopen(void)
+{
+    pthread_mutex_lock(&lock);
+    reopened++;
     pthread_mutex_unlock(&lock);
 }
 
@@ -58,19 +63,16 @@ static bool put(unsigned number)
     return log_queue_put(line, LINE_BYTES);
 }
 
-static void expect(uint64_t want_written, uint64_t want_dropped)
+static void expect(uint64_t want_written, uint64_t want_dropped, uint64_t want_reopened)
 {
-    struct timespec deadline = thread_deadline(PATIENCE_MS);
-
     pthread_mutex_lock(&lock);
-    while (written + dropped < want_written + want_dropped && thread_wait(&changed, &lock, &deadline) == 0)
-        continue;
-    uint64_t got[] = {written, dropped, misplaced};
+    uint64_t got[] = {written, dropped, reopened, misplaced};
 
     pthread_mutex_unlock(&lock);
     assert_int_equal(got[0], want_written);
     assert_int_equal(got[1], want_dropped);
-    assert_int_equal(got[2], 0);
+    assert_int_equal(got[2], want_reopened);
+    assert_int_equal(got[3], 0);
 }
 
 static void a_log_that_hangs_stops_no_caller(void **state)
@@ -79,16 +81,19 @@ static void a_log_that_hangs_stops_no_caller(void **state)
 
     (void)state;
     assert_false(put(number));
-    assert_int_equal(log_queue_start((struct log_queue_ops){write_line, report_dropped}), 0);
+    assert_int_equal(log_queue_start((struct log_queue_ops){write_line, report_dropped, reopen}), 0);
     set_hangs(true);
     while (number < LINES_THAT_FIT + 100) /* a wait for each of them would exceed the time limit of a test */
         assert_true(put(++number));
-    expect(0, 0);
+    expect(0, 0, 0);
+    log_queue_reopen();
     set_hangs(false);
-    expect(LINES_THAT_FIT, 100);
+    log_queue_flush(PATIENCE_MS);
+    expect(LINES_THAT_FIT, 100, 1);
     for (unsigned i = 0; i < 10; i++)
         assert_true(put(++number));
-    expect(LINES_THAT_FIT + 10, 100);
+    log_queue_flush(PATIENCE_MS);
+    expect(LINES_THAT_FIT + 10, 100, 1);
 }
 
 int main(void)
