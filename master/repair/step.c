@@ -121,8 +121,9 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
     /* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */
     if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROUGHT))
         return TRAIT(CHANGING);
-    if (condition_will_join(s->volume, c))
-        return TRAIT(CHANGING);
+    FOREACH_REPLICA (other, &s->volume->set_view) /* after any retirement the set would no longer admit it */
+        if (condition_will_join(s->volume, other))
+            return TRAIT(CHANGING);
     if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged &&
         c->report->state == DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED)
         return TRAIT(CHANGING); /* it may not have reported its stable watermark yet */
