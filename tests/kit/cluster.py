@@ -14,7 +14,7 @@ An election may happen at any time, so ask for the leader whenever it is needed.
 import os
 import time
 
-from kit.client import ask, json_of, nodes_of
+from kit.client import ask, json_of, nodes_of, starting_nodes
 from kit.node import Node, VolumeServer
 from kit.system import run
 from kit.wait import PATIENCE_S, wait_for
@@ -128,8 +128,10 @@ class Cluster:
         return self
 
     def up(self, feature_version=2):
-        """Starts every node, and waits until the Raft log has that feature version (0: any).  Version 2 needs two volume servers."""
+        """Starts every node, and waits until the volume servers have loaded and the Raft log has that feature version (0: any).  Version 2
+        needs two volume servers."""
         self.start().settled()
+        self.wait('the servers to load', lambda: not starting_nodes(self.leader().master))
         self.wait(f'level {feature_version}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= feature_version)
         return self
 

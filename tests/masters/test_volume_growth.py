@@ -139,7 +139,7 @@ def servers_that_load_hold_up_what_is_theirs():
     slow = {'LD_PRELOAD': preload('slow_loader'), 'SLOW_LOADER': gate}
     open(gate, 'w').close()
     began = time.monotonic()
-    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow)
+    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow, wait=False)
     lost = VolumeServer(o.dfs, m.full, options=['-ip=no-such-host.invalid'], name='lost', wait=False)
     wait_for('all', lambda: len(m.nodes()) == 3)
     before = time.monotonic()
