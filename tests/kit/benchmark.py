@@ -16,6 +16,10 @@ def benchmark(dfs, master, *options, cwd=None, timeout=300):
     return run([dfs, 'benchmark', f'-master={master}', *options], timeout, cwd)
 
 
+# When `weed benchmark` reads at random, it may start before it has set the number of reads, and then reads nothing.
+WEED_READS_ALL = '-readSequentially'
+
+
 def complete_and_failed(text):
     """[(complete, failed)] of each phase's report."""
     return list(zip(map(int, re.findall(r'^Completed? requests: +(\d+)', text, re.M)),

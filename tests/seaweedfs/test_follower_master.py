@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.benchmark import complete_and_failed
+from kit.benchmark import WEED_READS_ALL, complete_and_failed
 from kit.checks import Checks, arguments
 from kit.client import ask, form, nodes_of
 from kit.cluster import Cluster
@@ -67,7 +67,7 @@ with Cluster(o.dfs, 3, 'server', ['-volume.max=40', '-master.volumeSizeLimitMB=6
     volume = daemon('volume', f'-dir={directory}/v', '-rack=weed', '-preStopSeconds=0', '-master=' + follower.full)
     filer, files = daemon('filer', f'-defaultStoreDir={directory}', '-master=' + follower.full), {}
 
-    text = weed('benchmark', '-master=' + follower.full, '-n=300', '-c=4', '-replication=001', f'-list={directory}/list')
+    text = weed('benchmark', '-master=' + follower.full, '-n=300', '-c=4', WEED_READS_ALL, '-replication=001', f'-list={directory}/list')
     c.equal('weed benchmark', complete_and_failed(text), [(300, 0), (300, 0)])
     text = weed('upload', '-master=' + follower.full, directory + '/list')
     c.ok('weed upload', '"fid"' in text and '"error"' not in text, text)

@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.benchmark import benchmark, complete_and_failed
+from kit.benchmark import WEED_READS_ALL, benchmark, complete_and_failed
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, get, get_json, nodes_of, split_fid, volumes_of
 from kit.expected import ExpectedFiles
@@ -54,7 +54,7 @@ def weed_volume(master, name):
 
 # weed's clients on dfs.
 s = Server(o.dfs, options=['-volume.max=60', '-master.volumeSizeLimitMB=64'])
-status, text = weed('benchmark', '-master=' + s.full, '-n=3000', '-c=8', '-list=' + folder + '/list')
+status, text = weed('benchmark', '-master=' + s.full, '-n=3000', '-c=8', WEED_READS_ALL, '-list=' + folder + '/list')
 c.equal('weed benchmark on dfs', (status, complete_and_failed(text)), (0, [(3000, 0), (3000, 0)]))
 status, text = weed('benchmark', '-master=' + s.full, '-n=1000', '-c=8', '-size=100000', '-deletePercent=20',
                     '-list=' + folder + '/list')
@@ -147,11 +147,7 @@ for _ in range(100):
 c.equal('under a weed master: 100 files', (len(ledger.may), ledger.wrong(d.volume)), (100, []))
 text = shell(f'{master}.{mg}', 'volume.list')
 c.ok('its volume.list shows dfs and its volumes', d.volume in text and 'FileCount' in text or 'file_count' in text, text[-500:])
-# Its client learns of volumes by a stream and now and then reads before it has heard of any: then it reads nothing at all.
-for _ in range(3):
-    status, text = weed('benchmark', f'-master={master}.{mg}', '-n=1000', '-c=4', '-list=' + folder + '/list2')
-    if complete_and_failed(text)[-1:] != [(0, 0)]:
-        break
+status, text = weed('benchmark', f'-master={master}.{mg}', '-n=1000', '-c=4', WEED_READS_ALL, '-list=' + folder + '/list2')
 c.equal('weed benchmark over weed master and dfs volume server', (status, complete_and_failed(text)), (0, [(1000, 0), (1000, 0)]))
 for p in list(ledger.may)[:50]:
     if ask(d.volume, p, 'DELETE')[0] == 202:

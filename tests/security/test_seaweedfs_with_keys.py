@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.benchmark import complete_and_failed
+from kit.benchmark import WEED_READS_ALL, complete_and_failed
 from kit.checks import Checks, arguments, run_cases
 from kit.client import form, json_of
 from kit.cluster import Cluster
@@ -74,7 +74,7 @@ class Site:
 
 def benchmark(c, s):
     """It cannot read where there is a key for reads, from SeaweedFS either; so that key is added after it."""
-    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', '-replication=000', f'-list={s.directory}/list')
+    text = s.weed('benchmark', s.masters, '-n=200', '-c=4', WEED_READS_ALL, '-replication=000', f'-list={s.directory}/list')
     c.ok('weed benchmark', complete_and_failed(text) == [(200, 0), (200, 0)], text[-2000:])
     write_toml(s.directory, s.sections)
     for n in s.g.nodes:
