@@ -239,7 +239,8 @@ static int new_loops(struct volume_server *s)
     for (uint32_t i = 0; rc == 0 && i < count; i++) {
         char name[32];
         struct vs_loop *l = &s->data.loops[i];
-        snprintf(name, sizeof name, "vs-%s%u", i < s->node.o.loops ? "" : "lowprio-", i % s->node.o.loops);
+        bool is_low = i >= s->node.o.loops;
+        snprintf(name, sizeof name, "vs-%s%u", is_low ? "lowprio-" : "", is_low ? i - s->node.o.loops : i);
         l->data = &s->data;
         rc = loop_new(name, &l->loop);
         if (rc == 0) {
