@@ -184,9 +184,7 @@ def a_master_that_has_just_started_does_not_say_no(fid, m):
     v = VolumeServer(o.dfs, m.full, directory=plain.directory, ports=plain.ports, options=['-max=6', '-pulseSeconds=1'], name='plain')
     wait_for('the other, too', lambda: public.volume in again.nodes())
     wait_for('the file', lambda: look(f'/dir/lookup?volumeId={fid}')[0] == 200)
-    # A server lists each volume as it opens it, and reports later that it has opened them all.
-    status = wait_for('the last volume to be open', lambda: (s := look('/dir/lookup?volumeId=4000000')[0]) != 503 and s)
-    c.equal('what does not exist is not found then', status, 404)
+    c.equal('what does not exist is not found then', look('/dir/lookup?volumeId=4000000')[0], 404)
     c.equal('and a collection can be deleted', look('/col/delete?collection=twice', 'DELETE')[0], 204)
     return again, v
 
