@@ -124,8 +124,7 @@ bool log_every(struct log_gate *gate, uint64_t interval_ms, uint64_t *suppressed
 
 static int open_as(int *kept, const char *path)
 {
-    int fd = path != NULL ? open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640)
-                          : fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3);
+    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
     if (fd == -1)
         return dfs_err_from_errno(errno);
     int current = __atomic_load_n(kept, __ATOMIC_RELAXED);
@@ -143,7 +142,7 @@ int log_open(const char *path)
     int rc = open_as(&log_fd, path);
 
     if (rc == 0)
-        snprintf(log_path, sizeof log_path, "%s", path != NULL ? path : "");
+        snprintf(log_path, sizeof log_path, "%s", path);
     return rc;
 }
 

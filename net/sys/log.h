@@ -40,10 +40,10 @@ struct log_gate {
 };
 bool log_every(struct log_gate *gate, uint64_t interval_ms, uint64_t *suppressed);
 
-/* A file instead of standard error, and reopening of it; 0 or DFS_E*.  path NULL = standard error. */
+/* Logs to that file instead of standard error; 0 or DFS_E*.  Not after log_start_thread(). */
 int log_open(const char *path);
 
-/* The same for the access log, which there is none of until then, nor after a path of "".  Main thread. */
+/* Opens or reopens the access log, which there is none of until then, nor after a path of "".  Main thread. */
 int log_access_open(const char *path);
 bool log_access_is_open(void);
 /* Writes one line to it, as it is. */

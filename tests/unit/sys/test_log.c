@@ -40,7 +40,6 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    log_open(NULL);
     unlink(path);
     unlink(moved);
     return rmdir(dir);
