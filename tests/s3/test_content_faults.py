@@ -6,6 +6,7 @@ import itertools
 import os
 import random
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
@@ -83,6 +84,27 @@ def corruption_never_reaches_the_client(c):
         proxy.end()
 
 
+def a_read_that_outlasts_its_object_is_503(c):
+    data = rng.randbytes(5000)
+    with ReplicaCluster(o.dfs, servers=0).up(0) as s:
+        proxy = HttpProxy(o.dfs, s.masters, 'proxied', SERVER_OPTIONS)
+        with S3Gateway(o.dfs, s.masters, env={'DFS_TEST_S3_DAY_S': '2'}).up() as gateway, gateway.client() as s3:
+            s3.create_bucket(B)
+            s3.put(B, 'key', data).must()
+            fid = [path for _, path, _, body in proxy.seen if body == data][-1][1:].partition('?')[0]
+
+            def sweep_first(*request):
+                if request[0] == 'GET' and fid in request[1]:
+                    time.sleep(0.1)  # longer than an hour of the short day
+                    proxy.server.delete(fid)
+                return request
+            proxy.request = sweep_first
+            c.equal('a GET', outcome_of_get(s3, 'key', data), (503, 'ServiceUnavailable'))
+            s3.create_bucket('copies')
+            c.equal('a copy', s3.copy('copies', 'key', B, 'key').code, 'ServiceUnavailable')
+        proxy.end()
+
+
 def requests_survive_the_loss_of_a_server(c):
     data = rng.randbytes(4 * CHUNK)
     with ReplicaCluster(o.dfs, servers=3, master_options=['-defaultReplication=001']).up(0) as s, \
@@ -150,6 +172,6 @@ def the_status_reports_a_lost_table(c):
 
 
 checks = Checks()
-run_cases(checks, [corruption_never_reaches_the_client, requests_survive_the_loss_of_a_server, a_full_store_is_507,
-                   a_full_disk_recovers_by_itself, the_status_reports_a_lost_table])
+run_cases(checks, [corruption_never_reaches_the_client, a_read_that_outlasts_its_object_is_503, requests_survive_the_loss_of_a_server,
+                   a_full_store_is_507, a_full_disk_recovers_by_itself, the_status_reports_a_lost_table])
 checks.done()

@@ -1,6 +1,6 @@
 /* Tells when a bucket's lifecycle rules end an object, a noncurrent version, a delete marker or an upload.  As in AWS, a number of
  * days is added to the start, and the sum is rounded up to midnight UTC.  Of several enabled rules that match, the earliest wins.
- * Pure; any thread. */
+ * Any thread. */
 #ifndef DFS_GATEWAY_S3_BASE_LIFECYCLE_H
 #define DFS_GATEWAY_S3_BASE_LIFECYCLE_H
 
@@ -10,6 +10,15 @@
 #include "net/pb/s3.pb-c.h"
 
 #define S3_DAY_S 86400u
+
+/* The length of a day for trash and lifecycle rules: S3_DAY_S, unless a test has set a shorter one in DFS_TEST_S3_DAY_S. */
+uint32_t s3_day_s(void);
+
+/* The trash keeps deleted content for at least this long, so a read that began before the deletion can finish. */
+static inline uint64_t s3_read_grace_ms(uint32_t day_s)
+{
+    return (uint64_t)day_s * 1000 / 24;
+}
 
 enum s3_lifecycle_kind {
     S3_LIFECYCLE_CURRENT,

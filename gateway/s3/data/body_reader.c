@@ -2,6 +2,7 @@
 #include "gateway/s3/data/body_reader.h"
 
 #include "gateway/s3/base/background_call.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/data/chunk_get.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -17,6 +18,7 @@ struct body_reader {
     struct s3_extent extent;
     void (*ready)(void *arg);
     void *arg;
+    uint64_t began_ns; /* the start of the request, which precedes the lookup of the object */
     enum s3_error error;
     bool is_awaited;
 
@@ -55,6 +57,13 @@ static void on_relocate_timer(void *arg)
     if (!b->wants_page)
         (void)locate(b, b->end - 1, 1);
     loop_timer_set(&b->timer, clock_interval_ms(RELOCATE_MS));
+}
+
+/* Within the grace period, missing content has been lost.  Later, the sweep may have removed a deleted or replaced object while the
+ * gateway was stalled, and only a new request can tell. */
+static bool may_have_been_swept(const struct body_reader *b)
+{
+    return (clock_mono_ns() - b->began_ns) / NS_PER_MS >= s3_read_grace_ms(s3_day_s());
 }
 
 static void fail_on_row(struct body_reader *b)
@@ -128,7 +137,7 @@ static void on_located(struct background_call *call, struct background_outcome *
     if (outcome->rc != 0) {
         b->error = s3_error_of(outcome->rc);
     } else if (result->error != S3_OK) {
-        b->error = result->error;
+        b->error = result->error == S3_NO_SUCH_KEY && may_have_been_swept(b) ? S3_SERVICE_UNAVAILABLE : result->error;
     } else if (result->n_chunks == 0) {
         fail_on_row(b);
     } else {
@@ -154,7 +163,7 @@ int body_reader_next(struct body_reader *b, struct bytes *out)
         start_reads(b);
     }
     if (rc < 0 && rc != DFS_EAGAIN)
-        b->error = rc == DFS_EUNAVAILABLE ? S3_SERVICE_UNAVAILABLE : rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_INTERNAL_ERROR;
+        b->error = rc == DFS_ENOTFOUND && may_have_been_swept(b) ? S3_SERVICE_UNAVAILABLE : s3_error_of(rc);
     if (b->error != S3_OK)
         return DFS_EIO;
     if (rc == 1 && b->offset < b->end)
@@ -193,6 +202,7 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
     b->cleanup.run = release_reader;
     b->call.done = on_located;
     b->request = r;
+    b->began_ns = r->http->start_ns;
     b->extent = *from;
     b->ready = ready;
     b->arg = arg;

@@ -57,7 +57,7 @@ static void record_failure(struct chunk_get *g, int rc, const char *why)
 
     fid_format(&g->fid, fid);
     if (log_every(&gate, TROUBLE_LOG_MS, &more))
-        log_at(rc == DFS_ECORRUPT ? LOG_ERROR : LOG_WARNING, "cannot read the S3 chunk %s: %s", fid, why);
+        log_at(rc == DFS_ECORRUPT || rc == DFS_ENOTFOUND ? LOG_ERROR : LOG_WARNING, "cannot read the S3 chunk %s: %s", fid, why);
     g->rc = rc;
     cancel_attempt(g);
     loop_timer_cancel(&g->timer);
@@ -155,8 +155,10 @@ static void on_attempt_done(struct object_op *op, int rc)
         return;
     if (g->at == g->to)
         on_all_received(g);
-    else if (op->is_lost || op->call_rc == DFS_ECORRUPT)
+    else if (op->call_rc == DFS_ECORRUPT)
         fail(g, DFS_ECORRUPT, op->error);
+    else if (op->is_lost)
+        fail(g, DFS_ENOTFOUND, op->error);
     else if (op->status == 401)
         fail(g, DFS_EDENIED, op->error);
     else

@@ -36,8 +36,8 @@ bool chunk_get_may_prefetch(const struct s3_data *d);
 /* Starts to read `length` > 0 bytes of content from `offset` on, which lie inside the chunk.  It never waits for memory. */
 void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length);
 /* 0: *out is the next piece, which is valid until the next call.  The last piece comes only after the checksum has been verified.
- * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ECORRUPT: the chunk is lost or corrupt.  DFS_EUNAVAILABLE:
- * there was no progress for S3_OUTAGE_MS.  DFS_EDENIED, DFS_ENOMEM. */
+ * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ENOTFOUND: no replica has the chunk.  DFS_EUNAVAILABLE:
+ * there was no progress for S3_OUTAGE_MS.  DFS_ECORRUPT, DFS_EDENIED, DFS_ENOMEM. */
 int chunk_get_next(struct chunk_get *g, struct bytes *out);
 /* Ends the read in any state.  It may then be started again. */
 void chunk_get_end(struct chunk_get *g);

@@ -2,12 +2,12 @@
  * stays in the queue, and the next step repeats it on the rows that are left. */
 #include "gateway/s3/store/garbage_queue.h"
 
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
 #include "net/sys/clock.h"
 
-#define HOURS_IN_A_DAY 24u
 #define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
 #define PART_BYTES ((size_t)PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
@@ -217,14 +217,9 @@ static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, s
     return rc > 0 ? DFS_ECORRUPT : rc;
 }
 
-static uint64_t hour_ms(const struct sweep_step *step)
-{
-    return (uint64_t)step->day_s * 1000 / HOURS_IN_A_DAY;
-}
-
 static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *step)
 {
-    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), hour_ms(step));
+    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), s3_read_grace_ms(step->day_s));
 }
 
 /* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
@@ -232,7 +227,8 @@ static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *st
 static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
     bool is_urgent = map_is_full(t->map) && step->early_bytes < EARLY_BYTES_MAX;
-    uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms), kept_ms = is_urgent ? hour_ms(step) : retention_ms(t, step);
+    uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
+    uint64_t kept_ms = is_urgent ? s3_read_grace_ms(step->day_s) : retention_ms(t, step);
 
     return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms);
 }

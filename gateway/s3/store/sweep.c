@@ -234,18 +234,6 @@ bool sweep_is_read(const struct s3_holder *h, uint64_t body)
 
 /* ---- starting and stopping ---- */
 
-static uint32_t length_of_day_s(uint32_t partition)
-{
-    const char *text = getenv("DFS_TEST_S3_DAY_S");
-    unsigned long day_s = text != NULL ? strtoul(text, NULL, 10) : 0;
-
-    if (day_s == 0 || day_s >= S3_DAY_S)
-        return S3_DAY_S;
-    log_warning("s3 partition %" PRIu32 ": DFS_TEST_S3_DAY_S is set, so trash and lifecycle rules count %lu s as a day", partition,
-                day_s);
-    return (uint32_t)day_s;
-}
-
 int sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOBS])
 {
     struct sweep *s = calloc(1, sizeof *s);
@@ -254,7 +242,10 @@ int sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOB
         return DFS_ENOMEM;
     s->holder = h;
     s->types = types;
-    s->day_s = length_of_day_s(h->index);
+    s->day_s = s3_day_s();
+    if (s->day_s != S3_DAY_S)
+        log_warning("s3 partition %" PRIu32 ": DFS_TEST_S3_DAY_S is set, so trash and lifecycle rules count %" PRIu32 " s as a day",
+                    h->index, s->day_s);
     s->settled_ms = clock_mono_ms() + clock_interval_ms(SWEEP_SILENCE_MS);
     h->sweep = s;
     loop_timer_init(&s->timer, h->gateway->loop, on_timer, s);

@@ -122,7 +122,7 @@ class Actor:
 def with_late_error(response):
     """A slow copy or completion has status 200 before its outcome is known."""
     if response.status == 200 and response.xml.tag == 'Error':
-        response.status = {'PreconditionFailed': 412, 'NoSuchKey': 404, 'ServiceUnavailable': 503}.get(response.code, 500)
+        response.status = {'PreconditionFailed': 412, 'NoSuchKey': 404, 'ServiceUnavailable': 503, 'SlowDown': 503}.get(response.code, 500)
     return response
 
 
