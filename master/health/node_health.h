@@ -34,7 +34,10 @@ bool node_health_is_current(const struct data_node *n);
 /* Stores the health report of a heartbeat; one that cannot be parsed is ignored. */
 void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
 
-/* Whether the server is registered, but has stopped responding. */
+/* Whether the server's heartbeats are on time at this moment. */
+bool node_health_is_heard(const struct master_server *m, const struct data_node *n);
+
+/* Whether the server is registered, but did not respond at the last health check. */
 static inline bool node_health_is_unresponsive(const struct data_node *n)
 {
     return n->health != NULL && n->health->down_s != 0;

@@ -207,14 +207,20 @@ void check_slots(const struct cluster_check *e)
 
 /* ---- all servers ---- */
 
+bool node_health_is_heard(const struct master_server *m, const struct data_node *n)
+{
+    uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
+    uint64_t last_ms = max_u64(n->last_heartbeat_ms, n->health != NULL ? n->health->report_ms : 0);
+
+    return n->up && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
+}
+
 static bool is_responding(const struct master_server *m, const struct data_node *n)
 {
     bool missed =
         planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
-    uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
-    uint64_t last_ms = n->last_heartbeat_ms > n->health->report_ms ? n->last_heartbeat_ms : n->health->report_ms;
 
-    return n->up && !missed && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
+    return !missed && node_health_is_heard(m, n);
 }
 
 bool update_presence(struct master_server *m)

@@ -168,8 +168,10 @@ static uint32_t states_of_server(const struct master_server *m, const struct dat
         return STATE_BIT(NODE_DOWN);
     if (!n->up)
         states = STATE_BIT(data_node_is_rejected(n, loop_now_ms(m->loop)) ? NODE_REJECTED : NODE_DOWN);
+    else if (n->loading && node_health_is_heard(m, n)) /* the last health check may date from before its start */
+        states = STATE_BIT(NODE_STARTING);
     else
-        states = STATE_BIT(node_health_is_unresponsive(n) ? NODE_UNRESPONSIVE : n->loading ? NODE_STARTING : NODE_UP);
+        states = STATE_BIT(n->loading || node_health_is_unresponsive(n) ? NODE_UNRESPONSIVE : NODE_UP);
     if (n->maintenance)
         states |= STATE_BIT(NODE_MAINTENANCE);
     if (n->draining) {

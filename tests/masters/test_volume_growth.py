@@ -11,10 +11,10 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.benchmark import benchmark, complete_and_failed
 from kit.checks import Checks, arguments
-from kit.client import ask, metric, volumes_of
+from kit.client import ask, metric, starting_nodes, volumes_of
 from kit.node import Master, Server, VolumeServer, was_silent
 from kit.system import preload, small_disk
-from kit.wait import wait_for
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -162,7 +162,9 @@ def servers_that_load_hold_up_what_is_theirs():
     # One that takes longer is not waited for for ever.
     v.end()
     open(gate, 'w').close()
-    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow)
+    v = VolumeServer(o.dfs, m.full, directory=v.directory, ports=v.ports, name='v', env=slow, wait=False)
+    wait_for('it to register', lambda: v.volume in m.nodes())
+    c.ok('a server that has returned is listed as starting', eventually(lambda: v.volume in starting_nodes(m.master)))
     c.ok('one is made in the end', 'fid' in m.assign('collection=old'))
     os.unlink(gate)
     for p in (v, other, lost, m):
