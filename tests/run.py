@@ -38,11 +38,13 @@ for lane in range(LANES):
 LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
-FAILURE_LINES = 6  # lines for each failed step at the end of the run, which may be all that somebody gets to see
-FAILURE_CHARS = 300
+FAILURE_LINES = 8  # lines for each failed step at the end of the run, which may be all that somebody gets to see
+FAILURE_CHARS = 400
 WENT_WELL = re.compile(r'PASS |ok |# .*: [\d.]+ s$|\[ +(RUN|OK) +\]|  (CC|AR|LD|TEST|FUZZ|TIDY|PROTO) |\s*$')
 # A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler.
-WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|NoResponse)\b|SUMMARY: |\S+ (runtime )?error: ')
+WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|Timeout|NoResponse)\b|'
+                        r'SUMMARY: |\S+ (runtime )?error: ')
+FRAME = re.compile(r' *File ".*?([^/]+)", line (\d+)')
 SLOWEST = 10
 
 
@@ -125,9 +127,18 @@ def shown(text):
 
 
 def failure_lines(text):
-    """The first checks that failed; of a step that names none, what it said last."""
+    """The first checks that failed, each with the line after it and with the frames of its traceback.  Of a step that names no check, what
+    it printed last."""
     lines = unusual_lines(text)
-    bad = [x for x in lines if WENT_WRONG.match(x)]
+    bad, frames = [], []
+    for before, line in zip(['', *lines], lines):
+        if frame := FRAME.match(line):
+            frames.append('{}:{}'.format(*frame.groups()))
+        elif WENT_WRONG.match(line):
+            bad += [line, 'at ' + ' < '.join(reversed(frames))] if frames else [line]
+            frames = []
+        elif before.startswith('FAIL'):
+            bad.append(line)
     return [x.strip()[:FAILURE_CHARS] for x in bad[:FAILURE_LINES] or lines[-FAILURE_LINES:]]
 
 
