@@ -17,6 +17,7 @@ from kit.client import ask, get_json, metric, volumes_of
 from kit.cluster import Cluster
 from kit.grpc_client import VOLUME, Code, Peer, message
 from kit.node import VolumeServer
+from kit.strace import Strace
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
@@ -138,6 +139,23 @@ def unfinished_volumes(c):
         list(both.map(unfinished, (1, 3)))
 
 
+def killed_before_the_superblock(c):
+    with Cluster(o.dfs, 1).start() as g:
+        g.settled()
+        v = server(g)
+        path = os.path.join(os.path.realpath(v.data), 'new_1.dat')
+        trace = Strace(v.pid, '/^pwrite', v.directory, ['-P', path, '-e', 'inject=/^pwrite:signal=KILL'])
+        g.ask_leader('/vol/grow?count=1&collection=new')
+        g.wait('the kill', lambda: v.p.poll() is not None)
+        trace.stop()
+        c.equal('the .dat is empty', os.path.getsize(path), 0)
+        v = server(g, like=v.kill())
+        g.wait('the plan to be closed', lambda: g.leader().group()['OpenPlans'] == 0)
+        c.equal('no broken volume is left', volumes_of(v.volume), {})
+        c.ok('the file is renamed', os.path.exists(path + '.incomplete'))
+        c.equal('all end well', (v.end(), g.end()), (0, {}))
+
+
 def deposed_in_a_growth(c):
     with Cluster(o.dfs, 3).start() as g:
         g.settled()
@@ -243,5 +261,6 @@ def clients(c):
         c.equal('all end well', (a.end(), b.end(), g.end()), (0, 0, {}))
 
 
-run_cases(c, [takeover_and_fence, unfinished_volumes, deposed_in_a_growth, lost_logs, two_leaders, clients])
+run_cases(c, [takeover_and_fence, unfinished_volumes, killed_before_the_superblock, deposed_in_a_growth, lost_logs, two_leaders,
+              clients])
 c.done()

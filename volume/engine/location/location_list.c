@@ -20,7 +20,7 @@
 
 #define SIDE_SUFFIX_NOTE ".note"
 
-/* ---- unfinished copies ---- */
+/* ---- unfinished copies and creations ---- */
 
 /* B.note: a copy from another server was under way.  What there is of it is no replica, and may still be all that is left: it
  * is set aside, the note last, so that a crash in between finds the note again. */
@@ -47,6 +47,34 @@ static int set_aside(struct disk_location *loc, const char *base)
     else
         log_error("cannot rename the unfinished copy '%s': %s", base, strerror(errno));
     return rc;
+}
+
+/* A creation writes the superblock before it makes any other file.  So an empty .dat beside one of those was truncated, and has to
+ * be reported. */
+static bool is_unfinished_creation(const char *base)
+{
+    static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VACUUM_COMMIT_SUFFIX};
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof path, "%s.dat", base);
+    if (disk_stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size != 0)
+        return false;
+    for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
+        (void)snprintf(path, sizeof path, "%s%s", base, suffixes[i]);
+        if (disk_stat(path, &st) != DFS_ENOTFOUND)
+            return false;
+    }
+    return true;
+}
+
+/* The file is not removed, because an operator may just have begun to move a volume into it. */
+static void quarantine_creation(const char *base)
+{
+    if (volume_quarantine_file(base, ".dat") == 0)
+        log_warning("'%s.dat' is empty, because its creation was interrupted: renamed to *" VOLUME_INCOMPLETE_SUFFIX, base);
+    else
+        log_error("cannot rename the empty file '%s.dat': %s", base, strerror(errno));
 }
 
 /* ---- one name ---- */
@@ -121,6 +149,8 @@ static int on_side_file(const char *name, void *arg)
     arrival_files_recover(l->loc->dir, name);
     if (name_strip_suffix(text, SIDE_SUFFIX_NOTE, &base) && base_path(l->loc, base, path))
         (void)set_aside(l->loc, path);
+    if (name_strip_suffix(text, ".dat", &base) && base_path(l->loc, base, path) && is_unfinished_creation(path))
+        quarantine_creation(path);
     if (name_strip_suffix(text, VACUUM_COMMIT_SUFFIX, &base) || name_strip_suffix(text, VACUUM_DAT_SUFFIX, &base) ||
         name_strip_suffix(text, VACUUM_IDX_SUFFIX, &base) || name_strip_suffix(text, VACUUM_LDB_SUFFIX, &base))
         return recover_vacuum(l->loc, base);
