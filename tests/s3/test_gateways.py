@@ -157,10 +157,11 @@ def a_restarted_gateway_does_not_wait_for_its_lease(c):
 
 
 class LossyProxy(http.server.ThreadingHTTPServer):
-    """Forwards the requests for a peer port that listens at 127.0.0.2, records them, and drops every third response."""
+    """Forwards the requests for a peer port that listens at 127.0.0.2, records them, and by default drops every third response."""
 
     def __init__(self, port):
         self.behind, self.requests, self.dropped = f'127.0.0.2:{port}', [], 0
+        self.drops = lambda request: len(self.requests) % 3 == 0
         super().__init__(('127.0.0.1', port), self.Handler)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -172,7 +173,7 @@ class LossyProxy(http.server.ThreadingHTTPServer):
             request = self.rfile.read(int(self.headers['Content-Length']))
             self.server.requests.append(request)
             status, _, body = self.server.forward(request)
-            if len(self.server.requests) % 3 == 0 or not status:
+            if self.server.drops(request) or not status:
                 self.server.dropped += 1
                 return
             self.send_response(status)
@@ -184,10 +185,40 @@ class LossyProxy(http.server.ThreadingHTTPServer):
             pass
 
 
+def add_holder_behind_proxy(s):
+    holder = add_gateway(s, 'holder', '-partitions=1', '-lease=300s', '-ip.bind=127.0.0.2')
+    holder.s3 = f'127.0.0.2:{holder.s3_port}'
+    return holder
+
+
+def an_object_is_purged_after_its_lookup(c):
+    key = 'k' * 1000  # the calls are encrypted, so the lookup is recognized by its length
+
+    def purge_after_lookup(request):
+        if len(request) > len(key):
+            proxy.drops = lambda _: False
+            with holder.client() as direct:
+                direct.put('photos', key, b'new').must()
+            holder.must('purge', 's3://photos')
+        return False
+
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        holder = add_holder_behind_proxy(s)
+        with LossyProxy(holder.peer_port) as proxy:
+            proxy.drops = lambda _: False
+            holder.up()
+            with add_gateway(s, 'caller').up().client() as s3:
+                s3.create_bucket('photos')
+                s3.put('photos', key, bytes(5 << 20)).must()
+                proxy.drops = purge_after_lookup
+                r = s3.get('photos', key)
+                c.ok('a key that has always had a value is not missing', r.status == 503 or r.body == b'new', r.outcome)
+                c.equal('a retry gets the new value', s3.get('photos', key).body, b'new')
+
+
 def lost_responses_and_replayed_requests_change_nothing(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
-        holder = add_gateway(s, 'holder', '-partitions=1', '-lease=300s', '-ip.bind=127.0.0.2')
-        holder.s3 = f'127.0.0.2:{holder.s3_port}'
+        holder = add_holder_behind_proxy(s)
         with LossyProxy(holder.peer_port) as proxy:
             holder.up()
             with add_gateway(s, 'caller').up().client() as s3:
@@ -232,5 +263,6 @@ def the_leaders_node_is_killed(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [gateways_join_leave_and_fail, the_leaders_node_is_killed, a_restarted_gateway_does_not_wait_for_its_lease,
-                   lost_responses_and_replayed_requests_change_nothing, a_gateway_with_a_wrong_address_gets_no_partition], at_once=2)
+                   lost_responses_and_replayed_requests_change_nothing, a_gateway_with_a_wrong_address_gets_no_partition,
+                   an_object_is_purged_after_its_lookup], at_once=2)
 checks.done()

@@ -59,8 +59,8 @@ static void on_relocate_timer(void *arg)
     loop_timer_set(&b->timer, clock_interval_ms(RELOCATE_MS));
 }
 
-/* Within the grace period, missing content has been lost.  Later, the sweep may have removed a deleted or replaced object while the
- * gateway was stalled, and only a new request can tell. */
+/* Within the grace period, a missing chunk has been lost or purged.  Later, the sweep may have removed a deleted or replaced object
+ * while the gateway was stalled, and only a new request can tell. */
 static bool may_have_been_swept(const struct body_reader *b)
 {
     return (clock_mono_ns() - b->began_ns) / NS_PER_MS >= s3_read_grace_ms(s3_day_s());
@@ -137,7 +137,8 @@ static void on_located(struct background_call *call, struct background_outcome *
     if (outcome->rc != 0) {
         b->error = s3_error_of(outcome->rc);
     } else if (result->error != S3_OK) {
-        b->error = result->error == S3_NO_SUCH_KEY && may_have_been_swept(b) ? S3_SERVICE_UNAVAILABLE : result->error;
+        /* The body was swept or purged after the lookup, but the key may have a newer value. */
+        b->error = result->error == S3_NO_SUCH_KEY ? S3_SERVICE_UNAVAILABLE : result->error;
     } else if (result->n_chunks == 0) {
         fail_on_row(b);
     } else {
