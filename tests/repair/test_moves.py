@@ -221,6 +221,24 @@ def the_only_replica_is_never_discarded(c):
         check_files(c, s, files, 1)
 
 
+def a_retirement_waits_for_the_drain_of_a_read_only_disk(c):
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1s']) as s:
+        files = fill(s.up(), 1, '001')
+        volume_id = volume_of(next(iter(files)))
+        node = s.converge().full(volume_id)[0].kill()
+        s.wait('the rebuild', lambda: len(members := s.full(volume_id)) == 2 and node not in members)
+        old = os.path.realpath(node.data)
+        give_disks(node, old, 'new')
+        os.chmod(old, 0o555)
+        node.start().wait_loaded()
+        stays = s.holds(lambda: volume_id in volumes_in(old), 8)  # the leader orders its retirement once, and the server waits 5 s
+        c.ok('the old replica cannot be retired', stays)
+        said = s.wait('the drain', lambda: (r := dfs(s, 'disk drain', node.volume, old))[0] == 0 and r[1])
+        c.ok('the drain ends', 'may be removed' in said, said)
+        check_files(c, s, files, 2)
+        os.chmod(old, 0o755)
+
+
 def the_only_replica_is_rescued_from_a_disk_that_cannot_write(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node, = s.volume_nodes
@@ -324,5 +342,6 @@ run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
            a_single_node_drains_a_disk, three_nodes_drain_a_disk_through_an_election,
            the_drains_of_a_disk_and_its_server_are_separate, the_only_replica_is_never_discarded,
            the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share,
+           a_retirement_waits_for_the_drain_of_a_read_only_disk,
            a_drained_disk_has_no_free_space_and_may_hold_the_master, a_conversion_names_the_local_move_that_fails], at_once=5)
 checks.done()

@@ -127,10 +127,14 @@ static void done_task(struct work *w)
  * not expected to recover. */
 static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
 {
+    struct store *store = h->table->store;
     struct volume_info v;
-    return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
-           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0 &&
-           !(c->set_task == SET_TASK_QUARANTINE && store_is_draining(h->table->store, v.location_index));
+    if (c->set_task == SET_TASK_CREATE || !store_volume_info(store, c->id, &v))
+        return false;
+    bool unhealthy = (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
+    if (c->set_task != SET_TASK_QUARANTINE)
+        return unhealthy;
+    return (unhealthy || store_dir_is_read_only(store, v.location_index)) && !store_is_draining(store, v.location_index);
 }
 
 static bool has_to_wait(const struct local_replica *c)
