@@ -35,8 +35,8 @@ MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 
           'tickets': 'quick', 'journal': 'slow', 'moves': 'slow', 'expiry': 'slow'}
 
 # The directories of the scripts, simplest first.
-SUBJECTS = ('http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'disks', 's3', 'security', 'monitoring', 'admin',
-            'seaweedfs', 'upgrade', 'nemesis')
+SUBJECTS = ('http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'security', 'monitoring',
+            'admin', 'seaweedfs', 'upgrade', 'nemesis')
 
 
 def binary_steps(root, build, prefix, env, folder):
