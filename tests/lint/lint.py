@@ -52,7 +52,7 @@ SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = set(SERVER_ORDER)
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
+    'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
@@ -67,6 +67,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'tools/choice',
     'injected_bugs',
     'move/store_move',
+    'coded/store_coded',
+    'coded/shard_source',
 )}
 # Plain values, which those three include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}

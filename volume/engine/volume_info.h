@@ -64,6 +64,8 @@ struct volume_info {
     struct replica_placement placement;
     struct ttl ttl;
     uint16_t compact_revision;
+    uint64_t shard_set;  /* that its superblock names; 0 = the replica is not coded */
+    uint64_t stub_count; /* in its table, dead ones included */
     uint64_t last_modified_s;
     uint64_t last_append_ns;
     uint64_t alive_until_s; /* expiry of the last file of a TTL volume; 0 = unknown */

@@ -1,0 +1,60 @@
+/* The engine's interface to coded replicas, whose .dat has a table of stubs in front of its records (DESIGN.md).
+ *
+ * Calls block unless noted otherwise, and may return the errors of store_replica.h and shard_source.h. */
+#ifndef DFS_VOLUME_ENGINE_CODED_STORE_CODED_H
+#define DFS_VOLUME_ENGINE_CODED_STORE_CODED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+#include "needle/idx.h"
+
+struct raw_volume;
+struct store;
+struct stub;
+struct vacuum_outcome;
+
+/* ---- the shard sets that a replica uses; 0 = none ---- */
+struct shard_set_uses {
+    uint64_t by_superblock;
+    uint64_t by_conversion; /* the target of a running conversion */
+};
+/* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
+ * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
+int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
+
+/* ---- records of a snapshot (store_raw.h), by their index entries ---- */
+/* Whether the entry points at a stub. Does not block. */
+bool raw_is_stub(struct raw_volume *r, const struct idx_row *row);
+/* Reads that stub. DFS_ECORRUPT: it fails its CRC, or contradicts the entry. */
+int raw_read_stub(struct raw_volume *r, const struct idx_row *row, struct stub *out);
+/* Reads n bytes, from `offset` on, of the entry's whole record, which has needle_record_bytes() bytes. They come from the .dat, or
+ * from the shards if the entry points at a stub. The record's own checksum is not verified. Several threads may call this at once.
+ * DFS_EINVAL: the range is not inside the record. */
+int raw_read_record(struct raw_volume *r, const struct idx_row *row, uint64_t offset, size_t n, void *out);
+
+/* ---- conversion ---- */
+typedef int conversion_use_fn(void *arg, struct bytes record);
+
+struct conversion {
+    uint32_t volume_id;
+    uint64_t shard_set; /* the target; 0 = every record is stored whole */
+    /* Receives the number of bytes read so far, may sleep, and cancels by returning an error. It is first called when
+     * store_shard_set_uses() shows the target, and before anything is read. */
+    int (*progress)(void *arg, uint64_t bytes);
+    /* Passes each peer replica's live record of the key to use(), until that returns 0. It is called for a stub whose record the
+     * shards cannot supply. Returns 0 if a record was used. May be NULL. */
+    int (*fetch)(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg);
+    /* Called just before the swap. It must return 0 only if every holder of the target confirms an intact shard. */
+    int (*confirm)(void *arg);
+    void *arg;
+};
+/* Rewrites the replica as a vacuum does, while reads and writes continue. A live record that the target's catalog has in the same
+ * version becomes a stub, and any other is stored whole. The replica is unchanged after an error, unless the swap itself has
+ * failed. DFS_EBUSY: try again, because a vacuum or a reader of the files is at work, or the digest is not known yet. DFS_ESTALE:
+ * the new files would have had another digest. DFS_EVERSION: the volume is not of version 3. DFS_ECANCELLED, DFS_ENOSPC,
+ * DFS_EREADONLY, or the error of confirm(). out->why may say more. */
+int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out);
+
+#endif
