@@ -76,6 +76,7 @@ ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_
 S3_BASE = {'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base'}
 DIRECTORY_MAY_INCLUDE = {
     'needle': set(),
+    'needle/erasure': {'needle'},
     'conf/parsers': set(),
     'conf/security': {'conf', 'conf/parsers'},
     'conf': {'conf/parsers', 'conf/security'},
