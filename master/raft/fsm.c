@@ -67,6 +67,20 @@ static void code_changes(struct codec *c, struct bytes *changes)
         set_change_code(c, &replaces, &set);
 }
 
+static void code_shard_changes(struct codec *c, struct bytes *changes)
+{
+    struct shard_record record;
+    uint32_t replaces;
+
+    if (!c->reads) {
+        codec_append(c, *changes);
+        return;
+    }
+    *changes = c->in;
+    while (c->rc == 0 && c->in.n != 0)
+        shard_change_code(c, &replaces, &record);
+}
+
 static void code_body(struct codec *c, struct entry *e)
 {
     switch (e->op) {
@@ -113,6 +127,9 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_POLICY:
         policy_change_code(c, &e->policy_change);
         break;
+    case ENTRY_SHARD_SETS:
+        code_shard_changes(c, &e->changes);
+        break;
     }
 }
 
@@ -143,7 +160,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_POLICY || version != ENTRY_VERSION)
+    if (op > ENTRY_SHARD_SETS || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -322,6 +339,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
         return apply_to_journals(a, e);
     case ENTRY_POLICY:
         return a->feature_version >= FEATURE_POLICIES && !a->brief ? fsm_policies_apply(&a->policies, &e->policy_change) : 0;
+    case ENTRY_SHARD_SETS:
+        return a->feature_version >= FEATURE_SHARDS && !a->brief ? fsm_shards_change(&a->shards, e->changes, a->location_count) : 0;
     }
     return 0;
 }
@@ -348,10 +367,26 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = {POLICY_FIELDS, a->policies.all[i]}}, out);
 }
 
+/* Those of the volumes above `after`, up to `last`. */
+static void encode_shard_sets(const struct fsm *a, uint32_t after, uint32_t last, struct codec *out)
+{
+    struct codec changes = {0};
+
+    for (uint32_t id = after; (id = fsm_shards_next_volume(&a->shards, id)) != 0 && id <= last;)
+        for (struct shard_record r = {0}; fsm_shards_next(&a->shards, id, r.id, &r);)
+            shard_change_code(&changes, &(uint32_t){0}, &r);
+    if (changes.rc != 0)
+        out->rc = changes.rc;
+    else if (changes.n != 0)
+        entry_encode(&(struct entry){.op = ENTRY_SHARD_SETS, .changes = codec_written(&changes)}, out);
+    codec_release(&changes);
+}
+
 bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
 {
     struct codec changes = {0};
     struct set_record set;
+    uint32_t after = *cursor;
     bool more;
 
     if (*cursor == 0)
@@ -367,6 +402,7 @@ bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
     else if (changes.n != 0)
         entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
     codec_release(&changes);
+    encode_shard_sets(a, after, more ? *cursor : UINT32_MAX, out);
     return more && out->rc == 0;
 }
 
@@ -398,7 +434,7 @@ uint32_t fsm_digest(const struct fsm *a)
     uint32_t crc;
 
     encode_without_sets(a, &c);
-    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + a->sets.digest : 0;
+    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + a->sets.digest + a->shards.digest : 0;
     codec_release(&c);
     return crc;
 }
@@ -409,6 +445,7 @@ void fsm_release(struct fsm *a)
     free(a->plans);
     free(a->locks);
     fsm_sets_release(&a->sets);
+    fsm_shards_release(&a->shards);
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
     *a = (struct fsm){0};

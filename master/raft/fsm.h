@@ -19,6 +19,7 @@
 #include "master/raft/fsm_journals.h"
 #include "master/raft/fsm_policies.h"
 #include "master/raft/fsm_sets.h"
+#include "master/raft/shards/fsm_shards.h"
 #include "net/addr.h"
 #include "net/cluster/min_replicas.h"
 #include "net/cluster/uuid.h"
@@ -32,7 +33,8 @@ enum feature_version {
     FEATURE_MIN_REPLICAS, /* writes to under-replicated volumes */
     FEATURE_JOURNALS,     /* journal registers */
     FEATURE_POLICIES,     /* policies of collections, and drains of single directories */
-    FEATURE_LATEST = FEATURE_POLICIES,
+    FEATURE_SHARDS,       /* erasure coding: shard sets, and codes in policies */
+    FEATURE_LATEST = FEATURE_SHARDS,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -113,9 +115,10 @@ struct fsm {
     struct fsm_plan *plans;         /* the unfinished ones, by ascending volume id */
     struct fsm_lock *locks;
     struct fsm_sets sets;
+    struct fsm_shards shards;
     struct fsm_journals journals;
     struct fsm_policies policies;
-    bool brief; /* stores no locations, plans, sets, journals or policies, which its owner does not need */
+    bool brief; /* stores no locations, plans, sets, shard sets, journals or policies, which its owner does not need */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
 };
@@ -137,6 +140,7 @@ enum entry_op {
     ENTRY_JOURNALS_HEADER,  /* journals, without the registers: only in snapshots */
     ENTRY_JOURNAL_REGISTER, /* journal: only in snapshots */
     ENTRY_POLICY,           /* policy_change: from FEATURE_POLICIES on */
+    ENTRY_SHARD_SETS,       /* changes: fsm_shards.h; from FEATURE_SHARDS on */
 };
 
 /* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
@@ -182,7 +186,8 @@ const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name);
 
 /* Appends a snapshot, which is the entries that rebuild this state from an empty one.  out->rc reports failure. */
 void fsm_encode(const struct fsm *a, struct codec *out);
-/* The same in parts of about 8 KB, except the first.  *cursor starts at 0.  Returns false after the last part or a failure. */
+/* The same in parts of about 8 KB of sets, each with the shard sets of those volumes.  *cursor starts at 0.  Returns false after
+ * the last part or a failure. */
 bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out);
 /* A checksum for comparing masters; 0 if out of memory.  Linear in the size of the state without its sets. */
 uint32_t fsm_digest(const struct fsm *a);

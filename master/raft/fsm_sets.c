@@ -11,6 +11,7 @@
 #include "needle/replica_placement.h"
 
 #define ROW_MEMBERS 3u
+#define HAS_CODING  0x80u
 
 struct row {
     uint32_t volume_id, generation;
@@ -20,8 +21,91 @@ struct row {
         struct set_member *many;
     };
     uint8_t replication, flags, count;
+    bool has_coding;
 };
 _Static_assert(sizeof(struct row) == 32, "there may be millions");
+
+struct coding_row {
+    uint32_t volume_id;
+    struct set_coding coding;
+};
+
+/* ---- erasure coding ---- */
+
+uint32_t set_coding_replicas(const struct set_coding *c, uint8_t replication)
+{
+    uint32_t replicas = c->replicas != 0 ? c->replicas : fsm_replica_count(replication);
+
+    return replicas < 2 && (c->ids[0] | c->ids[1]) != 0 ? 2 : replicas;
+}
+
+uint64_t set_coding_find(const struct set_coding *c, enum shard_set_state state)
+{
+    for (uint32_t i = 0; i < SET_SHARD_SETS_MAX; i++)
+        if (c->states[i] == state)
+            return c->ids[i];
+    return 0;
+}
+
+/* SET_SHARD_SETS_MAX when it is not listed. */
+static uint32_t coding_position(const struct set_coding *c, uint64_t id)
+{
+    uint32_t at = 0;
+
+    while (at < SET_SHARD_SETS_MAX && c->ids[at] != id)
+        at++;
+    return at;
+}
+
+enum shard_set_state set_coding_state(const struct set_coding *c, uint64_t id)
+{
+    uint32_t at = coding_position(c, id);
+
+    return at < SET_SHARD_SETS_MAX ? c->states[at] : SHARD_SET_UNLISTED;
+}
+
+bool set_coding_put(struct set_coding *c, uint64_t id, enum shard_set_state state)
+{
+    uint32_t at = coding_position(c, id);
+
+    if (at == SET_SHARD_SETS_MAX)
+        at = coding_position(c, 0);
+    if (at == SET_SHARD_SETS_MAX)
+        return state == SHARD_SET_UNLISTED;
+    c->ids[at] = state != SHARD_SET_UNLISTED ? id : 0;
+    c->states[at] = (uint8_t)state;
+    return true;
+}
+
+bool set_coding_equal(const struct set_coding *a, const struct set_coding *b)
+{
+    return memcmp(a->ids, b->ids, sizeof a->ids) == 0 && memcmp(a->states, b->states, sizeof a->states) == 0 &&
+           a->replicas == b->replicas;
+}
+
+static bool has_coding(const struct set_record *set)
+{
+    return set_record_is_coded(set) || set->coding.replicas != 0;
+}
+
+static bool coding_is_valid(const struct set_coding *c)
+{
+    for (uint32_t i = 0; i < SET_SHARD_SETS_MAX; i++)
+        if (c->states[i] > SHARD_SET_CLOSED || (c->ids[i] == 0) != (c->states[i] == SHARD_SET_UNLISTED))
+            return false;
+    if (c->ids[0] != 0 && (c->ids[0] == c->ids[1] || (c->states[0] == c->states[1] && c->states[0] <= SHARD_SET_CURRENT)))
+        return false;
+    return c->replicas <= FSM_MEMBERS_MAX;
+}
+
+static void code_coding(struct codec *c, struct set_coding *coding)
+{
+    codec_u8(c, &coding->replicas);
+    for (uint32_t i = 0; i < SET_SHARD_SETS_MAX; i++) {
+        codec_u64(c, &coding->ids[i]);
+        codec_u8(c, &coding->states[i]);
+    }
+}
 
 /* ---- one set ---- */
 
@@ -96,8 +180,10 @@ bool set_record_is_valid(const struct set_record *set)
     for (uint32_t i = 0; i < set->count; i++)
         if (set->members[i].location == 0 || set->members[i].role == ROLE_OUTSIDE || position(set, set->members[i].location) != i)
             return false;
+    if (!coding_is_valid(&set->coding))
+        return false;
     if (set->generation == 0)
-        return set->count == 0;
+        return set->count == 0 && !has_coding(set);
     if (set->flags & SET_IS_DELETED)
         return true;
     return set_record_count(set, ROLE_FULL) > 0 &&
@@ -115,26 +201,37 @@ static void code_member(struct codec *c, struct set_member *m)
 
 void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set)
 {
+    uint8_t count = c->reads ? 0 : (uint8_t)(set->count | (has_coding(set) ? HAS_CODING : 0));
+
     codec_u32(c, replaces);
     codec_u32(c, &set->volume_id);
     codec_u32(c, &set->generation);
     codec_u64(c, &set->collection);
     codec_u8(c, &set->replication);
     codec_u8(c, &set->flags);
-    codec_u8(c, &set->count);
+    codec_u8(c, &count);
+    set->count = count & (HAS_CODING - 1);
     codec_require(c, set->count <= FSM_MEMBERS_MAX);
     for (uint32_t i = 0; c->rc == 0 && i < set->count; i++)
         code_member(c, &set->members[i]);
+    if (count & HAS_CODING)
+        code_coding(c, &set->coding);
+    else if (c->reads)
+        set->coding = (struct set_coding){0};
+    codec_require(c, has_coding(set) == ((count & HAS_CODING) != 0));
     if (c->reads && c->rc == 0)
         codec_require(c, set_record_is_valid(set) && (set->generation != 0 ? set->generation > *replaces : *replaces != 0));
 }
 
 /* ---- all of them ---- */
 
-static bool unpack(const struct row *row, struct set_record *out)
+static bool unpack(const struct fsm_sets *s, const struct row *row, struct set_record *out)
 {
     if (row == NULL)
         return false;
+    const struct coding_row *coded = row->has_coding ? id_table_find(&s->codings, row->volume_id) : NULL;
+
+    out->coding = coded != NULL ? coded->coding : (struct set_coding){0};
     out->volume_id = row->volume_id;
     out->generation = row->generation;
     out->collection = row->collection;
@@ -149,24 +246,28 @@ static bool unpack(const struct row *row, struct set_record *out)
 bool fsm_sets_find(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out)
 {
     *out = (struct set_record){.volume_id = volume_id};
-    return unpack(id_table_find(&s->rows, volume_id), out);
+    return unpack(s, id_table_find(&s->rows, volume_id), out);
 }
 
 bool fsm_sets_next(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out)
 {
-    return unpack(id_table_next(&s->rows, volume_id), out);
+    return unpack(s, id_table_next(&s->rows, volume_id), out);
 }
 
 static uint32_t bytes_of_set(const struct set_record *set)
 {
-    return set->generation != 0 ? SET_CHANGE_BYTES(set->count) : 0;
+    return set->generation != 0 ? SET_CHANGE_BYTES(set->count) + (has_coding(set) ? SET_CODING_BYTES : 0) : 0;
 }
 
 static uint32_t digest_of(const struct set_record *set)
 {
     uint64_t fields[] = {set->volume_id, set->generation, set->collection, set->replication, set->flags};
+    uint64_t coding[] = {set->coding.ids[0], set->coding.ids[1], set->coding.states[0], set->coding.states[1], set->coding.replicas};
+    uint32_t crc = crc32c(crc32c(0, fields, sizeof fields), set->members, set->count * sizeof *set->members);
 
-    return set->generation != 0 ? crc32c(crc32c(0, fields, sizeof fields), set->members, set->count * sizeof *set->members) : 0;
+    if (set->generation == 0)
+        return 0;
+    return has_coding(set) ? crc32c(crc, coding, sizeof coding) : crc;
 }
 
 bool fsm_sets_have_room(const struct fsm_sets *s, const struct set_record *before, const struct set_record *after)
@@ -217,6 +318,19 @@ static void release_row(struct row *row)
         free(row->many);
 }
 
+static int store_coding(struct fsm_sets *s, const struct set_record *set)
+{
+    struct coding_row *row = has_coding(set) ? id_table_get(&s->codings, set->volume_id, sizeof *row) : NULL;
+
+    if (row != NULL)
+        row->coding = set->coding;
+    else if (has_coding(set))
+        return DFS_ENOMEM;
+    else if (id_table_find(&s->codings, set->volume_id) != NULL)
+        id_table_remove(&s->codings, set->volume_id);
+    return 0;
+}
+
 static int store(struct fsm_sets *s, const struct set_record *set)
 {
     size_t bytes = set->count * sizeof *set->members;
@@ -228,7 +342,7 @@ static int store(struct fsm_sets *s, const struct set_record *set)
         return DFS_ENOMEM;
     }
     release_row(row);
-    *row = (struct row){set->volume_id, set->generation, set->collection, {.many = many}, set->replication, set->flags, set->count};
+    *row = (struct row){set->volume_id, set->generation, set->collection, {.many = many}, set->replication, set->flags, set->count, has_coding(set)};
     memcpy(many != NULL ? many : row->few, set->members, bytes);
     if (set->generation == 0)
         id_table_remove(&s->rows, set->volume_id);
@@ -257,7 +371,8 @@ int fsm_sets_change(struct fsm_sets *s, struct bytes changes, uint32_t location_
         fsm_sets_find(s, after.volume_id, &before);
         if (before.generation != replaces || !has_locations(&after, location_count) || !fsm_sets_have_room(s, &before, &after))
             continue;
-        if (!ARRAY_RESERVE(s->collections, s->collection_cap, s->collection_count + 1) || store(s, &after) != 0)
+        if (!ARRAY_RESERVE(s->collections, s->collection_cap, s->collection_count + 1) || store_coding(s, &after) != 0 ||
+            store(s, &after) != 0)
             return DFS_ENOMEM;
         note_change(s, &before, &after);
     }
@@ -271,10 +386,10 @@ static void mark(struct fsm_sets *s, struct row *row, uint8_t flags, uint32_t ge
 {
     struct set_record before, after;
 
-    unpack(row, &before);
+    unpack(s, row, &before);
     row->flags |= flags;
     row->generation = generation;
-    unpack(row, &after);
+    unpack(s, row, &after);
     note_change(s, &before, &after);
 }
 
@@ -305,6 +420,7 @@ void fsm_sets_release(struct fsm_sets *s)
     ROWS_EACH(row, s)
         release_row(row);
     id_table_release(&s->rows);
+    id_table_release(&s->codings);
     free(s->collections);
     *s = (struct fsm_sets){0};
 }

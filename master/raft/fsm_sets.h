@@ -7,8 +7,10 @@
  *   12      8     collection
  *   20      1     replication
  *   21      1     flags
- *   22      1     members
- *   23      4     each: role (2 bits), leaving (1), part (5), location (24) */
+ *   22      1     members; 0x80 is added if the last two fields follow, from FEATURE_SHARDS on
+ *   23      4     each: role (2 bits), leaving (1), part (5), location (24)
+ *           1     replicas
+ *           9     twice: the id of a shard set, and its state */
 #ifndef DFS_MASTER_RAFT_FSM_SETS_H
 #define DFS_MASTER_RAFT_FSM_SETS_H
 
@@ -17,6 +19,8 @@
 
 #define FSM_MEMBERS_MAX           32u
 #define SET_CHANGE_BYTES(members) (23u + 4u * (members))
+#define SET_CODING_BYTES          19u
+#define SET_SHARD_SETS_MAX        2u
 /* The limit for the body of one entry. */
 #define SET_CHANGES_BYTES_MAX 8000u
 /* The limit for all sets in a snapshot, which is sent as one frame: four million volumes with two replicas. */
@@ -48,12 +52,23 @@ enum set_flag {
     SET_FLAGS = 255,
 };
 
+/* The values are those of ShardSetState in net/pb/sets.proto. */
+enum shard_set_state { SHARD_SET_UNLISTED, SHARD_SET_NEXT, SHARD_SET_CURRENT, SHARD_SET_OLD, SHARD_SET_CLOSED };
+
+/* What erasure coding adds to a set.  It is all zeros for a volume that is only replicated. */
+struct set_coding {
+    uint64_t ids[SET_SHARD_SETS_MAX];   /* of its shard sets; 0 = a free position */
+    uint8_t states[SET_SHARD_SETS_MAX]; /* enum shard_set_state */
+    uint8_t replicas;                   /* replaces the number that the replication asks for; 0 = it does not */
+};
+
 struct set_record {
     uint32_t volume_id, generation;
     uint64_t collection; /* fsm_collection_hash() */
     uint8_t replication; /* replica_placement_to_byte() */
     uint8_t flags;
     uint8_t count;
+    struct set_coding coding;
     struct set_member members[FSM_MEMBERS_MAX];
 };
 
@@ -69,6 +84,7 @@ struct collection_sets {
 /* Zeroed, it is empty.  A set of up to three members takes 32 bytes. */
 struct fsm_sets {
     struct id_table rows;
+    struct id_table codings;             /* of the sets that have one */
     struct collection_sets *collections; /* by ascending hash */
     uint32_t collection_count, collection_cap;
     uint64_t bytes;      /* in a snapshot */
@@ -89,6 +105,21 @@ uint32_t set_record_count(const struct set_record *set, enum replica_role role);
 bool set_record_put(struct set_record *set, uint32_t location, enum replica_role role);
 /* Checks the invariants: no location twice, at least one full member, and no backfilling member in an unmanaged set. */
 bool set_record_is_valid(const struct set_record *set);
+
+/* How many replicas a volume with that replication and coding needs: at least two while it lists a shard set. */
+uint32_t set_coding_replicas(const struct set_coding *c, uint8_t replication);
+/* The id of the first shard set in that state, or 0. */
+uint64_t set_coding_find(const struct set_coding *c, enum shard_set_state state);
+enum shard_set_state set_coding_state(const struct set_coding *c, uint64_t id);
+/* Lists the shard set, changes its state, or with SHARD_SET_UNLISTED removes it.  Returns false if no position is free. */
+bool set_coding_put(struct set_coding *c, uint64_t id, enum shard_set_state state);
+bool set_coding_equal(const struct set_coding *a, const struct set_coding *b);
+
+/* Whether the volume lists a shard set, in any state.  Such a volume gets no new file ids. */
+static inline bool set_record_is_coded(const struct set_record *set)
+{
+    return (set->coding.ids[0] | set->coding.ids[1]) != 0;
+}
 
 /* Returns false if there is none; *out is then an empty set of generation 0. */
 bool fsm_sets_find(const struct fsm_sets *s, uint32_t volume_id, struct set_record *out);

@@ -52,7 +52,7 @@ struct raft_cluster {
     bool stopped;
 
     /* Set by either, read by the Raft thread at each step. */
-    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies;
+    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards;
     _Atomic uint64_t volumes;
     _Atomic uint8_t min_replicas_option;
 
@@ -79,12 +79,13 @@ struct raft_cluster {
 static void take_update(struct raft_cluster *g, struct update *update)
 {
     struct fsm_sets watched = g->fsm.sets;
+    shard_watch_fn *shard_watch = g->fsm.shards.watch;
 
     if (update->from_scratch)
         fsm_release(&g->fsm);
     if (update->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&update->entries)) != 0)
         g->out_of_memory = true;
-    raft_cluster_watch_sets(g, watched.watch, watched.watch_arg);
+    raft_cluster_watch_sets(g, watched.watch, shard_watch, watched.watch_arg);
     if (update->from_scratch && watched.watch != NULL)
         watched.watch(watched.watch_arg, NULL, NULL);
     g->view = update->view;
@@ -223,6 +224,7 @@ static void act(struct raft_cluster *g)
     n->wants_min_replicas = g->wants_min_replicas;
     n->wants_journals = g->wants_journals;
     n->wants_policies = g->wants_policies;
+    n->wants_shards = g->wants_shards;
     n->options.min_replicas = g->min_replicas_option;
     n->volumes = g->volumes;
     if (g->out_of_memory)
@@ -308,7 +310,8 @@ int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_don
     CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && (e->op < ENTRY_SETS || g->fsm.feature_version >= FEATURE_SETS));
     CHECK(e->op < ENTRY_MIN_REPLICAS || g->fsm.feature_version >= FEATURE_MIN_REPLICAS);
     CHECK(e->op < ENTRY_JOURNAL_CHANGE || (e->op == ENTRY_JOURNAL_CHANGE && g->fsm.feature_version >= FEATURE_JOURNALS) ||
-          (e->op == ENTRY_POLICY && g->fsm.feature_version >= FEATURE_POLICIES));
+          (e->op == ENTRY_POLICY && g->fsm.feature_version >= FEATURE_POLICIES) ||
+          (e->op == ENTRY_SHARD_SETS && g->fsm.feature_version >= FEATURE_SHARDS));
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
@@ -341,10 +344,11 @@ void raft_cluster_superseded(struct raft_cluster *g)
         g->out_of_memory = true;
 }
 
-void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, void *arg)
+void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg)
 {
     g->fsm.sets.watch = fn;
-    g->fsm.sets.watch_arg = arg;
+    g->fsm.shards.watch = shard_fn;
+    g->fsm.sets.watch_arg = g->fsm.shards.watch_arg = arg;
 }
 
 /* The step that follows does the work. */
@@ -380,6 +384,12 @@ void raft_cluster_want_journals(struct raft_cluster *g, bool wanted)
 void raft_cluster_want_policies(struct raft_cluster *g, bool wanted)
 {
     if (atomic_exchange(&g->wants_policies, wanted) != wanted)
+        nudge(g);
+}
+
+void raft_cluster_want_shards(struct raft_cluster *g, bool wanted)
+{
+    if (atomic_exchange(&g->wants_shards, wanted) != wanted)
         nudge(g);
 }
 

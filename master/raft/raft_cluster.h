@@ -106,8 +106,9 @@ void raft_cluster_free(struct raft_cluster *g);
 const struct raft_view *raft_view(const struct raft_cluster *g);
 const struct fsm *raft_cluster_fsm(const struct raft_cluster *g);
 
-/* fn is called for each set that changes in the FSM, before the view is updated; with two NULLs if all may have changed. */
-void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, void *arg);
+/* fn is called for each set that changes in the FSM, before the view is updated; with two NULLs if all may have changed.
+ * shard_fn is called for each shard set that changes. */
+void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg);
 /* Makes the leader move to FEATURE_SETS as soon as all members support it. */
 void raft_cluster_want_sets(struct raft_cluster *g);
 /* The same for FEATURE_MIN_REPLICAS, until it is called with false. */
@@ -116,6 +117,8 @@ void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted);
 void raft_cluster_want_journals(struct raft_cluster *g, bool wanted);
 /* The same for FEATURE_POLICIES. */
 void raft_cluster_want_policies(struct raft_cluster *g, bool wanted);
+/* The same for FEATURE_SHARDS. */
+void raft_cluster_want_shards(struct raft_cluster *g, bool wanted);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */

@@ -154,7 +154,7 @@ static int make_room(struct controller *k)
 {
     struct batch *b = k->batch;
 
-    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(FSM_MEMBERS_MAX) <= SET_CHANGES_BYTES_MAX &&
+    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(FSM_MEMBERS_MAX) + SET_CODING_BYTES <= SET_CHANGES_BYTES_MAX &&
         b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
         return 0;
     changes_propose(k);

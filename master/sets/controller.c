@@ -360,7 +360,7 @@ int controller_new(struct master_server *m, struct controller **out)
                              .location_notes = notes};
     loop_timer_init(&k->work, k->loop, on_work, k);
     loop_timer_init(&k->tick, k->loop, on_tick, k);
-    raft_cluster_watch_sets(k->raft, on_set, k);
+    raft_cluster_watch_sets(k->raft, on_set, NULL, k);
     k->topology->sets = (struct topology_sets){listing_judge, on_replicas, k};
     *out = k;
     return 0;
@@ -376,7 +376,7 @@ void controller_free(struct controller *k)
         n->session = NULL;
     }
     k->topology->sets = (struct topology_sets){0};
-    raft_cluster_watch_sets(k->raft, NULL, NULL);
+    raft_cluster_watch_sets(k->raft, NULL, NULL, NULL);
     loop_timer_release(&k->work);
     loop_timer_release(&k->tick);
     free(k->location_notes);

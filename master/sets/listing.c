@@ -56,7 +56,8 @@ static bool is_created_degraded(const struct controller *k, const struct topo_vo
 /* A put waits for the OUT of the members that it cannot reach, which an unconfirmed set cannot commit. */
 static bool is_degraded(const struct controller *k, const struct topo_volume *v, const struct set_record *set, uint32_t members)
 {
-    uint32_t wanted = fsm_replica_count(set->replication), required = min_replicas_required(k->fsm->min_replicas, wanted);
+    uint32_t wanted = set_coding_replicas(&set->coding, set->replication);
+    uint32_t required = min_replicas_required(k->fsm->min_replicas, wanted);
     uint32_t usable = 0, avoided = 0;
 
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
@@ -80,7 +81,7 @@ void listing_judge(void *arg, struct topo_volume *v)
     v->degraded = set.generation == 0 && is_created_degraded(k, v);
     if (!v->by_set)
         return;
-    wanted = fsm_replica_count(set.replication);
+    wanted = set_coding_replicas(&set.coding, set.replication);
     for (const struct set_member *m = set.members; m < set.members + set.count && !(set.flags & SET_IS_DELETED); m++) {
         if (m->role == ROLE_EXPECTED || ((set.flags & SET_IS_UNMANAGED) && members == wanted)) /* extra replicas get no writes */
             continue;

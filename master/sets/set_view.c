@@ -216,7 +216,7 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     out->changing = note != NULL && note->changing;
     out->being_made = fsm_plan(k->fsm, volume_id) != NULL;
     out->partial = false;
-    out->unverified = !(out->set.flags & SET_IS_UNMANAGED) && fsm_replica_count(out->replication) > 1;
+    out->unverified = !(out->set.flags & SET_IS_UNMANAGED) && set_coding_replicas(&out->set.coding, out->replication) > 1;
     out->count = 0;
     for (uint32_t i = 0; i < out->set.count; i++) {
         add_replica(k, out, out->set.members[i].location, out->set.members[i].role);
@@ -230,7 +230,7 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     } else {
         disown(out);
     }
-    out->wanted = fsm_replica_count(out->replication);
+    out->wanted = set_coding_replicas(&out->set.coding, out->replication);
     out->required = min_replicas_required(k->fsm->min_replicas, out->wanted);
     out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     if (!(out->set.flags & SET_IS_UNMANAGED))

@@ -18,6 +18,8 @@ struct replica_report {
     DfsPb__ReplicaState state;
     bool needs_out, put_needs_out;
     bool disk_failed, stalled;
+    bool compared;    /* with the other members, in `generation` */
+    uint64_t uses[2]; /* the shard sets of its superblock and its running conversion; 0 = none */
     uint32_t corrupt, repaired;
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
     char *why;              /* or NULL */
@@ -66,6 +68,7 @@ struct replica_view {
     bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
     bool supports_degraded_writes;    /* its server has announced that it follows -minReplicas */
     bool supports_moves;              /* its server has announced that it follows ORDER_MOVE */
+    bool supports_shards;             /* its server has announced that it can open coded volumes */
     bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                    /* a full member that was stopped, and has had no new generation since */
     bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */
@@ -78,7 +81,7 @@ struct set_view {
     uint8_t replication;
     bool expires;
     bool being_made;            /* its plan is open */
-    uint32_t wanted;            /* replicas, by its replication */
+    uint32_t wanted;            /* replicas: set_coding_replicas() */
     uint32_t required;          /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
     bool log_has_min_replicas;  /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
     bool changing;              /* a change of the set is in flight */

@@ -1,0 +1,75 @@
+/* The shard sets that concern this server, as a replica or as a holder: who holds their shards, and the tasks that follow from
+ * them.  They are kept in dfs.sets, so lookups need no master.  The store's shard files are reported to the leader automatically.
+ *
+ * Any thread may call these functions, unless stated otherwise.  None of them waits for a disk. */
+#ifndef DFS_VOLUME_SETS_SHARD_SETS_H
+#define DFS_VOLUME_SETS_SHARD_SETS_H
+
+#include "volume/sets/sets.h"
+
+#define SET_SHARDS_MAX     24u /* data and parity together */
+#define SHARD_NOT_LOCAL    UINT32_MAX
+#define SHARD_TASK_WHY_MAX 256u
+
+/* ---- lookups ---- */
+
+/* A data directory that has a shard.  The pointers live as long as `struct sets`. */
+struct shard_place {
+    const struct peer *peer; /* NULL: there is no such holder */
+    const char *uuid;
+    uint32_t dir_index; /* on this server, or SHARD_NOT_LOCAL */
+    bool stopped;       /* the leader last said that its server is down; only a hint */
+};
+
+struct shard_set_info {
+    uint64_t id;
+    uint64_t shard_bytes; /* of one shard without its manifest; 0 until it is encoded */
+    uint32_t volume_id, generation;
+    uint32_t data_shards, parity_shards;
+    bool deleted;                                /* the holders are its last ones, and their files go to the retention area */
+    struct shard_place holders[SET_SHARDS_MAX];  /* the admitted ones, by shard */
+    struct shard_place formers[SET_SHARDS_MAX];  /* they may have blocks that are corrupt at the admitted holder */
+    struct shard_place incoming[SET_SHARDS_MAX]; /* they are rebuilding the shard */
+};
+
+/* Returns false if no leader has told this server of the shard set.  Holders and replicas learn of a new one at about the same time,
+ * in any order.  Takes a read lock briefly, and allocates nothing. */
+bool sets_find_shard_set(struct sets *s, uint64_t id, struct shard_set_info *out);
+/* The same, but waits up to timeout_ms for it.  Not on a loop. */
+bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, struct shard_set_info *out);
+/* The state of the shard set in this server's replica set of the volume; NONE if that does not list it. */
+DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, uint64_t id);
+
+/* ---- tasks ----
+ * A task exists for as long as the sets ask for it, so it survives a change of leader.  Each kind has one thread, on which its tasks
+ * run in turn.  A failed task is repeated with backoff, except for an encode, which never runs twice for one id.
+ *
+ *   KIND     THIS SERVER IS             THE WORKER RETURNS 0 WHEN
+ *   ENCODE   the shard set's encoder    all holders have renamed their shards into place
+ *   VERIFY   its verifier               parity, records and catalog are right; any error makes the leader drop the shard set
+ *   CONVERT  an in-sync replica         the superblock names set.id, or no shard set if that is 0
+ *   REBUILD  an incoming holder         the store has the shard
+ *   REMOVE   a released holder          (built in) */
+struct shard_task {
+    DfsPb__ShardTaskKind kind;
+    uint32_t volume_id;
+    struct shard_set_info set;    /* as of the start */
+    uint32_t shard, dir_index;    /* of REBUILD and REMOVE */
+    char why[SHARD_TASK_WHY_MAX]; /* the worker may describe its failure here, as a clause */
+};
+
+/* Blocks, and returns 0 or an error. */
+typedef int shard_worker_fn(void *arg, struct shard_task *task);
+/* Registers the worker of a kind, before the loops run.  sets_stop_shard_tasks() ends its last call. */
+void sets_on_shard_task(struct sets *s, DfsPb__ShardTaskKind kind, shard_worker_fn *fn, void *arg);
+/* Cancels all tasks, waits for the workers, and starts no others.  sets_stop() does it too; call it earlier if what a worker uses
+ * stops before that.  After the loops have ended.  NULL is allowed. */
+void sets_stop_shard_tasks(struct sets *s);
+
+/* These two are for the task that a worker was given, until it returns; any thread. */
+void shard_task_progress(struct shard_task *task, uint64_t done_bytes, uint64_t total_bytes);
+/* Whether the sets no longer ask for the task, or the server stops.  A worker checks it often, and a conversion also just before
+ * its swap; they then return DFS_ECANCELLED. */
+bool shard_task_is_cancelled(const struct shard_task *task);
+
+#endif
