@@ -39,8 +39,6 @@ void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id),
  * not stored: the leader sends it with every lease. Does not block. */
 void store_set_draining(struct store *s, char *const *uuids, size_t count);
 bool store_is_draining(struct store *s, uint32_t dir_index);
-/* Whether the directory could not be written when it was opened. Does not block. */
-bool store_dir_is_read_only(struct store *s, uint32_t dir_index);
 
 /* Checks that files can be created. DFS_EREADONLY; DFS_EIO: unhealthy disk; DFS_EUNAVAILABLE: the directory was replaced. */
 int store_dir_writable(struct store *s, uint32_t dir_index);

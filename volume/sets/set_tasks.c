@@ -16,6 +16,7 @@
 /* File ids assigned just before a replica left its set still point to this server, which forwards their writes for this long. */
 #define LINGER_MS 5000u
 #define LOOK_AGAIN_MS 250u
+#define RETRY_MS      1000u
 
 /* ---- on the task thread ---- */
 static bool has_a_use(struct set_tasks *h)
@@ -43,13 +44,19 @@ static int create_replica(struct set_tasks *h, char why[REPLICA_WHY_MAX])
     return rc;
 }
 
-static void finish(struct set_tasks *h, int rc, const char *why)
+/* The leader sends an order only once, so a removal that fails stays pending.  Returns whether the previous attempt had failed. */
+static bool finish(struct set_tasks *h, int rc, const char *why)
 {
     struct replica_table *t = h->table;
     pthread_mutex_lock(&t->lock);
     struct local_replica *c = replica_table_get(t, h->volume_id);
-    if (c != NULL && c->set_task == h->set_task && local_replica_generation(c) == h->generation) {
+    bool is_ordered = c != NULL && c->set_task == h->set_task && local_replica_generation(c) == h->generation;
+    bool was_retry = is_ordered && c->retry_ms != 0;
+    if (is_ordered && h->set_task != SET_TASK_CREATE && rc != 0 && rc != DFS_ENOVOLUME && c->present) {
+        c->retry_ms = clock_mono_ms() + RETRY_MS;
+    } else if (is_ordered) {
         c->set_task = SET_TASK_NONE;
+        c->retry_ms = 0;
         if (h->set_task == SET_TASK_CREATE && rc != 0)
             local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STUCK, why);
         else if (h->set_task != SET_TASK_CREATE && !c->present && !store_has_unserved(t->store, c->id))
@@ -57,6 +64,7 @@ static void finish(struct set_tasks *h, int rc, const char *why)
         local_replica_refresh(t, c);
     }
     pthread_mutex_unlock(&t->lock);
+    return was_retry;
 }
 
 /* The quarantined files may be the best remaining data until the replica that replaces them is complete. */
@@ -107,10 +115,10 @@ static void run_task(struct work *w)
     }
     if (why[0] == '\0')
         snprintf(why, sizeof why, "%s", dfs_err_text(rc));
-    if (rc != 0 && rc != DFS_ENOVOLUME)
+    bool was_retry = finish(h, rc, why);
+    if (rc != 0 && rc != DFS_ENOVOLUME && (!was_retry || h->set_task == SET_TASK_CREATE))
         log_warning("cannot %s replica of volume %" PRIu32 ": %s", h->set_task == SET_TASK_CREATE ? "create a" : "retire the",
                     h->volume_id, why);
-    finish(h, rc, why);
 }
 
 /* ---- on the control loop ---- */
@@ -123,18 +131,13 @@ static void done_task(struct work *w)
     set_tasks_wake(h);
 }
 
-/* The leader sends an order only once, so a removal stays pending until the disk can execute it. A draining disk is
- * not expected to recover. */
+/* A removal waits for an unhealthy disk, which could block this thread.  A draining disk is not expected to recover. */
 static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
 {
-    struct store *store = h->table->store;
     struct volume_info v;
-    if (c->set_task == SET_TASK_CREATE || !store_volume_info(store, c->id, &v))
-        return false;
-    bool unhealthy = (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0;
-    if (c->set_task != SET_TASK_QUARANTINE)
-        return unhealthy;
-    return (unhealthy || store_dir_is_read_only(store, v.location_index)) && !store_is_draining(store, v.location_index);
+    return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
+           (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0 &&
+           !(c->set_task == SET_TASK_QUARANTINE && store_is_draining(h->table->store, v.location_index));
 }
 
 static bool has_to_wait(const struct local_replica *c)
@@ -142,7 +145,8 @@ static bool has_to_wait(const struct local_replica *c)
     bool loading = c->present && !c->open && !c->broken;
     /* The task cancels a move. One that hangs on its source is not waited for. */
     bool moving = c->move.running && c->present && c->dir_index == c->move.from_dir && !c->disk_failed;
-    return loading || moving || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
+    bool has_failed = c->set_task != SET_TASK_CREATE && clock_mono_ms() < c->retry_ms;
+    return loading || moving || has_failed || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
 }
 
 /* Creating a volume comes first, because writes wait for it. */

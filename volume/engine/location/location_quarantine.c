@@ -50,11 +50,6 @@ bool store_is_draining(struct store *s, uint32_t dir_index)
     return atomic_load(&s->locations[dir_index]->draining);
 }
 
-bool store_dir_is_read_only(struct store *s, uint32_t dir_index)
-{
-    return s->locations[dir_index]->read_only;
-}
-
 /* ---- quarantining ---- */
 struct move {
     struct disk_location *loc;
