@@ -45,8 +45,8 @@ MAY_INCLUDE = {
 }
 # The directories of the volume server, the lowest first.  Each may use those before it and the engine, never those after it.
 SERVER_ORDER = [*(f'volume/{part}' for part in (
-    'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'repair', 'heartbeat', 'disks', 'health',
-    'grpc', 'undelete')), 'volume']
+    'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'encoding', 'repair', 'heartbeat',
+    'disks', 'health', 'grpc', 'undelete')), 'volume']
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.

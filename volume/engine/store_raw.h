@@ -25,6 +25,10 @@ int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out);
 int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 /* Returns the current index entry of the key's live record. DFS_ENOTFOUND. */
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
+/* Reads bytes of the .dat as they are stored into the caller's memory. DFS_ECORRUPT: the range is not inside the file. */
+int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
+/* Has the scrub examine the key's record, which the caller has found corrupt or unreadable. Does not block. */
+void raw_suspect(struct raw_volume *r, uint64_t key);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
 /* Returns the first entry that a reader may lack if its last record has the time since_ns; r->entry_count if it lacks none. */

@@ -119,6 +119,20 @@ int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
     return replica_view_find(&reader_of(r)->view, key, out);
 }
 
+int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out)
+{
+    struct reader *d = reader_of(r);
+    uint64_t end = atomic_load(&d->view.gen->end);
+    int rc = pos > end || n > end - pos ? DFS_ECORRUPT : prepare_read(d, 0);
+
+    return rc != 0 ? rc : volume_gen_read(d->view.gen, out, n, pos);
+}
+
+void raw_suspect(struct raw_volume *r, uint64_t key)
+{
+    volume_suspect(reader_of(r)->view.volume, key);
+}
+
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
     return replica_view_each_entry(&reader_of(r)->view, from, r->entry_count, fn, arg);
