@@ -12,6 +12,7 @@
 #include "volume/health/admin_requests.h"
 #include "volume/health/scrub_run.h"
 #include "volume/health/volume_status.h"
+#include "volume/holder/holder.h"
 #include "volume/http/phases.h"
 #include "volume/read/handlers_read.h"
 #include "volume/replica/replica_params.h"
@@ -70,6 +71,11 @@ static void delete_batch(struct http_req *r, const struct health_sources *s)
     vs_batch_delete_request(r);
 }
 
+static void serve_shard(struct http_req *r, struct bytes path)
+{
+    holder_request(routed_port_of(r)->health->holder, r, path);
+}
+
 /* Routes that other implementations have, and this server does not. */
 static void reply_no_admin(struct http_req *r, struct bytes path)
 {
@@ -119,6 +125,7 @@ static const struct route routes[] = {
     {"/scrub/run", PERM_ADMIN, MAIN, WRITES, scrub_run_request, NULL},
     {"/disk/clear", PERM_ADMIN, MAIN, WRITES, disk_clear_request, NULL},
     {"/disk/replace", PERM_ADMIN, MAIN, WRITES, disk_replace_request, NULL},
+    {"/shards/", PERM_SERVER, MAIN, WRITES | 1 << HTTP_GET, NULL, serve_shard},
     {"/query", PERM_PUBLIC, MAIN, ANY, reply_no_query, NULL},
     {"/admin/", PERM_PUBLIC, MAIN, ANY, NULL, reply_no_admin},
     {"", PERM_READ, MAIN | PUBLIC, READS, NULL, vs_read_request},
@@ -186,8 +193,8 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
         http_params_release(params);
     }
-    if (route->permission == PERM_WRITE && !keyring_enforced() &&
-        (gate_allowlist(routed_port_of(r)->gate)->n != 0 || q.permission == PERM_SERVER))
+    if (!keyring_enforced() &&
+        (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(routed_port_of(r)->gate)->n != 0)))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
     if (gate_admits(routed_port_of(r)->gate, r, &q))
         return true;

@@ -28,6 +28,7 @@
 #include "volume/health/page.h"
 #include "volume/health/volume_status.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/holder/holder.h"
 #include "volume/legacy/legacy_watch.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
@@ -76,6 +77,7 @@ struct volume_server {
     struct data_path data;
     struct legacy_watch *legacy;
     struct scrub *scrub;
+    struct holder *holder;
     struct auto_vacuum *auto_vacuum;
     struct repairer *repairer;
     struct heartbeat *heartbeat;
@@ -274,6 +276,11 @@ static int new_sets(struct volume_server *s)
     return sets_new(&deps, &s->sets);
 }
 
+static int new_holder(struct volume_server *s)
+{
+    return holder_new(&(struct holder_deps){&s->node, s->store}, &s->holder);
+}
+
 static int new_background_work(struct volume_server *s)
 {
     struct auto_vacuum_deps vacuum = {&s->node, s->store, s->sets, s->budget};
@@ -310,7 +317,7 @@ static int new_health(struct volume_server *s)
 {
     s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
                                         s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL,
-                                        s->disks};
+                                        s->disks,    s->holder};
     int rc = health_check_new(&s->health, &s->health.health_check);
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
@@ -371,6 +378,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = new_sets(s);
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->data.pool, master_channel, s, &s->asker);
+    if (rc == 0)
+        rc = new_holder(s);
     if (rc == 0)
         rc = new_background_work(s);
     if (rc == 0)
@@ -735,6 +744,7 @@ static void free_ports(struct volume_server *s)
         work_pool_free(s->data.pool);
     work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
+    holder_stop(s->holder);
     s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = NULL;
     for (uint32_t i = 0; i < s->data.loop_count; i++)
         id_source_stop(s->data.loops[i].ids);
@@ -794,6 +804,7 @@ void volume_server_free(struct volume_server *s)
         vs_read_loop_release(l);
     }
     scrub_free(s->scrub);
+    holder_free(s->holder);
     /* Its threads may still be waking a loop that has taken their message already. */
     if (s->store != NULL)
         store_free(s->store);

@@ -45,14 +45,14 @@ MAY_INCLUDE = {
 }
 # The directories of the volume server, the lowest first.  Each may use those before it and the engine, never those after it.
 SERVER_ORDER = [*(f'volume/{part}' for part in (
-    'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'encoding', 'repair', 'heartbeat',
-    'disks', 'health', 'grpc', 'undelete')), 'volume']
+    'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'holder', 'encoding', 'repair',
+    'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = set(SERVER_ORDER)
 ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'trash', 'vacuum'))}
+    'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'shards', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
@@ -67,6 +67,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'tools/choice',
     'injected_bugs',
     'move/store_move',
+    'shards/store_shards',
     'coded/store_coded',
     'coded/shard_source',
 )}

@@ -47,6 +47,7 @@ struct store {
     char log_collection[COLLECTION_NAME_MAX + 1], data_collection[COLLECTION_NAME_MAX + 1]; /* of journals, or "" */
     char s3_collection[COLLECTION_NAME_MAX + 1];                                            /* or "" */
     _Atomic uint64_t map_rebuilds; /* since start */
+    _Atomic uint64_t shards_version; /* store_shards_version() */
     struct vacuum_metrics compactions, commits;
     void (*on_delete)(void *arg, uint32_t volume_id);
     void *on_delete_arg;

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 
 /* ---- one directory ---- */
@@ -80,6 +81,7 @@ static void *loader_main(void *arg)
     struct disk_location *loc = arg;
 
     (void)pthread_setname_np(pthread_self(), "loader");
+    shard_dir_scan(loc->shards);
     load_all(loc);
     location_loaded(loc->store);
     return NULL;

@@ -8,6 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 
@@ -194,6 +195,8 @@ static void maintain_location(void *arg)
     if (disk_location_no_write(loc) == 0) {
         store_save_gateway_collections(loc);
         maintain_volumes(loc);
+        if (loc->shards->loaded)
+            shard_dir_scan(loc->shards);
     }
     atomic_store(&loc->maintaining, false);
 }

@@ -18,6 +18,7 @@ struct health_sources {
     struct health_check *health_check;
     struct timeline *timeline;
     struct disks *disks;
+    struct holder *holder;
 };
 
 #endif

@@ -5,23 +5,25 @@
 
 #include "volume/engine/shards/store_shards.h"
 
-#define HOLDER_WHY_MAX 256u
+#define HOLDER_PATH "/shards/"
 
 struct holder;
+struct http_req;
 
-/* An order to create a shard in a directory of this server. */
-struct shard_fill {
-    struct shard_place place;
-    /* Is told how far the work is, and cancels it by returning an error.  May be NULL. */
-    int (*progress)(void *arg, uint64_t done_bytes, uint64_t total_bytes);
-    void *arg;
-
-    /* out */
-    uint32_t bad_blocks; /* that no holder could supply; the former holder may then have more than this one */
-    char why[HOLDER_WHY_MAX];
+/* All of it is borrowed until holder_free(). */
+struct holder_deps {
+    const struct volume_node *node;
+    struct store *store;
 };
-/* Copies each block from the shard's present holder, or else reconstructs it, and commits the shard.  It does nothing if the
- * directory has the shard intact.  It spends the disk's budget.  Blocks; any thread but a loop. */
-int holder_fill(struct holder *h, struct shard_fill *order);
+
+/* DFS_ENOMEM, DFS_ENOTHREAD. */
+int holder_new(const struct holder_deps *deps, struct holder **out);
+/* Waits for the requests that are using a disk.  Call it after the loops have ended, and before store_stop().  NULL is allowed. */
+void holder_stop(struct holder *h);
+/* NULL is allowed. */
+void holder_free(struct holder *h);
+
+/* Serves a request whose decoded path begins with HOLDER_PATH.  The request's loop. */
+void holder_request(struct holder *h, struct http_req *r, struct bytes path);
 
 #endif

@@ -29,6 +29,8 @@
 /* At most this many volumes are flushed at once, in one location and in all together.  The threads start on demand. */
 #define LOCATION_SYNCERS 64
 #define LOCATION_SYNCERS_ALL 1024
+/* Background work slows down after a read that takes longer. */
+#define LOCATION_SLOW_READ_NS 20000000u
 
 #define LOCATION_LOCK_NAME "dfs.lock"
 #define LOCATION_UUID_NAME "vol_dir.uuid"
@@ -100,6 +102,7 @@ struct disk_location {
     struct append_queue *appends;   /* the writer thread */
     struct writer_inbox *inbox;     /* and the way to it */
     struct writeback *writeback;
+    struct shard_dir *shards;       /* shards/shard_dir.h */
     pthread_t loader;
     bool loader_started;
     pthread_mutex_t lock;           /* space and its age */

@@ -11,6 +11,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
 
@@ -205,8 +206,12 @@ static struct disk_location *location_new(struct store *store, const struct dir_
 {
     struct disk_location *loc = calloc(1, sizeof *loc);
 
-    if (loc == NULL)
+    if (loc != NULL)
+        loc->shards = shard_dir_new(loc);
+    if (loc == NULL || loc->shards == NULL) {
+        free(loc);
         return NULL;
+    }
     loc->store = store;
     loc->shared = &store->shared;
     loc->dir_fd = -1;
@@ -326,6 +331,7 @@ void disk_location_free(struct disk_location *loc)
     free_pool(&loc->readers);
     free_pool(&loc->syncers);
     free_pool(&loc->buffered_writers);
+    shard_dir_free(loc->shards);
     append_queue_free(loc->appends);
     writeback_free(loc->writeback);
     writer_inbox_free(loc->inbox);

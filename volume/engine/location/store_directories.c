@@ -14,6 +14,7 @@
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash_dir.h"
@@ -177,6 +178,8 @@ int store_dir_serve(struct store *s, uint32_t index)
     int rc = disk_location_list(loc);
     if (rc == 0)
         move_recover(loc);
+    if (rc == 0)
+        shard_dir_scan(loc->shards);
     taken_ids_look(s, 0);
     if (rc == 0 && loc->volume_count > 0)
         rc = store_load_directory(loc);
@@ -284,6 +287,7 @@ static void *close_main(void *arg)
     close_volumes(loc);
     await_writer(loc);
     disk_location_join_calls(loc);
+    shard_dir_close(loc->shards);
     taken_ids_forget(loc->store, loc->index);
     trash_dir_detach(loc);
     disk_monitor_stop(loc->monitor);
@@ -303,7 +307,7 @@ void store_dir_close(struct store *s, uint32_t index)
     loc->state = DIR_CLOSING;
     pthread_mutex_unlock(&loc->lock);
     taken_ids_forget(s, index);
-    shared_changed(&s->shared);
+    shard_dir_changed(loc->shards); /* this also signals the change of the directory */
     loc->closer_started = thread_start(&loc->closer, close_main, loc) == 0;
     if (!loc->closer_started)
         close_main(loc);

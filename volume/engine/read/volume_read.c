@@ -23,7 +23,6 @@
 /* Records of journals up to this size are read and verified in one pass. */
 #define JOURNAL_WHOLE_MAX (2u << 20)
 #define LOG_INTERVAL_MS 1000u
-#define SLOW_READ_NS 20000000u
 
 /* ---- what went wrong ---- */
 
@@ -228,7 +227,7 @@ static void note_waits(struct needle_read *r, uint64_t began_ns)
     r->waits.read_ns += took_ns;
     metric_observe_ns(&loc->queue_seconds, began_ns - r->queued_ns);
     metric_observe_ns(&loc->read_seconds, took_ns);
-    if (took_ns > SLOW_READ_NS)
+    if (took_ns > LOCATION_SLOW_READ_NS)
         atomic_fetch_add_explicit(&loc->slow_reads, 1, memory_order_relaxed);
 }
 

@@ -9,14 +9,13 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "needle/collection.h"
+#include "needle/erasure/manifest.h"
 #include "net/sys/work.h"
 
-#define SHARDS_DIR_NAME "dfs.shards"
 #define SHARD_ANY_DIR UINT32_MAX
 
-struct shard_file;
 struct store;
+struct stored_shard;
 
 /* Names one shard in one data directory.  Two directories have the same shard while it moves between them. */
 struct shard_place {
@@ -36,17 +35,22 @@ struct shard_file_info {
     enum shard_file_state state;
     const char *fault;    /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
     uint64_t file_bytes;
-    uint32_t volume_id;   /* from the manifest, like the next two; 0 if that is unreadable */
+    uint32_t volume_id;   /* from the manifest, like the next three; 0 if that is unreadable */
+    uint32_t data_shards, parity_shards;
     uint64_t shard_bytes;
     uint32_t bad_blocks;  /* known to be corrupt or unreadable */
-    bool suspect;         /* another process has changed the file since its last scrub */
+    uint64_t verified_ms; /* Unix time at which the last complete check began; 0 = unknown */
+    bool scrub_due;       /* a scrub was requested, or another process has changed the file */
     bool available;       /* its disk neither hangs nor has failed or vanished */
 };
 
 /* ---- listing: any thread, no I/O ---- */
+/* Finds the data directory whose vol_dir.uuid that is.  Returns false if there is none, or it is released. */
+bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
 /* Whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
 bool store_shards_loaded(struct store *s);
-/* Changes whenever store_shards_list() would, except for `available`.  Each change also triggers store_on_change(). */
+/* Changes whenever store_shards_list() would, except for `scrub_due` and `available`.
+ * Each change also triggers store_on_change(). */
 uint64_t store_shards_version(struct store *s);
 /* The shards of one directory or of SHARD_ANY_DIR, ordered by directory, set and index.  The caller frees *out, which is NULL if
  * there are none.  Files that are still being written are not listed.  DFS_ENOMEM. */
@@ -59,23 +63,24 @@ void store_shard_collection(struct store *s, struct shard_place place, char out[
 /* ---- reading ---- */
 /* Takes a reference to the best copy of a shard, or to the one in that directory.  A shard that was retired a short time ago is
  * still found, so that downloads can finish.  DFS_ENOTFOUND, DFS_ELOADING, DFS_ECORRUPT (it is not whole).  Any thread. */
-int store_shard_get(struct store *s, struct shard_place place, struct shard_file **out);
+int store_shard_get(struct store *s, struct shard_place place, struct stored_shard **out);
+/* The same for a file that may be damaged, whose bytes the caller must verify.  It has no manifest. */
+int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out);
 /* Never closes a file, so a loop may call it.  NULL is allowed. */
-void shard_file_unref(struct shard_file *f);
-/* The length of the shard, and of the shard with its manifest.  Any thread. */
-uint64_t shard_file_data_bytes(const struct shard_file *f);
-uint64_t shard_file_bytes(const struct shard_file *f);
+void stored_shard_unref(struct stored_shard *f);
+/* The footer of its manifest, without the table.  Valid as long as the reference. */
+const struct shard_manifest *stored_shard_manifest(const struct stored_shard *f);
 
 /* Reads a range of the file.  With `verify`, the range must consist of whole blocks of the shard; they are checked against the
  * manifest, and a bad one is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).  Blocks. */
-int shard_file_read(struct shard_file *f, uint64_t offset, void *buf, size_t n, bool verify);
-/* The same from the page cache, for a loop.  DFS_EAGAIN: call shard_file_read() on shard_file_readers(). */
-int shard_file_read_cached(struct shard_file *f, uint64_t offset, void *buf, size_t n, bool verify);
+int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
+/* The same from the page cache, for a loop.  DFS_EAGAIN: call stored_shard_read() on stored_shard_readers(). */
+int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
 /* The threads that read from the file's disk; valid as long as the store. */
-struct work_pool *shard_file_readers(struct shard_file *f);
+struct work_pool *stored_shard_readers(struct stored_shard *f);
 /* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
  * DFS_ENOTFOUND (also if it is retired), DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE, DFS_ENOMEM.  Blocks. */
-int shard_file_confirm(struct shard_file *f);
+int stored_shard_confirm(struct stored_shard *f);
 
 /* ---- writing: blocks ---- */
 /* Receives the number of bytes that are about to be read; it may sleep, and cancels the work by returning an error. */
@@ -89,15 +94,15 @@ struct shard_pace {
 int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data);
 /* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
  * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
- * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (the name is
- * taken by another shard), or as above.  Except after DFS_EBUSY, no temporary file remains. */
+ * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
+ * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
 int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
 /* Removes a new file that has not been committed.  DFS_EBUSY: it is in use. */
 int store_shard_abandon(struct store *s, struct shard_place place);
 
 /* ---- retiring: blocks ---- */
 enum shard_disposal {
-    SHARD_TO_TRASH, /* kept for -undoDays */
+    SHARD_TO_TRASH, /* kept for -undoDays, and served to downloads that are in progress */
     SHARD_REMOVE,   /* another holder has it */
     SHARD_PURGE,    /* removed also from the trash, and no longer readable */
 };
@@ -106,12 +111,17 @@ int store_shard_retire(struct store *s, struct shard_place place, enum shard_dis
 /* Moves all shards of that set back from the trash.  DFS_ENOTFOUND: this server has none, neither there nor in place. */
 int store_shards_restore(struct store *s, uint64_t set_id);
 
-/* ---- scrub: blocks ---- */
-/* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults. */
-int shard_file_scrub(struct shard_file *f, struct shard_pace pace);
+/* ---- scrub ---- */
+/* Makes a scrub due unless one has begun at since_ms (Unix time) or later.  Any thread. */
+void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms);
+/* Restores verified_ms after a start.  If the file has changed since that time, a scrub becomes due instead.  Any thread. */
+void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
+/* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults,
+ * and otherwise the error of `pace` or of opening the file.  Blocks. */
+int stored_shard_scrub(struct stored_shard *f, struct shard_pace pace);
 /* Finds the first bad block from *block on.  Any thread; does not block. */
-bool shard_file_next_bad(struct shard_file *f, uint64_t *block);
-/* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` is not what the manifest describes. */
-int shard_file_repair(struct shard_file *f, uint64_t block, struct bytes data);
+bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
+/* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` is not what the manifest describes.  Blocks. */
+int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
 
 #endif

@@ -32,13 +32,16 @@ static const char *trash_dir_of(const struct disk_location *loc, char out[TRASH_
     return out;
 }
 
+const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
+                              char out[TRASH_PATH_MAX])
+{
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME "/%0*" PRIu64 "-%.255s%s", loc->dir, TIME_DIGITS, time_ns, base, suffix);
+    return out;
+}
+
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX])
 {
-    const char *dir = v->location->dir;
-
-    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME "/%0*" PRIu64 "-%.255s%s", dir, TIME_DIGITS, time_ns, v->base + strlen(dir) + 1,
-                   suffix);
-    return out;
+    return trash_dir_path_of(v->location, v->base + strlen(v->location->dir) + 1, time_ns, suffix, out);
 }
 
 static uint64_t horizon_ns(const struct disk_location *loc, bool is_s3)

@@ -31,6 +31,9 @@ void trash_dir_detach(struct disk_location *loc);
 uint64_t trash_dir_horizon_ns(const struct volume *v);
 /* Formats the path of a trash file into out, and returns out. */
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
+/* The same for a volume with that base name, which need not be on this server. */
+const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
+                              char out[TRASH_PATH_MAX]);
 /* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
 int trash_dir_create(struct disk_location *loc);
 /* Makes renames and removals durable. */

@@ -1,0 +1,117 @@
+/* The shards of one data directory.  Internal to the engine.
+ *
+ * `names_lock` is held across each change of the directory and the matching change of the table, so a scan never sees half of one.
+ * `lock` is taken after it, and is never held during a file call, so loops may take it. */
+#ifndef DFS_VOLUME_ENGINE_SHARDS_SHARD_DIR_H
+#define DFS_VOLUME_ENGINE_SHARDS_SHARD_DIR_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/shards/store_shards.h"
+
+#define SHARD_TEMP_SUFFIX ".tmp"
+#define SHARD_PATH_MAX (VOLUME_PATH_MAX + 64)
+
+struct stored_shard {
+    struct shard_dir *dir;
+    uint64_t set_id; /* these two are its name, which the manifest of a damaged file may contradict */
+    uint32_t index;
+    int fd;          /* -1 if the file could not be opened */
+    ino_t ino;
+    uint64_t file_bytes;
+    bool has_manifest;
+    bool unreadable; /* an error that may pass has kept the footer from being read */
+    struct shard_manifest manifest;
+    atomic_uint refs;         /* not counting the directory's own */
+    _Atomic uint64_t used_ms; /* when it was last asked for or left the table */
+
+    /* under dir->lock */
+    enum shard_file_state state;
+    const char *fault;
+    uint64_t changed_ns;  /* st_ctim, as of this server's last change or scan */
+    uint64_t verified_ms; /* a scrub is due while this is below wanted_ms */
+    uint64_t wanted_ms;
+    uint64_t *bad;        /* a bit for each block; NULL until one is bad */
+    uint32_t bad_count;
+    bool listed;          /* it is in the table; otherwise in `retired` */
+    bool lingers;         /* it is retired, and is still served */
+    bool in_trash;
+    LIST_ENTRY(stored_shard) link;
+};
+
+struct shard_dir {
+    struct disk_location *loc;
+    pthread_mutex_t names_lock, lock;
+    atomic_bool loaded;
+    atomic_bool used;            /* it has had a shard; lookups skip the other directories without a lock */
+    struct stored_shard **table; /* ordered by name; changed under both locks */
+    uint32_t count, cap;
+    LIST_HEAD(, stored_shard) retired; /* the same; shard_dir_sweep() closes them */
+    LIST_HEAD(, shard_intake) intakes; /* the same */
+};
+
+/* ---- shard_dir.c ---- */
+/* Returns NULL if memory is exhausted. */
+struct shard_dir *shard_dir_new(struct disk_location *loc);
+/* Closes the files of a released directory.  It waits for their readers, unless the store stops. */
+void shard_dir_close(struct shard_dir *d);
+void shard_dir_free(struct shard_dir *d);
+
+/* Returns NULL for an index that names no directory, or a released one. */
+struct shard_dir *shard_dir_at(struct store *s, uint32_t dir_index);
+/* Both return `out`. */
+const char *shard_dir_path(const struct shard_dir *d, char out[SHARD_PATH_MAX]);
+const char *shard_path(const struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, char out[SHARD_PATH_MAX]);
+/* Creates dfs.shards durably, unless it exists.  Blocks. */
+int shard_dir_create(struct shard_dir *d);
+/* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
+int shard_dir_check(const struct shard_dir *d);
+void shard_dir_changed(struct shard_dir *d);
+
+/* The caller of these four holds names_lock. */
+/* The result is valid until that lock is released. */
+struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32_t index);
+/* Takes ownership of f, also after DFS_ENOMEM.  It replaces a shard of the same name. */
+int shard_dir_add(struct shard_dir *d, struct stored_shard *f);
+void shard_dir_remove(struct shard_dir *d, struct stored_shard *f, bool lingers);
+/* Closes the retired files that nobody needs any more. */
+void shard_dir_sweep(struct shard_dir *d);
+
+void stored_shard_free(struct stored_shard *f);
+/* Takes a whole shard out of service, and logs that. */
+void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state, const char *fault);
+
+/* ---- shard_open.c ---- */
+/* Opens the file with that name and suffix, and judges it by its footer.  DFS_ENOTFOUND, DFS_ENOMEM.  Blocks. */
+int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
+/* Whether the manifest is of the directory's cluster or of a predecessor. */
+bool stored_shard_is_ours(const struct stored_shard *f);
+/* Records a change of the file that this server has made.  Blocks. */
+void stored_shard_note_change(struct stored_shard *f);
+/* Makes the table agree with the file of that name.  The caller holds names_lock.  DFS_ENOMEM. */
+int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
+
+/* ---- shard_scan.c ---- */
+/* Reviews all files, and removes what crashes and abandoned transfers have left.  Loader and maintenance; blocks. */
+void shard_dir_scan(struct shard_dir *d);
+
+/* ---- shard_verify.c ---- */
+/* Records whether a block is bad. */
+void stored_shard_mark_block(struct stored_shard *f, uint64_t block, bool bad);
+/* stored_shard_scrub() for the file with that suffix. */
+int stored_shard_verify(struct stored_shard *f, const char *suffix, struct shard_pace pace);
+
+/* ---- shard_intake.c; the caller holds names_lock ---- */
+/* Removes the temporary file of that name, unless it has been written to recently. */
+void shard_intake_expire(struct shard_dir *d, uint64_t set_id, uint32_t index);
+/* Forgets the new files that are idle, or with `all` every one that is not in use.  Returns whether none is left. */
+bool shard_intakes_close(struct shard_dir *d, bool all);
+
+/* ---- shard_retire.c; the caller holds names_lock ---- */
+/* Removes a listed shard and its file.  Blocks. */
+int stored_shard_dispose(struct stored_shard *f, enum shard_disposal disposal);
+
+#endif

@@ -1,0 +1,151 @@
+/* Opens a shard file, judges it by the footer of its manifest, and notices when another process changes it. */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/shards/shard_dir.h"
+
+#define FOREIGN_FAULT "belongs to another cluster"
+
+static uint64_t changed_ns_of(const struct stat *st)
+{
+    return (uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec;
+}
+
+bool stored_shard_is_ours(const struct stored_shard *f)
+{
+    struct disk_location *loc = f->dir->loc;
+
+    pthread_mutex_lock(&loc->lock);
+    struct cluster_mark own = loc->cluster;
+    pthread_mutex_unlock(&loc->lock);
+    return own.id[0] == '\0' || strcmp(own.id, f->manifest.cluster_id) == 0 || uuid_succeeds(own.id, f->manifest.cluster_id);
+}
+
+static int read_footer(struct stored_shard *f, const char *path)
+{
+    uint8_t footer[SHARD_FOOTER_BYTES];
+    struct shard_manifest m;
+    struct stat st;
+    int rc = disk_open(path, O_RDONLY | O_NONBLOCK, &f->fd); /* a FIFO must not block the loader */
+
+    if (rc == 0)
+        rc = disk_fstat(f->fd, &st);
+    if (rc != 0)
+        return rc;
+    f->ino = st.st_ino;
+    f->file_bytes = (uint64_t)st.st_size;
+    f->changed_ns = changed_ns_of(&st);
+    if (!S_ISREG(st.st_mode) || f->file_bytes < sizeof footer)
+        return DFS_ESHORT;
+    rc = disk_read(f->fd, footer, sizeof footer, f->file_bytes - sizeof footer, NULL);
+    if (rc == 0)
+        rc = shard_manifest_decode_footer(bytes_of(footer, sizeof footer), &m);
+    if (rc == 0)
+        f->manifest = m;
+    f->has_manifest = rc == 0;
+    return rc;
+}
+
+/* Returns what is wrong with the file, or NULL.  rc is the result of read_footer(). */
+static const char *judge(struct stored_shard *f, int rc)
+{
+    f->state = rc == DFS_EVERSION || (rc == 0 && !stored_shard_is_ours(f)) ? SHARD_FILE_FOREIGN : SHARD_FILE_DAMAGED;
+    if (f->state == SHARD_FILE_FOREIGN)
+        return rc == 0 ? FOREIGN_FAULT : "was written by a later release";
+    if (rc == DFS_ESHORT || rc == DFS_ECORRUPT)
+        return "is truncated or has a corrupt manifest";
+    f->unreadable = rc != 0;
+    if (rc != 0)
+        return "cannot be read";
+    if (f->manifest.set_id != f->set_id || f->manifest.shard != f->index)
+        return "contains another shard";
+    if (shard_file_bytes(&f->manifest.geometry) != f->file_bytes)
+        return "has the wrong length";
+    f->state = SHARD_FILE_WHOLE;
+    return NULL;
+}
+
+int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out)
+{
+    char path[SHARD_PATH_MAX];
+    struct stored_shard *f = malloc(sizeof *f);
+
+    if (f == NULL)
+        return DFS_ENOMEM;
+    *f = (struct stored_shard){.dir = d, .set_id = set_id, .index = index, .fd = -1};
+    int rc = read_footer(f, shard_path(d, set_id, index, suffix, path));
+    if (rc == DFS_ENOTFOUND) {
+        stored_shard_free(f);
+        return rc;
+    }
+    f->fault = judge(f, rc);
+    *out = f;
+    return 0;
+}
+
+void stored_shard_note_change(struct stored_shard *f)
+{
+    struct stat st;
+
+    if (disk_fstat(f->fd, &st) != 0)
+        return;
+    pthread_mutex_lock(&f->dir->lock);
+    f->changed_ns = changed_ns_of(&st);
+    pthread_mutex_unlock(&f->dir->lock);
+}
+
+static bool is_unchanged(struct stored_shard *f, const struct stat *st)
+{
+    pthread_mutex_lock(&f->dir->lock);
+    bool unchanged = st->st_ino == f->ino && (uint64_t)st->st_size == f->file_bytes && changed_ns_of(st) == f->changed_ns;
+    pthread_mutex_unlock(&f->dir->lock);
+    return unchanged;
+}
+
+/* Only the scrub can tell what has happened to the blocks of a file that has changed. */
+static int reopen(struct shard_dir *d, uint64_t set_id, uint32_t index, const struct stored_shard *former)
+{
+    char path[SHARD_PATH_MAX];
+    struct stored_shard *f;
+    int rc = stored_shard_open(d, set_id, index, "", &f);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (f->unreadable && former != NULL && former->unreadable) {
+        stored_shard_free(f);
+        return 0;
+    }
+    if (f->fault != NULL)
+        log_error("'%s' %s, and is not served", shard_path(d, set_id, index, "", path), f->fault);
+    if (d->loaded)
+        f->wanted_ms = clock_wall_ns() / 1000000;
+    return shard_dir_add(d, f);
+}
+
+int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index)
+{
+    char path[SHARD_PATH_MAX];
+    struct stored_shard *f = shard_dir_find(d, set_id, index);
+    struct stat st;
+
+    if (shard_dir_check(d) != 0)
+        return 0;
+    if (f == NULL || (f->unreadable && disk_stat(shard_path(d, set_id, index, "", path), &st) != DFS_ENOTFOUND))
+        return reopen(d, set_id, index, f);
+    int rc = disk_stat(shard_path(d, set_id, index, "", path), &st);
+    if (rc == DFS_ENOTFOUND && disk_location_verify(d->loc) == 0) {
+        log_error("'%s' has been removed by another process", path);
+        shard_dir_remove(d, f, false);
+    }
+    if (rc != 0)
+        return 0; /* the disk's monitor deals with errors */
+    if (!is_unchanged(f, &st))
+        return reopen(d, set_id, index, f);
+    if (f->has_manifest && !stored_shard_is_ours(f)) /* the directory has joined a cluster since the file was opened */
+        stored_shard_set_fault(f, SHARD_FILE_FOREIGN, FOREIGN_FAULT);
+    return 0;
+}

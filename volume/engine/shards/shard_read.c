@@ -1,0 +1,91 @@
+/* Reads ranges of a shard file.  The CRCs of the blocks are read from the file as well, so a shard needs no memory for them. */
+#include "needle/check.h"
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/shards/shard_dir.h"
+
+#define CRC_BYTES 4u
+#define BLOCKS_AT_ONCE 16u
+
+typedef int read_fn(struct stored_shard *f, void *buf, size_t n, uint64_t pos);
+
+static int read_cached(struct stored_shard *f, void *buf, size_t n, uint64_t pos)
+{
+    return disk_read_cached(f->fd, buf, n, pos);
+}
+
+static int read_waiting(struct stored_shard *f, void *buf, size_t n, uint64_t pos)
+{
+    struct disk_location *loc = f->dir->loc;
+    uint64_t began_ns = clock_mono_ns();
+    struct disk_call call = disk_call_begin(loc->monitor, DISK_IO_READ);
+    int rc = disk_call_end(call, disk_read(f->fd, buf, n, pos, NULL));
+    uint64_t took_ns = clock_mono_ns() - began_ns;
+
+    metric_observe_ns(&loc->read_seconds, took_ns);
+    if (took_ns > LOCATION_SLOW_READ_NS)
+        atomic_fetch_add_explicit(&loc->slow_reads, 1, memory_order_relaxed);
+    return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
+}
+
+static int read_verified(struct stored_shard *f, uint64_t offset, uint8_t *buf, size_t n, read_fn *read_at)
+{
+    const struct shard_geometry *g = &f->manifest.geometry;
+    uint8_t crcs[BLOCKS_AT_ONCE * CRC_BYTES];
+    size_t blocks = n / SHARD_BLOCK_BYTES;
+    int rc = read_at(f, buf, n, offset);
+
+    CHECK(offset % SHARD_BLOCK_BYTES == 0 && n % SHARD_BLOCK_BYTES == 0 && offset + n <= g->shard_bytes);
+    for (size_t i = 0; rc == 0 && i < blocks; i++) {
+        if (i % BLOCKS_AT_ONCE == 0)
+            rc = read_at(f, crcs, min_u64(blocks - i, BLOCKS_AT_ONCE) * CRC_BYTES,
+                         shard_block_crc_pos(g, f->index, offset / SHARD_BLOCK_BYTES + i));
+        if (rc == 0 && crc32c(0, buf + i * SHARD_BLOCK_BYTES, SHARD_BLOCK_BYTES) != be32_get(crcs + i % BLOCKS_AT_ONCE * CRC_BYTES))
+            rc = DFS_ECORRUPT;
+    }
+    return rc;
+}
+
+/* Finds out which blocks have caused an error.  A second try may well succeed, because it does not use the same cached pages. */
+static int read_block_by_block(struct stored_shard *f, uint64_t offset, uint8_t *buf, size_t n)
+{
+    int result = 0;
+
+    disk_drop_cache(f->fd, offset, n);
+    for (size_t at = 0; at < n; at += SHARD_BLOCK_BYTES) {
+        int rc = read_verified(f, offset + at, buf + at, SHARD_BLOCK_BYTES, read_waiting);
+
+        if (rc == DFS_ECORRUPT || rc == DFS_EIO)
+            stored_shard_mark_block(f, (offset + at) / SHARD_BLOCK_BYTES, true);
+        result = result != 0 ? result : rc;
+    }
+    return result;
+}
+
+int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify)
+{
+    int rc = shard_dir_check(f->dir);
+
+    if (rc != 0)
+        return rc;
+    if (!verify)
+        return read_waiting(f, buf, n, offset);
+    rc = read_verified(f, offset, buf, n, read_waiting);
+    return rc == DFS_ECORRUPT || rc == DFS_EIO ? read_block_by_block(f, offset, buf, n) : rc;
+}
+
+int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify)
+{
+    int rc = shard_dir_check(f->dir);
+
+    if (rc != 0)
+        return rc;
+    rc = verify ? read_verified(f, offset, buf, n, read_cached) : read_cached(f, buf, n, offset);
+    return rc == 0 ? 0 : DFS_EAGAIN;
+}
+
+struct work_pool *stored_shard_readers(struct stored_shard *f)
+{
+    return f->dir->loc->readers;
+}

@@ -1,0 +1,71 @@
+/* Compares dfs.shards with the table: at the start, and then in each round of maintenance. */
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/location_names.h"
+#include "volume/engine/shards/shard_dir.h"
+
+#define LOG_EVERY_MS 60000u
+
+static int review(struct shard_dir *d, uint64_t set_id, uint32_t index)
+{
+    pthread_mutex_lock(&d->names_lock);
+    int rc = shard_dir_review(d, set_id, index);
+    pthread_mutex_unlock(&d->names_lock);
+    return rc;
+}
+
+/* Files with other names are left alone. */
+static int visit(const char *name, void *arg)
+{
+    struct shard_dir *d = arg;
+    struct bytes base = bytes_str(name);
+    bool is_temporary = name_strip_suffix(bytes_str(name), SHARD_TEMP_SUFFIX, &base);
+    uint64_t set_id;
+    unsigned index;
+    int rc = 0;
+
+    if (shard_name_parse(base, &set_id, &index) != 0)
+        return 0;
+    pthread_mutex_lock(&d->names_lock);
+    if (is_temporary)
+        shard_intake_expire(d, set_id, index);
+    else if (shard_dir_find(d, set_id, index) == NULL)
+        rc = shard_dir_review(d, set_id, index);
+    pthread_mutex_unlock(&d->names_lock);
+    return rc;
+}
+
+static void review_known(struct shard_dir *d)
+{
+    struct shard_file_info *all;
+    uint32_t count;
+
+    if (store_shards_list(d->loc->store, d->loc->index, &all, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        (void)review(d, all[i].place.set_id, all[i].place.index);
+    free(all);
+}
+
+void shard_dir_scan(struct shard_dir *d)
+{
+    static struct log_gate rate;
+    char path[SHARD_PATH_MAX];
+    uint64_t skipped;
+
+    if (d->loc->shared->options.look_only || disk_location_is_released(d->loc))
+        return;
+    pthread_mutex_lock(&d->names_lock);
+    (void)shard_intakes_close(d, false);
+    shard_dir_sweep(d);
+    pthread_mutex_unlock(&d->names_lock);
+    review_known(d);
+    int rc = disk_list(shard_dir_path(d, path), visit, d);
+    if (rc != 0 && rc != DFS_ENOTFOUND && log_every(&rate, LOG_EVERY_MS, &skipped))
+        log_error("cannot list '%s': %s", path, dfs_err_text(rc));
+    /* After an error the shards count as missing: one bad disk must not hold back the reports about the others. */
+    if (!atomic_exchange(&d->loaded, true))
+        shard_dir_changed(d);
+}

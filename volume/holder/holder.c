@@ -1,0 +1,43 @@
+/* Creates and stops the holder. */
+#include "volume/holder/holder.h"
+
+#include <stdlib.h>
+
+#include "needle/err.h"
+#include "volume/holder/state.h"
+
+/* A commit has a thread for as long as it reads its shard back. */
+#define WORKERS_MAX 128u
+
+int holder_new(const struct holder_deps *deps, struct holder **out)
+{
+    struct holder *h = calloc(1, sizeof *h);
+
+    if (h == NULL)
+        return DFS_ENOMEM;
+    h->deps = *deps;
+    int rc = work_pool_new("vs-holder", 1, &h->dispatcher);
+    if (rc == 0)
+        rc = work_pool_new_growing("vs-holder-io", WORKERS_MAX, &h->workers);
+    if (rc != 0) {
+        holder_free(h);
+        return rc;
+    }
+    *out = h;
+    return 0;
+}
+
+void holder_stop(struct holder *h)
+{
+    if (h == NULL)
+        return;
+    work_pool_free(h->dispatcher);
+    work_pool_free(h->workers);
+    h->dispatcher = h->workers = NULL;
+}
+
+void holder_free(struct holder *h)
+{
+    holder_stop(h);
+    free(h);
+}

@@ -1,0 +1,108 @@
+/* Owns the resources of a request to the holder, and lets it wait for memory and for disks. */
+#include "volume/holder/request.h"
+
+#include "needle/check.h"
+#include "needle/err.h"
+
+static struct chunk_pool *chunks_of(const struct holder_request *q)
+{
+    return store_chunks(q->holder->deps.store);
+}
+
+static void on_close(struct http_req *r)
+{
+    struct holder_request *q = r->user;
+
+    stored_shard_unref(q->shard);
+    if (q->chunk != NULL)
+        chunk_put(chunks_of(q), q->chunk);
+}
+
+struct holder_request *holder_request_keep(const struct holder_request *parsed)
+{
+    struct holder_request *q = http_req_alloc(parsed->r, sizeof *q);
+
+    if (q == NULL) {
+        stored_shard_unref(parsed->shard);
+        holder_request_fail(parsed, DFS_ENOMEM);
+        return NULL;
+    }
+    *q = *parsed;
+    q->base.on_close = on_close;
+    q->r->user = q;
+    return q;
+}
+
+static void wake(struct holder_request *q)
+{
+    struct http_req *r = q->r;
+
+    if (!r->dead)
+        q->resume(q);
+    http_req_drop(r);
+}
+
+static void on_chunk(struct loop_msg *msg)
+{
+    wake(CONTAINER_OF(msg, struct holder_request, waiter.msg));
+}
+
+/* Clients of other servers wait for these requests, so they use the share that uploads cannot take. */
+int holder_request_get_chunk(struct holder_request *q)
+{
+    void *chunk = q->chunk;
+    int rc = chunk != NULL ? 0 : chunk_get(chunks_of(q), true, &chunk);
+
+    if (rc == 0)
+        q->chunk = chunk;
+    if (rc != DFS_EAGAIN)
+        return rc;
+    if (q->holder->workers == NULL)
+        return DFS_EUNAVAILABLE;
+    q->waiter = (struct chunk_waiter){.msg.run = on_chunk, .loop = q->r->loop, .privileged = true};
+    http_req_hold(q->r);
+    chunk_pool_wait(chunks_of(q), &q->waiter);
+    return rc;
+}
+
+static void run_work(struct work *w)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, work);
+
+    q->rc = q->run(q);
+}
+
+static void done_work(struct work *w)
+{
+    wake(CONTAINER_OF(w, struct holder_request, work));
+}
+
+static void run_dispatch(struct work *w)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, dispatch);
+
+    work_submit(q->holder->workers, &q->work);
+}
+
+int holder_request_work(struct holder_request *q, struct work_pool *pool, int (*run)(struct holder_request *q))
+{
+    if (q->holder->workers == NULL)
+        return DFS_EUNAVAILABLE;
+    q->run = run;
+    q->work = (struct work){.loop = q->r->loop, .run = run_work, .done = done_work};
+    q->dispatch = (struct work){.run = run_dispatch};
+    http_req_hold(q->r);
+    work_submit(pool != NULL ? pool : q->holder->dispatcher, pool != NULL ? &q->work : &q->dispatch);
+    return DFS_EAGAIN;
+}
+
+void holder_request_fail(const struct holder_request *q, int rc)
+{
+    char name[SHARD_NAME_MAX];
+
+    (void)shard_name_format(q->place.set_id, q->place.index, name);
+    if (rc == DFS_EDENIED)
+        vs_reply_error(q->r, 403, "shard %s belongs to another cluster", name);
+    else
+        vs_reply_error(q->r, http_status_from_err(rc), "shard %s: %s", name, dfs_err_text(rc));
+}
