@@ -43,6 +43,7 @@
 #include "volume/routes.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
+#include "volume/shards/shard_content.h"
 #include "volume/undelete/trash_calls.h"
 #include "volume/write/id_source.h"
 
@@ -74,6 +75,8 @@ struct volume_server {
     struct work_pool *fence_writer; /* waits for the disks, so it is not data.pool, which may have only one thread free */
     struct volume_lookup_asker *asker;
     struct sets *sets;
+    struct shard_client *shard_client;
+    struct shard_content shard_content;
     struct data_path data;
     struct legacy_watch *legacy;
     struct scrub *scrub;
@@ -281,6 +284,13 @@ static int new_holder(struct volume_server *s)
     return holder_new(&(struct holder_deps){&s->node, s->store}, &s->holder);
 }
 
+static int new_shard_client(struct volume_server *s)
+{
+    int rc = shard_client_new(&s->cluster_key, &s->data.metrics.shard_reads, &s->shard_client);
+    s->shard_content = (struct shard_content){s->sets, s->shard_client};
+    return rc;
+}
+
 static int new_background_work(struct volume_server *s)
 {
     struct auto_vacuum_deps vacuum = {&s->node, s->store, s->sets, s->budget};
@@ -376,6 +386,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = grpc_caller_new(TLS_GRPC_VOLUME_CLIENT, &s->caller);
     if (rc == 0)
         rc = new_sets(s);
+    if (rc == 0)
+        rc = new_shard_client(s);
     if (rc == 0)
         rc = volume_lookup_asker_new(s->control, s->data.pool, master_channel, s, &s->asker);
     if (rc == 0)
@@ -768,6 +780,7 @@ void volume_server_free(struct volume_server *s)
     atomic_store(&s->node.stopping, true);
     disks_stop(s->disks);
     budget_stop(s->budget);
+    shard_client_stop(s->shard_client);
     auto_vacuum_stop(s->auto_vacuum);
     in_flight_close(&s->data.uploads);
     in_flight_close(&s->data.downloads);
@@ -827,6 +840,7 @@ void volume_server_free(struct volume_server *s)
     repairer_free(s->repairer);
     auto_vacuum_free(s->auto_vacuum);
     budget_free(s->budget);
+    shard_client_free(s->shard_client);
     sets_free(s->sets);
     fence_free(s->fence);
     free(s);

@@ -77,6 +77,12 @@ static void put_failures(const struct server_metrics *m, struct text_buffer *out
     metric_put_counter(out, PREFIX "master_disconnections", "Lost heartbeat streams.", metric_value(&m->master_disconnections));
     metric_put_counter(out, "dfs_volume_fenced_calls_total", "Rejected calls from an older term or another cluster.",
                        metric_value(&m->fenced_calls));
+    metric_put_counter(out, "dfs_volume_shard_reconstructions_total", "Ranges of a shard that were computed from other shards.",
+                       metric_value(&m->shard_reads.reconstructed));
+    metric_put_counter(out, "dfs_volume_shard_hedges_total", "Reads of a shard that were given up because its holder was silent.",
+                       metric_value(&m->shard_reads.hedged));
+    metric_put_counter(out, "dfs_volume_shard_read_failures_total", "Reads for which too few shards were reachable or intact.",
+                       metric_value(&m->shard_reads.failed));
 }
 
 static void put_replication(const struct server_metrics *m, struct text_buffer *out)

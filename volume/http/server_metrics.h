@@ -26,6 +26,13 @@ enum replication_failure {
 
 struct data_path;
 
+/* Reads of shards, by clients and by workers. */
+struct shard_read_stats {
+    struct metric_counter reconstructed; /* ranges */
+    struct metric_counter hedged;        /* fetches that were given up because other shards responded first */
+    struct metric_counter failed;
+};
+
 struct server_metrics {
     struct metric_counter requests[SERVER_METRICS_METHODS][SERVER_METRICS_CODES];
     struct metric_histogram seconds[SERVER_METRICS_METHODS];
@@ -40,6 +47,7 @@ struct server_metrics {
     struct metric_counter read_failures, write_failures;
     struct metric_counter master_disconnections, fenced_calls;
     struct metric_counter bytes_in, bytes_out;
+    struct shard_read_stats shard_reads;
 };
 
 /* ns: from the first byte of the request to the response. */

@@ -7,7 +7,6 @@
 
 #include "volume/shards/shard_reader.h"
 
-struct sets;
 struct shard_client;
 
 /* The arguments are borrowed until shard_client_free(). DFS_ENOMEM. */
@@ -16,9 +15,6 @@ int shard_client_new(struct cluster_key *cluster_key, struct shard_read_stats *s
 void shard_client_stop(struct shard_client *c);
 /* After all callers have returned. NULL is allowed. */
 void shard_client_free(struct shard_client *c);
-
-/* The layout of a shard set that this server knows from the log. Any thread, loops included. DFS_EUNAVAILABLE: it is unknown. */
-int shard_layout_find(struct sets *sets, uint64_t id, struct shard_layout *out);
 
 /* Reads a range of any length into buf. range.shard may be SHARD_CONTENT. The flags and errors are those of `struct shard_read`. */
 int shard_client_read(struct shard_client *c, const struct shard_layout *layout, struct shard_range range, unsigned flags,

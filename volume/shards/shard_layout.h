@@ -1,4 +1,4 @@
-/* Where the shards of one shard set are, and how their bytes are fetched. Plain values; any thread. */
+/* Where the shards of one shard set are, and how their bytes are fetched. Any thread. */
 #ifndef DFS_VOLUME_SHARDS_SHARD_LAYOUT_H
 #define DFS_VOLUME_SHARDS_SHARD_LAYOUT_H
 
@@ -10,6 +10,8 @@
 
 #define SHARD_LAYOUT_MAX 32u /* shards, parity included */
 
+struct sets;
+struct shard_set_info;
 struct shard_transport;
 
 struct shard_layout {
@@ -45,5 +47,10 @@ struct shard_transport {
     /* The longest range of one shard that holds the content from `offset` on. NULL: the content is cut into k contiguous parts. */
     struct shard_range (*locate)(const struct shard_layout *layout, uint64_t offset);
 };
+
+/* The layout of a shard set that this server knows from the log. Does not block. DFS_EUNAVAILABLE: it is unknown. */
+int shard_layout_find(struct sets *sets, uint64_t id, struct shard_layout *out);
+/* The layout with the admitted holders of that shard set. */
+void shard_layout_of(const struct shard_set_info *set, struct shard_layout *out);
 
 #endif

@@ -5,14 +5,13 @@
 #ifndef DFS_VOLUME_SHARDS_SHARD_READER_H
 #define DFS_VOLUME_SHARDS_SHARD_READER_H
 
-#include <stdatomic.h>
-
 #include "needle/bytes.h"
 #include "net/http/cluster_key.h"
 #include "net/http/http_client.h"
+#include "volume/http/server_metrics.h"
 #include "volume/shards/shard_layout.h"
 
-#define SHARD_READ_MAX (4u << 20)
+#define SHARD_READ_MAX (8u << 20)
 /* In place of a shard's index: the offset refers to the content, and the range may cover several data shards. */
 #define SHARD_CONTENT UINT32_MAX
 
@@ -22,19 +21,12 @@ enum shard_read_flag {
     SHARD_RECONSTRUCTED = 4, /* never ask the shard's own holder */
 };
 
-/* Totals of all readers of a server. Any thread. */
-struct shard_read_stats {
-    _Atomic uint64_t reconstructed; /* ranges */
-    _Atomic uint64_t hedged;        /* times that a silent holder was not waited for */
-    _Atomic uint64_t failed;        /* reads */
-};
-
 struct shard_reader_options {
     struct loop *loop;
     struct cluster_key *cluster_key;
     struct shard_read_stats *stats;
     uint32_t hedge_ms;     /* the silence after which other shards are asked */
-    uint32_t stall_ms;     /* the silence after which a holder counts as failed */
+    uint32_t stall_ms;     /* the silence after which a holder counts as failed, and the longest wait for memory */
     uint64_t memory_bytes; /* for the inputs of reconstructions; those that do not fit wait, but one always runs */
 };
 
@@ -67,7 +59,7 @@ struct shard_read {
 };
 
 /* Starts a read, after releasing what `r` holds. The layout is copied. On success done() is called later, never inside this call.
- * DFS_ECORRUPT: the range is not inside the shard or the content. DFS_ENOMEM, DFS_ECANCELLED. */
+ * DFS_ECORRUPT: the range is not inside the shard or the content. Also the errors of done(). */
 int shard_read_start(struct shard_reader *s, const struct shard_layout *layout, struct shard_read *r);
 /* Frees the data, or cancels a read in progress without calling done(). */
 void shard_read_release(struct shard_read *r);

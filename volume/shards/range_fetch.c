@@ -1,0 +1,168 @@
+/* Fetches one range of one shard. The buffer is allocated when the response begins, so a silent holder takes no memory. */
+#include "volume/shards/range_fetch.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "volume/shards/holder_request.h"
+
+struct range_fetch {
+    struct range_fetch_request q; /* done is NULL after a cancellation */
+    struct shard_fetch io;
+    struct http_call *call; /* NULL with a transport */
+    uint64_t heard_ms;
+    uint64_t received_bytes;
+    uint64_t call_offset; /* in the range, where the present call began */
+    int refusal;          /* why the present response is of no use, or 0 */
+};
+
+static int call_holder(struct range_fetch *f);
+
+static void finish(struct range_fetch *f, int rc)
+{
+    struct range_fetch_request q = f->q;
+    uint8_t *data = f->io.buf;
+
+    free(f);
+    if (rc != 0 || q.done == NULL) {
+        free(data);
+        data = NULL;
+    }
+    if (q.done != NULL)
+        q.done(q.arg, q.range.shard, rc, data);
+}
+
+/* ---- from a holder ---- */
+
+static uint64_t missing_bytes(const struct range_fetch *f)
+{
+    return f->q.range.bytes - f->received_bytes;
+}
+
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    struct range_fetch *f = arg;
+
+    (void)call;
+    f->heard_ms = loop_now_ms(f->q.loop);
+    f->refusal = holder_status_error(head->status);
+    if (f->refusal == 0 && (!head->has_length || head->content_length != missing_bytes(f)))
+        f->refusal = DFS_EPROTO;
+    if (f->refusal == 0 && f->io.buf == NULL && (f->io.buf = malloc(f->q.range.bytes)) == NULL)
+        f->refusal = DFS_ENOMEM;
+}
+
+/* Lets the body be received in place. */
+static size_t offer_room(void *arg, void **p)
+{
+    struct range_fetch *f = arg;
+
+    if (f->refusal != 0)
+        return 0;
+    *p = f->io.buf + f->received_bytes;
+    return missing_bytes(f);
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct range_fetch *f = arg;
+
+    (void)call;
+    if (f->refusal != 0) /* the text of an error; dropping it keeps the connection */
+        return 0;
+    if (in.n > missing_bytes(f))
+        return DFS_EPROTO;
+    uint8_t *at = f->io.buf + f->received_bytes;
+    if ((const void *)in.p != at)
+        memcpy(at, in.p, in.n);
+    f->received_bytes += in.n;
+    f->heard_ms = loop_now_ms(f->q.loop);
+    return 0;
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct range_fetch *f = arg;
+
+    (void)call;
+    (void)status;
+    if (f->refusal != 0 || missing_bytes(f) == 0) {
+        finish(f, f->refusal);
+        return;
+    }
+    /* A holder that meets a corrupt block within a response can only close the connection. A request for the rest tells why. */
+    bool resumes = rc == DFS_ECLOSED && f->q.done != NULL && f->received_bytes > f->call_offset;
+    if (!resumes || call_holder(f) != 0)
+        finish(f, DFS_EUNAVAILABLE);
+}
+
+static int call_holder(struct range_fetch *f)
+{
+    static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
+    const struct range_fetch_request *q = &f->q;
+    char target[HOLDER_TARGET_MAX], key[CLUSTER_KEY_LINE_MAX];
+    struct http_call_request request = {
+        .addr = q->layout->holders[q->range.shard],
+        .method = HTTP_GET,
+        .target = holder_target(target, q->layout->id, q->range.shard, "?offset=%" PRIu64 "&length=%" PRIu64 "%s",
+                                q->range.offset + f->received_bytes, missing_bytes(f), q->verified ? "" : "&verify=0"),
+        .headers = bytes_str(cluster_key_line(q->cluster_key, key)),
+        .room = offer_room,
+        .multiplex = missing_bytes(f) <= RANGE_FETCH_MULTIPLEX_MAX,
+        .ops = &ops,
+        .arg = f,
+    };
+
+    f->call_offset = f->received_bytes;
+    f->refusal = DFS_EUNAVAILABLE; /* until a head has arrived */
+    return request.addr != NULL && http_call_start(q->http, &request, &f->call) == 0 ? 0 : DFS_EUNAVAILABLE;
+}
+
+/* ---- through a transport ---- */
+
+static void on_transport_done(struct shard_fetch *io, int rc)
+{
+    finish(CONTAINER_OF(io, struct range_fetch, io), rc);
+}
+
+static int call_transport(struct range_fetch *f)
+{
+    const struct range_fetch_request *q = &f->q;
+
+    f->io = (struct shard_fetch){.loop = q->loop, .range = q->range, .buf = malloc(q->range.bytes), .done = on_transport_done};
+    return f->io.buf != NULL ? q->layout->transport->start(q->layout, &f->io) : DFS_ENOMEM;
+}
+
+/* ---- the interface ---- */
+
+int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **out)
+{
+    struct range_fetch *f = malloc(sizeof *f);
+
+    if (f == NULL)
+        return DFS_ENOMEM;
+    *f = (struct range_fetch){.q = *q, .heard_ms = loop_now_ms(q->loop)};
+    int rc = q->layout->transport != NULL ? call_transport(f) : call_holder(f);
+    if (rc != 0) {
+        free(f->io.buf);
+        free(f);
+        return rc;
+    }
+    *out = f;
+    return 0;
+}
+
+uint64_t range_fetch_heard_ms(const struct range_fetch *f)
+{
+    return f->heard_ms;
+}
+
+void range_fetch_cancel(struct range_fetch *f)
+{
+    f->q.done = NULL;
+    if (f->call != NULL)
+        http_call_cancel(f->call);
+}

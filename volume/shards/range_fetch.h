@@ -1,0 +1,34 @@
+/* Fetches one range of one shard, from its holder or through the layout's transport. Internal. Loop thread. */
+#ifndef DFS_VOLUME_SHARDS_RANGE_FETCH_H
+#define DFS_VOLUME_SHARDS_RANGE_FETCH_H
+
+#include "net/http/cluster_key.h"
+#include "net/http/http_client.h"
+#include "volume/shards/shard_layout.h"
+
+/* A response with more data gets a connection of its own. */
+#define RANGE_FETCH_MULTIPLEX_MAX (16u << 10)
+
+struct range_fetch;
+
+struct range_fetch_request {
+    struct loop *loop;
+    struct http_client *http;
+    struct cluster_key *cluster_key;
+    const struct shard_layout *layout; /* must stay valid until the fetch has ended or is cancelled */
+    struct shard_range range;
+    bool verified;
+    /* Called once, and never inside range_fetch_start(). The fetch is freed by then. On success `data` is malloc'd, and is the
+     * callee's. The errors are those of holder_status_error(), and DFS_ENOMEM. */
+    void (*done)(void *arg, uint32_t shard, int rc, uint8_t *data);
+    void *arg;
+};
+
+/* The request is copied. DFS_EUNAVAILABLE, DFS_ENOMEM. */
+int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **out);
+/* The loop's time at the start, or when the last bytes arrived. */
+uint64_t range_fetch_heard_ms(const struct range_fetch *f);
+/* Gives the fetch up, without a call of done(). */
+void range_fetch_cancel(struct range_fetch *f);
+
+#endif
