@@ -18,6 +18,13 @@ static uint32_t extra_crc(const uint8_t *b)
     return crc32c(0, b + SUPERBLOCK_BYTES, AT_CRC - SUPERBLOCK_BYTES);
 }
 
+static bool has_coded_extra(struct bytes buf)
+{
+    const uint8_t *b = (const uint8_t *)buf.p;
+
+    return buf.n >= SUPERBLOCK_CODED_BYTES && be16_get(b + 6) == CODED_EXTRA_BYTES && be32_get(b + AT_CRC) == extra_crc(b);
+}
+
 static int decode_coded(struct bytes buf, struct superblock *sb)
 {
     const uint8_t *b = (const uint8_t *)buf.p;
@@ -27,7 +34,7 @@ static int decode_coded(struct bytes buf, struct superblock *sb)
     sb->version = NEEDLE_V3;
     sb->shard_set_id = be64_get(b + AT_SHARD_SET_ID);
     sb->table_bytes = be64_get(b + AT_TABLE_BYTES);
-    if (be32_get(b + AT_CRC) != extra_crc(b) || be32_get(b + AT_RESERVED) != 0 || sb->shard_set_id == 0 ||
+    if (!has_coded_extra(buf) || be32_get(b + AT_RESERVED) != 0 || sb->shard_set_id == 0 ||
         sb->table_bytes % SUPERBLOCK_STUB_BYTES != 0 || sb->table_bytes > TABLE_BYTES_MAX)
         return DFS_ECORRUPT;
     return 0;
@@ -54,6 +61,8 @@ int superblock_decode(struct bytes buf, struct superblock *out)
         rc = decode_coded(buf, &sb);
         if (rc != 0)
             return rc;
+    } else if (has_coded_extra(buf)) {
+        return DFS_ECORRUPT; /* the version byte is damaged, and the stubs must not be taken for records */
     }
     if (sb.version < NEEDLE_V1 || sb.version > NEEDLE_V3)
         return DFS_EVERSION;

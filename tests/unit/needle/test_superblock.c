@@ -80,6 +80,33 @@ static void round_trip(void **state)
     }
 }
 
+static void coded(void **state)
+{
+    struct superblock sb = {.version = NEEDLE_V3, .compact_revision = 2}, got;
+    uint8_t b[SUPERBLOCK_CODED_BYTES], expected[SUPERBLOCK_CODED_BYTES];
+
+    (void)state;
+    superblock_set_coded(&sb, 0x1122334455667788, 112);
+    superblock_encode_coded(&sb, b);
+    from_hex("83 00 0000 0002 0018 1122334455667788 0000000000000070 00000000", expected, sizeof expected);
+    be32_put(expected + 28, crc32c(0, expected + 8, 20));
+    assert_memory_equal(b, expected, sizeof b);
+    assert_int_equal(superblock_decode(bytes_of(b, sizeof b), &got), 0);
+    assert_true(got.version == NEEDLE_V3 && got.shard_set_id == sb.shard_set_id && superblock_end(&got) == 32 + 112);
+    assert_int_equal(superblock_decode(bytes_of(b, sizeof b - 1), &got), DFS_ESHORT);
+    for (size_t bit = 8 * 6; bit < 8 * sizeof b; bit++) {
+        b[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        assert_int_equal(superblock_decode(bytes_of(b, sizeof b), &got), bit < 8 * 8 ? DFS_EVERSION : DFS_ECORRUPT);
+        b[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    }
+    b[0] = NEEDLE_V3;
+    assert_int_equal(superblock_decode(bytes_of(b, sizeof b), &got), DFS_ECORRUPT);
+
+    superblock_set_coded(&sb, 0, 0);
+    superblock_encode(&sb, b);
+    assert_memory_equal(b, "\3\0\0\0\0\2\0\0", SUPERBLOCK_BYTES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -87,6 +114,7 @@ int main(void)
         cmocka_unit_test(extra_block),
         cmocka_unit_test(refused),
         cmocka_unit_test(round_trip),
+        cmocka_unit_test(coded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
