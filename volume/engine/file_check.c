@@ -12,7 +12,7 @@
  * skipped for a damaged volume, whose superblock may have been wrong when it was opened. */
 static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 {
-    uint8_t version = 0;
+    uint8_t version = 0, right[SUPERBLOCK_BYTES];
     int rc;
 
     if ((atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_DAMAGED) != 0)
@@ -20,7 +20,8 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
     rc = volume_gen_read_cached(g, &version, sizeof version, 0);
     if (rc == DFS_EAGAIN)
         rc = volume_gen_read(g, &version, sizeof version, 0);
-    return rc == 0 && version != g->version;
+    superblock_encode(&(struct superblock){.version = g->version, .shard_set_id = g->shard_set}, right);
+    return rc == 0 && version != right[0];
 }
 
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "needle/erasure/stub.h"
 #include "needle/fid.h"
 #include "needle/needle.h"
 #include "net/http/http_server.h"
@@ -56,6 +57,10 @@ struct needle_read {
     uint32_t data_crc;  /* unmasked, for the ETag */
     bool in_memory;
     struct bytes data;  /* in_memory */
+    /* The replica has only a stub. `needle` lacks name, type and pairs, and needle_read_piece() must not be called. */
+    bool coded;
+    uint64_t shard_set; /* coded */
+    struct stub stub;   /* coded */
     struct disk_waits waits; /* summed until the caller clears it */
 
     /* private */

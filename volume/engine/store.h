@@ -235,6 +235,7 @@ int store_mount(struct store *s, uint32_t volume_id);
 int store_configure(struct store *s, uint32_t volume_id, struct replica_placement rp);
 
 /* ---- vacuum (vacuum.c); blocks ---- */
+/* A coded replica has no garbage that a vacuum could free, and store_vacuum_compact() refuses it with DFS_EUNSUPPORTED. */
 int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio);
 /* What the end of a run told. */
 struct vacuum_outcome {

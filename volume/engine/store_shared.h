@@ -10,6 +10,7 @@
 
 #include "net/sys/loop.h"
 #include "volume/engine/append/write_cache.h"
+#include "volume/engine/coded/shard_source.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/store.h"
 
@@ -34,6 +35,7 @@ struct store_watcher {
 
 struct store_shared {
     struct store_options options; /* fixed */
+    struct shard_source shard_source; /* fixed once volumes are loaded; zeros if there is none */
     struct epoch *epoch;
     _Atomic uint64_t size_limit_bytes;
     atomic_bool preallocates;

@@ -352,8 +352,11 @@ void volume_set_no_write(struct volume *v, unsigned bits, const char *reason_fmt
 
 void volume_suspect(struct volume *v, uint64_t key)
 {
-    uint32_t bucket = digest_bucket_of(key);
+    volume_suspect_bucket(v, digest_bucket_of(key));
+}
 
+void volume_suspect_bucket(struct volume *v, uint32_t bucket)
+{
     atomic_fetch_or(&v->suspects[bucket / 64], 1ull << bucket % 64);
     atomic_fetch_add(&v->location->suspicions, 1);
 }
@@ -410,6 +413,8 @@ void volume_info_get(struct volume *v, struct volume_info *out)
         out->version = g->version;
         out->punched_bytes = atomic_load(&g->punch.punched_bytes);
         out->compact_revision = g->revision;
+        out->shard_set = g->shard_set;
+        out->stub_count = g->table_bytes / SUPERBLOCK_STUB_BYTES;
         out->memory_bytes = stats.memory_bytes + known_records_memory_bytes(&g->known);
         volume_gen_unref(g);
     }

@@ -90,6 +90,7 @@ struct volume_gen {
     struct writeback_file wb; /* writer and flusher */
     uint16_t revision;
     uint8_t version;
+    uint64_t shard_set, table_bytes; /* of a coded .dat, else 0: coded/stub_table.h */
     struct known_records known;
     struct header_cache headers;
     struct punch_state punch;
@@ -174,6 +175,7 @@ struct volume {
     char reason[256];     /* for /status and logs; of reason_bits, or a remark of the last opening when those are 0 */
     unsigned reason_bits;
     struct volume_move move; /* under the lock */
+    uint64_t conversion_shard_set; /* under the lock: `by_conversion` of coded/store_coded.h */
 };
 
 /* ---- volume.c ---- */
@@ -191,6 +193,12 @@ void volume_unref(struct volume *v); /* the last one frees; files are closed, ne
 
 /* Makes a generation of an open .dat and map; one without a map is never published. */
 int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t revision, uint64_t end, struct volume_gen **out);
+/* For a generation whose .dat has that superblock, before another thread sees it. */
+static inline void volume_gen_set_table(struct volume_gen *g, const struct superblock *sb)
+{
+    g->shard_set = sb->shard_set_id;
+    g->table_bytes = sb->table_bytes;
+}
 /* Installs g (its reference is taken), retiring the old one.  Loader or writer thread. */
 void volume_publish(struct volume *v, struct volume_gen *g);
 struct volume_gen *volume_gen_ref(struct volume *v); /* NULL when there is none; any thread */
@@ -250,6 +258,8 @@ void volume_clear_no_write(struct volume *v, unsigned bits);
 
 /* The record of that key is corrupt or cannot be read: scrub is to look at it.  Any thread. */
 void volume_suspect(struct volume *v, uint64_t key);
+/* The same for some record in that digest bucket. */
+void volume_suspect_bucket(struct volume *v, uint32_t bucket);
 
 /* Sets both of its modification times to now; any thread. */
 void volume_note_write(struct volume *v);

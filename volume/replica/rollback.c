@@ -9,6 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/store_replica.h"
 #include "volume/replica/replica_call.h"
 
@@ -288,9 +289,34 @@ static void read_back(struct replicated_write *w, int rc)
     rollback_all(w);
 }
 
+static void run_fetch_back(struct work *work)
+{
+    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
+    struct needle_read *before = &w->before;
+    w->local_rc = store_read_stub_record(w->l->data->store, before->shard_set, &before->stub, w->before_copy);
+    if (w->local_rc == 0)
+        w->local_rc = needle_decode(NEEDLE_V3, bytes_of(w->before_copy, w->before_bytes), &before->needle, &before->data);
+}
+
+static void done_fetch_back(struct work *work)
+{
+    struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
+    if (w->local_rc != 0)
+        give_up_before(w, "the shards cannot supply it");
+    else
+        rollback_all(w);
+}
+
+/* The record of a stub is fetched only now, so that a write that succeeds needs no shard. */
+static void fetch_back(struct replicated_write *w)
+{
+    w->work = (struct work){.loop = w->l->loop, .run = run_fetch_back, .done = done_fetch_back};
+    work_submit(w->l->data->pool, &w->work);
+}
+
 void rollback(struct replicated_write *w, void (*done)(struct replicated_write *w, int rc))
 {
-    uint64_t n = w->before.needle.data_bytes;
+    uint64_t n = w->had_before && w->before.coded ? stub_record_bytes(&w->before.stub) : w->before.needle.data_bytes;
     w->step_done = done;
     w->tried.of_delete = w->is_delete;
     w->tried.before_ns = w->had_before ? w->before.needle.append_at_ns : 0;
@@ -334,6 +360,10 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
     w->before_copy = malloc(n);
     if (w->before_copy == NULL) {
         give_up_before(w, "out of memory");
+        return;
+    }
+    if (w->before.coded) {
+        fetch_back(w);
         return;
     }
     w->before.done = on_read_back;

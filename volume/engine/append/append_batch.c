@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
@@ -316,7 +317,8 @@ static int outcome_of(const struct needle_write *w)
 /* The same is there.  It may not be on the disk yet, if it was written in a weaker mode. */
 static void take_unchanged(struct append_batch *b, struct needle_write *w, uint64_t time_ns)
 {
-    uint64_t end = needle_offset_bytes(w->old.value.offset) + needle_record_bytes(b->gen->version, w->old.value.size);
+    struct idx_row old = {w->fid.key, w->old.value.offset, w->old.value.size};
+    uint64_t end = needle_offset_bytes(old.offset) + entry_disk_bytes(b->gen->version, b->gen->table_bytes, &old);
 
     w->unchanged = true;
     w->stamped_ns = time_ns;

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 
@@ -88,6 +89,22 @@ static int read_old_stamp(struct needle_old *old, const struct volume_gen *g, bo
     return 0;
 }
 
+static int read_old_stub(struct needle_write *w, const struct volume_gen *g, bool cached)
+{
+    struct needle_old *old = &w->old;
+    struct stub stub;
+    int rc = volume_gen_read_stub(g, &(struct idx_row){w->fid.key, old->value.offset, old->value.size}, cached, &stub);
+
+    if (rc != 0)
+        return rc;
+    old->cookie = stub.cookie;
+    old->checksum = stub.checksum;
+    old->append_at_ns = stub.append_at_ns;
+    old->damaged = false;
+    old->live = true;
+    return 0;
+}
+
 int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, const struct needle_value *value, bool cached)
 {
     uint8_t head[NEEDLE_HEADER_BYTES];
@@ -98,6 +115,8 @@ int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, co
     int rc;
 
     w->old = (struct needle_old){.value = *value, .revision = g->revision, .damaged = true};
+    if (volume_gen_has_stub(g, value->offset))
+        return read_old_stub(w, g, cached);
     if (pos + needle_record_bytes(g->version, value->size) > end)
         return DFS_ECORRUPT;
     rc = volume_gen_read_either(g, head, sizeof head, pos, cached);
@@ -224,7 +243,7 @@ static void run_old(struct work *work)
         rc = 0, w->old.live = true, w->old.cookie = w->fid.cookie; /* a repair may replace what nobody can read */
     if (rc == 0)
         rc = needle_write_check_cookie(w);
-    if (rc == 0 && may_be_same(w, &value))
+    if (rc == 0 && may_be_same(w, &value) && !volume_gen_has_stub(w->gen, value.offset))
         w->old.same = is_same(w, needle_offset_bytes(value.offset));
     volume_gen_unref(w->gen);
     w->gen = NULL;

@@ -18,7 +18,7 @@ struct vacuum_outcome;
 /* ---- the shard sets that a replica uses; 0 = none ---- */
 struct shard_set_uses {
     uint64_t by_superblock;
-    uint64_t by_conversion; /* the target of a running conversion */
+    uint64_t by_conversion; /* the target of a running conversion; after an interrupted swap, what the former files name */
 };
 /* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
  * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
@@ -33,6 +33,10 @@ int raw_read_stub(struct raw_volume *r, const struct idx_row *row, struct stub *
  * from the shards if the entry points at a stub. The record's own checksum is not verified. Several threads may call this at once.
  * DFS_EINVAL: the range is not inside the record. */
 int raw_read_record(struct raw_volume *r, const struct idx_row *row, uint64_t offset, size_t n, void *out);
+
+/* ---- the record of a stub that needle_read_start() has returned ---- */
+/* Reads all stub_record_bytes() of it from the shards, and checks them against the stub. */
+int store_read_stub_record(struct store *s, uint64_t shard_set, const struct stub *stub, void *out);
 
 /* ---- conversion ---- */
 typedef int conversion_use_fn(void *arg, struct bytes record);

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_import.h"
 #include "volume/engine/location/location_names.h"
@@ -234,7 +235,6 @@ static uint64_t last_ns_of_rows(const char *base, struct dat_scan *scan)
 static struct progress progress_of(const struct volume *v)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    uint8_t head[SUPERBLOCK_BYTES];
     struct volume_checkpoint ckp;
     struct progress p = {0};
     struct superblock sb;
@@ -250,8 +250,8 @@ static struct progress progress_of(const struct volume *v)
     if (rc == 0)
         rc = disk_size(fd, &p.dat_bytes);
     if (rc == 0)
-        rc = disk_read(fd, head, sizeof head, 0, NULL);
-    if (rc == 0 && superblock_decode(bytes_of(head, sizeof head), &sb) != 0)
+        rc = superblock_read(fd, &sb);
+    if (rc == DFS_EVERSION || rc == DFS_ECORRUPT)
         rc = DFS_ESHORT; /* no volume, as if it were cut */
     if (rc == 0)
         rc = dat_scan_init(&scan, fd, sb.version, p.dat_bytes);
@@ -260,7 +260,7 @@ static struct progress progress_of(const struct volume *v)
         p.revision = sb.compact_revision;
         rc = volume_checkpoint_read(v->base, &ckp);
         p.served = rc != DFS_ENOTFOUND;
-        if (dat_scan_header(&scan, superblock_end(&sb), &p.first) != 0)
+        if (superblock_is_coded(&sb) || dat_scan_header(&scan, superblock_end(&sb), &p.first) != 0)
             p.first = (struct needle_header){0};
         p.last_ns = last_ns_of_rows(v->base, &scan);
         if (rc == 0 && ckp.revision == p.revision && ckp.last_append_ns > p.last_ns)

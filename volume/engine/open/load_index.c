@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/vacuum/vacuum.h"
@@ -64,8 +65,8 @@ static int is_filler_row(struct load *l, const struct idx_row *row, bool *filler
 
 int load_apply(struct load *l, const struct idx_row *row)
 {
-    bool filler = false;
-    int rc = row->key == 0 && row->offset.units8 != 0 ? is_filler_row(l, row, &filler) : 0;
+    bool filler = stub_entry_is_void(l->sb.table_bytes, row);
+    int rc = !filler && row->key == 0 && row->offset.units8 != 0 ? is_filler_row(l, row, &filler) : 0;
 
     if (rc != 0 || filler)
         return rc;

@@ -10,6 +10,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/repair_ids.h"
 
 /* The least that a disk writes as a whole. */
@@ -107,6 +108,10 @@ static int on_row(struct load *l, const struct idx_row *row, void *arg)
     int rc;
 
     c->pos += idx_row_bytes(l->width);
+    if (stub_table_has(l->sb.table_bytes, row->offset)) { /* load_table_entries() supplies these */
+        r->changed |= c->pos > stub_table_count(&l->sb) * idx_row_bytes(l->width);
+        return 0;
+    }
     /* Without a place a row can only delete, and nobody deletes with a size. */
     if (is_zeros(row) ||
         (row->offset.units8 == 0 && (row->key == 0 || (row->size != 0 && row->size != IDX_SIZE_TOMBSTONE)))) {

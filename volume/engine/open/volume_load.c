@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
@@ -50,6 +51,20 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     return disk_open(path, O_RDONLY, fd);
 }
 
+/* Without the one bit that marks it as coded, the table would be taken for damaged records, and cut off. */
+static bool has_lost_coded_mark(const struct load *l)
+{
+    uint8_t head[SUPERBLOCK_CODED_BYTES];
+    struct superblock coded = l->sb;
+
+    if (superblock_is_coded(&l->sb) || l->sb.extra_bytes != sizeof head - SUPERBLOCK_BYTES ||
+        disk_read(l->fd, head, sizeof head, 0, NULL) != 0)
+        return false;
+    coded.shard_set_id = UINT64_MAX;
+    superblock_encode(&coded, head);
+    return superblock_decode(bytes_of(head, sizeof head), &coded) == 0;
+}
+
 static int read_superblock(struct load *l)
 {
     uint8_t head[SUPERBLOCK_BYTES];
@@ -63,14 +78,17 @@ static int read_superblock(struct load *l)
         return load_broken(l, rc, "cannot read '%s.dat': %s", l->v->base, strerror(errno));
     if (memcmp(head, zeros, sizeof head) == 0)
         return load_broken(l, DFS_ECORRUPT, "the superblock of '%s.dat' is zeros", l->v->base);
-    rc = superblock_decode(bytes_of(head, sizeof head), &l->sb);
+    rc = superblock_read(l->fd, &l->sb);
+    if (rc == 0 && has_lost_coded_mark(l))
+        rc = DFS_ECORRUPT;
     if (rc == DFS_EVERSION)
         return load_broken(l, rc, "'%s.dat' has unknown version %u", l->v->base, head[0]);
     if (rc != 0)
         return load_broken(l, rc, "the superblock of '%s.dat' is damaged", l->v->base);
     l->first_pos = superblock_end(&l->sb);
     if (l->first_pos > l->dat_bytes)
-        return load_broken(l, DFS_ECORRUPT, "'%s.dat' ends inside its superblock", l->v->base);
+        return load_broken(l, DFS_ECORRUPT, "'%s.dat' ends inside its %s", l->v->base,
+                           superblock_is_coded(&l->sb) ? "table of stubs" : "superblock");
     return 0;
 }
 
@@ -302,6 +320,7 @@ static int publish(struct load *l)
     rc = volume_gen_new(v, l->fd, l->map, l->sb.compact_revision, l->dat_bytes, &g);
     if (rc != 0)
         return rc;
+    volume_gen_set_table(g, &l->sb);
     l->fd = -1; /* the generation's now */
     l->map = NULL;
     load_digest_state(l, g);
@@ -377,7 +396,7 @@ static void doubt_version(struct load *l)
     uint8_t said = l->sb.version, other = l->vif.version;
     bool damaged;
 
-    if (other == said || other < NEEDLE_V1 || other > NEEDLE_V3 || l->dat_bytes == l->first_pos)
+    if (other == said || other < NEEDLE_V1 || other > NEEDLE_V3 || l->dat_bytes == l->first_pos || superblock_is_coded(&l->sb))
         return;
     damaged = version_score(l, other) > version_score(l, said);
     l->scan.version = damaged ? other : said;

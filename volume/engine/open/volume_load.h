@@ -42,7 +42,7 @@ struct load {
     bool map_doubtful;       /* leveldb: a flush had failed, so its files may lack something, too */
     struct superblock sb;
     struct volume_vif vif;
-    uint64_t first_pos;      /* end of the superblock */
+    uint64_t first_pos;      /* end of the superblock, and of the table of stubs */
     uint64_t dat_bytes;      /* shrinks when a torn tail is cut */
     uint64_t modified_s;
     uint64_t preallocated_bytes;
@@ -95,6 +95,11 @@ int load_each_row(struct load *l, uint64_t from, uint64_t to, int (*fn)(struct l
 
 /* Row number i of the file, were its rows of that width. */
 int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row);
+
+/* ---- load_table.c ---- */
+/* Calls fn, which may be NULL, with the right index entry of each stub, and sets *differs if the .idx does not begin with those.
+ * It raises last_append_ns to the time of the newest stub.  fn's non-zero return ends it and is returned. */
+int load_table_entries(struct load *l, int (*fn)(struct load *l, const struct idx_row *row, void *arg), void *arg, bool *differs);
 
 /* ---- load_flush.c ---- */
 /* What was found is on the disk, or it is not written to (unflushed).  Before anything of it is read.  DFS_ENOMEM. */

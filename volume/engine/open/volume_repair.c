@@ -18,6 +18,7 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/repair_rows.h"
 #include "volume/engine/open/volume_load.h"
@@ -461,6 +462,14 @@ static int keep_torn(struct repair *p)
     return FILE_CHANGED;
 }
 
+static int write_table_entry(struct load *l, const struct idx_row *row, void *arg)
+{
+    struct repair *p = arg;
+
+    (void)l;
+    return idx_rewrite_row(&p->out, row);
+}
+
 static int start_writing(struct repair *p)
 {
     struct load *l = p->load;
@@ -468,9 +477,8 @@ static int start_writing(struct repair *p)
     if (!l->can_write || idx_rewrite_open(l, &p->out) != 0)
         return 0;
     p->writing = true;
-    if (!load_has_ckp(l))
-        return 0;
-    if (idx_rewrite_prefix(&p->out, l->ckp.idx_bytes) != 0) {
+    if (load_has_ckp(l) ? idx_rewrite_prefix(&p->out, l->ckp.idx_bytes) != 0
+                        : load_table_entries(l, write_table_entry, p, &p->rows.changed) != 0) {
         idx_rewrite_discard(&p->out);
         p->writing = false;
     }
@@ -532,8 +540,9 @@ static int rebuild(struct repair *p)
 
     if (rc == 0)
         rc = load_new_map(l, true);
-    if (rc == 0 && load_has_ckp(l))
-        rc = load_each_row(l, 0, l->ckp.idx_bytes, load_apply_row, NULL);
+    if (rc == 0)
+        rc = load_has_ckp(l) ? load_each_row(l, 0, l->ckp.idx_bytes, load_apply_row, NULL)
+                             : load_table_entries(l, load_apply_row, NULL, &p->rows.changed);
     if (rc == 0)
         rc = apply_rows(p);
     if (rc == 0)
@@ -568,6 +577,16 @@ static void note_last_time(const struct repair *p)
         l->last_append_ns = max_u64(l->last_append_ns, l->ckp.last_append_ns);
 }
 
+static size_t make_tombstone_of_stub(struct load *l, const struct idx_row *row, uint8_t out[NEEDLE_TOMBSTONE_MAX])
+{
+    struct stub stub;
+
+    if (stub_read_entry(l->fd, l->sb.shard_set_id, row, &stub) != 0)
+        return 0;
+    return needle_encode_tombstone(l->sb.version, &(struct needle_header){stub.cookie, stub.key, stub.body_bytes}, stub.checksum,
+                                   stub.append_at_ns + 1, out);
+}
+
 /* Returns its length; 0: the key is not deleted, or its record cannot be read.  The time is the earliest that the tombstone can
  * have had: a later one might win against a peer's later file. */
 static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TOMBSTONE_MAX])
@@ -578,6 +597,8 @@ static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TO
 
     if (needle_map_get(l->map, key, &victim) != 0 || !victim.deleted)
         return 0;
+    if (stub_table_has(l->sb.table_bytes, victim.offset))
+        return make_tombstone_of_stub(l, &(struct idx_row){key, victim.offset, victim.size}, out);
     uint64_t pos = needle_offset_bytes(victim.offset), time_ns = dat_scan_time(&l->scan, pos, victim.size);
     if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !append_time_is_plausible(time_ns, clock_wall_ns()) ||
         disk_read(l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, NULL) != 0)

@@ -8,6 +8,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/volume_load.h"
 
 /* Rows whose records stand in the last so many bytes are compared with them when no checkpoint speaks for them. */
@@ -18,6 +19,7 @@ struct straight {
     uint64_t row;      /* number of the next row */
     uint64_t expected; /* where its record must begin */
     uint64_t trusted;  /* rows that need no check */
+    uint64_t stubs;    /* rows of the table of stubs, which are not checked here either */
     struct idx_row last; /* whose record stands last; no place: none */
 };
 
@@ -62,11 +64,14 @@ static int straight_row(struct load *l, const struct idx_row *row, void *arg)
 
     if (s->row++ < s->trusted) {
         if (s->row == s->trusted) {
-            s->last = *row;
+            if (s->row > s->stubs)
+                s->last = *row;
             s->expected = l->ckp.dat_bytes;
         }
         return in_map ? 0 : load_apply(l, row);
     }
+    if (s->row <= s->stubs)
+        return in_map ? 0 : load_apply(l, row);
     if (pos != 0) {
         bool agrees = true;
         int rc;
@@ -105,7 +110,7 @@ static int check_last(struct load *l, const struct straight *s, bool *good)
         return rc;
     /* A whole record that its row describes was not torn, whatever its checksum says: that comes out when it is read. */
     *good = (item.kind == NEEDLE_SCAN_RECORD || item.kind == NEEDLE_SCAN_BAD_DATA) && idx_row_agrees(&s->last, &item.header);
-    l->last_append_ns = dat_scan_time(&l->scan, pos, item.header.size);
+    l->last_append_ns = max_u64(l->last_append_ns, dat_scan_time(&l->scan, pos, item.header.size));
     return 0;
 }
 
@@ -126,6 +131,11 @@ int load_crc_of_idx(struct load *l, uint64_t from, uint64_t to, uint32_t *crc)
     return rc;
 }
 
+static uint64_t end_of_record(const struct load *l, const struct idx_row *row)
+{
+    return needle_offset_bytes(row->offset) + entry_disk_bytes(l->sb.version, l->sb.table_bytes, row);
+}
+
 /* Where the record of the last row ends: behind it may be zeros, which are no records to look at. */
 static uint64_t end_of_rows(struct load *l)
 {
@@ -135,7 +145,7 @@ static uint64_t end_of_rows(struct load *l)
 
     if (n == 0 || l->idx_bytes < n || load_row_at(l, l->width, l->idx_bytes / n - 1, &row) != 0 || row.offset.units8 == 0)
         return l->dat_bytes;
-    end = needle_offset_bytes(row.offset) + needle_record_bytes(l->sb.version, idx_row_deletes(&row) ? 0 : row.size);
+    end = end_of_record(l, &row);
     return end < l->dat_bytes ? end : l->dat_bytes;
 }
 
@@ -205,7 +215,8 @@ static int read_checkpoint(struct load *l)
         return 0;
     if (c.damaged || c.revision != l->sb.compact_revision || c.version != l->sb.version || c.offset_width != l->width ||
         c.idx_bytes > l->idx_bytes || c.idx_bytes % idx_row_bytes(l->width) != 0 || c.dat_bytes > l->dat_bytes ||
-        c.dat_bytes < l->first_pos || (c.idx_bytes == 0 && c.dat_bytes != l->first_pos))
+        c.dat_bytes < l->first_pos || (c.idx_bytes == 0 && c.dat_bytes != l->first_pos) ||
+        c.idx_bytes / idx_row_bytes(l->width) < stub_table_count(&l->sb))
         return 0;
     rc = load_crc_of_idx(l, 0, c.idx_bytes, &crc);
     if (rc == 0 && crc != c.idx_crc)
@@ -214,7 +225,10 @@ static int read_checkpoint(struct load *l)
         return rc;
     if (c.idx_bytes > 0) {
         rc = load_row_at(l, l->width, c.idx_bytes / idx_row_bytes(l->width) - 1, &row);
-        if (rc == 0 && row.offset.units8 != 0) {
+        if (rc == 0 && stub_table_has(l->sb.table_bytes, row.offset)) {
+            if (stub_read_entry(l->fd, l->sb.shard_set_id, &row, &(struct stub){0}) != 0)
+                return 0;
+        } else if (rc == 0 && row.offset.units8 != 0) {
             rc = dat_scan_peek(&l->scan, needle_offset_bytes(row.offset), l->dat_bytes, &item);
             if (rc == 0 && (item.kind == NEEDLE_SCAN_GARBAGE || item.kind == NEEDLE_SCAN_ZEROS ||
                             !idx_row_agrees(&row, &item.header)))
@@ -244,11 +258,6 @@ struct ahead {
     uint64_t keys[ROWS_AHEAD_MAX]; /* 0 where it deletes: the row still does */
     bool older[ROWS_AHEAD_MAX];    /* there is a version before, which would come back */
 };
-
-static uint64_t end_of_record(const struct load *l, const struct idx_row *row)
-{
-    return needle_offset_bytes(row->offset) + needle_record_bytes(l->sb.version, idx_row_deletes(row) ? 0 : row->size);
-}
 
 static int find_ahead(struct load *l, const struct idx_row *row, void *arg)
 {
@@ -397,8 +406,8 @@ static int cut_zeros(struct load *l, const struct straight *s)
 
 static int go_straight(struct load *l, bool *straight)
 {
-    struct straight s = {.expected = l->first_pos};
-    bool good;
+    struct straight s = {.expected = l->first_pos, .stubs = stub_table_count(&l->sb)};
+    bool good, table_differs = false;
     int batch_rc, rc = read_checkpoint(l);
 
     *straight = false;
@@ -414,6 +423,9 @@ static int go_straight(struct load *l, bool *straight)
     s.trusted = load_has_ckp(l) ? l->ckp.idx_bytes / idx_row_bytes(l->width) : 0;
     if (l->width != l->width_out || l->idx_bytes % idx_row_bytes(l->width) != 0)
         return 0;
+    rc = load_has_ckp(l) ? 0 : load_table_entries(l, NULL, NULL, &table_differs);
+    if (rc != 0 || table_differs)
+        return rc;
     needle_map_begin(l->map);
     rc = load_each_row(l, 0, l->idx_bytes, straight_row, &s);
     batch_rc = needle_map_commit(l->map, NULL);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/store_internal.h"
@@ -125,7 +126,7 @@ static int check_records(struct arrival *a, const struct volume_vif *vif)
 
 int arrival_verify(struct arrival *a)
 {
-    char head[SUPERBLOCK_BYTES], path[PATH_BYTES];
+    char path[PATH_BYTES];
     struct volume_vif vif;
     int rc = 0;
 
@@ -133,8 +134,7 @@ int arrival_verify(struct arrival *a)
         rc = disk_sync(a->fd[i]);
     if (rc != 0)
         return rc;
-    if (disk_read(a->fd[ARRIVAL_DAT], head, sizeof head, 0, NULL) != 0 ||
-        superblock_decode(bytes_of(head, sizeof head), &a->volume->sb) != 0)
+    if (superblock_read(a->fd[ARRIVAL_DAT], &a->volume->sb) != 0)
         return reject(a, DFS_ECORRUPT, "its .dat has no valid superblock");
     if (volume_vif_read(volume_path(a->volume, arriving_suffixes[ARRIVAL_VIF], path), &vif) != 0)
         return reject(a, DFS_ECORRUPT, "its .vif cannot be read");

@@ -3,6 +3,7 @@
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
 
@@ -11,6 +12,7 @@
 struct pass {
     struct index_check *check;
     struct dat_scan scan;
+    struct superblock sb;       /* zeros if the .dat has none */
     struct needle_map *punched; /* records with a hole, which are corrupt unless a later entry has their key */
 };
 
@@ -34,6 +36,24 @@ int idx_file_each(int fd, unsigned width, uint64_t from, uint64_t to, int (*fn)(
     return rc;
 }
 
+/* No earlier entry has the key of a stub. */
+static int check_stub(struct pass *p, const struct idx_row *row)
+{
+    struct index_check *k = p->check;
+    struct stub stub;
+    int rc = stub_read_entry(k->dat_fd, p->sb.shard_set_id, row, &stub);
+
+    if (rc == 0) {
+        k->last_pos = needle_offset_bytes(row->offset);
+        k->last_ns = max_u64(k->last_ns, stub.append_at_ns);
+    }
+    if (rc != DFS_ECORRUPT)
+        return rc;
+    if (!stub_entry_is_void(p->sb.table_bytes, row))
+        k->bad_keys[k->bad_count++] = row->key;
+    return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
+}
+
 static int check_entry(void *arg, const struct idx_row *row)
 {
     struct pass *p = arg;
@@ -43,6 +63,8 @@ static int check_entry(void *arg, const struct idx_row *row)
 
     if (k->cancelled(k->arg))
         return DFS_ECANCELLED;
+    if (stub_table_has(p->sb.table_bytes, row->offset))
+        return check_stub(p, row);
     int rc = pos > 0 && pos < k->dat_bytes ? dat_scan_step(&p->scan, pos, k->dat_bytes, &item) : 0;
     for (uint32_t i = 0; i < k->bad_count; i++)
         if (k->bad_keys[i] == row->key)
@@ -96,6 +118,7 @@ int index_check_run(struct index_check *k)
     struct pass p = {.check = k};
     int rc = dat_scan_init(&p.scan, k->dat_fd, k->version, k->dat_bytes);
 
+    (void)superblock_read(k->dat_fd, &p.sb);
     if (rc == 0)
         rc = check_entries(&p, k->width != 0 ? k->width : 4);
     if (rc == DFS_ECORRUPT && k->width == 0)

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/sys/memory.h"
+#include "volume/engine/coded/stub_table.h"
 
 /* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
@@ -136,8 +137,8 @@ int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint
     return count_result(g, disk_read_cached(g->fd, buf, n, pos), true);
 }
 
-int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
-                           struct needle *n)
+static int read_record_ends(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
+                            struct needle *n)
 {
     uint64_t pos = needle_offset_bytes(row->offset), bytes = needle_record_bytes(g->version, row->size), trail_at;
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
@@ -157,4 +158,18 @@ int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row
     if (rc != 0)
         return rc;
     return needle_decode_split(g->version, in, bytes_of((const char *)trail, (size_t)(bytes - trail_at)), n);
+}
+
+int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
+                           struct needle *n)
+{
+    struct stub stub;
+
+    if (!volume_gen_has_stub(g, row->offset))
+        return read_record_ends(g, row, trail, n);
+    int rc = volume_gen_read_stub(g, row, false, &stub);
+
+    if (rc == 0)
+        *n = stub_needle(&stub);
+    return rc;
 }

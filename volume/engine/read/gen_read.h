@@ -32,7 +32,8 @@ static inline int volume_gen_read_either(const struct volume_gen *g, void *buf, 
 {
     return cached ? volume_gen_read_cached(g, buf, n, pos) : volume_gen_read(g, buf, n, pos);
 }
-/* Reads the needle of an index entry, without its data. Its views point into `trail`. DFS_ECORRUPT if the needle is not there. */
+/* Reads the needle of an index entry, without its data. Its views point into `trail`. DFS_ECORRUPT if the needle is not there.
+ * A stub has no name, type or pairs. */
 int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
                            struct needle *n);
 /* Call this before writing or truncating at pos: if pos is inside a page, the kernel reads the rest of the page from the disk. */

@@ -13,6 +13,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
@@ -97,7 +98,10 @@ static int locate(struct needle_read *r, const struct volume_gen *g)
     if (r->value.deleted && !r->read_deleted)
         return DFS_ENOTFOUND;
     r->pos = needle_offset_bytes(r->value.offset);
-    r->record_bytes = needle_record_bytes(g->version, r->value.size);
+    r->coded = volume_gen_has_stub(g, r->value.offset);
+    r->record_bytes = r->coded ? STUB_BYTES : needle_record_bytes(g->version, r->value.size);
+    if (r->coded)
+        r->range.bytes = 0;
     if (r->pos + r->record_bytes > atomic_load_explicit(&g->end, memory_order_acquire))
         return needle_read_corrupt(r, g, "it extends past the end of the data");
     return 0;
@@ -119,6 +123,22 @@ static bool read_whole(const struct needle_read *r)
     if (r->meta_only)
         return r->record_bytes <= META_WHOLE_MAX;
     return !needle_read_is_large(r->record_bytes) || r->record_bytes <= r->whole_bytes;
+}
+
+static int take_stub(struct needle_read *r, const struct volume_gen *g, const void *buf, uint64_t now_s)
+{
+    if (stub_decode(buf, g->shard_set, &r->stub) != 0)
+        return needle_read_corrupt(r, g, "its stub fails its CRC");
+    struct needle n = stub_needle(&r->stub);
+    int rc = needle_read_judge(r, g, &n, now_s);
+
+    if (rc != 0)
+        return rc;
+    r->version = g->version;
+    r->needle = n;
+    r->data_crc = stub_data_crc(&r->stub);
+    r->shard_set = g->shard_set;
+    return 0;
 }
 
 static int take_whole(struct needle_read *r, const struct volume_gen *g, const void *buf, uint64_t now_s)
@@ -165,7 +185,7 @@ static int fetch_cached(struct needle_read *r, struct volume_gen *g)
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     volume_gen_read_good(g, true);
-    return take_whole(r, g, buf, now_s);
+    return r->coded ? take_stub(r, g, buf, now_s) : take_whole(r, g, buf, now_s);
 }
 
 static int fetch_blocking(struct needle_read *r)
@@ -184,7 +204,7 @@ static int fetch_blocking(struct needle_read *r)
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
     volume_gen_read_good(r->gen, false);
-    return take_whole(r, r->gen, r->buf, now_s);
+    return r->coded ? take_stub(r, r->gen, r->buf, now_s) : take_whole(r, r->gen, r->buf, now_s);
 }
 
 /* ---- the pool ---- */
@@ -200,6 +220,7 @@ static int locate_in_trash(struct needle_read *r)
         return rc;
     volume_gen_unref(r->gen);
     r->gen = box;
+    r->coded = false;
     r->value = (struct needle_value){.size = found.size, .deleted = true};
     r->pos = found.pos;
     r->record_bytes = file_version_bytes(&found);
@@ -265,7 +286,7 @@ static void on_step(struct work *work)
         return;
     }
     needle_read_check_over(r);
-    if (rc == 0 && r->step == NEEDLE_READ_FETCH && !r->in_memory) {
+    if (rc == 0 && r->step == NEEDLE_READ_FETCH && !r->in_memory && !r->coded) {
         rc = needle_read_large_ready(r);
         if (rc == DFS_EAGAIN)
             return; /* r is the pool's again: nothing of it may be touched */
@@ -345,7 +366,7 @@ static int start(struct needle_read *r)
     rc = fetch_cached(r, g);
     if (rc == DFS_EAGAIN)
         return fetch_by_pool(r, g);
-    return rc == 0 && !r->in_memory ? needle_read_large_ready(r) : rc;
+    return rc == 0 && !r->in_memory && !r->coded ? needle_read_large_ready(r) : rc;
 }
 
 /* Journals have no undo, and the data of a deleted record may be gone. */
@@ -369,6 +390,7 @@ int needle_read_start(struct needle_read *r)
 {
     int rc;
 
+    r->coded = false;
     r->volume = store_find(r->store, r->fid.volume_id);
     if (r->volume == NULL)
         return DFS_ENOVOLUME;

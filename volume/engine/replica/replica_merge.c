@@ -7,6 +7,7 @@
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/replica_rules.h"
@@ -117,7 +118,8 @@ static int look_at_old(const struct replica_view *view, struct merged *m)
     if (buf == NULL)
         return DFS_ENOMEM;
     m->old_intact = volume_gen_read_needle(view->gen, &row, (uint8_t *)buf, &n) == 0 &&
-                    data_verify(view->gen, needle_offset_bytes(row.offset), &n, buf);
+                    (volume_gen_has_stub(view->gen, row.offset) ||
+                     data_verify(view->gen, needle_offset_bytes(row.offset), &n, buf));
     m->old_offset = row.offset;
     m->old_revision = old->revision;
     m->looked_at_old = true;

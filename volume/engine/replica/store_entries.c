@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/rand.h"
+#include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/volume_vif.h"
@@ -151,7 +152,8 @@ int store_entries_find(struct store *s, bool keys_only, struct entry_page *page)
 
 struct extent {
     uint64_t pos;
-    size_t bytes; /* 0: there is nothing to read */
+    size_t bytes;             /* 0: there is nothing to read */
+    struct needle_offset stub; /* if it is not 0, the bytes are in the shards */
 };
 
 /* Shortens the page to the records that fit. */
@@ -174,7 +176,9 @@ static int locate(struct replica_view *view, const struct record_read *read, str
             return DFS_ESTALE;
         if (bytes > left && i > 0)
             break;
-        at[i] = (struct extent){needle_offset_bytes(place.offset) + read->offset, min_u64(bytes - read->offset, left)};
+        at[i] = (struct extent){needle_offset_bytes(place.offset) + read->offset, min_u64(bytes - read->offset, left), {0}};
+        if (volume_gen_has_stub(view->gen, place.offset))
+            at[i].stub = place.offset;
         row->hash = place.offset.units8 << 16 | view->gen->revision;
         left -= at[i].bytes;
     }
@@ -223,16 +227,37 @@ static void keep_record(uint8_t version, struct record_read *read, struct bytes 
     read->used += record.n;
 }
 
+/* The record stays ENTRY_UNREAD if the shards cannot supply it. It is never salvaged, because they may be able to later. After
+ * DFS_EUNAVAILABLE the page tries no more, so that the peer's call does not wait for one timeout after another. */
+static void read_from_shards(const struct volume_gen *g, struct record_read *read, struct replica_entry *row, struct extent at,
+                             int *rc)
+{
+    char *to = read->buf + read->used;
+
+    if (*rc == DFS_EUNAVAILABLE)
+        return;
+    *rc = volume_gen_read_record(g, &(struct idx_row){row->key, at.stub, row->size}, read->offset, at.bytes, to);
+    if (*rc == 0)
+        keep_record(g->version, read, bytes_of(to, at.bytes), row);
+}
+
 /* Reads adjacent records with one call. After an error it reads them one by one, to find the record that fails. */
 static void read_extents(const struct volume_gen *g, struct record_read *read, struct entry_page *page, const struct extent *at)
 {
     bool singly = false;
+    int shards_rc = 0;
 
     for (uint32_t i = 0; i < page->count;) {
         char *to = read->buf + read->used;
         size_t bytes = at[i].bytes;
         uint32_t end = i + 1;
 
+        if (at[i].stub.units8 != 0) {
+            page->dat_bytes += bytes;
+            read_from_shards(g, read, &page->entries[i], at[i], &shards_rc);
+            i++;
+            continue;
+        }
         while (!singly && bytes != 0 && end < page->count && at[end].pos == at[i].pos + bytes)
             bytes += at[end++].bytes;
         page->dat_bytes += bytes;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 
 #define WINDOW_BYTES (64u << 10)
@@ -37,12 +38,30 @@ static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
     return r->salvages ? volume_gen_salvage(r->gen, out, n, pos) : volume_gen_read(r->gen, out, n, pos);
 }
 
+/* A stub that fails its CRC says nothing, like one that cannot be read. */
+static int read_stub_version(struct version_reader *r, const struct idx_row *row, struct version_id *out)
+{
+    uint8_t raw[STUB_BYTES];
+    struct stub stub;
+    int rc = read_at(r, raw, sizeof raw, needle_offset_bytes(row->offset));
+
+    if (rc == 0 && stub_decode_entry(raw, r->gen->shard_set, row, &stub) == 0) {
+        *out = (struct version_id){stub.key, stub.append_at_ns, stub.cookie, stub.body_bytes, stub.checksum};
+        return 0;
+    }
+    if (stub_entry_is_void(r->gen->table_bytes, row))
+        return 0;
+    volume_suspect(r->gen->volume, row->key);
+    return r->salvages ? 0 : DFS_EIO;
+}
+
 int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out)
 {
     uint8_t cookie[4], trail[NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES] = {0};
     size_t trail_bytes = r->gen->version == NEEDLE_V3 ? sizeof trail : NEEDLE_CHECKSUM_BYTES;
     uint32_t size = idx_row_deletes(row) ? 0 : row->size;
-    uint64_t pos = needle_offset_bytes(row->offset), end = pos + NEEDLE_HEADER_BYTES + size + trail_bytes;
+    bool is_stub = volume_gen_has_stub(r->gen, row->offset);
+    uint64_t pos = needle_offset_bytes(row->offset), end = pos + (is_stub ? STUB_BYTES : NEEDLE_HEADER_BYTES + size + trail_bytes);
     uint64_t file_end = atomic_load_explicit(&r->gen->end, memory_order_acquire);
     int rc;
 
@@ -54,6 +73,8 @@ int version_read(struct version_reader *r, const struct idx_row *row, struct ver
     if (r->last_end != 0 && pos >= r->last_end && end - r->last_end <= NEAR_BYTES && (pos < r->window_pos || end > r->window_end))
         move_window(r, pos, file_end);
     r->last_end = end;
+    if (is_stub)
+        return read_stub_version(r, row, out);
     rc = read_at(r, cookie, sizeof cookie, pos);
     if (rc == 0)
         rc = read_at(r, trail, trail_bytes, end - trail_bytes);

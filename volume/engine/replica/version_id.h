@@ -43,7 +43,7 @@ struct version_reader {
     uint64_t window_pos, window_end, last_end;
 };
 /* Takes key and size from the index entry, and the other fields from the record, unverified. A tombstone has size 0, and time 0
- * if its entry has no offset. Blocks. DFS_EIO; DFS_ECORRUPT: the record lies outside the file. */
+ * if its entry has no offset. Blocks. DFS_EIO, also for a corrupt stub; DFS_ECORRUPT: the record lies outside the file. */
 int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out);
 void version_reader_release(struct version_reader *r);
 

@@ -9,6 +9,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
 
@@ -176,10 +177,30 @@ static int ask_all(struct offer *o)
     return pass->pace(pass->arg, o->any ? scrub_record_bytes(r, &o->suspect.seen.row) : 0);
 }
 
+/* The catalog has the only right bytes for a stub. Fails only if the pass is cancelled. */
+static int ask_catalog(struct offer *o)
+{
+    struct scrub_run *r = o->run;
+    struct suspect *d = &o->suspect;
+    uint8_t raw[STUB_BYTES];
+    struct stub stub;
+    int rc = r->failed_fetches < FAILED_FETCHES_MAX ? content_find_stub(r->gen, &d->seen.row, raw) : DFS_EUNAVAILABLE;
+
+    if (rc == 0 && stub_decode(raw, r->gen->shard_set, &stub) == 0) {
+        struct needle n = stub_needle(&stub);
+        struct version_id id = version_id_of(NEEDLE_V3, &n);
+
+        add_candidate(o, &id, 0, true);
+    }
+    d->peer_unreachable = rc == DFS_EUNAVAILABLE;
+    r->failed_fetches = d->peer_unreachable ? r->failed_fetches + 1 : 0;
+    return r->pass->pace(r->pass->arg, STUB_BYTES);
+}
+
 static int gather_candidates(struct scrub_run *r, struct suspect *d)
 {
     struct offer o = {.run = r, .suspect = *d, .use = note_offer};
-    int rc = ask_all(&o);
+    int rc = scrub_is_stub(r, &d->seen.row) ? ask_catalog(&o) : ask_all(&o);
 
     *d = o.suspect;
     d->chosen = d->candidate_count++;
@@ -286,7 +307,7 @@ static int compare_entry(struct scrub_run *r, const struct idx_row *row, struct 
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
     int rc;
 
-    if (!d->live || b->meta_adds_up)
+    if (!d->live || b->meta_adds_up || scrub_is_stub(r, row))
         return 0;
     rc = scrub_inspect(r, row, &d->seen);
     if (rc != 0 || d->seen.state != RECORD_INTACT)
@@ -338,10 +359,18 @@ static int take_offer(void *arg, struct bytes record)
     return 0;
 }
 
+static int fetch_stub(struct offer *o)
+{
+    o->record = malloc(STUB_BYTES);
+    if (o->record == NULL)
+        return DFS_ENOMEM;
+    return content_find_stub(o->run->gen, &o->suspect.seen.row, o->record) == 0 ? 0 : DFS_ENOTFOUND;
+}
+
 int scrub_fetch_chosen(struct scrub_run *r, const struct suspect *d, uint8_t **record)
 {
     struct offer o = {.run = r, .suspect = *d, .use = take_offer};
-    int rc = ask_all(&o);
+    int rc = scrub_is_stub(r, &d->seen.row) ? fetch_stub(&o) : ask_all(&o);
 
     if (rc != 0) {
         free(o.record);

@@ -118,7 +118,7 @@ static int mark_if_live(struct scrub_run *r, uint64_t number, const struct idx_r
 
 static int ask_map(struct scrub_run *r)
 {
-    uint64_t end = superblock_end(&r->sb);
+    uint64_t end = superblock_end(&r->sb) - r->sb.table_bytes;
     struct idx_row row;
     int rc = epoch_register(r->volume->shared->epoch, &r->epoch);
 

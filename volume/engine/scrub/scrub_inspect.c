@@ -76,6 +76,26 @@ static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
     return 0;
 }
 
+/* A stub adds nothing to the metadata sums, because its CRC covers all of it. */
+static int inspect_stub(struct scrub_run *r, struct inspection *s, bool *lost)
+{
+    struct stub stub;
+    const uint8_t *p;
+    int rc = direct_reader_read(&r->dat, needle_offset_bytes(s->row.offset), STUB_BYTES, &p, lost);
+
+    if (rc != 0)
+        return rc;
+    s->state = RECORD_BAD_STUB;
+    if (stub_decode_entry(p, r->gen->shard_set, &s->row, &stub) != 0)
+        return 0;
+    struct needle n = stub_needle(&stub);
+
+    s->id = version_id_of(NEEDLE_V3, &n);
+    s->header_agrees = true;
+    s->state = RECORD_INTACT;
+    return 0;
+}
+
 int scrub_inspect(struct scrub_run *r, const struct idx_row *row, struct inspection *out)
 {
     struct read_section section = read_section_enter(&r->volume->read_sections);
@@ -86,7 +106,7 @@ int scrub_inspect(struct scrub_run *r, const struct idx_row *row, struct inspect
     out->id.key = row->key;
     out->id.size = idx_row_deletes(row) ? 0 : row->size;
     if (needle_offset_bytes(row->offset) + scrub_record_bytes(r, row) <= r->dat.end)
-        rc = inspect_record(r, out, &lost);
+        rc = scrub_is_stub(r, row) ? inspect_stub(r, out, &lost) : inspect_record(r, out, &lost);
     read_section_leave(&section);
     out->hash = version_hash(&out->id, r->inherited_ns);
     if (lost)

@@ -14,7 +14,7 @@
 static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
     [RECORD_BAD_FRAME] = "has a wrong header or wrong lengths", [RECORD_UNREADABLE] = "cannot be read",
-    [RECORD_MISSING] = "extends past the end of the data",
+    [RECORD_MISSING] = "extends past the end of the data",     [RECORD_BAD_STUB] = "has a corrupt stub",
 };
 
 static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, uint64_t key, bool repaired, const char *fmt, ...)
@@ -37,6 +37,8 @@ static bool dead_needs_repair(const struct scrub_run *r, const struct inspection
     uint64_t time_ns = seen->id.time_ns;
     bool bad_time = seen->id.size == 0 && (time_ns == 0 || time_ns > r->newest_ns) && !scrub_time_is_possible(r, time_ns);
 
+    if (stub_entry_is_void(r->gen->table_bytes, &seen->row))
+        return false;
     return r->contiguous && (seen->state > RECORD_BAD_DATA || bad_time);
 }
 
@@ -96,10 +98,12 @@ static bool is_same_file(const struct scrub_run *r)
     return speak_for > against;
 }
 
-static const char *outcome_words(const struct suspect *d, int rc)
+static const char *outcome_words(const struct scrub_run *r, const struct suspect *d, int rc)
 {
     if (rc == 0)
         return "repaired";
+    if (rc == DFS_ENOTFOUND && scrub_is_stub(r, &d->seen.row))
+        return "not repaired: the shards cannot supply the stub";
     if (rc == DFS_ENOTFOUND)
         return d->peer_unreachable ? "not repaired: a peer replica is unreachable" : "not repaired: no replica is intact";
     return rc == DFS_ECORRUPT ? "not repaired: the write could damage another record" : "not repaired: it cannot be written";
@@ -116,12 +120,12 @@ static int repair_record(struct scrub_run *r, const struct suspect *d, bool same
         r->pass->needs_all = true;
         return 0;
     }
-    rc = d->live ? replace(r, d) : same_file ? scrub_reframe(r, &d->seen) : DFS_ECORRUPT;
+    rc = d->live || scrub_is_stub(r, row) ? replace(r, d) : same_file ? scrub_reframe(r, &d->seen) : DFS_ECORRUPT;
     end_rc = rc == DFS_ESTALE ? rc : r->pass->pace(r->pass->arg, 0);
     if (rc != 0 && end_rc != 0)
         return end_rc;
     report(r, d->live ? row->key : 0, rc == 0, "the %srecord of key %" PRIx64 " at %" PRIu64 " %s; %s", d->live ? "" : "dead ",
-           row->key, needle_offset_bytes(row->offset), state_words[d->seen.state], outcome_words(d, rc));
+           row->key, needle_offset_bytes(row->offset), state_words[d->seen.state], outcome_words(r, d, rc));
     if (rc != 0)
         scrub_part_add(&r->pass->left, digest_bucket_of(row->key));
     r->pass->needs_all |= rc == DFS_ECORRUPT;
@@ -130,14 +134,15 @@ static int repair_record(struct scrub_run *r, const struct suspect *d, bool same
 }
 
 /* The .vif overrules the placement, and version 1 ignores the last two bytes. */
-static bool superblock_is_intact(const struct scrub_run *r, const uint8_t *there, const uint8_t *right)
+static bool superblock_is_intact(const struct scrub_run *r, const uint8_t *there, const uint8_t *right, size_t n)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     uint8_t meant[SUPERBLOCK_BYTES];
     struct volume_vif vif;
     struct superblock sb;
 
-    if (superblock_decode(bytes_of(there, SUPERBLOCK_BYTES), &sb) != 0)
+    if (superblock_decode(bytes_of(there, n), &sb) != 0 || sb.shard_set_id != r->sb.shard_set_id ||
+        sb.table_bytes != r->sb.table_bytes)
         return false;
     if (volume_vif_read(volume_path(r->volume, ".vif", path), &vif) == 0 && vif.replication[0] != '\0')
         sb.placement = r->sb.placement;
@@ -156,19 +161,22 @@ static int see_superblock(struct volume *v, void *arg)
 /* The disk is read before the writer is asked, because the writer may have reconfigured the volume. */
 static int repair_superblock(struct scrub_run *r, bool same_file)
 {
-    uint8_t right[SUPERBLOCK_BYTES];
+    uint8_t right[SUPERBLOCK_CODED_BYTES];
+    size_t n = scrub_encode_superblock(r, right);
     const uint8_t *there;
     bool lost = false;
     int rc;
 
     direct_reader_invalidate(&r->dat);
-    rc = direct_reader_read(&r->dat, 0, sizeof right, &there, &lost);
+    rc = direct_reader_read(&r->dat, 0, n, &there, &lost);
     if (rc == 0)
         rc = volume_on_writer(r->volume, see_superblock, r);
-    superblock_encode(&r->sb, right);
-    if (rc != 0 || superblock_is_intact(r, there, right))
+    if (rc != 0)
         return rc;
-    rc = same_file ? scrub_write(r, 0, right, sizeof right) : DFS_ECORRUPT;
+    (void)scrub_encode_superblock(r, right);
+    if (superblock_is_intact(r, there, right, n))
+        return 0;
+    rc = same_file ? scrub_write(r, 0, right, n) : DFS_ECORRUPT;
     report(r, 0, rc == 0, "the superblock has changed since the volume was opened; %s", rc == 0 ? "repaired" : "not repaired");
     r->pass->needs_all |= rc != 0;
     return 0;

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/replica/meta_sums.h"
 #include "volume/engine/replica/version_id.h"
 #include "volume/engine/scrub/direct_reader.h"
@@ -20,6 +21,7 @@ enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
     RECORD_BAD_DATA,
     RECORD_BAD_FRAME, /* its header does not match its index entry, or its lengths contradict each other */
+    RECORD_BAD_STUB,
     RECORD_UNREADABLE,
     RECORD_MISSING, /* its offset is outside the file */
 };
@@ -91,7 +93,12 @@ struct scrub_run {
 
 static inline uint64_t scrub_record_bytes(const struct scrub_run *r, const struct idx_row *row)
 {
-    return needle_record_bytes(r->gen->version, idx_row_deletes(row) ? 0 : row->size);
+    return entry_disk_bytes(r->gen->version, r->gen->table_bytes, row);
+}
+
+static inline bool scrub_is_stub(const struct scrub_run *r, const struct idx_row *row)
+{
+    return volume_gen_has_stub(r->gen, row->offset);
 }
 
 static inline uint16_t *scrub_meta_sum_for(struct scrub_run *r, const struct suspect *d)
@@ -142,12 +149,14 @@ int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 /* ---- scrub_choose.c ---- */
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);
-/* Fetches the chosen record; the caller frees it. DFS_ENOTFOUND: no source has it any more. */
+/* Fetches the chosen record or stub; the caller frees it. DFS_ENOTFOUND: no source has it any more. */
 int scrub_fetch_chosen(struct scrub_run *r, const struct suspect *d, uint8_t **record);
 
 /* ---- scrub_write.c. DFS_EREADONLY; DFS_ESTALE; DFS_EIO; DFS_ECORRUPT: the write could damage another record ---- */
 /* Both calls return after the bytes are durable and have been read back from the disk. */
 int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n);
+/* Writes the superblock that the volume was opened with to `out`, and returns its length. */
+size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES]);
 /* Rewrites the framing of a dead record or a tombstone, so that a scan skips it correctly. Its data is kept. */
 int scrub_reframe(struct scrub_run *r, const struct inspection *seen);
 

@@ -24,10 +24,21 @@ static int may_write(const struct scrub_run *r)
     return 0;
 }
 
+size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES])
+{
+    if (superblock_is_coded(&r->sb)) {
+        superblock_encode_coded(&r->sb, out);
+        return SUPERBLOCK_CODED_BYTES;
+    }
+    superblock_encode(&r->sb, out);
+    return SUPERBLOCK_BYTES;
+}
+
 /* Returns whether every record with a byte in the page will be rewritten. Otherwise it is kept, since a later read may succeed. */
 static bool page_is_spare(const struct scrub_run *r, uint64_t page)
 {
-    uint64_t end = page + memory_page_bytes(), covered = page == 0 ? SUPERBLOCK_BYTES : 0;
+    uint64_t superblock_bytes = superblock_is_coded(&r->sb) ? SUPERBLOCK_CODED_BYTES : SUPERBLOCK_BYTES;
+    uint64_t end = page + memory_page_bytes(), covered = page == 0 ? superblock_bytes : 0;
 
     for (const struct suspect *d = r->suspects; r->contiguous && d < r->suspects + r->suspect_count; d++) {
         uint64_t from = needle_offset_bytes(d->seen.row.offset), to = from + scrub_record_bytes(r, &d->seen.row);
@@ -52,7 +63,7 @@ static int write_lost_page(const struct scrub_run *r, uint64_t pos, const uint8_
     if (whole == NULL)
         return DFS_ENOMEM;
     if (page == 0)
-        superblock_encode(&r->sb, whole);
+        (void)scrub_encode_superblock(r, whole);
     memcpy(whole + (pos - page), bytes, n);
     int rc = disk_write(r->gen->fd, whole, page_bytes, page);
     free(whole);

@@ -2,6 +2,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"
@@ -9,22 +10,31 @@
 struct checking {
     struct visit visit;
     struct dat_scan scan;
-    uint64_t volumes, intact, corrupt;
+    uint64_t volumes, intact, stubs, corrupt;
 };
+
+static int check_record(struct dat_scan *scan, const struct idx_row *row)
+{
+    struct needle_scan_item item;
+    uint64_t pos = needle_offset_bytes(row->offset);
+    int rc = pos < scan->file_bytes ? dat_scan_step(scan, pos, scan->file_bytes, &item) : DFS_ECORRUPT;
+
+    return rc == 0 && (item.kind != NEEDLE_SCAN_RECORD || !idx_row_agrees(row, &item.header)) ? DFS_ECORRUPT : rc;
+}
 
 static int check_file(struct visit *v, const struct idx_row *row)
 {
     struct checking *k = CONTAINER_OF(v, struct checking, visit);
-    struct needle_scan_item item;
-    uint64_t pos = needle_offset_bytes(row->offset), end = k->scan.file_bytes;
-    int rc = pos < end ? dat_scan_step(&k->scan, pos, end, &item) : DFS_ECORRUPT;
+    bool is_stub = volume_gen_has_stub(v->gen, row->offset);
+    int rc = is_stub ? stub_read_entry(v->gen->fd, v->gen->shard_set, row, &(struct stub){0}) : check_record(&k->scan, row);
 
-    if (rc == 0 && item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header)) {
+    if (rc == 0) {
         k->intact++;
+        k->stubs += is_stub;
         return 0;
     }
     k->corrupt++;
-    visit_report_unreadable(v, row, rc != 0 ? rc : DFS_ECORRUPT);
+    visit_report_unreadable(v, row, rc);
     return 0;
 }
 
@@ -64,6 +74,9 @@ int check_main(const struct file_tool_options *o, bool fix, int argc, char **arg
     if (k.volumes > 0)
         console_say(c, "In %s, %s intact.", phrase_count(k.volumes, "volume", "volumes").text,
                     phrase_count(k.intact, "file is", "files are").text);
+    if (k.stubs > 0)
+        console_say(c, "%s erasure-coded, so only the stubs were checked. The servers that hold the shards scrub the data.",
+                    phrase_count(k.stubs, "of them is", "of them are").text);
     if (k.corrupt > 0)
         console_say(c, "%s corrupt. A running server repairs such files from other replicas; otherwise upload them again.",
                     phrase_count(k.corrupt, "file is", "files are").text);

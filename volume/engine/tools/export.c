@@ -106,6 +106,11 @@ static int export_file(struct visit *v, const struct idx_row *row)
 
 static int export_volume(struct visit *v)
 {
+    if (v->info.shard_set != 0) {
+        console_error(&v->console, "volume %u is erasure-coded, so its data is not here: export a backup of it, or decode it first",
+                      v->info.id);
+        return 0;
+    }
     if (visit_load_warning(v)[0] != '\0')
         console_error(&v->console, "files of volume %u may be missing: %s", v->info.id, visit_load_warning(v));
     return visit_each_file(v, export_file);

@@ -4,10 +4,12 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
+#include "needle/erasure/manifest.h"
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "net/text/reporter.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/tools/visit.h"
@@ -45,13 +47,16 @@ static void show_ttl(struct ttl ttl)
 static void show_superblock(const struct visit *v)
 {
     const struct volume_info *i = &v->info;
-    char placement[4];
+    char placement[4], shard_set[SHARD_SET_ID_TEXT_MAX];
 
     replica_placement_format(i->placement, placement);
     printf("Volume %u, %s.dat\n", i->id, v->volume->base);
     show_text("collection", bytes_str(i->collection));
     printf("  format       version %u, offsets of %u bytes\n", i->version, v->volume->offset_width);
     printf("  replication  %s: %s\n", placement, phrase_count(replica_placement_copies(i->placement), "replica", "replicas").text);
+    if (i->shard_set != 0)
+        printf("  shard set    %s, %s\n", shard_set_id_format(i->shard_set, shard_set),
+               phrase_count(i->stub_count, "stub", "stubs").text);
     show_ttl(i->ttl);
     printf("  vacuumed     %s\n", phrase_count(i->compact_revision, "time", "times").text);
     printf("  length       %" PRIu64 " bytes\n", i->dat_bytes);
@@ -61,21 +66,30 @@ static void show_superblock(const struct visit *v)
     show_text("note", bytes_str(i->reason));
 }
 
-static void show_needle(const struct record *r, uint8_t version)
+static void show_needle(const struct needle *n, uint8_t version, const char *verdict)
 {
-    const struct needle *n = &r->needle;
-
     show_text("name", n->name);
     show_text("type", n->mime);
     show_text("headers", n->pairs);
     printf("  data         %u bytes%s%s\n", n->data_bytes, (n->flags & NEEDLE_COMPRESSED) != 0 ? ", compressed" : "",
            (n->flags & NEEDLE_CHUNK_MANIFEST) != 0 ? ", a list of chunks" : "");
-    printf("  checksum     %08x, %s\n", n->checksum, needle_verify(n, r->data) == 0 ? "correct" : "WRONG");
+    printf("  checksum     %08x, %s\n", n->checksum, verdict);
     show_time("modified", n->last_modified_s);
     show_time("written", n->append_at_ns / 1000000000);
     show_ttl(n->ttl);
     if (needle_expired(version, n, clock_wall_s()))
         show_text("note", BYTES_LIT("expired"));
+}
+
+static int read_stub(const struct visit *v, const struct idx_row *row, struct record *out)
+{
+    struct stub stub;
+    int rc = stub_read_entry(v->gen->fd, v->gen->shard_set, row, &stub);
+
+    *out = (struct record){0};
+    if (rc == 0)
+        out->needle = stub_needle(&stub);
+    return rc;
 }
 
 static void show_record(struct visit *v, const struct fid *asked)
@@ -90,12 +104,16 @@ static void show_record(struct visit *v, const struct fid *asked)
         return;
     }
     struct idx_row row = {asked->key, value.offset, value.size};
-    int rc = visit_read(v, &row, &r);
+    bool is_stub = volume_gen_has_stub(v->gen, row.offset);
+    int rc = is_stub ? read_stub(v, &row, &r) : visit_read(v, &row, &r);
     if (rc == 0) {
         printf("File %s, %s, at byte %" PRIu64 "\n", fid, value.deleted ? "deleted" : "live", needle_offset_bytes(row.offset));
         if (r.needle.cookie != asked->cookie)
             printf("  cookie       %08x, does NOT match this file id\n", r.needle.cookie);
-        show_needle(&r, v->info.version);
+        const char *verdict = is_stub                                 ? "not checked: the data is in the shards"
+                              : needle_verify(&r.needle, r.data) == 0 ? "correct"
+                                                                      : "WRONG";
+        show_needle(&r.needle, v->info.version, verdict);
     } else {
         visit_report_unreadable(v, &row, rc);
     }

@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/trash/dead_versions.h"
 #include "volume/engine/trash/intake.h"
@@ -133,7 +134,20 @@ struct reader {
     struct volume_gen *gen;
     uint64_t segment; /* the segment that fd refers to */
     int fd;
+    bool tolerates_outage; /* records that the shards cannot supply now are given up */
+    uint64_t lost_count;   /* parts that the shards did not supply */
 };
+
+static int read_from_shards(struct reader *r, const struct file_version *p, uint64_t offset, size_t n, char *out)
+{
+    int rc = volume_gen_read_record(r->gen, &(struct idx_row){p->key, needle_offset_of(p->pos), p->size}, offset, n, out);
+
+    if (rc != DFS_EIO && rc != DFS_ECORRUPT && (rc != DFS_EUNAVAILABLE || !r->tolerates_outage))
+        return rc;
+    r->lost_count++;
+    memset(out, 0, n);
+    return 0;
+}
 
 static int read_part(struct reader *r, const struct file_version *p, uint64_t offset, size_t n, char *out)
 {
@@ -142,6 +156,8 @@ static int read_part(struct reader *r, const struct file_version *p, uint64_t of
 
     if (!past_is_in_segment(p) && p->file != r->gen->revision)
         return DFS_ESTALE;
+    if (!past_is_in_segment(p) && volume_gen_has_stub(r->gen, needle_offset_of(p->pos)))
+        return read_from_shards(r, p, offset, n, out);
     if (past_is_in_segment(p) && (p->file != r->segment || r->fd == -1)) {
         disk_close(&r->fd);
         r->segment = p->file;
@@ -156,9 +172,8 @@ static int read_part(struct reader *r, const struct file_version *p, uint64_t of
     return 0;
 }
 
-static int read_span(struct volume_gen *g, const struct trash_span *span, char *out)
+static int read_span(struct reader *r, const struct trash_span *span, char *out)
 {
-    struct reader r = {.gen = g, .fd = -1};
     uint64_t offset = span->offset;
     size_t done = 0;
     int rc = 0;
@@ -166,10 +181,10 @@ static int read_span(struct volume_gen *g, const struct trash_span *span, char *
     for (size_t i = 0; i < span->count && offset < file_version_bytes(&span->versions[i]) && rc == 0; i++, offset = 0) {
         size_t n = min_u64(file_version_bytes(&span->versions[i]) - offset, span->n - done);
 
-        rc = read_part(&r, &span->versions[i], offset, n, out + done);
+        rc = read_part(r, &span->versions[i], offset, n, out + done);
         done += n;
     }
-    disk_close(&r.fd);
+    disk_close(&r->fd);
     return rc == 0 && done < span->n ? DFS_EINVAL : rc;
 }
 
@@ -177,7 +192,7 @@ int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *spa
 {
     struct volume *v = store_get(s, volume_id);
     struct volume_gen *g = v != NULL ? volume_gen_ref(v) : NULL;
-    int rc = g != NULL ? read_span(g, span, out) : DFS_ENOVOLUME;
+    int rc = g != NULL ? read_span(&(struct reader){.gen = g, .fd = -1}, span, out) : DFS_ENOVOLUME;
 
     volume_gen_unref(g);
     volume_unref(v);
@@ -268,6 +283,7 @@ void trash_count_loss(struct store *s, uint32_t volume_id)
 
 struct taking {
     struct replica_view view;
+    struct reader reader;
     int (*pace)(void *arg, uint64_t bytes);
     void *arg;
 };
@@ -277,7 +293,7 @@ static int read_paced(void *arg, const struct trash_span *span, char *out)
     struct taking *t = arg;
     int rc = t->pace(t->arg, span->n);
 
-    return rc == 0 ? read_span(t->view.gen, span, out) : rc;
+    return rc == 0 ? read_span(&t->reader, span, out) : rc;
 }
 
 /* An uncommitted vacuum may have left a segment with these versions. If that is not readable, they are stored twice. */
@@ -299,8 +315,13 @@ int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), vo
     int rc = replica_view_open(v->location->store, v->id, &t.view);
     if (rc != 0)
         return rc;
+    t.reader = (struct reader){.gen = t.view.gen, .fd = -1, .tolerates_outage = true};
     rc = dead_versions_each(&t.view, trash_dir_horizon_ns(v), NULL, take, &t);
     replica_view_close(&t.view);
+    if (t.reader.lost_count > 0) {
+        atomic_fetch_add(&v->location->trash_losses, 1);
+        log_warning("some deleted or overwritten files of '%s' are not saved in the trash: the shards cannot supply them", v->base);
+    }
     if (rc != DFS_ETOOBIG)
         return rc;
     log_warning("a few files of '%s' have too many versions: not all are saved in the trash", v->base);

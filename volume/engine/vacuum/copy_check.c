@@ -10,6 +10,7 @@
 #include "needle/idx.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
 
@@ -65,6 +66,7 @@ struct pair {
     struct file dat, idx;
     struct dat_scan scan;
     uint64_t first_pos;
+    uint64_t stub_rows; /* seen so far */
     uint64_t rows_end;  /* behind the last record that a row points at */
     uint64_t tail_from; /* the first record that stands in the last LOOK_BYTES */
 };
@@ -85,6 +87,18 @@ static bool looked_at(const struct pair *p, uint64_t pos)
     return pos < LOOK_BYTES || pos + LOOK_BYTES >= p->dat.bytes;
 }
 
+static int check_stub_row(struct pair *p, const struct idx_row *row)
+{
+    uint64_t pos = stub_table_pos(p->stub_rows++);
+    struct stub stub;
+
+    if (needle_offset_bytes(row->offset) != pos)
+        return bad(p, "its index does not begin with the entries of its stubs");
+    int rc = looked_at(p, pos) ? stub_read_entry(p->dat.fd, p->out->sb.shard_set_id, row, &stub) : 0;
+
+    return rc == DFS_ECORRUPT ? bad(p, "the stub at %" PRIu64 " is corrupt", pos) : rc;
+}
+
 static int check_row(const struct idx_row *row, void *arg)
 {
     struct pair *p = arg;
@@ -92,6 +106,8 @@ static int check_row(const struct idx_row *row, void *arg)
     struct needle_header h;
     int rc;
 
+    if (p->stub_rows < stub_table_count(&p->out->sb))
+        return check_stub_row(p, row);
     if (row->offset.units8 == 0)
         return row->size == IDX_SIZE_TOMBSTONE || row->size == 0 ? 0 : bad(p, "an entry of its index has no valid offset");
     end = pos + needle_record_bytes(p->out->sb.version, idx_row_deletes(row) ? 0 : row->size);
@@ -121,7 +137,10 @@ static int check_rows(struct pair *p)
         p->out->width = width;
         p->rows_end = p->first_pos;
         p->tail_from = p->dat.bytes;
+        p->stub_rows = 0;
         rc = each_row(&p->idx, width, check_row, p);
+        if (rc == 0 && p->stub_rows < stub_table_count(&p->out->sb))
+            rc = bad(p, "its index ends before its stubs do");
     }
     return rc;
 }
@@ -158,11 +177,8 @@ static int check_pair(struct pair *p)
 
 static int read_superblock(const struct file *dat, struct superblock *out)
 {
-    uint8_t head[SUPERBLOCK_BYTES];
-    int rc = disk_read(dat->fd, head, sizeof head, 0, NULL);
+    int rc = superblock_read(dat->fd, out);
 
-    if (rc == 0)
-        rc = superblock_decode(bytes_of(head, sizeof head), out);
     return rc == 0 && superblock_end(out) > dat->bytes ? DFS_ECORRUPT : rc;
 }
 
@@ -181,7 +197,7 @@ int copy_check_pair(const char *dat_path, const char *idx_path, struct copy_chec
         rc = bad(&p, "it has no superblock");
     if (rc == 0) {
         p.first_pos = superblock_end(&out->sb);
-        out->empty = p.dat.bytes == p.first_pos;
+        out->empty = p.dat.bytes == p.first_pos && out->sb.table_bytes == 0;
         rc = dat_scan_init(&p.scan, p.dat.fd, out->sb.version, p.dat.bytes);
     }
     if (rc == 0)

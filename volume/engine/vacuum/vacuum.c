@@ -2,6 +2,7 @@
  *
  *   compact   start (writer) -> room? -> copy -> the dead to the trash -> rounds of catching up -> ready (writer)
  *   commit    take (writer) -> rounds -> sync -> hold (writer) -> last round, verify, swap -> publish and let go (writer)
+ *   convert   both in one call, with the steps of coded/ in front and the holders' confirmation before the hold
  *
  * While the volume is held its writes wait; those of the location's other volumes go on.  Reads never notice. */
 #include "volume/engine/vacuum/vacuum.h"
@@ -16,6 +17,9 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "volume/engine/coded/convert_copy.h"
+#include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/replica/digest_state.h"
@@ -30,6 +34,9 @@
 /* So little may be left to catch up with while writes wait. */
 #define LAST_ROUND_BYTES (256u << 10)
 #define ROUNDS_MAX 10
+/* A conversion is too costly to give up because a peer happens to read the volume at its end. */
+#define HOLD_ATTEMPTS 60
+#define HOLD_RETRY_MS 250u
 /* A sealed volume that loses this part of its bytes takes writes again. */
 #define UNSEAL_PERCENT 10u
 /* A volume with holes is vacuumed for its length from this share of dead bytes on.  That copies a ninth of what was written. */
@@ -123,6 +130,10 @@ static void run_start(struct writer_cmd *cmd)
     const unsigned no = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE |
                         VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_PROTECTED | VOLUME_MOVING;
 
+    if (c->run->conversion == NULL && superblock_is_coded(&v->sb)) {
+        c->rc = DFS_EUNSUPPORTED;
+        return;
+    }
     drop_abandoned(v, c->run->token);
     if (v->vacuum != NULL) {
         c->rc = DFS_EBUSY;
@@ -137,16 +148,18 @@ static void run_start(struct writer_cmd *cmd)
         c->rc = DFS_EUNAVAILABLE;
         return;
     }
-    c->rc = look(c->run);
+    c->rc = c->run->conversion != NULL && v->sb.version != NEEDLE_V3 ? DFS_EVERSION : look(c->run);
     if (c->rc == 0)
         c->rc = vacuum_digest_start(c->run);
     if (c->rc != 0)
         return;
     c->run->sb = v->sb;
     c->run->sb.compact_revision++;
+    if (c->run->conversion != NULL)
+        superblock_set_coded(&c->run->sb, c->run->conversion->shard_set, 0);
     c->run->ldb_other = v->ldb_other;
     go_to(c->run, VACUUM_COPYING);
-    v->vacuum = c->run;
+    vacuum_attach(v, c->run);
 }
 
 static void run_ready(struct writer_cmd *cmd)
@@ -157,6 +170,8 @@ static void run_ready(struct writer_cmd *cmd)
     c->rc = cancelled || c->volume->vacuum != c->run ? DFS_ECANCELLED : 0;
     if (c->rc == 0)
         go_to(c->run, VACUUM_READY);
+    if (c->rc == 0 && c->run->conversion != NULL) /* no other caller may commit it */
+        go_to(c->run, VACUUM_COMMITTING);
 }
 
 static void note_found(struct vacuum_call *c)
@@ -203,7 +218,7 @@ static void run_detach(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
 
     if (c->volume->vacuum == c->run)
-        c->volume->vacuum = NULL;
+        vacuum_attach(c->volume, NULL);
 }
 
 static void run_unhold(struct writer_cmd *cmd)
@@ -219,6 +234,13 @@ static void unseal(struct volume *v, uint64_t before, uint64_t after)
     if (freed * 100 <= before * UNSEAL_PERCENT || after >= volume_stop_bytes(v))
         return;
     volume_clear_no_write(v, VOLUME_SEALED);
+}
+
+static void end_conversion(struct volume *v)
+{
+    if (v->append_pos >= volume_stop_bytes(v))
+        volume_set_no_write(v, VOLUME_SEALED, NULL);
+    shared_changed(v->shared);
 }
 
 /* The map in the folder is complete up to here, should the next start find it trustworthy. */
@@ -253,6 +275,9 @@ static void run_publish(struct writer_cmd *cmd)
     pthread_mutex_lock(&v->lock);
     v->sb.compact_revision = r->sb.compact_revision;
     v->sb.extra_bytes = r->sb.extra_bytes;
+    v->sb.shard_set_id = r->sb.shard_set_id;
+    v->sb.table_bytes = r->sb.table_bytes;
+    v->conversion_shard_set = c->rc != 0 ? r->gen->shard_set : 0; /* a crash may still bring the old files back */
     pthread_mutex_unlock(&v->lock);
     v->append_pos = r->dat_bytes;
     v->preallocated_bytes = 0;
@@ -272,6 +297,8 @@ static void run_publish(struct writer_cmd *cmd)
          * copy is empty and there is no row to tell.  One that fails says so, and is tried again later. */
         (void)volume_index_checkpoint(v);
     unseal(v, before, r->dat_bytes);
+    if (r->conversion != NULL)
+        end_conversion(v);
     append_queue_unhold(v);
 }
 
@@ -319,11 +346,11 @@ static uint64_t copy_bytes(const struct vacuum *r)
 
 /* A disk with room to spare keeps its reserve and some more.  On a full one the last bytes are for this: the copy gives back more
  * than it takes, and without it nothing ever would. */
-static int check_room(const struct vacuum *r, struct vacuum_outcome *out)
+static int check_room(const struct vacuum *r, uint64_t need, struct vacuum_outcome *out)
 {
     struct disk_location *loc = r->volume->location;
     struct disk_space space;
-    uint64_t need = copy_bytes(r), reserve = location_ballast_bytes(loc);
+    uint64_t reserve = location_ballast_bytes(loc);
     int rc = disk_space(loc->dir, &space);
 
     if (rc == 0 && space.free_bytes < need && space.free_bytes + reserve + atomic_load(&loc->trash_bytes) >= need) {
@@ -362,7 +389,7 @@ static int catch_up(struct vacuum *r)
 
 static int compact(struct vacuum *r, struct vacuum_outcome *out)
 {
-    int rc = check_room(r, out);
+    int rc = check_room(r, copy_bytes(r), out);
 
     if (rc == 0)
         rc = vacuum_copy_open(r);
@@ -405,6 +432,8 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
     r->progress = progress;
     r->progress_arg = arg;
     rc = on_writer(v, r, run_start);
+    if (rc == DFS_EUNSUPPORTED && out != NULL)
+        (void)snprintf(out->why, sizeof out->why, "the volume is erasure-coded, so its garbage is freed when it is encoded again");
     if (rc != 0) {
         vacuum_run_free(r);
         volume_unref(v);
@@ -454,6 +483,7 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
     if (rc == 0)
         rc = volume_gen_new(r->volume, r->dat_fd, r->map, r->sb.compact_revision, r->dat_bytes, &c->gen);
     if (rc == 0) {
+        volume_gen_set_table(c->gen, &r->sb);
         atomic_store(&r->volume->swapping, true);
         rc = vacuum_swap_files(r, &swapped);
         if (!swapped) {
@@ -493,6 +523,28 @@ static void preallocate(struct volume *v, uint64_t bytes)
     volume_gen_unref(c.gen);
 }
 
+/* The holders are asked before writes are held, because they may be slow to respond. */
+static int confirm_and_hold(struct vacuum *r)
+{
+    const struct conversion *c = r->conversion;
+
+    for (int attempt = 1;; attempt++) {
+        int rc = c->confirm(c->arg);
+
+        if (rc != 0)
+            return rc;
+        rc = on_writer(r->volume, r, run_hold);
+        if (rc != DFS_EBUSY || attempt == HOLD_ATTEMPTS)
+            return rc;
+        clock_sleep_ms(HOLD_RETRY_MS);
+        rc = vacuum_breathe(r, 0);
+        if (rc == 0)
+            rc = catch_up(r);
+        if (rc != 0)
+            return rc;
+    }
+}
+
 static int commit(struct vacuum *r, struct vacuum_call *c)
 {
     int rc = catch_up(r);
@@ -507,7 +559,7 @@ static int commit(struct vacuum *r, struct vacuum_call *c)
     if (rc == 0)
         rc = catch_up(r);
     if (rc == 0)
-        rc = on_writer(r->volume, r, run_hold);
+        rc = r->conversion != NULL ? confirm_and_hold(r) : on_writer(r->volume, r, run_hold);
     if (rc != 0)
         return rc;
     r->hurry = true;
@@ -573,6 +625,79 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     return rc;
 }
 
+/* ---- convert ---- */
+
+/* How much room the copy needs is known only when the table is written. */
+static int convert(struct vacuum *r, struct vacuum_outcome *out)
+{
+    uint64_t stubbed_bytes = 0;
+    int rc = vacuum_breathe(r, 0);
+
+    if (rc == 0)
+        rc = vacuum_copy_open(r);
+    if (rc == 0)
+        rc = convert_write_table(r, &stubbed_bytes);
+    if (rc == 0) {
+        uint64_t whole_bytes = copy_bytes(r);
+
+        rc = check_room(r, whole_bytes - min_u64(whole_bytes, stubbed_bytes), out);
+    }
+    if (rc == 0)
+        rc = convert_expand_stubs(r);
+    if (rc == 0)
+        rc = vacuum_copy_live(r);
+    if (rc == 0)
+        rc = vacuum_copy_dead(r);
+    if (rc == 0)
+        rc = convert_digest_begin(r);
+    return rc == 0 ? on_writer(r->volume, r, run_ready) : rc;
+}
+
+static int convert_and_commit(struct vacuum *r, struct vacuum_outcome *out)
+{
+    struct volume *v = r->volume;
+    struct vacuum_call c = {.volume = v, .run = r};
+    int rc = convert(r, out);
+
+    if (rc == 0)
+        rc = commit(r, &c);
+    if (c.gen == NULL || r->map != NULL) { /* not published */
+        give_up(r);
+        return rc;
+    }
+    log_info("'%s' is converted: %" PRIu64 " stubs in %" PRIu64 " bytes, %" PRIu64 " before, revision %u", v->base,
+             r->sb.table_bytes / SUPERBLOCK_STUB_BYTES, r->dat_bytes, r->dat_end, r->sb.compact_revision);
+    vacuum_run_free(r);
+    vacuum_wait_for_old(v);
+    return rc;
+}
+
+int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out)
+{
+    struct volume *v = store_get(s, c->volume_id);
+    struct vacuum *r = NULL;
+    int rc = v != NULL ? vacuum_run_new(v, &r) : DFS_ENOVOLUME;
+
+    *out = (struct vacuum_outcome){0};
+    if (rc != 0) {
+        volume_unref(v);
+        return rc;
+    }
+    r->token = rand_u64() | 1;
+    r->conversion = c;
+    r->progress = c->progress;
+    r->progress_arg = c->arg;
+    rc = on_writer(v, r, run_start);
+    if (rc == 0)
+        rc = convert_and_commit(r, out);
+    else
+        vacuum_run_free(r);
+    out->dat_bytes = atomic_load_explicit(&v->dat_bytes, memory_order_relaxed);
+    out->read_only = !volume_writable(v);
+    volume_unref(v);
+    return rc;
+}
+
 /* ---- the rest ---- */
 
 /* Holes free the space of dead records, so only what punching leaves is worth a copy.  But a volume also fills by its length, and
@@ -601,7 +726,7 @@ int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_rati
     if (v == NULL)
         return DFS_ENOVOLUME;
     volume_info_get(v, &info);
-    *garbage_ratio = info.file_bytes == 0 ? 0 : (double)info.deleted_bytes / (double)info.file_bytes;
+    *garbage_ratio = info.file_bytes == 0 || info.shard_set != 0 ? 0 : (double)info.deleted_bytes / (double)info.file_bytes;
     if (info.role == COLLECTION_JOURNAL_DATA)
         *garbage_ratio = garbage_beside_holes(v, &info, *garbage_ratio);
     volume_unref(v);

@@ -111,6 +111,15 @@ static int finish_swap(const struct swap_paths *p, bool again)
     return rc;
 }
 
+static int finish_conversion(const struct swap_paths *p)
+{
+    int rc = disk_rename(p->new_dat, p->dat);
+
+    if (rc == 0)
+        rc = disk_sync_folder(p->folder);
+    return rc == 0 ? finish_swap(p, true) : rc;
+}
+
 /* ---- after a crash ---- */
 
 static bool is_there(const char *path)
@@ -118,6 +127,14 @@ static bool is_there(const char *path)
     struct stat st;
 
     return disk_stat(path, &st) == 0;
+}
+
+static bool is_unfinished_conversion(const struct swap_paths *p)
+{
+    struct superblock old, copy;
+
+    return copy_check_superblock(p->dat, &old) == 0 && copy_check_superblock(p->new_dat, &copy) == 0 &&
+           old.shard_set_id != copy.shard_set_id;
 }
 
 /* The .dat and .idx that renaming would leave: may they take the place of what is there?  The marker was written when the copy was
@@ -160,11 +177,11 @@ static bool may_finish(const struct swap_paths *p, char why[160])
     return rc == 0 && all;
 }
 
-/* The old files stay.  Those of the copy are kept, the marker goes last: a crash in between asks the same again.  Where the copy's
- * index has the volume's name already, that is set aside as well, and made anew from the .dat. */
+/* The old files stay.  Those of the copy are kept, the marker goes last: a crash in between asks the same again.  Where only one
+ * of its files has the volume's name already, the index is set aside as well, and made anew from the .dat. */
 static int refuse_copy(const struct swap_paths *p, const char *base, const char *why)
 {
-    bool half_done = !is_there(p->new_idx);
+    bool half_done = !is_there(p->new_idx) || !is_there(p->new_dat);
     struct copy_check old;
     int rc;
 
@@ -215,7 +232,7 @@ int vacuum_recover(const char *base, bool *swapped)
         rc = look_for_marker(&p, base, &marker);
     if (rc != 0)
         return rc;
-    if (!marker)
+    if (!marker || is_unfinished_conversion(&p))
         return vacuum_remove_files(base);
     if (!may_finish(&p, why))
         return refuse_copy(&p, base, why);
@@ -287,17 +304,17 @@ int vacuum_swap_files(struct vacuum *r, bool *swapped)
         return rc;
     rc = make_marker(&p);
     if (rc == 0)
-        rc = finish_swap(&p, false);
+        rc = r->conversion != NULL ? finish_conversion(&p) : finish_swap(&p, false);
     if (rc == 0) {
         *swapped = true;
         return 0;
     }
     log_error("cannot swap the files of '%s': %s", r->volume->base, strerror(errno));
     /* Was the first name changed?  Its old file is gone then, and the copy is what there is. */
-    *swapped = has_name(r->idx_fd, p.idx);
+    *swapped = r->conversion != NULL ? has_name(r->dat_fd, p.dat) : has_name(r->idx_fd, p.idx);
     if (!*swapped && take_marker_back(&p) != 0)
-        *swapped = true; /* a crash would finish it: so do we */
-    if (*swapped)
+        *swapped = r->conversion == NULL; /* a crash would finish it: so do we */
+    if (*swapped && (r->conversion == NULL || disk_sync_folder(p.folder) == 0))
         (void)finish_swap(&p, true);
     return rc;
 }

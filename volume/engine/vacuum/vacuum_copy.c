@@ -14,6 +14,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/coded/convert_digest.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/trash/intake.h"
@@ -35,19 +37,16 @@ static int write_superblock(struct vacuum *r)
 
 int vacuum_copy_superblock(struct vacuum *r, const struct superblock *sb)
 {
-    uint16_t revision = r->sb.compact_revision;
-
-    r->sb = *sb;
-    r->sb.compact_revision = revision;
+    r->sb.placement = sb->placement;
     return write_superblock(r);
 }
 
-/* Behind the eight bytes there may be an extra block, which is kept as it is. */
+/* Behind the eight bytes there may be an extra block, which is kept as it is.  A conversion writes its own later. */
 static int copy_front(struct vacuum *r)
 {
     size_t n = (size_t)superblock_end(&r->sb);
     char *buf = calloc(1, n);
-    int rc = buf == NULL ? DFS_ENOMEM : volume_gen_read(r->gen, buf, n, 0);
+    int rc = buf == NULL ? DFS_ENOMEM : r->conversion != NULL ? 0 : volume_gen_read(r->gen, buf, n, 0);
 
     if (rc == 0)
         rc = disk_write(r->dat_fd, buf, n, 0);
@@ -142,7 +141,7 @@ static int flush_dat(struct vacuum *r)
     return rc == 0 ? write_back(r, r->dat_bytes) : rc;
 }
 
-static int put_bytes(struct vacuum *r, const char *p, size_t n)
+int vacuum_put_bytes(struct vacuum *r, const void *p, size_t n)
 {
     int rc = 0;
 
@@ -157,6 +156,16 @@ static int put_bytes(struct vacuum *r, const char *p, size_t n)
     return 0;
 }
 
+int vacuum_copy_rewind(struct vacuum *r, uint64_t pos)
+{
+    uint64_t written = r->dat_bytes - r->dat_buf_n;
+
+    r->dat_bytes = pos;
+    r->dat_buf_n = (size_t)(pos - min_u64(pos, written));
+    r->started_pos = min_u64(r->started_pos, pos);
+    return pos < written ? disk_truncate(r->dat_fd, pos) : 0;
+}
+
 static int flush_idx(struct vacuum *r)
 {
     int rc = disk_write(r->idx_fd, r->idx_buf, r->idx_buf_n, r->idx_bytes - r->idx_buf_n);
@@ -168,11 +177,13 @@ static int flush_idx(struct vacuum *r)
     return 0;
 }
 
-static int put_row(struct vacuum *r, const struct idx_row *row)
+int vacuum_put_row(struct vacuum *r, const struct idx_row *row)
 {
     size_t n;
     int rc = 0;
 
+    if (needle_offset_bytes(row->offset) >= idx_addressable_end(r->volume->offset_width))
+        return DFS_EFULL;
     if (r->idx_buf_n + IDX_ROW_BYTES_MAX > VACUUM_ROWS * IDX_ROW_BYTES_MAX)
         rc = flush_idx(r);
     if (rc != 0)
@@ -207,7 +218,7 @@ static int pace(struct vacuum *r)
     return 0;
 }
 
-static int breathe(struct vacuum *r, uint64_t bytes)
+int vacuum_breathe(struct vacuum *r, uint64_t bytes)
 {
     const unsigned gone = VOLUME_CLOSING | VOLUME_OFFLINE | VOLUME_UNMOUNTED;
 
@@ -239,7 +250,7 @@ static int read_at(struct vacuum *r, uint64_t pos, size_t n, const char **out)
             return rc;
         r->window_pos = pos;
         r->window_n = want;
-        rc = breathe(r, want);
+        rc = vacuum_breathe(r, want);
         if (rc != 0)
             return rc;
     }
@@ -269,7 +280,7 @@ static bool let_go(struct vacuum *r, uint64_t time_ns)
     return true;
 }
 
-static bool let_expire(struct vacuum *r, const struct needle *n)
+bool vacuum_let_expire(struct vacuum *r, const struct needle *n)
 {
     struct version_id id = version_id_of(r->gen->version, n);
 
@@ -291,7 +302,7 @@ static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes
     else if (needle_verify(&n, data) != 0)
         report_corrupt(r, row, "checksum");
     else
-        *expired = may_expire && let_expire(r, &n);
+        *expired = may_expire && vacuum_let_expire(r, &n);
     return 0;
 }
 
@@ -305,7 +316,7 @@ static int copy_small(struct vacuum *r, const struct idx_row *row, size_t n, boo
         rc = judge_small(r, row, bytes_of(p, n), may_expire, expired);
     if (rc != 0)
         return rc;
-    return *expired ? 0 : put_bytes(r, p, n);
+    return *expired ? 0 : vacuum_put_bytes(r, p, n);
 }
 
 /* The ends of a record that is not whole in memory.  *data_bytes 0: they make no sense. */
@@ -341,7 +352,7 @@ static int copy_pieces(struct vacuum *r, uint64_t pos, uint64_t n, uint64_t data
         int rc = read_at(r, pos + at, part, &p);
 
         if (rc == 0)
-            rc = put_bytes(r, p, part);
+            rc = vacuum_put_bytes(r, p, part);
         if (rc != 0)
             return rc;
         if (from < to)
@@ -361,7 +372,7 @@ static int copy_large(struct vacuum *r, const struct idx_row *row, uint64_t n, b
     *expired = false;
     if (rc != 0)
         return rc;
-    if (data_bytes != 0 && may_expire && let_expire(r, &needle)) {
+    if (data_bytes != 0 && may_expire && vacuum_let_expire(r, &needle)) {
         *expired = true;
         return 0;
     }
@@ -384,7 +395,7 @@ static int copy_record(struct vacuum *r, const struct idx_row *row, bool may_exp
     int rc = n <= VACUUM_BUF_BYTES ? copy_small(r, row, (size_t)n, may_expire, expired)
                                    : copy_large(r, row, n, may_expire, expired);
 
-    return rc == 0 && !*expired ? put_row(r, &out) : rc;
+    return rc == 0 && !*expired ? vacuum_put_row(r, &out) : rc;
 }
 
 /* ---- rows ---- */
@@ -423,7 +434,7 @@ static int pick_rows(struct vacuum *r, unsigned what, uint32_t *count)
         struct needle_value value;
         bool live;
 
-        if ((what & (idx_row_deletes(row) ? PICK_TOMBSTONES : PICK_LIVE)) == 0)
+        if ((what & (idx_row_deletes(row) ? PICK_TOMBSTONES : PICK_LIVE)) == 0 || volume_gen_has_stub(r->gen, row->offset))
             continue;
         rc = volume_gen_find(r->gen, row->key, &value);
         live = rc == 0 && !value.deleted;
@@ -557,7 +568,9 @@ int vacuum_copy_live(struct vacuum *r)
     bool sorted;
     int rc = rows_sorted(r, &sorted);
 
-    if (rc == 0)
+    if (rc == 0 && sorted && r->conversion != NULL)
+        rc = copy_rows(r, PICK_LIVE | PICK_TOMBSTONES, 0, r->idx_end);
+    else if (rc == 0)
         rc = sorted ? copy_mark_by_mark(r) : copy_live_sorted(r);
     if (rc == 0)
         r->idx_done = r->idx_end;
@@ -566,7 +579,7 @@ int vacuum_copy_live(struct vacuum *r)
 
 static int pace_trash(void *r, uint64_t bytes)
 {
-    return breathe(r, bytes);
+    return vacuum_breathe(r, bytes);
 }
 
 int vacuum_copy_dead(struct vacuum *r)
@@ -615,6 +628,18 @@ static int copy_tail_row(struct vacuum *r, const struct idx_row *row)
     return rc == 0 ? needle_map_put(r->map, row->key, at, row->size, NULL, NULL) : rc;
 }
 
+/* A conversion reads back both the version that the row replaces and the one that it adds. */
+static int convert_tail_row(struct vacuum *r, const struct idx_row *row)
+{
+    int rc = convert_digest_count(r, row->key, -1);
+
+    if (rc == 0)
+        rc = copy_tail_row(r, row);
+    if (rc == 0)
+        rc = flush_dat(r);
+    return rc == 0 ? convert_digest_count(r, row->key, 1) : rc;
+}
+
 int vacuum_copy_tail(struct vacuum *r)
 {
     uint64_t pos = r->idx_done;
@@ -625,7 +650,7 @@ int vacuum_copy_tail(struct vacuum *r)
     r->window_n = 0; /* its end may have been short */
     while (rc == 0 && (rc = read_rows(r, &pos, r->idx_end, &count)) == 0 && count > 0)
         for (uint32_t i = 0; i < count && rc == 0; i++)
-            rc = copy_tail_row(r, &r->rows[i]);
+            rc = r->conversion != NULL ? convert_tail_row(r, &r->rows[i]) : copy_tail_row(r, &r->rows[i]);
     if (rc == 0)
         r->idx_done = r->idx_end;
     return rc;
@@ -638,7 +663,9 @@ int vacuum_copy_verify(const struct vacuum *r)
     needle_map_stats(r->gen->map, &old);
     needle_map_stats(r->map, &made);
     needle_map_stats(r->dropped, &dropped);
-    if (old.live_count == made.live_count + dropped.live_count && old.live_bytes == made.live_bytes + dropped.live_bytes)
+    /* A stub of an inherited record may have another Size.  A conversion is verified by its digest instead. */
+    if (old.live_count == made.live_count + dropped.live_count &&
+        (old.live_bytes == made.live_bytes + dropped.live_bytes || r->conversion != NULL))
         return 0;
     log_error("vacuum of '%s' aborted: its copy has %" PRIu64 " needles of %" PRIu64 " bytes and %" PRIu64 " expired of %" PRIu64
               ", the volume %" PRIu64 " of %" PRIu64,

@@ -3,6 +3,7 @@
  * INVARIANT: a tombstone or an expired needle leaves the files only if its time is at most digest_state_keep_after() and at most
  * forgot_ns. For a managed replica, both are durable before that. */
 #include "needle/err.h"
+#include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/vacuum/vacuum_run.h"
@@ -16,8 +17,12 @@ int vacuum_digest_start(struct vacuum *r)
     r->reader.gen = r->gen;
     r->inherited_ns = l->kept.inherited_ns;
     r->keep_after_ns = digest_state_keep_after(l);
-    digest_state_marks(l, &r->marks);
-    return 0;
+    if (r->conversion == NULL) {
+        digest_state_marks(l, &r->marks);
+        return 0;
+    }
+    r->rows_ns = r->newest_ns; /* a conversion reorders the entries, so no mark survives it */
+    return l->kept.summed ? 0 : DFS_EBUSY;
 }
 
 int vacuum_digest_save(struct vacuum *r)
@@ -28,6 +33,10 @@ int vacuum_digest_save(struct vacuum *r)
 
     if (digest_state_guard(l).backfilling || r->forgot_ns > digest_state_keep_after(l))
         return DFS_EBUSY; /* the replica set has changed meanwhile */
+    int rc = r->conversion != NULL ? convert_digest_verify(r) : 0;
+
+    if (rc != 0)
+        return rc;
     if (injected_bug != BUG_VACUUM_DROPS_TOMBSTONES)
         l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
     digest_state_publish(l);

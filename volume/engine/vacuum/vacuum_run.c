@@ -40,6 +40,10 @@ void vacuum_run_free(struct vacuum *r)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     bool remove_map = r->map != NULL && r->map_in_folder && is_served(v);
 
+    version_reader_release(&r->copy_reader);
+    if (r->copy_gen != NULL)
+        r->copy_gen->fd = -1;
+    volume_gen_unref(r->copy_gen);
     disk_close(&r->idx_in);
     disk_close(&r->dat_fd);
     disk_close(&r->idx_fd);
@@ -83,6 +87,19 @@ int vacuum_run_new(struct volume *v, struct vacuum **out)
     return 0;
 }
 
+void vacuum_attach(struct volume *v, struct vacuum *r)
+{
+    bool converts = r != NULL ? r->conversion != NULL : v->vacuum->conversion != NULL;
+
+    v->vacuum = r;
+    if (!converts)
+        return;
+    pthread_mutex_lock(&v->lock);
+    v->conversion_shard_set = r != NULL ? r->conversion->shard_set : 0;
+    pthread_mutex_unlock(&v->lock);
+    shared_changed(v->shared);
+}
+
 void vacuum_drop(struct volume *v)
 {
     struct vacuum *r = v->vacuum;
@@ -93,7 +110,7 @@ void vacuum_drop(struct volume *v)
     atomic_store_explicit(&r->cancel, true, memory_order_relaxed);
     if (r->state != VACUUM_READY)
         return; /* its thread will notice the cancellation and clean up */
-    v->vacuum = NULL;
+    vacuum_attach(v, NULL);
     vacuum_remove_copy(r);
     vacuum_run_free(r);
 }

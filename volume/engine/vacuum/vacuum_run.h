@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/replica/time_marks.h"
 #include "volume/engine/replica/version_id.h"
@@ -71,6 +72,12 @@ struct vacuum {
     uint64_t rows_ns;        /* none of the rows that are being copied is later */
     uint64_t expired[DIGEST_BUCKETS]; /* the digest of `dropped` */
 
+    /* for a conversion */
+    const struct conversion *conversion; /* NULL: this is a plain vacuum */
+    struct volume_gen *copy_gen;         /* these three: coded/convert_digest.h; it borrows dat_fd */
+    struct version_reader copy_reader;
+    uint64_t copy_digest[DIGEST_BUCKETS];
+
     int (*progress)(void *arg, uint64_t bytes);
     void *progress_arg;
     uint64_t bytes_per_s, paced_from_ns, paced_bytes;
@@ -95,12 +102,14 @@ void vacuum_digest_publish(const struct vacuum *r);
 int vacuum_run_new(struct volume *v, struct vacuum **out);
 /* Closes the copy's files and leaves them where they are. */
 void vacuum_run_free(struct vacuum *r);
+/* Makes r, or NULL, the volume's run.  Writer thread. */
+void vacuum_attach(struct volume *v, struct vacuum *r);
 /* Waits a moment for the readers of generations before the present one. */
 void vacuum_wait_for_old(struct volume *v);
 
 /* ---- vacuum_copy.c ---- */
 int vacuum_copy_open(struct vacuum *r);
-/* All that is live up to idx_end, and the tombstones that stay. */
+/* All that is live up to idx_end except for stubs, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
 /* What that has left out goes to the trash, if it died lately. */
 int vacuum_copy_dead(struct vacuum *r);
@@ -112,6 +121,17 @@ int vacuum_copy_flush(struct vacuum *r);
 int vacuum_copy_superblock(struct vacuum *r, const struct superblock *sb);
 /* Does the copy hold what the volume holds?  While nothing is written to either.  DFS_ESTALE. */
 int vacuum_copy_verify(const struct vacuum *r);
+
+/* These serve coded/convert_copy.c as well.  Appends n <= VACUUM_BUF_BYTES bytes to the new .dat. */
+int vacuum_put_bytes(struct vacuum *r, const void *p, size_t n);
+/* Appends an entry to the new .idx.  DFS_EFULL: its offset is too large for the index. */
+int vacuum_put_row(struct vacuum *r, const struct idx_row *row);
+/* Takes back the bytes of the new .dat from pos on, which no entry points at yet. */
+int vacuum_copy_rewind(struct vacuum *r, uint64_t pos);
+/* Accounts for bytes that were read, and sleeps as the pace requires.  DFS_ECANCELLED. */
+int vacuum_breathe(struct vacuum *r, uint64_t bytes);
+/* Whether the needle has expired and may be left out.  If so, the caller must enter it in `dropped`. */
+bool vacuum_let_expire(struct vacuum *r, const struct needle *n);
 
 /* ---- vacuum_commit.c ---- */
 /* The files take the volume's names.  0: they have them.  *swapped tells, after a failure, whether there is no way back: then the

@@ -1,0 +1,249 @@
+/* Turns records into stubs, and stubs into records, for the new files of a conversion. */
+#include "volume/engine/coded/convert_copy.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "volume/engine/coded/content.h"
+#include "volume/engine/raw/index_check.h"
+
+#define CATALOG_STUBS_AT_ONCE (SHARD_SOURCE_READ_MAX / STUB_BYTES)
+/* A record that begins this close after the previous one is likely to be followed by more. */
+#define NEAR_BYTES (64u << 10)
+
+/* Finds the key's live record, unless that is newer than the conversion: catching up copies those. DFS_ENOTFOUND. */
+static int find_live(struct vacuum *r, uint64_t key, struct idx_row *out)
+{
+    struct needle_value value;
+
+    epoch_online(r->epoch);
+    int rc = volume_gen_find(r->gen, key, &value);
+    epoch_offline(r->epoch);
+    if (rc != 0 || value.deleted || needle_offset_bytes(value.offset) >= r->dat_end)
+        return rc != 0 ? rc : DFS_ENOTFOUND;
+    *out = (struct idx_row){key, value.offset, value.size};
+    return 0;
+}
+
+static bool is_same_version(const struct vacuum *r, const struct version_id *id, const struct needle *n)
+{
+    struct version_id other = version_id_of(NEEDLE_V3, n);
+
+    return id->key == other.key && id->cookie == other.cookie && id->checksum == other.checksum &&
+           version_hash(id, r->inherited_ns) == version_hash(&other, r->inherited_ns);
+}
+
+/* Indexes what has just been written to the new .dat from `pos` on. */
+static int add_entry(struct vacuum *r, uint64_t key, uint64_t pos, uint32_t size)
+{
+    struct idx_row row = {key, needle_offset_of(pos), size};
+    int rc = vacuum_put_row(r, &row);
+
+    return rc == 0 ? needle_map_put(r->map, key, row.offset, size, NULL, NULL) : rc;
+}
+
+/* ---- the new table ---- */
+
+/* An expired record is left to the later steps, which drop it if they may. */
+static int take_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded, uint64_t *stubbed_bytes)
+{
+    struct needle n = stub_needle(stub);
+    uint64_t pos = r->dat_bytes;
+    struct version_id id;
+    struct idx_row live;
+    int rc = find_live(r, stub->key, &live);
+
+    if (rc == 0)
+        rc = version_read(&r->reader, &live, &id);
+    if (rc != 0 || !is_same_version(r, &id, &n) || needle_expired(NEEDLE_V3, &n, clock_wall_s()))
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    *stubbed_bytes += live.size;
+    rc = vacuum_put_bytes(r, encoded, STUB_BYTES);
+    return rc == 0 ? add_entry(r, stub->key, pos, stub->body_bytes) : rc;
+}
+
+static int take_catalog(struct vacuum *r, uint8_t *buf, uint64_t *stubbed_bytes)
+{
+    uint64_t shard_set = r->conversion->shard_set, last_key = 0;
+    struct catalog_extent catalog;
+    int rc = content_locate_catalog(r->volume, shard_set, &catalog);
+
+    for (uint64_t i = 0; rc == 0 && i < catalog.stub_count; i++) {
+        uint8_t *encoded = buf + i % CATALOG_STUBS_AT_ONCE * STUB_BYTES;
+        uint64_t read_before = r->reader.read_bytes;
+        struct stub stub;
+
+        if (encoded == buf)
+            rc = content_read(r->volume->shared, shard_set, catalog.offset + i * STUB_BYTES,
+                              (size_t)min_u64(catalog.stub_count - i, CATALOG_STUBS_AT_ONCE) * STUB_BYTES, buf);
+        if (rc != 0)
+            return rc;
+        if (stub_decode(encoded, shard_set, &stub) != 0 || (i > 0 && stub.key <= last_key) ||
+            stub.content_offset + stub_record_bytes(&stub) > catalog.offset)
+            return DFS_ECORRUPT;
+        last_key = stub.key;
+        rc = take_stub(r, &stub, encoded, stubbed_bytes);
+        if (rc == 0 && r->reader.read_bytes != read_before)
+            rc = vacuum_breathe(r, r->reader.read_bytes - read_before);
+    }
+    return rc;
+}
+
+int convert_write_table(struct vacuum *r, uint64_t *stubbed_bytes)
+{
+    uint8_t head[SUPERBLOCK_CODED_BYTES];
+
+    *stubbed_bytes = 0;
+    if (r->conversion->shard_set == 0)
+        return 0;
+    uint8_t *buf = malloc(SHARD_SOURCE_READ_MAX);
+    int rc = buf != NULL ? take_catalog(r, buf, stubbed_bytes) : DFS_ENOMEM;
+
+    free(buf);
+    if (rc != 0)
+        return rc;
+    superblock_set_coded(&r->sb, r->conversion->shard_set, r->dat_bytes - stub_table_pos(0));
+    superblock_encode_coded(&r->sb, head);
+    return disk_write(r->dat_fd, head, sizeof head, 0);
+}
+
+/* ---- the old table ---- */
+
+struct expansion {
+    struct vacuum *run;
+    uint64_t records_end; /* of the old shard set's content; 0 = unknown, so nothing is read ahead */
+    char *window;         /* of that content */
+    uint64_t window_pos, window_end, last_end;
+    struct stub stub;    /* the one that is being expanded */
+    uint32_t body_bytes; /* of the record that was stored for it */
+    int put_rc;          /* a failure of the conversion itself, which no other source can help */
+};
+
+/* A failure to read ahead is no error, because the bad block may belong to another record. */
+static int move_window(struct expansion *e, uint64_t pos, size_t n)
+{
+    const struct volume_gen *g = e->run->gen;
+    bool is_near = pos >= e->last_end && pos - e->last_end <= NEAR_BYTES && pos < e->records_end;
+    size_t ahead = is_near ? (size_t)min_u64(e->records_end - pos, VACUUM_BUF_BYTES) : 0;
+    int rc = 0;
+
+    e->window_pos = e->window_end = pos;
+    if (ahead > n && content_read(g->volume->shared, g->shard_set, pos, ahead, e->window) == 0)
+        n = ahead;
+    else
+        rc = content_read(g->volume->shared, g->shard_set, pos, n, e->window);
+    if (rc != 0)
+        return rc;
+    e->window_end = pos + n;
+    return e->put_rc = vacuum_breathe(e->run, n);
+}
+
+static int put_from_shards(struct expansion *e)
+{
+    uint64_t pos = e->stub.content_offset, end = pos + stub_record_bytes(&e->stub);
+    uint32_t crc = 0;
+
+    for (size_t n; pos < end; pos += n) {
+        n = (size_t)min_u64(end - pos, VACUUM_BUF_BYTES);
+        int rc = pos < e->window_pos || pos + n > e->window_end ? move_window(e, pos, n) : 0;
+
+        if (rc != 0)
+            return rc;
+        const char *piece = e->window + (pos - e->window_pos);
+
+        crc = crc32c(crc, piece, n);
+        e->last_end = pos + n;
+        e->put_rc = vacuum_put_bytes(e->run, piece, n);
+        if (e->put_rc != 0)
+            return e->put_rc;
+    }
+    e->body_bytes = e->stub.body_bytes;
+    return crc == e->stub.record_crc ? 0 : DFS_ECORRUPT;
+}
+
+static int put_from_peer(void *arg, struct bytes record)
+{
+    struct expansion *e = arg;
+    struct needle own = stub_needle(&e->stub), theirs;
+    struct version_id id = version_id_of(NEEDLE_V3, &own);
+    struct bytes data;
+
+    if (needle_decode(NEEDLE_V3, record, &theirs, &data) != 0 || record.n != needle_record_bytes(NEEDLE_V3, theirs.body_bytes) ||
+        !is_same_version(e->run, &id, &theirs) || needle_verify(&theirs, data) != 0)
+        return DFS_ENOTFOUND;
+    e->body_bytes = theirs.body_bytes;
+    for (size_t at = 0; at < record.n && e->put_rc == 0; at += VACUUM_BUF_BYTES)
+        e->put_rc = vacuum_put_bytes(e->run, record.p + at, (size_t)min_u64(record.n - at, VACUUM_BUF_BYTES));
+    if (e->put_rc == 0)
+        e->put_rc = vacuum_breathe(e->run, record.n);
+    return 0;
+}
+
+static int put_whole(struct expansion *e)
+{
+    struct vacuum *r = e->run;
+    const struct conversion *c = r->conversion;
+    uint64_t pos = r->dat_bytes;
+    int rc = put_from_shards(e);
+
+    if (rc != 0 && e->put_rc == 0 && c->fetch != NULL) {
+        e->put_rc = vacuum_copy_rewind(r, pos);
+        if (e->put_rc == 0 && c->fetch(c->arg, e->stub.key, put_from_peer, e) == 0)
+            rc = 0;
+    }
+    if (e->put_rc != 0)
+        return e->put_rc;
+    if (rc != 0) {
+        log_warning("conversion of '%s': neither the shards nor a peer replica can supply the record of key %" PRIx64 ": %s",
+                    r->volume->base, e->stub.key, dfs_err_text(rc));
+        return rc;
+    }
+    return add_entry(r, e->stub.key, pos, e->body_bytes);
+}
+
+static int expand_entry(void *arg, const struct idx_row *row)
+{
+    struct expansion *e = arg;
+    struct vacuum *r = e->run;
+    struct needle_value copied;
+    struct idx_row live;
+    int rc = find_live(r, row->key, &live);
+
+    if (rc != 0 || live.offset.units8 != row->offset.units8 || !volume_gen_has_stub(r->gen, live.offset))
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    rc = needle_map_get(r->map, row->key, &copied);
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    rc = volume_gen_read_stub(r->gen, &live, false, &e->stub);
+    if (rc != 0)
+        return rc;
+    struct needle n = stub_needle(&e->stub);
+
+    if (vacuum_let_expire(r, &n))
+        return needle_map_put(r->dropped, live.key, live.offset, live.size, NULL, NULL);
+    return put_whole(e);
+}
+
+int convert_expand_stubs(struct vacuum *r)
+{
+    uint64_t count = r->gen->table_bytes / STUB_BYTES;
+    unsigned width = r->volume->offset_width;
+    struct expansion e = {.run = r};
+    struct catalog_extent catalog;
+
+    if (count == 0)
+        return 0;
+    e.window = malloc(VACUUM_BUF_BYTES);
+    if (e.window == NULL)
+        return DFS_ENOMEM;
+    if (content_locate_catalog(r->volume, r->gen->shard_set, &catalog) == 0)
+        e.records_end = catalog.offset;
+    int rc = idx_file_each(r->idx_in, width, 0, count * idx_row_bytes(width), expand_entry, &e);
+
+    free(e.window);
+    return rc;
+}

@@ -1,0 +1,14 @@
+/* What a conversion adds to a vacuum: it writes the new table, stores the records of the other old stubs whole, and sums the digest
+ * of the new files. Internal to the engine. Calls block, and run on the vacuum's thread. */
+#ifndef DFS_VOLUME_ENGINE_CODED_CONVERT_COPY_H
+#define DFS_VOLUME_ENGINE_CODED_CONVERT_COPY_H
+
+#include "volume/engine/vacuum/vacuum_run.h"
+
+/* Makes a stub of each live record that the target's catalog has in the same version, and completes the superblock. It comes first.
+ * *stubbed_bytes is the sum of their Sizes. */
+int convert_write_table(struct vacuum *r, uint64_t *stubbed_bytes);
+/* Stores the record of each live stub of the old table that is not in the new one. */
+int convert_expand_stubs(struct vacuum *r);
+
+#endif

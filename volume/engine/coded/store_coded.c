@@ -1,0 +1,34 @@
+/* The short calls of store_coded.h and shard_source.h, and the record of a needle that was read as a stub. */
+#include "volume/engine/coded/store_coded.h"
+
+#include "needle/err.h"
+#include "volume/engine/coded/content.h"
+#include "volume/engine/replica/replica_view.h"
+#include "volume/engine/store_internal.h"
+
+void store_set_shard_source(struct store *s, const struct shard_source *source)
+{
+    s->shared.shard_source = *source;
+}
+
+int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out)
+{
+    struct volume *v = store_get(s, volume_id);
+    int rc = v != NULL ? replica_access_error(v) : DFS_ENOVOLUME;
+
+    if (rc == 0) {
+        pthread_mutex_lock(&v->lock);
+        *out = (struct shard_set_uses){v->sb.shard_set_id, v->conversion_shard_set};
+        pthread_mutex_unlock(&v->lock);
+    }
+    volume_unref(v);
+    return rc;
+}
+
+int store_read_stub_record(struct store *s, uint64_t shard_set, const struct stub *stub, void *out)
+{
+    size_t n = (size_t)stub_record_bytes(stub);
+    int rc = content_read(&s->shared, shard_set, stub->content_offset, n, out);
+
+    return rc == 0 && !stub_matches_record(stub, bytes_of(out, n)) ? DFS_ECORRUPT : rc;
+}
