@@ -14,7 +14,7 @@
 /* ---- lookups ---- */
 
 /* A data directory that has a shard.  The pointers live as long as `struct sets`. */
-struct shard_place {
+struct shard_holder {
     const struct peer *peer; /* NULL: there is no such holder */
     const char *uuid;
     uint32_t dir_index; /* on this server, or SHARD_NOT_LOCAL */
@@ -27,9 +27,9 @@ struct shard_set_info {
     uint32_t volume_id, generation;
     uint32_t data_shards, parity_shards;
     bool deleted;                                /* the holders are its last ones, and their files go to the retention area */
-    struct shard_place holders[SET_SHARDS_MAX];  /* the admitted ones, by shard */
-    struct shard_place formers[SET_SHARDS_MAX];  /* they may have blocks that are corrupt at the admitted holder */
-    struct shard_place incoming[SET_SHARDS_MAX]; /* they are rebuilding the shard */
+    struct shard_holder holders[SET_SHARDS_MAX];  /* the admitted ones, by shard */
+    struct shard_holder formers[SET_SHARDS_MAX];  /* they may have blocks that are corrupt at the admitted holder */
+    struct shard_holder incoming[SET_SHARDS_MAX]; /* they are rebuilding the shard */
 };
 
 /* Returns false if no leader has told this server of the shard set.  Holders and replicas learn of a new one at about the same time,

@@ -37,8 +37,8 @@ struct stored_shard {
     uint64_t *bad;        /* a bit for each block; NULL until one is bad */
     uint32_t bad_count;
     bool listed;          /* it is in the table; otherwise in `retired` */
-    bool lingers;         /* it is retired, and is still served */
-    bool in_trash;
+    atomic_bool lingers;  /* it is retired, and is still served */
+    bool in_trash;        /* under names_lock */
     LIST_ENTRY(stored_shard) link;
 };
 
@@ -110,8 +110,10 @@ void shard_intake_expire(struct shard_dir *d, uint64_t set_id, uint32_t index);
 /* Forgets the new files that are idle, or with `all` every one that is not in use.  Returns whether none is left. */
 bool shard_intakes_close(struct shard_dir *d, bool all);
 
-/* ---- shard_retire.c; the caller holds names_lock ---- */
-/* Removes a listed shard and its file.  Blocks. */
+/* ---- shard_retire.c ---- */
+/* Stops serving the retired shards of that shard set or volume; 0 names none.  Any thread. */
+void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id);
+/* Removes a listed shard and its file.  The caller holds names_lock.  Blocks. */
 int stored_shard_dispose(struct stored_shard *f, enum shard_disposal disposal);
 
 #endif

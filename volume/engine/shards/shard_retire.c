@@ -11,20 +11,29 @@
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
 
-#define TRASH_SUFFIX ".shard-"
+#define BASE_MAX 200
 #define ID_DIGITS (SHARD_SET_ID_TEXT_MAX - 1)
 
-/* The name omits the collection, with which it could exceed NAME_MAX. */
+/* The collection is left out if it would not make a valid file name. */
+static void format_base(const struct shard_manifest *m, char out[BASE_MAX])
+{
+    bool fits = m->collection[0] != '\0' && strchr(m->collection, '/') == NULL &&
+                snprintf(out, BASE_MAX, "%s_%u", m->collection, m->volume_id) < BASE_MAX;
+
+    if (!fits)
+        (void)snprintf(out, BASE_MAX, "%u", m->volume_id);
+}
+
 static int move_to_trash(struct stored_shard *f, const char *path)
 {
-    char base[16], suffix[sizeof TRASH_SUFFIX + SHARD_NAME_MAX], name[SHARD_NAME_MAX], to[TRASH_PATH_MAX];
+    char base[BASE_MAX], suffix[sizeof TRASH_SHARD_SUFFIX + SHARD_NAME_MAX], name[SHARD_NAME_MAX], to[TRASH_PATH_MAX];
     struct disk_location *loc = f->dir->loc;
     int rc = trash_dir_create(loc);
 
     (void)shard_name_format(f->manifest.set_id, f->manifest.shard, name);
     name[ID_DIGITS] = '-';
-    (void)snprintf(suffix, sizeof suffix, TRASH_SUFFIX "%s", name);
-    (void)snprintf(base, sizeof base, "%u", f->manifest.volume_id);
+    (void)snprintf(suffix, sizeof suffix, TRASH_SHARD_SUFFIX "%s", name);
+    format_base(&f->manifest, base);
     if (rc == 0)
         rc = disk_rename(path, trash_dir_path_of(loc, base, clock_wall_ns(), suffix, to));
     if (rc != 0)
@@ -73,10 +82,10 @@ static bool is_of_set(const struct trash_file *file, uint64_t set_id, unsigned *
     char name[SHARD_NAME_MAX];
     uint64_t own_id;
 
-    if (strlen(file->suffix) != strlen(TRASH_SUFFIX) + sizeof name - 1 ||
-        strncmp(file->suffix, TRASH_SUFFIX, strlen(TRASH_SUFFIX)) != 0)
+    if (strlen(file->suffix) != strlen(TRASH_SHARD_SUFFIX) + sizeof name - 1 ||
+        strncmp(file->suffix, TRASH_SHARD_SUFFIX, strlen(TRASH_SHARD_SUFFIX)) != 0)
         return false;
-    memcpy(name, file->suffix + strlen(TRASH_SUFFIX), sizeof name);
+    memcpy(name, file->suffix + strlen(TRASH_SHARD_SUFFIX), sizeof name);
     name[ID_DIGITS] = '.';
     return shard_name_parse(bytes_str(name), &own_id, index) == 0 && own_id == set_id;
 }
@@ -113,14 +122,20 @@ static int restore_file(void *arg, const struct trash_file *file)
 
 /* ---- calls ---- */
 
-static int purge(struct shard_dir *d, struct shard_place place)
+void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id)
 {
     struct stored_shard *f;
 
     pthread_mutex_lock(&d->lock);
     LIST_FOREACH(f, &d->retired, link)
-        f->lingers &= f->set_id != place.set_id;
+        if (f->set_id == set_id || f->manifest.volume_id == volume_id)
+            f->lingers = false;
     pthread_mutex_unlock(&d->lock);
+}
+
+static int purge(struct shard_dir *d, struct shard_place place)
+{
+    shard_dir_end_lingering(d, place.set_id, 0);
     return trash_dir_each(d->loc, 0, purge_file, &(struct trash_search){d, place.set_id, place.index});
 }
 

@@ -47,7 +47,7 @@ void trash_count_loss(struct store *s, uint32_t volume_id);
 struct trash_volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
-    uint64_t dropped_ns;               /* 0 = only segments of it exist */
+    uint64_t dropped_ns;               /* 0 = only segments or shards of it exist */
     uint64_t newest_ns, digest, files; /* of a dropped volume, if its checkpoint has them */
 };
 /* Calls fn for each volume in the trash, possibly more than once. A nonzero result of fn stops the iteration and is returned. */
@@ -55,7 +55,8 @@ int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_v
 /* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST. */
 int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
 /* Overwrites the versions that match the keys and cookies of a sorted list in all segments; NULL removes the segments. Always
- * removes the volume's dropped replicas. DFS_EEXIST: done, but a directory has a second .dat with this id, or shards. */
+ * removes the volume's dropped replicas and retired shards. DFS_EEXIST: done, but a directory has a second .dat with this id, or
+ * SeaweedFS's shards. */
 int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files);
 
 #endif

@@ -13,6 +13,7 @@
 #define TRASH_SEGMENT_SUFFIX  ".box"
 #define TRASH_TEMP_SUFFIX     ".new"
 #define TRASH_ROLLBACK_SUFFIX ".refused"
+#define TRASH_SHARD_SUFFIX    ".shard-" /* followed by ID-NN */
 
 struct trash_file {
     struct disk_location *loc;

@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/taken_ids.h"
@@ -104,8 +105,9 @@ static int show_volume(void *arg, const struct trash_file *f)
     struct volume_checkpoint ckp;
     struct digest_file digest_state;
     char base[TRASH_PATH_MAX];
+    bool is_shard = strncmp(f->suffix, TRASH_SHARD_SUFFIX, strlen(TRASH_SHARD_SUFFIX)) == 0;
 
-    if ((v.dropped_ns == 0 && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) != 0) ||
+    if ((v.dropped_ns == 0 && !is_shard && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) != 0) ||
         collection_name_text(f->collection, v.collection) != 0)
         return 0;
     if (v.dropped_ns != 0 && volume_checkpoint_read_digest(base_of(f, base), &ckp, &digest_state) == 0) {
@@ -178,6 +180,8 @@ int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *
     int rc = volume_id == 0 ? DFS_EINVAL : each_file(s, volume_id, purge_file, (void *)&files);
 
     atomic_fetch_add(&purges_ended, 1);
+    for (uint32_t i = 0; i < s->location_count; i++)
+        shard_dir_end_lingering(s->locations[i]->shards, 0, volume_id);
     for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
         if (!disk_location_is_released(s->locations[i]))
             rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */
