@@ -78,7 +78,7 @@ uint64_t volume_stop_bytes(const struct volume *v)
 
     if (v->size_limit_bytes == 0 || __builtin_add_overflow(v->size_limit_bytes, v->shared->options.slack_bytes, &stop))
         return UINT64_MAX;
-    return stop;
+    return stop - min_u64(stop, v->saved_bytes);
 }
 
 bool volume_grows_to(const struct volume *v, uint64_t pos)

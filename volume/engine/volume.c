@@ -408,6 +408,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     memcpy(out->collection, v->collection, sizeof out->collection);
     out->role = volume_role(v);
     out->dat_bytes = atomic_load_explicit(&v->dat_bytes, memory_order_relaxed);
+    out->logical_bytes = out->dat_bytes + (g != NULL ? g->saved_bytes : 0);
     if (g != NULL) {
         needle_map_stats(g->map, &stats);
         out->version = g->version;

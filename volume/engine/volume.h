@@ -91,6 +91,7 @@ struct volume_gen {
     uint16_t revision;
     uint8_t version;
     uint64_t shard_set, table_bytes; /* of a coded .dat, else 0: coded/stub_table.h */
+    uint64_t saved_bytes;            /* by how much its stubs are shorter than their records */
     struct known_records known;
     struct header_cache headers;
     struct punch_state punch;
@@ -134,6 +135,7 @@ struct volume {
 
     /* writer only */
     uint64_t append_pos;
+    uint64_t saved_bytes;    /* of its generation: the limits on the size apply as if each stub were its record */
     uint64_t last_append_ns; /* times that are stamped here are above it */
     int idx_fd;
     uint64_t idx_bytes;      /* written to the .idx */
@@ -194,10 +196,11 @@ void volume_unref(struct volume *v); /* the last one frees; files are closed, ne
 /* Makes a generation of an open .dat and map; one without a map is never published. */
 int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t revision, uint64_t end, struct volume_gen **out);
 /* For a generation whose .dat has that superblock, before another thread sees it. */
-static inline void volume_gen_set_table(struct volume_gen *g, const struct superblock *sb)
+static inline void volume_gen_set_table(struct volume_gen *g, const struct superblock *sb, uint64_t saved_bytes)
 {
     g->shard_set = sb->shard_set_id;
     g->table_bytes = sb->table_bytes;
+    g->saved_bytes = saved_bytes;
 }
 /* Installs g (its reference is taken), retiring the old one.  Loader or writer thread. */
 void volume_publish(struct volume *v, struct volume_gen *g);

@@ -57,6 +57,7 @@ struct volume_info {
     char collection[COLLECTION_NAME_MAX + 1];
     enum collection_role role;
     uint64_t dat_bytes;
+    uint64_t logical_bytes; /* dat_bytes, with each stub counted as its whole record */
     uint64_t punched_bytes; /* the part of dat_bytes and deleted_bytes that takes no disk space */
     uint64_t file_count, delete_count, deleted_bytes, live_count, file_bytes;
     uint64_t max_key;

@@ -208,10 +208,10 @@ void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char 
         snprintf(out, cap, "volume %u is read only%s%s", volume_id, info.reason[0] != '\0' ? ": " : "", info.reason);
         return;
     case DFS_EFULL:
-        if (info.dat_bytes < store_size_limit(s->store) && info.reason[0] != '\0')
+        if (info.logical_bytes < store_size_limit(s->store) && info.reason[0] != '\0')
             snprintf(out, cap, "volume %u is full: %s", volume_id, info.reason);
         else
-            snprintf(out, cap, "volume %u is full: %" PRIu64 " of %" PRIu64 " bytes", volume_id, info.dat_bytes,
+            snprintf(out, cap, "volume %u is full: %" PRIu64 " of %" PRIu64 " bytes", volume_id, info.logical_bytes,
                      store_size_limit(s->store));
         return;
     case DFS_ENOSPC: {

@@ -100,8 +100,8 @@ static int settle_old(const struct append_batch *b, struct needle_write *w)
 
 static void seal(struct volume *v, uint64_t pos)
 {
-    volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes, its limit is %" PRIu64 ", and it accepts no writes beyond that", pos,
-                        v->size_limit_bytes);
+    volume_set_no_write(v, VOLUME_SEALED, "%" PRIu64 " bytes, its limit is %" PRIu64 ", and it accepts no writes beyond that",
+                        pos + v->saved_bytes, v->size_limit_bytes);
 }
 
 /* A copy that fills has the garbage of its past beside all that the others have. */
@@ -116,10 +116,10 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
 {
     struct volume *v = b->volume;
     struct needle_map_stats stats;
-    uint64_t stop = volume_stop_bytes(v), end = b->end_pos + n, reserve;
+    uint64_t stop = volume_stop_bytes(v), end = b->end_pos + v->saved_bytes + n, reserve;
 
     if (needle_write_is_replica(w) && stop != UINT64_MAX)
-        stop += stop / REPLICA_SLACK_SHARE;
+        stop += (stop + v->saved_bytes) / REPLICA_SLACK_SHARE;
     needle_map_stats(b->gen->map, &stats);
     reserve = (stats.live_count + b->count_ahead + b->count + 1) * NEEDLE_TOMBSTONE_MAX;
     if (b->end_pos >= stop && !may_pass_limit(w))

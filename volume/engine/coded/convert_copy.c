@@ -49,7 +49,7 @@ static int add_entry(struct vacuum *r, uint64_t key, uint64_t pos, uint32_t size
 /* ---- the new table ---- */
 
 /* An expired record is left to the later steps, which drop it if they may. */
-static int take_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded, uint64_t *stubbed_bytes)
+static int take_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded)
 {
     struct needle n = stub_needle(stub);
     uint64_t pos = r->dat_bytes;
@@ -61,12 +61,12 @@ static int take_stub(struct vacuum *r, const struct stub *stub, const uint8_t *e
         rc = version_read(&r->reader, &live, &id);
     if (rc != 0 || !is_same_version(r, &id, &n) || needle_expired(NEEDLE_V3, &n, clock_wall_s()))
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    *stubbed_bytes += live.size;
+    r->saved_bytes += stub_saved_bytes(stub->body_bytes);
     rc = vacuum_put_bytes(r, encoded, STUB_BYTES);
     return rc == 0 ? add_entry(r, stub->key, pos, stub->body_bytes) : rc;
 }
 
-static int take_catalog(struct vacuum *r, uint8_t *buf, uint64_t *stubbed_bytes)
+static int take_catalog(struct vacuum *r, uint8_t *buf)
 {
     uint64_t shard_set = r->conversion->shard_set, last_key = 0;
     struct catalog_extent catalog;
@@ -86,22 +86,21 @@ static int take_catalog(struct vacuum *r, uint8_t *buf, uint64_t *stubbed_bytes)
             stub.content_offset + stub_record_bytes(&stub) > catalog.offset)
             return DFS_ECORRUPT;
         last_key = stub.key;
-        rc = take_stub(r, &stub, encoded, stubbed_bytes);
+        rc = take_stub(r, &stub, encoded);
         if (rc == 0 && r->reader.read_bytes != read_before)
             rc = vacuum_breathe(r, r->reader.read_bytes - read_before);
     }
     return rc;
 }
 
-int convert_write_table(struct vacuum *r, uint64_t *stubbed_bytes)
+int convert_write_table(struct vacuum *r)
 {
     uint8_t head[SUPERBLOCK_CODED_BYTES];
 
-    *stubbed_bytes = 0;
     if (r->conversion->shard_set == 0)
         return 0;
     uint8_t *buf = malloc(SHARD_SOURCE_READ_MAX);
-    int rc = buf != NULL ? take_catalog(r, buf, stubbed_bytes) : DFS_ENOMEM;
+    int rc = buf != NULL ? take_catalog(r, buf) : DFS_ENOMEM;
 
     free(buf);
     if (rc != 0)

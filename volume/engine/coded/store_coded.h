@@ -4,13 +4,10 @@
 #ifndef DFS_VOLUME_ENGINE_CODED_STORE_CODED_H
 #define DFS_VOLUME_ENGINE_CODED_STORE_CODED_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "needle/idx.h"
 
-struct raw_volume;
 struct store;
 struct stub;
 struct vacuum_outcome;
@@ -23,16 +20,6 @@ struct shard_set_uses {
 /* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
  * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
 int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
-
-/* ---- records of a snapshot (store_raw.h), by their index entries ---- */
-/* Whether the entry points at a stub. Does not block. */
-bool raw_is_stub(struct raw_volume *r, const struct idx_row *row);
-/* Reads that stub. DFS_ECORRUPT: it fails its CRC, or contradicts the entry. */
-int raw_read_stub(struct raw_volume *r, const struct idx_row *row, struct stub *out);
-/* Reads n bytes, from `offset` on, of the entry's whole record, which has needle_record_bytes() bytes. They come from the .dat, or
- * from the shards if the entry points at a stub. The record's own checksum is not verified. Several threads may call this at once.
- * DFS_EINVAL: the range is not inside the record. */
-int raw_read_record(struct raw_volume *r, const struct idx_row *row, uint64_t offset, size_t n, void *out);
 
 /* ---- the record of a stub that needle_read_start() has returned ---- */
 /* Reads all stub_record_bytes() of it from the shards, and checks them against the stub. */

@@ -42,6 +42,12 @@ static inline uint64_t entry_disk_bytes(uint8_t version, uint64_t table_bytes, c
     return needle_record_bytes(version, idx_row_deletes(row) ? 0 : row->size);
 }
 
+/* By how much the stub of a record with that Size is shorter than the record. A void entry saves nothing. */
+static inline uint64_t stub_saved_bytes(uint32_t body_bytes)
+{
+    return stub_size_is_eligible(body_bytes) ? needle_record_bytes(NEEDLE_V3, body_bytes) - STUB_BYTES : 0;
+}
+
 /* Decodes the stub of an entry. DFS_ECORRUPT: it fails its CRC, or has another key or Size. */
 int stub_decode_entry(const void *raw, uint64_t shard_set, const struct idx_row *row, struct stub *out);
 /* Reads and decodes it from a file that is not open as a volume. Blocks. DFS_ECORRUPT, DFS_EIO. */

@@ -84,3 +84,21 @@ int load_table_entries(struct load *l, int (*fn)(struct load *l, const struct id
     free(p);
     return rc;
 }
+
+static int add_saving(struct load *l, const struct idx_row *row, void *arg)
+{
+    (void)arg;
+    l->saved_bytes += stub_saved_bytes(row->size);
+    return 0;
+}
+
+int load_measure_table(struct load *l)
+{
+    bool differs = false;
+
+    if (!superblock_is_coded(&l->sb))
+        return 0;
+    if (load_has_ckp(l) && l->idx_fd >= 0)
+        return load_each_row(l, 0, stub_table_count(&l->sb) * idx_row_bytes(l->width), add_saving, NULL);
+    return load_table_entries(l, add_saving, NULL, &differs);
+}

@@ -320,7 +320,7 @@ static int publish(struct load *l)
     rc = volume_gen_new(v, l->fd, l->map, l->sb.compact_revision, l->dat_bytes, &g);
     if (rc != 0)
         return rc;
-    volume_gen_set_table(g, &l->sb);
+    volume_gen_set_table(g, &l->sb, l->saved_bytes);
     l->fd = -1; /* the generation's now */
     l->map = NULL;
     load_digest_state(l, g);
@@ -329,6 +329,7 @@ static int publish(struct load *l)
     v->ckp = load_has_ckp(l) ? l->ckp : l->lost;
     v->repair_put_off = l->put_off;
     v->append_pos = align8_up(l->dat_bytes);
+    v->saved_bytes = l->saved_bytes;
     v->appends.synced_pos = load_has_ckp(l) ? l->ckp.dat_bytes : 0;
     v->last_append_ns = l->last_append_ns;
     atomic_store(&v->dat_bytes, v->append_pos);
@@ -439,6 +440,8 @@ static int build(struct load *l)
 
     if (rc == 0 && !straight)
         rc = load_repair(l);
+    if (rc == 0)
+        rc = load_measure_table(l);
     if (rc == 0 && l->idx_fd < 0 && l->can_write && !l->no_new_idx)
         rc = create_empty_idx(l);
     if (rc == 0) {

@@ -60,6 +60,7 @@ struct load {
     struct needle_map *map;
     uint64_t map_rows;       /* leveldb: so many rows are in it already */
     uint64_t rows_applied;
+    uint64_t saved_bytes;    /* see struct volume_gen */
     uint32_t idx_crc;        /* of idx_bytes */
     uint64_t last_append_ns;
     struct dat_scan scan;
@@ -100,6 +101,8 @@ int load_row_at(struct load *l, unsigned width, uint64_t i, struct idx_row *row)
 /* Calls fn, which may be NULL, with the right index entry of each stub, and sets *differs if the .idx does not begin with those.
  * It raises last_append_ns to the time of the newest stub.  fn's non-zero return ends it and is returned. */
 int load_table_entries(struct load *l, int (*fn)(struct load *l, const struct idx_row *row, void *arg), void *arg, bool *differs);
+/* Sets saved_bytes, when the index is settled. */
+int load_measure_table(struct load *l);
 
 /* ---- load_flush.c ---- */
 /* What was found is on the disk, or it is not written to (unflushed).  Before anything of it is read.  DFS_ENOMEM. */

@@ -6,8 +6,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/raw/arrival_files.h"
@@ -138,28 +136,6 @@ void raw_suspect(struct raw_volume *r, uint64_t key)
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
     return replica_view_each_entry(&reader_of(r)->view, from, r->entry_count, fn, arg);
-}
-
-bool raw_is_stub(struct raw_volume *r, const struct idx_row *row)
-{
-    return volume_gen_has_stub(reader_of(r)->view.gen, row->offset);
-}
-
-int raw_read_stub(struct raw_volume *r, const struct idx_row *row, struct stub *out)
-{
-    return volume_gen_read_stub(reader_of(r)->view.gen, row, false, out);
-}
-
-int raw_read_record(struct raw_volume *r, const struct idx_row *row, uint64_t offset, size_t n, void *out)
-{
-    const struct replica_view *view = &reader_of(r)->view;
-    uint64_t bytes = needle_record_bytes(r->info.version, idx_row_deletes(row) ? 0 : row->size);
-
-    if (offset > bytes || n > bytes - offset)
-        return DFS_EINVAL;
-    if ((atomic_load(&view->volume->no_write) & VOLUME_CLOSING) != 0)
-        return DFS_EUNAVAILABLE;
-    return volume_gen_read_record(view->gen, row, offset, n, out);
 }
 
 struct search {

@@ -231,16 +231,9 @@ static void unseal(struct volume *v, uint64_t before, uint64_t after)
 {
     uint64_t freed = before > after ? before - after : 0;
 
-    if (freed * 100 <= before * UNSEAL_PERCENT || after >= volume_stop_bytes(v))
+    if (freed * 100 <= before * UNSEAL_PERCENT || v->append_pos >= volume_stop_bytes(v))
         return;
     volume_clear_no_write(v, VOLUME_SEALED);
-}
-
-static void end_conversion(struct volume *v)
-{
-    if (v->append_pos >= volume_stop_bytes(v))
-        volume_set_no_write(v, VOLUME_SEALED, NULL);
-    shared_changed(v->shared);
 }
 
 /* The map in the folder is complete up to here, should the next start find it trustworthy. */
@@ -263,7 +256,7 @@ static void run_publish(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
     struct vacuum *r = c->run;
     struct volume *v = c->volume;
-    uint64_t before = v->append_pos;
+    uint64_t before = v->append_pos + v->saved_bytes;
 
     CHECK(r->state == VACUUM_COMMITTING && v->appends.held);
     disk_close(&v->idx_fd);
@@ -280,6 +273,7 @@ static void run_publish(struct writer_cmd *cmd)
     v->conversion_shard_set = c->rc != 0 ? r->gen->shard_set : 0; /* a crash may still bring the old files back */
     pthread_mutex_unlock(&v->lock);
     v->append_pos = r->dat_bytes;
+    v->saved_bytes = r->saved_bytes;
     v->preallocated_bytes = 0;
     volume_appends_moved(&v->appends, r->dat_bytes);
     atomic_store_explicit(&v->dat_bytes, r->dat_bytes, memory_order_relaxed);
@@ -296,9 +290,9 @@ static void run_publish(struct writer_cmd *cmd)
         /* Before the first write: what a power cut tears of that is then known to be behind what was acknowledged, even where the
          * copy is empty and there is no row to tell.  One that fails says so, and is tried again later. */
         (void)volume_index_checkpoint(v);
-    unseal(v, before, r->dat_bytes);
+    unseal(v, before, r->dat_bytes + r->saved_bytes);
     if (r->conversion != NULL)
-        end_conversion(v);
+        shared_changed(v->shared);
     append_queue_unhold(v);
 }
 
@@ -483,7 +477,7 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
     if (rc == 0)
         rc = volume_gen_new(r->volume, r->dat_fd, r->map, r->sb.compact_revision, r->dat_bytes, &c->gen);
     if (rc == 0) {
-        volume_gen_set_table(c->gen, &r->sb);
+        volume_gen_set_table(c->gen, &r->sb, r->saved_bytes);
         atomic_store(&r->volume->swapping, true);
         rc = vacuum_swap_files(r, &swapped);
         if (!swapped) {
@@ -630,17 +624,16 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
 /* How much room the copy needs is known only when the table is written. */
 static int convert(struct vacuum *r, struct vacuum_outcome *out)
 {
-    uint64_t stubbed_bytes = 0;
     int rc = vacuum_breathe(r, 0);
 
     if (rc == 0)
         rc = vacuum_copy_open(r);
     if (rc == 0)
-        rc = convert_write_table(r, &stubbed_bytes);
+        rc = convert_write_table(r);
     if (rc == 0) {
         uint64_t whole_bytes = copy_bytes(r);
 
-        rc = check_room(r, whole_bytes - min_u64(whole_bytes, stubbed_bytes), out);
+        rc = check_room(r, whole_bytes - min_u64(whole_bytes, r->saved_bytes), out);
     }
     if (rc == 0)
         rc = convert_expand_stubs(r);

@@ -74,6 +74,7 @@ struct vacuum {
 
     /* for a conversion */
     const struct conversion *conversion; /* NULL: this is a plain vacuum */
+    uint64_t saved_bytes;                /* by the new table: see struct volume_gen */
     struct volume_gen *copy_gen;         /* these three: coded/convert_digest.h; it borrows dat_fd */
     struct version_reader copy_reader;
     uint64_t copy_digest[DIGEST_BUCKETS];
