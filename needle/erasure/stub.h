@@ -36,6 +36,7 @@ bool stub_size_is_eligible(uint32_t body_bytes);
 /* Whether a record is encoded: it is long enough, and is neither a chunk list nor a filler. */
 bool stub_is_eligible(const struct needle *n);
 
+/* Writes the stub for that shard set. */
 void stub_encode(const struct stub *s, uint64_t set_id, uint8_t out[STUB_BYTES]);
 /* DFS_ECORRUPT: the CRC is wrong, the stub belongs to another shard set, or its fields contradict each other. */
 int stub_decode(const uint8_t in[STUB_BYTES], uint64_t set_id, struct stub *out);

@@ -42,6 +42,11 @@ static int check_cancelled(const struct work_state *w)
     return shard_task_is_cancelled(w->task) ? DFS_ECANCELLED : 0;
 }
 
+static int spend(const struct work_state *w, uint64_t bytes)
+{
+    return budget_spend(w->deps->budget, w->dir_index, BUDGET_VACUUM, bytes) != 0 ? DFS_ECANCELLED : check_cancelled(w);
+}
+
 /* Returns whether to try again after that result, and pauses first. */
 static bool should_retry(const struct work_state *w, int rc, unsigned *retries)
 {
@@ -53,10 +58,14 @@ static bool should_retry(const struct work_state *w, int rc, unsigned *retries)
 
 /* ---- the job's callbacks ---- */
 
+/* Holders do not pace their reads.  Each call of a stripe goes to another disk, so one call is charged to the local budget. */
 static int start_calls(void *arg, struct shard_call *calls, uint32_t count)
 {
     struct work_state *w = arg;
+    int rc = calls[0].kind == SHARD_CALL_READ ? spend(w, calls[0].bytes) : 0;
 
+    if (rc != 0)
+        return rc;
     for (uint32_t i = 0; i < count; i++)
         calls[i].dir = w->task->set.holders[calls[i].shard].uuid;
     w->calls = calls;
@@ -116,11 +125,6 @@ static int each_live(void *arg, row_fn *fn, void *fn_arg)
     w->on_live = fn;
     w->on_live_arg = fn_arg;
     return raw_each_entry(w->volume, 0, pass_if_live, w);
-}
-
-static int spend(const struct work_state *w, size_t bytes)
-{
-    return budget_spend(w->deps->budget, w->dir_index, BUDGET_VACUUM, bytes) != 0 ? DFS_ECANCELLED : check_cancelled(w);
 }
 
 static int read_dat(void *arg, uint64_t pos, size_t n, void *out)

@@ -15,6 +15,7 @@ int row_sort_new(const char *dir, uint32_t run_length, struct row_sort **out);
 /* NULL is allowed. */
 void row_sort_free(struct row_sort *s);
 
+/* Adds a copy of the entry. */
 int row_sort_add(struct row_sort *s, const struct idx_row *row);
 /* Calls fn for the entries in ascending order of their keys.  Of several with one key, it passes only that with the greatest
  * offset.  A nonzero result of fn stops the iteration and is returned.  Call it once, after the last row_sort_add(). */

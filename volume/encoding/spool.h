@@ -31,6 +31,7 @@ int spool_new(const char *dir, size_t entry_bytes, struct spool **out);
 /* NULL is allowed. */
 void spool_free(struct spool *s);
 
+/* Adds a copy of the entry at the end. */
 int spool_append(struct spool *s, const void *entry);
 /* Copies an entry that exists.  If it is not in the window, the window moves so that it begins with that entry. */
 int spool_get(const struct spool *s, struct spool_window *window, uint64_t index, void *out);

@@ -134,6 +134,8 @@ static void test_names(void **state)
     assert_string_equal(shard_name_format(1234, 3, name), "00000000000004d2.03");
     assert_int_equal(shard_name_parse(bytes_str(shard_name_format(UINT64_MAX, 23, name)), &id, &shard), 0);
     assert_true(id == UINT64_MAX && shard == 23);
+    assert_string_equal(shard_set_id_format(1234, name), "00000000000004d2");
+    assert_true(shard_set_id_parse(bytes_str(name), &id) == 0 && id == 1234);
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
         assert_int_equal(shard_name_parse(bytes_str(bad[i]), &id, &shard), DFS_EINVAL);
 }
