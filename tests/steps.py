@@ -32,7 +32,8 @@ ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_d
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 'quick', 'pins': 'quick', 'clones': 'slow',
-          'tickets': 'quick', 'journal': 'slow', 'moves': 'slow', 'expiry': 'slow'}
+          'tickets': 'quick', 'journal': 'slow', 'moves': 'slow', 'expiry': 'slow',
+          **{'erasure_' + name: 'slow' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
 # The directories of the scripts, simplest first.
 SUBJECTS = ('http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'security', 'monitoring',

@@ -30,13 +30,22 @@ struct model {
     const struct trial *trials; /* the same */
     void (*begin)(void *zeroed_state, int trial, bool wide);
     bool (*broken)(const void *state);
-    /* Both or neither.  The first drops what makes no difference after a move; the second renames the nodes of a copy, so that
+    /* Either may be NULL.  The first drops what makes no difference after a move; the second renames the nodes of a copy, so that
      * mirror images are tried once. */
     void (*forget)(void *state);
     void (*sort)(void *state);
 };
 
+/* A claim that no work gets stuck: from every state, the model's own moves alone can reach a settled one. */
+struct progress {
+    const struct move *outside_moves; /* those of clients, operators and faults; ends with an empty one */
+    bool (*is_settled)(const void *state);
+};
+
 /* The whole of main(); closes with `N passed, N failed`. */
 int explore_main(const struct model *m, int argc, char **argv);
+
+/* The same with that claim.  It takes four more bytes for each move made. */
+int explore_main_with_progress(const struct model *m, const struct progress *progress, int argc, char **argv);
 
 #endif

@@ -1,0 +1,403 @@
+/* A coded volume whose masters lose their log, or start from an old one without noticing (volume/encoding/DESIGN.md).  The servers
+ * may lose dfs.sets too.  There are two replicas, and two shard sets (three in the long run).
+ *
+ * Claims: no replica has stubs into shards that have been retired; no replica is discarded unless the other can replace it; and the
+ * replicas always end up on the shard set that the log calls current.
+ *
+ * An outdated log may give a generation to other contents than it had before.  So until a replica learns of a change by the new
+ * leader, it may report although its view differs from the log.  All holders of a shard set act as one. */
+#include <stdint.h>
+#include <string.h>
+
+#include "tests/model/explore.h"
+
+enum { REPLICAS = 2, SETS = 3, LISTED_MAX = 2 };
+
+enum mistake {
+    NONE,
+    DROPS_INHERITED,
+    ONE_ROUND_FOR_NEXT,
+    REPORTS_BY_VIEW,
+    REPORTS_ONLY_IF_USABLE,
+    UNKNOWN_IS_DELETED,
+    NEVER_RELISTS,
+    CONFIRMS_RETIRING,
+    DISCARDS_AT_ONCE,
+};
+static const struct trial trials[] = {
+    [NONE] = {.name = "the rules", .holds = true},
+    [DROPS_INHERITED] = {.name = "drops_inherited"},               /* a leader drops a next set that it has not begun itself */
+    [ONE_ROUND_FOR_NEXT] = {.name = "one_round_for_next"},         /* it drops such a set after one round of reports */
+    [REPORTS_BY_VIEW] = {.name = "reports_by_view"},               /* a replica reports only sets that its view lists */
+    [REPORTS_ONLY_IF_USABLE] = {.name = "reports_only_if_usable"}, /* it is silent while its view lacks its set */
+    [UNKNOWN_IS_DELETED] = {.name = "unknown_is_deleted"},         /* a replica is discarded because the log lacks its set */
+    [NEVER_RELISTS] = {.name = "never_relists"},                   /* a set that is in use is not taken back into the log */
+    [CONFIRMS_RETIRING] = {.name = "confirms_retiring"},           /* a holder confirms a shard that it has been told to retire */
+    [DISCARDS_AT_ONCE] = {.name = "discards_at_once"},             /* unlisted shards are removed after one round of reports */
+    {0},
+};
+static enum mistake mistake;
+
+enum listing { UNLISTED, NEXT, CURRENT, OLD, CLOSED };
+enum shards { UNBEGUN, UNWRITTEN, IN_PLACE, RETIRING, RETIRED };
+
+/* A shard set appears here as a mask with one bit; 0 is none. */
+struct replica {
+    uint8_t uses, target, is_confirmed; /* the superblock's set; that of the running conversion */
+    uint8_t sees_current, sees_usable;
+    uint8_t has_generation, may_be_misled;
+    uint8_t has_reported, reported; /* what the leader has heard in this generation */
+};
+
+struct state {
+    struct replica replicas[REPLICAS];
+    uint8_t log[SETS], backup[SETS], shards[SETS];
+    uint8_t begun_by_leader; /* the next set, if the present leader has begun it */
+    uint8_t losses_left, is_discarded;
+};
+
+static uint8_t listed_as(const struct state *z, enum listing listing)
+{
+    uint8_t mask = 0;
+
+    for (int id = 0; id < SETS; id++)
+        mask |= (z->log[id] == listing) << id;
+    return mask;
+}
+
+static uint8_t usable(const struct state *z)
+{
+    return listed_as(z, CURRENT) | listed_as(z, OLD);
+}
+
+static uint8_t with_shards(const struct state *z, enum shards shards)
+{
+    uint8_t mask = 0;
+
+    for (int id = 0; id < SETS; id++)
+        mask |= (z->shards[id] == shards) << id;
+    return mask;
+}
+
+static bool has_room(const struct state *z)
+{
+    return SETS - __builtin_popcount(listed_as(z, UNLISTED)) < LISTED_MAX;
+}
+
+static bool is_reported_used(const struct state *z, int id)
+{
+    return (z->replicas[0].reported | z->replicas[1].reported) >> id & 1;
+}
+
+static bool is_reported_unused(const struct state *z, int id)
+{
+    return z->replicas[0].has_reported && z->replicas[1].has_reported && !is_reported_used(z, id);
+}
+
+static void forget_reports(struct state *z)
+{
+    for (int i = 0; i < REPLICAS; i++)
+        z->replicas[i].has_reported = z->replicas[i].reported = 0;
+}
+
+static bool commit(struct state *z, int id, enum listing listing)
+{
+    z->log[id] = (uint8_t)listing;
+    z->begun_by_leader &= listed_as(z, NEXT);
+    for (int i = 0; i < REPLICAS; i++) {
+        z->replicas[i].may_be_misled &= !z->replicas[i].has_reported;
+        z->replicas[i].has_generation = false;
+    }
+    forget_reports(z);
+    return true;
+}
+
+static void order_retirement(struct state *z, int id)
+{
+    z->shards[id] = z->shards[id] == IN_PLACE || z->shards[id] == RETIRING ? RETIRING : RETIRED;
+}
+
+/* ---- the leader; the node is a shard set ---- */
+
+static bool begin_set(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->shards[id] != UNBEGUN || (id > 0 && z->shards[id - 1] == UNBEGUN) || !has_room(z) || listed_as(z, NEXT) != 0)
+        return false;
+    z->shards[id] = UNWRITTEN;
+    z->begun_by_leader = (uint8_t)(1 << id);
+    return commit(z, id, NEXT);
+}
+
+static bool promote(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->log[id] != NEXT || (z->shards[id] != UNWRITTEN && z->shards[id] != IN_PLACE))
+        return false;
+    if (z->shards[id] == UNWRITTEN) {
+        z->shards[id] = IN_PLACE;
+        return true;
+    }
+    for (int other = 0; other < SETS; other++)
+        if (z->log[other] == CURRENT)
+            z->log[other] = OLD;
+    return commit(z, id, CURRENT);
+}
+
+static bool give_up(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->log[id] == CURRENT)
+        return z->shards[id] != IN_PLACE && commit(z, id, OLD);
+    if (z->log[id] != NEXT)
+        return false;
+    if (z->begun_by_leader == 0 && mistake != DROPS_INHERITED && !(mistake == ONE_ROUND_FOR_NEXT && is_reported_unused(z, id)))
+        return is_reported_unused(z, id) && commit(z, id, CLOSED);
+    order_retirement(z, id);
+    return commit(z, id, UNLISTED);
+}
+
+static bool retire(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if ((z->log[id] != OLD && z->log[id] != CLOSED) || !is_reported_unused(z, id))
+        return false;
+    if (z->log[id] == OLD)
+        return commit(z, id, CLOSED);
+    order_retirement(z, id);
+    return commit(z, id, UNLISTED);
+}
+
+static bool relist(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!is_reported_used(z, id) || usable(z) >> id & 1)
+        return false;
+    if (z->log[id] == UNLISTED && (mistake == NEVER_RELISTS || !has_room(z) || z->shards[id] != IN_PLACE))
+        return false;
+    return commit(z, id, OLD);
+}
+
+static bool remove_shards(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->shards[id] != RETIRING)
+        return false;
+    z->shards[id] = RETIRED;
+    return true;
+}
+
+/* ---- a replica ---- */
+
+static bool learn(void *state, int i, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (i >= REPLICAS)
+        return false;
+    z->replicas[i].sees_current = listed_as(z, CURRENT);
+    z->replicas[i].sees_usable = usable(z);
+    z->replicas[i].has_generation = true;
+    z->replicas[i].may_be_misled = false;
+    return true;
+}
+
+static bool report(void *state, int i, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (i >= REPLICAS)
+        return false;
+    struct replica *r = &z->replicas[i];
+
+    if ((!r->has_generation && !r->may_be_misled) || (mistake == REPORTS_ONLY_IF_USABLE && (r->uses & ~r->sees_usable)))
+        return false;
+    r->has_reported = true;
+    r->reported = (r->uses | r->target) & (mistake == REPORTS_BY_VIEW ? r->sees_usable : UINT8_MAX);
+    return true;
+}
+
+enum conversion_step { BEGIN, CONFIRM, SWAP, ABANDON, CONVERSION_STEPS };
+
+static bool convert(void *state, int i, int step)
+{
+    struct state *z = state;
+
+    if (i >= REPLICAS)
+        return false;
+    struct replica *r = &z->replicas[i];
+    uint8_t confirmed = with_shards(z, IN_PLACE) | (mistake == CONFIRMS_RETIRING ? with_shards(z, RETIRING) : 0);
+
+    if (step == BEGIN) {
+        if (r->target != 0 || r->uses == r->sees_current || (r->uses & ~r->sees_usable))
+            return false;
+        r->target = r->sees_current;
+        r->uses = r->target == 0 ? 0 : r->uses; /* decoding needs no confirmation */
+    } else if (step == CONFIRM) {
+        r->is_confirmed |= (r->target & confirmed) != 0;
+    } else {
+        r->uses = step == SWAP && r->is_confirmed ? r->target : r->uses;
+        r->target = r->is_confirmed = 0;
+    }
+    return true;
+}
+
+static bool replace(void *state, int i, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (i >= REPLICAS || !(z->replicas[i].reported & z->replicas[i].uses & listed_as(z, UNLISTED)))
+        return false;
+    const struct replica *peer = &z->replicas[1 - i];
+
+    if (peer->uses & ~usable(z)) {
+        z->is_discarded = mistake == UNKNOWN_IS_DELETED;
+        return true;
+    }
+    z->replicas[i] = (struct replica){.uses = peer->uses};
+    return commit(z, 0, z->log[0]);
+}
+
+/* ---- operators and faults ---- */
+
+static bool decode(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    return z->log[id] == CURRENT && commit(z, id, OLD);
+}
+
+/* Unlisted shards are listed as old, and then retired like any others. */
+static bool discard(void *state, int id, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->log[id] != UNLISTED || z->shards[id] != IN_PLACE)
+        return false;
+    if (mistake != DISCARDS_AT_ONCE)
+        return has_room(z) && commit(z, id, OLD);
+    order_retirement(z, id);
+    return is_reported_unused(z, id);
+}
+
+static bool elect(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    z->begun_by_leader = 0;
+    forget_reports(z);
+    return node == 0;
+}
+
+/* Without this move, the backup is an empty log. */
+static bool back_up(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    memcpy(z->backup, z->log, sizeof z->log);
+    return node == 0 && z->losses_left > 0;
+}
+
+static bool lose_log(void *state, int node, int loses_views)
+{
+    struct state *z = state;
+
+    if (node != 0 || z->losses_left == 0)
+        return false;
+    memcpy(z->log, z->backup, sizeof z->log);
+    if (--z->losses_left == 0)
+        memset(z->backup, 0, sizeof z->backup);
+    for (int i = 0; i < REPLICAS; i++) {
+        z->replicas[i].has_generation = false;
+        z->replicas[i].may_be_misled = true;
+        if (loses_views >> i & 1)
+            z->replicas[i] = (struct replica){.uses = z->replicas[i].uses, .may_be_misled = true};
+    }
+    return elect(z, 0, 0);
+}
+
+/* ---- the claims ---- */
+
+static bool broken(const void *state)
+{
+    const struct state *z = state;
+
+    return z->is_discarded || ((z->replicas[0].uses | z->replicas[1].uses) & with_shards(z, RETIRED));
+}
+
+/* Unlisted shards may stay: they are the operator's to remove. */
+static bool is_settled(const void *state)
+{
+    const struct state *z = state;
+    uint8_t current = listed_as(z, CURRENT);
+
+    return z->replicas[0].uses == current && z->replicas[1].uses == current &&
+           (current | listed_as(z, UNLISTED)) == (1 << SETS) - 1;
+}
+
+static void sort(void *state)
+{
+    struct state *z = state;
+    struct replica first = z->replicas[0];
+
+    if (memcmp(&first, &z->replicas[1], sizeof first) > 0) {
+        z->replicas[0] = z->replicas[1];
+        z->replicas[1] = first;
+    }
+}
+
+static void begin(void *state, int chosen, bool wide)
+{
+    struct state *z = state;
+
+    mistake = chosen;
+    z->losses_left = wide ? 2 : 1;
+    z->shards[SETS - 1] = wide ? UNBEGUN : RETIRED;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct move moves[] = {
+        {"(shard set) is written, or becomes current", 1, promote},
+        {"(shard set) is given up", 1, give_up},
+        {"(shard set) is closed or deleted", 1, retire},
+        {"(shard set) is listed as old again", 1, relist},
+        {"(shard set) is removed by its holders", 1, remove_shards},
+        {"(replica) learns the log", 1, learn},
+        {"(replica) reports", 1, report},
+        {"(replica) converts: 0 begins, 1 asks the holders, 2 swaps, 3 gives up;", CONVERSION_STEPS, convert},
+        {"(replica) is replaced", 1, replace},
+        {0},
+    };
+    static const struct move outside_moves[] = {
+        {"(shard set) is begun", 1, begin_set},
+        {"(shard set) becomes old without a successor", 1, decode},
+        {"(shard set) is unlisted, and an operator removes it", 1, discard},
+        {"(leader) is replaced", 1, elect},
+        {"(leader) has its log backed up", 1, back_up},
+        {"(leader) starts from the backup; dfs.sets is lost on the replicas of mask", 1 << REPLICAS, lose_log},
+        {0},
+    };
+
+    return explore_main_with_progress(&(struct model){sizeof(struct state), SETS, moves, trials, begin, broken, NULL, sort},
+                                      &(struct progress){outside_moves, is_settled}, argc, argv);
+}
