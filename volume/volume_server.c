@@ -21,6 +21,7 @@
 #include "volume/base/collection_limits.h"
 #include "volume/base/fence.h"
 #include "volume/disks/disks.h"
+#include "volume/encoding/encoding_tasks.h"
 #include "volume/engine/store_health.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
@@ -31,6 +32,7 @@
 #include "volume/holder/holder.h"
 #include "volume/legacy/legacy_watch.h"
 #include "volume/maintenance/auto_vacuum.h"
+#include "volume/maintenance/converter.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/read/handlers_read.h"
 #include "volume/read/image_response.h"
@@ -81,6 +83,8 @@ struct volume_server {
     struct legacy_watch *legacy;
     struct scrub *scrub;
     struct holder *holder;
+    struct encoding_deps encoding;
+    struct converter_deps converter;
     struct auto_vacuum *auto_vacuum;
     struct repairer *repairer;
     struct heartbeat *heartbeat;
@@ -288,6 +292,8 @@ static int new_shard_client(struct volume_server *s)
 {
     int rc = shard_client_new(&s->cluster_key, &s->data.metrics.shard_reads, &s->shard_client);
     s->shard_content = (struct shard_content){s->sets, s->shard_client};
+    if (rc == 0)
+        shard_content_serve(&s->shard_content, s->store);
     return rc;
 }
 
@@ -295,6 +301,10 @@ static int new_background_work(struct volume_server *s)
 {
     struct auto_vacuum_deps vacuum = {&s->node, s->store, s->sets, s->budget};
     struct scrub_deps scrub = {&s->node, s->store, s->sets, s->budget, s->caller, fetch_from_peers, s};
+    s->encoding = (struct encoding_deps){s->store, s->sets, s->fence, s->budget, s->shard_client};
+    encoding_tasks_register(&s->encoding);
+    s->converter = (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, s};
+    converter_register(&s->converter);
     int rc = auto_vacuum_new(&vacuum, &s->auto_vacuum);
     if (rc == 0)
         rc = scrub_new(&scrub, &s->scrub);

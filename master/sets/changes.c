@@ -21,6 +21,7 @@ struct move {
 struct batch {
     LIST_ENTRY(batch) entry;
     struct controller *controller; /* NULL: abandoned */
+    enum entry_op op;
     bool proposed;
     struct codec changes;
     uint32_t count, move_count;
@@ -118,16 +119,27 @@ static void on_proposed(void *arg, int rc, const char *why)
 
 static void propose(struct batch *b)
 {
-    struct entry e = {.op = ENTRY_SETS, .changes = codec_written(&b->changes)};
+    struct entry e = {.op = b->op, .changes = codec_written(&b->changes)};
 
     b->proposed = raft_cluster_propose(b->controller->raft, &e, on_proposed, b) == 0;
 }
 
+static struct batch **open_batch(struct controller *k, enum entry_op op)
+{
+    return &k->open_batches[op == ENTRY_SHARD_SETS];
+}
+
+static void close_batch(struct batch **open)
+{
+    if (*open != NULL)
+        propose(*open);
+    *open = NULL;
+}
+
 void changes_propose(struct controller *k)
 {
-    if (k->batch != NULL)
-        propose(k->batch);
-    k->batch = NULL;
+    close_batch(open_batch(k, ENTRY_SETS));
+    close_batch(open_batch(k, ENTRY_SHARD_SETS));
 }
 
 void changes_retry(struct controller *k)
@@ -140,7 +152,7 @@ void changes_retry(struct controller *k)
 
 void changes_abandon(struct controller *k)
 {
-    k->batch = NULL;
+    *open_batch(k, ENTRY_SETS) = *open_batch(k, ENTRY_SHARD_SETS) = NULL;
     for (struct batch *b = LIST_FIRST(&k->batches), *next; b != NULL; b = next) {
         next = LIST_NEXT(b, entry);
         detach(b);
@@ -149,15 +161,16 @@ void changes_abandon(struct controller *k)
     }
 }
 
-/* Makes sure that k->batch has room for any one change. */
-static int make_room(struct controller *k)
+/* Makes sure that the open batch of that kind has room for any one change. */
+static int make_room(struct controller *k, enum entry_op op)
 {
-    struct batch *b = k->batch;
+    size_t most = op == ENTRY_SETS ? SET_CHANGE_BYTES(FSM_MEMBERS_MAX) + SET_CODING_BYTES : SHARD_CHANGE_BYTES(FSM_HOLDERS_MAX);
+    struct batch *b = *open_batch(k, op);
 
-    if (b != NULL && b->changes.n + SET_CHANGE_BYTES(FSM_MEMBERS_MAX) + SET_CODING_BYTES <= SET_CHANGES_BYTES_MAX &&
+    if (b != NULL && b->changes.n + most <= SET_CHANGES_BYTES_MAX &&
         b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
         return 0;
-    changes_propose(k);
+    close_batch(open_batch(k, op));
     if (k->batch_count >= CHANGES_BATCHES_MAX)
         return DFS_EBUSY;
     b = calloc(1, sizeof *b);
@@ -169,7 +182,8 @@ static int make_room(struct controller *k)
     b->controller = k;
     LIST_INSERT_HEAD(&k->batches, b, entry);
     k->batch_count++;
-    k->batch = b;
+    b->op = op;
+    *open_batch(k, op) = b;
     return 0;
 }
 
@@ -188,37 +202,64 @@ static void add_move(struct batch *b, const struct set_view *s, const struct dec
     b->moves[b->move_count++] = m;
 }
 
-static int reject_for_room(uint32_t volume_id)
+static int reject_for_room(uint32_t volume_id, const char *kind, uint32_t limit_bytes)
 {
     static struct log_gate gate;
     uint64_t more;
 
     if (log_every(&gate, 60000, &more))
-        log_error("the Raft log has no room for the replica set of volume %u: the sets take %u MiB", volume_id,
-                  FSM_SETS_BYTES_MAX >> 20);
+        log_error("the Raft log has no room for the %s set of volume %u: the sets take %u MiB", kind, volume_id, limit_bytes >> 20);
     return DFS_ENOSPC;
+}
+
+/* Enters the volume in the open batch of that kind, to which the caller then appends the change. */
+static int begin_change(struct controller *k, enum entry_op op, uint32_t volume_id, struct batch **out)
+{
+    int rc = make_room(k, op);
+    struct volume_note *note = rc == 0 ? soft_state_volume(k, volume_id) : NULL;
+
+    if (note == NULL)
+        return rc != 0 ? rc : DFS_ENOMEM;
+    CHECK(k->rules && !note->changing);
+    note->changing = true;
+    *out = *open_batch(k, op);
+    (*out)->volume_ids[(*out)->count++] = volume_id;
+    soft_state_wake(k);
+    return 0;
 }
 
 int changes_add(struct controller *k, const struct set_view *s, const struct decision *v)
 {
     struct set_record set = v->set;
-    struct volume_note *note;
-    int rc = fsm_sets_have_room(&k->fsm->sets, &s->set, &set) ? make_room(k) : reject_for_room(set.volume_id);
+    struct batch *b;
 
-    CHECK(k->rules && v->changes && !s->changing);
+    CHECK(v->changes);
+    if (!fsm_sets_have_room(&k->fsm->sets, &s->set, &set))
+        return reject_for_room(set.volume_id, "replica", FSM_SETS_BYTES_MAX);
+    int rc = begin_change(k, ENTRY_SETS, set.volume_id, &b);
+
     if (rc != 0)
         return rc;
-    note = soft_state_volume(k, set.volume_id);
-    if (note == NULL)
-        return DFS_ENOMEM;
-    note->changing = true;
-    set_change_code(&k->batch->changes, &(uint32_t){s->set.generation}, &set);
-    k->batch->volume_ids[k->batch->count++] = set.volume_id;
+    set_change_code(&b->changes, &(uint32_t){s->set.generation}, &set);
     for (uint32_t i = 0; i < s->set.count; i++)
-        add_move(k->batch, s, v, s->set.members[i].location);
+        add_move(b, s, v, s->set.members[i].location);
     for (uint32_t i = 0; i < set.count; i++)
         if (set_record_role(&s->set, set.members[i].location) == ROLE_OUTSIDE)
-            add_move(k->batch, s, v, set.members[i].location);
-    soft_state_wake(k);
+            add_move(b, s, v, set.members[i].location);
     return 0;
+}
+
+int changes_add_shard_set(struct controller *k, const struct shard_record *after)
+{
+    struct shard_record before, record = *after;
+    struct batch *b;
+
+    fsm_shards_find(&k->fsm->shards, record.volume_id, record.id, &before);
+    if (!fsm_shards_have_room(&k->fsm->shards, &before, &record))
+        return reject_for_room(record.volume_id, "shard", FSM_SHARDS_BYTES_MAX);
+    int rc = begin_change(k, ENTRY_SHARD_SETS, record.volume_id, &b);
+
+    if (rc == 0)
+        shard_change_code(&b->changes, &before.generation, &record);
+    return rc;
 }

@@ -1,4 +1,4 @@
-/* Batches replica set changes for the Raft log.  The changes of one loop step share entries of a few hundred each, and one
+/* Batches changes of sets for the Raft log.  The changes of one loop step share entries of a few hundred each, and one
  * flush.  A volume has at most one change in flight.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_CHANGES_H
 #define DFS_MASTER_SETS_CHANGES_H
@@ -11,6 +11,8 @@
 
 /* Queues a change.  The volume is touched (soft_state.h) once it is committed.  DFS_EBUSY, DFS_ENOSPC, DFS_ENOMEM. */
 int changes_add(struct controller *k, const struct set_view *s, const struct decision *v);
+/* The same for a shard set, which has its next generation, or 0 to be erased. */
+int changes_add_shard_set(struct controller *k, const struct shard_record *after);
 /* Proposes what was added. */
 void changes_propose(struct controller *k);
 /* Proposes the failed batches again. */

@@ -10,6 +10,8 @@
 #include "master/sets/listing.h"
 #include "master/sets/member_history.h"
 #include "master/sets/session.h"
+#include "master/sets/shard_notes.h"
+#include "master/sets/shard_review.h"
 #include "master/sets/updates.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -119,6 +121,8 @@ static void act(struct controller *k, const struct set_view *s)
             soft_state_defer(k, s->set.volume_id);
         return;
     }
+    if (shard_review(k, s, &v))
+        return;
     FOREACH_REPLICA (c, s)
         if (c->node != NULL)
             give_order(s, c, v.orders[c - s->replicas]);
@@ -224,6 +228,7 @@ static void end_leader_epoch(struct controller *k, const char *why)
     TOPOLOGY_FOREACH_NODE(n, k->topology)
         if (n->session != NULL)
             session_reset(n->session, why);
+    shard_notes_clear(k);
     soft_state_clear(k);
 }
 
@@ -282,6 +287,7 @@ static void activate(struct controller *k)
         soft_state_index(k, &none, &set);
         soft_state_touch(k, set.volume_id);
     }
+    shard_review_all(k);
     loop_timer_set(&k->tick, CONTROLLER_TICK_MS);
 }
 
@@ -360,7 +366,7 @@ int controller_new(struct master_server *m, struct controller **out)
                              .location_notes = notes};
     loop_timer_init(&k->work, k->loop, on_work, k);
     loop_timer_init(&k->tick, k->loop, on_tick, k);
-    raft_cluster_watch_sets(k->raft, on_set, NULL, k);
+    raft_cluster_watch_sets(k->raft, on_set, shard_review_on_change, k);
     k->topology->sets = (struct topology_sets){listing_judge, on_replicas, k};
     *out = k;
     return 0;

@@ -57,6 +57,8 @@ static bool can_take(const struct session *a, const struct set_view *s, uint32_t
 {
     if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)
         return false;
+    if (set_record_is_coded(&s->set) && !a->supports_shards)
+        return false;
     FOREACH_REPLICA (c, s) {
         if (c->node == a->node && c->location != location && (c->role != ROLE_EXPECTED || !c->missing))
             return false;

@@ -86,6 +86,8 @@ static bool may_retire(const struct set_view *s, const struct replica_view *c)
         others += o != c && stays(s, o) && !o->retiring;
     if (c->legacy || (s->set.flags & SET_IS_UNCONFIRMED) || ((s->set.flags & SET_IS_UNMANAGED) && is_named(s, c)))
         return false;
+    if (s->undecodable && !is_broken(c)) /* it may have records in another form */
+        return false;
     if (c->role == ROLE_FULL && replica_view_is_unmovable(c) && s->wanted > 1) /* it is rebuilt like a broken one */
         return others >= s->wanted - 1;
     return others >= (c->role == ROLE_FULL ? s->wanted : 1);
@@ -98,6 +100,8 @@ static void begin(const struct set_view *s, struct decision *v)
     *v = (struct decision){.set = s->set};
     v->set.collection = s->collection;
     v->set.replication = s->replication;
+    if (s->set.flags & SET_IS_DELETED)
+        v->set.coding = (struct set_coding){0};
 }
 
 static void set_flag(struct decision *v, unsigned flags, bool on)
@@ -131,7 +135,7 @@ static void check_managed(const struct set_view *s, const struct decision *v)
 static bool differ(const struct set_record *a, const struct set_record *b)
 {
     return a->collection != b->collection || a->replication != b->replication || a->flags != b->flags || a->count != b->count ||
-           memcmp(a->members, b->members, a->count * sizeof *a->members) != 0;
+           memcmp(a->members, b->members, a->count * sizeof *a->members) != 0 || !set_coding_equal(&a->coding, &b->coding);
 }
 
 /* The flag is granted only while all members are heard, expected ones included.  It then records in the log what they supported,
@@ -155,6 +159,8 @@ static void conclude(const struct set_view *s, struct decision *v)
 {
     bool erased = v->set.count == 0 && !(v->set.flags & SET_IS_PUBLISHED);
 
+    if (erased || (v->set.flags & SET_IS_DELETED))
+        v->set.coding = (struct set_coding){0};
     set_flag(v, SET_EXPIRES, s->expires);
     /* Without a live member the flag alone must not cause a new generation, which would reinstate those that stepped down. */
     if (v->changes || differ(&s->set, &v->set) || count_staying(s) > 0)
@@ -560,6 +566,8 @@ static bool is_at_a_member(const struct set_view *s, const struct replica_view *
 /* Heartbeats do not list a partly backfilled replica. */
 static bool can_be_backfilled(const struct set_view *s, const struct replica_view *c)
 {
+    if (set_record_is_coded(&s->set) && !c->supports_shards)
+        return false;
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
 }
 
@@ -634,6 +642,17 @@ static void judge_no_live_member(const struct set_view *s, struct decision *v)
     v->changes |= stepped_down + deleted == full;
 }
 
+static bool uses_retired_shards(const struct set_view *s, const struct replica_view *c)
+{
+    for (uint32_t i = 0; i < ARRAY_LEN(c->report->uses); i++) {
+        enum shard_set_state state = set_coding_state(&s->set.coding, c->report->uses[i]);
+
+        if (c->report->uses[i] != 0 && state != SHARD_SET_CURRENT && state != SHARD_SET_OLD)
+            return true;
+    }
+    return false;
+}
+
 static void judge_managed(const struct set_view *s, struct decision *v)
 {
     uint32_t staying = count_staying(s);
@@ -641,7 +660,7 @@ static void judge_managed(const struct set_view *s, struct decision *v)
     if (unmanage_for_legacy(s, v))
         return;
     FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_BACKFILLING && c->heard && says(s, c, STATE(BACKFILLED)))
+        if (c->role == ROLE_BACKFILLING && c->heard && says(s, c, STATE(BACKFILLED)) && !uses_retired_shards(s, c))
             put(s, v, c, ROLE_FULL, CAUSE_BACKFILLED);
     if (staying > 0) {
         judge_members(s, v, staying);
@@ -898,6 +917,19 @@ int rules_write_off(const struct set_view *s, struct decision *out)
             return DFS_EDENIED;
     begin(s, out);
     set_flag(out, SET_IS_DELETED, true);
+    conclude(s, out);
+    return 0;
+}
+
+int rules_recode(const struct set_view *s, const struct set_coding *coding, struct decision *out)
+{
+    FOREACH_REPLICA (c, s)
+        if (rules_is_ahead(s, c->report->generation) && !is_deleted(c))
+            return DFS_EDENIED;
+    if (s->set.flags & SET_IS_UNCONFIRMED)
+        return DFS_EDENIED;
+    begin(s, out);
+    out->set.coding = *coding;
     conclude(s, out);
     return 0;
 }

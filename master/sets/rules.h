@@ -33,7 +33,7 @@ bool rules_is_ahead(const struct set_view *s, uint32_t generation);
 bool rules_forbid_backfill(const struct set_view *s);
 /* Why the member at that location cannot begin a local move now, as a clause; NULL if it can. */
 const char *rules_why_no_move(const struct set_view *s, uint32_t location);
-/* Adopts such a newer set, of which a server has reported the generation, the members and SET_IS_UNMANAGED. */
+/* Adopts such a newer set, of which a server has reported the generation, the members, the coding and SET_IS_UNMANAGED. */
 void rules_adopt(const struct set_view *s, const struct set_record *told, struct decision *out);
 
 /* The decisions behind the controller.h functions of the same names, with the same errors. */
@@ -44,5 +44,7 @@ int rules_move(const struct set_view *s, uint32_t location, struct decision *out
 int rules_abandon(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_accept(const struct set_view *s, uint32_t location, struct decision *out);
 int rules_write_off(const struct set_view *s, struct decision *out);
+/* Changes the volume's shard sets or its number of replicas.  DFS_EDENIED: the set is unconfirmed, or a server is ahead of it. */
+int rules_recode(const struct set_view *s, const struct set_coding *coding, struct decision *out);
 
 #endif

@@ -7,6 +7,7 @@
 #include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/member_history.h"
+#include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
@@ -113,6 +114,7 @@ static void forget_stream(struct session *a)
     a->heartbeat = a->acked_heartbeat = 0;
     a->greeted = a->listed = a->briefed = a->overflowed = a->node->supports_degraded_writes = false;
     updates_clear(a);
+    shard_notes_forget(a);
     while (!LIST_EMPTY(&a->notes)) {
         member_history_note(LIST_FIRST(&a->notes));
         soft_state_forget(LIST_FIRST(&a->notes));
@@ -194,6 +196,22 @@ static int take_members(struct controller *k, const DfsPb__SetHeartbeat *b, cons
     return rc;
 }
 
+/* DFS_EAGAIN: the log cannot store it yet; DFS_EINVAL. */
+static int take_coding(struct controller *k, const DfsPb__ReplicaSet *told, struct set_coding *out)
+{
+    if (told->n_shard_sets > SET_SHARD_SETS_MAX || told->replicas > FSM_REPLICAS_MAX)
+        return DFS_EINVAL;
+    out->replicas = (uint8_t)told->replicas;
+    for (size_t i = 0; i < told->n_shard_sets; i++) {
+        out->ids[i] = told->shard_sets[i]->id;
+        out->states[i] = (uint8_t)min_u64((unsigned)told->shard_sets[i]->state, UINT8_MAX);
+    }
+    if (k->fsm->feature_version >= FEATURE_SHARDS || told->n_shard_sets + told->replicas == 0)
+        return 0;
+    raft_cluster_want_shards(k->raft, true);
+    return DFS_EAGAIN;
+}
+
 static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__ReplicaSet *told)
 {
     struct set_record set = {
@@ -209,6 +227,8 @@ static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__
     if (!rules_is_ahead(&s, told->generation))
         return;
     rc = s.changing || (s.volume == NULL && s.set.generation == 0) ? DFS_EAGAIN : take_members(a->controller, b, told, &set);
+    if (rc == 0)
+        rc = take_coding(a->controller, told, &set.coding);
     if (rc == 0) {
         rules_adopt(&s, &set, &v);
         rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
@@ -227,6 +247,8 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 {
     if (r->volume_id == 0 || r->dir_index >= DATA_NODE_UUIDS_MAX)
         return;
+    bool is_new = soft_state_find(a, r->volume_id) == NULL;
+
     if (r->generation != 0) /* a log that had sets was lost */
         raft_cluster_want_sets(a->controller->raft);
     if (!soft_state_report(a, r))
@@ -236,6 +258,8 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
     else
         member_history_note(soft_state_find(a, r->volume_id));
     updates_add_set(a, r->volume_id);
+    if (is_new)
+        updates_add_shard_volume(a, r->volume_id);
 }
 
 static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
@@ -250,6 +274,9 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_reports; i++)
         take_report(a, b->reports[i]);
+    a->overflowed |= !shard_notes_take(a, b);
+    if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
+        raft_cluster_want_sets(a->controller->raft);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)
         adopt(a, b, b->sets[i]);

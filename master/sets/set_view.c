@@ -5,6 +5,7 @@
 #include "master/sets/member_history.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
+#include "needle/check.h"
 
 /* The target of the move that the server has reported; 0 = none. */
 static uint32_t move_target(const struct replica_note *note)
@@ -67,6 +68,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
         c->dir++;
     c->reports_needs_out = a->reports_needs_out;
     c->supports_moves = a->supports_moves;
+    c->supports_shards = a->supports_shards;
     c->supports_degraded_writes = a->node->supports_degraded_writes;
     c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
@@ -204,6 +206,30 @@ static void mark_restored(struct controller *k, struct set_view *s)
             (full_away || (other_away && !other_here)) && c->role == ROLE_FULL && member_history_regressed(k, s->set.volume_id, c);
 }
 
+/* `known` is a shard set that has been found decodable. */
+static bool lacks_shards(struct controller *k, uint32_t volume_id, uint64_t id, uint64_t known)
+{
+    struct shard_set_view v;
+
+    if (id == 0 || id == known)
+        return false;
+    shard_set_view_get(k, volume_id, id, &v);
+    return !shard_set_view_is_decodable(&v);
+}
+
+static bool is_undecodable(struct controller *k, const struct set_view *s)
+{
+    uint64_t current = set_coding_find(&s->set.coding, SHARD_SET_CURRENT);
+
+    if (lacks_shards(k, s->set.volume_id, current, 0))
+        return true;
+    FOREACH_REPLICA (c, s)
+        for (uint32_t i = 0; c->role == ROLE_FULL && i < ARRAY_LEN(c->report->uses); i++)
+            if (lacks_shards(k, s->set.volume_id, c->report->uses[i], current))
+                return true;
+    return false;
+}
+
 bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out)
 {
     const struct volume_note *note = id_table_find(&k->volumes, volume_id);
@@ -235,5 +261,6 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     if (!(out->set.flags & SET_IS_UNMANAGED))
         mark_restored(k, out);
+    out->undecodable = is_undecodable(k, out);
     return found && !(out->set.flags & SET_IS_DELETED);
 }

@@ -87,6 +87,7 @@ struct set_view {
     bool changing;              /* a change of the set is in flight */
     bool partial;               /* a replica is left out: its directory is not known yet */
     bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */
+    bool undecodable;           /* too few shards are found of its current shard set, or of one that a full member uses */
     uint32_t count;
     struct replica_view replicas[VIEW_REPLICAS_MAX]; /* set.members in their order, then those outside */
 };
@@ -101,6 +102,18 @@ static inline bool replica_report_says_gone(const struct replica_report *r)
 static inline bool replica_report_says_switched(const struct replica_report *r)
 {
     return r->move_state == DFS_PB__MOVE_STATE__MOVE_STATE_SWITCHED;
+}
+
+static inline bool replica_report_uses(const struct replica_report *r, uint64_t shard_set_id)
+{
+    return r->uses[0] == shard_set_id || r->uses[1] == shard_set_id;
+}
+
+/* Whether it is a full member that can be coded, and reports no fault in the present generation. */
+static inline bool replica_view_is_healthy(const struct set_view *s, const struct replica_view *c)
+{
+    return c->role == ROLE_FULL && c->heard && c->supports_shards && c->replica != NULL && c->reported && !c->restored &&
+           c->report->generation == s->set.generation && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
 }
 
 /* Whether it has to leave its directory, and its server has failed to read it. */

@@ -35,14 +35,20 @@ struct holder_view {
     const struct shard_task_report *rebuild; /* of an incoming holder; or NULL */
 };
 
+static inline bool holder_view_is_usable(const struct holder_view *h)
+{
+    return h->state == DFS_PB__SHARD_STATE__SHARD_STATE_INTACT || h->state == DFS_PB__SHARD_STATE__SHARD_STATE_CORRUPT_BLOCKS;
+}
+
 #define VIEW_HOLDERS_MAX (FSM_HOLDERS_MAX + FSM_SHARDS_MAX)
 
 struct shard_set_view {
-    struct shard_record record; /* generation 0: the log has none, and the code is as the holders report it, or 0+0 */
+    struct shard_record record; /* generation 0: the log has none; a missing code or length is taken from the reports */
     enum shard_set_state state;
     bool changing;   /* a change of the volume's sets is in flight */
     uint32_t usable; /* a bit for each shard whose admitted holder is heard and has it, possibly with corrupt blocks */
     uint32_t intact; /* the same without corrupt blocks */
+    uint32_t found;  /* like `usable`, but at any holder */
     const struct shard_task_report *task; /* of its encoder or its verifier; or NULL */
     uint32_t count;
     struct holder_view holders[VIEW_HOLDERS_MAX]; /* record.holders in their order, then those outside */
@@ -60,6 +66,12 @@ const struct holder_view *shard_set_view_holder(const struct shard_set_view *v, 
 static inline int shard_set_view_spare(const struct shard_set_view *v)
 {
     return v->record.data_shards > 0 ? __builtin_popcount(v->usable) - v->record.data_shards : -1;
+}
+
+/* Whether enough shards are found, even if their holders are not admitted yet. */
+static inline bool shard_set_view_is_decodable(const struct shard_set_view *v)
+{
+    return v->found != 0 && __builtin_popcount(v->found) >= v->record.data_shards;
 }
 
 /* The conversion that the replica's server has reported for the volume, or NULL.  A replica is converted when report->uses names
@@ -109,8 +121,6 @@ int shard_sets_decode(struct controller *k, uint32_t volume_id);
  * missing or unusable shard in place, if `location` is its admitted holder. */
 int shard_sets_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard, uint32_t location);
 int shard_sets_cancel_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard);
-/* Marks the shard set so that its files are removed, not retained, once it is retired.  Returns 0 also if it has the mark. */
-int shard_sets_mark_purged(struct controller *k, uint32_t volume_id, uint64_t id);
 /* Has the files of an unknown shard set moved to the retention area.  DFS_EDENIED while a replica may use it. */
 int shard_sets_discard(struct controller *k, uint64_t id);
 

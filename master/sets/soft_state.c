@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -216,6 +217,8 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
         .put_needs_out = r->put_needs_out != 0,
         .disk_failed = r->disk_failed,
         .stalled = r->stalled,
+        .compared = r->compared != 0,
+        .uses = {r->n_uses > 0 ? r->uses[0] : 0, r->n_uses > 1 ? r->uses[1] : 0},
         .corrupt = r->corrupt,
         .repaired = r->repaired,
         .done_bytes = r->done_bytes,
@@ -308,6 +311,18 @@ unsigned soft_state_location_state(struct controller *k, uint32_t location)
     return state | (controller_sees_live(n) ? LOCATION_HEARD : is_fenced(k, p) ? LOCATION_FENCED : 0);
 }
 
+void soft_state_touch_shards(struct controller *k, uint32_t location)
+{
+    const struct location_note *p = soft_state_location(k, location);
+
+    for (uint32_t i = 0; i < p->shard_volumes.count; i++)
+        soft_state_touch(k, p->shard_volumes.ids[i]);
+    if (p->owner == NULL || p->owner->locations[0] != location)
+        return;
+    for (const struct shard_note *n = LIST_FIRST(&p->owner->shard_notes); n != NULL; n = LIST_NEXT(n, entry))
+        soft_state_touch(k, n->volume_id);
+}
+
 void soft_state_check_location(struct controller *k, uint32_t location)
 {
     struct location_note *p = soft_state_location(k, location);
@@ -322,6 +337,7 @@ void soft_state_check_location(struct controller *k, uint32_t location)
     p->state = (uint8_t)state;
     for (uint32_t i = 0; i < p->volumes.count; i++)
         soft_state_touch(k, p->volumes.ids[i]);
+    soft_state_touch_shards(k, location);
     if (p->owner == NULL || p->owner->locations[0] != location)
         return;
     for (uint32_t i = 0; i < p->owner->node->volume_count; i++)
@@ -346,6 +362,16 @@ void soft_state_index(struct controller *k, const struct set_record *before, con
             k->short_of_memory |= !id_list_add(&soft_state_location(k, after->members[i].location)->volumes, after->volume_id);
 }
 
+void soft_state_index_shards(struct controller *k, const struct shard_record *before, const struct shard_record *after)
+{
+    for (const struct shard_holder *h = before->holders; h < before->holders + before->count; h++)
+        if (shard_record_role(after, h->shard, h->location) == HOLDER_OUTSIDE)
+            id_list_remove(&soft_state_location(k, h->location)->shard_volumes, after->volume_id);
+    for (const struct shard_holder *h = after->holders; h < after->holders + after->count; h++)
+        if (shard_record_role(before, h->shard, h->location) == HOLDER_OUTSIDE)
+            k->short_of_memory |= !id_list_add(&soft_state_location(k, h->location)->shard_volumes, after->volume_id);
+}
+
 void soft_state_clear(struct controller *k)
 {
     CHECK(k->replica_count == 0);
@@ -353,6 +379,7 @@ void soft_state_clear(struct controller *k)
         struct location_note *p = &k->location_notes[--k->location_count];
 
         id_list_release(&p->volumes);
+        id_list_release(&p->shard_volumes);
         id_table_release(&p->histories);
     }
     id_table_release(&k->volumes);

@@ -6,7 +6,7 @@
 #include <sys/queue.h>
 
 #include "master/locations.h"
-#include "master/sets/controller.h"
+#include "master/sets/shard_sets.h"
 
 /* A heartbeat response promises that no replica of that server goes OUT for this long.  A lease ends 2 s after its heartbeat was
  * sent, and a deposed leader responds for at most RAFT_CONFIRMED_MS, so this is also how long a new leader waits. */
@@ -36,12 +36,18 @@ struct session {
     bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
-    bool reports_needs_out, supports_moves;
+    bool reports_needs_out, supports_moves, supports_shards;
+    bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
     struct id_list sets, orders, moved; /* to be sent: volume ids, volume ids, locations */
+    struct id_list shard_volumes;       /* to be sent: the shard sets of these volumes */
+    DfsPb__ShardRemoval *removals;      /* to be sent after them */
+    uint32_t removal_count, removal_cap;
+    LIST_HEAD(, shard_note) shard_notes;
+    struct shard_usage shard_usage[DATA_NODE_UUIDS_MAX];
     bool overflowed;                    /* something is missing from those, or from its notes */
     bool due;
     SLIST_ENTRY(session) next_due;
@@ -84,6 +90,7 @@ enum location_state {
 struct location_note {
     struct session *owner;   /* NULL: its server is down */
     struct id_list volumes;  /* whose sets name it */
+    struct id_list shard_volumes; /* once for each holder in their shard sets that names it */
     struct id_table histories; /* member_history.c */
     uint64_t promised_ms;    /* no OUT before */
     uint64_t broken_ms;      /* of the last heartbeat of a stream that has ended */
@@ -120,8 +127,12 @@ struct controller {
     uint32_t location_count;
     SLIST_HEAD(, session) due;
 
-    struct batch *batch;        /* changes.c: not proposed yet */
-    LIST_HEAD(, batch) batches; /* that one, and those in flight */
+    struct id_table shard_volumes;  /* of shard_volume (shard_notes.h) */
+    struct id_table unknown_shards; /* the ids of volumes that had such files at their last review */
+    uint64_t shard_note_count;
+
+    struct batch *open_batches[2]; /* changes.c: not proposed yet; of replica sets, and of shard sets */
+    LIST_HEAD(, batch) batches;    /* those, and the ones in flight */
     uint32_t batch_count;
 };
 
@@ -161,6 +172,9 @@ void soft_state_check_location(struct controller *k, uint32_t location);
 void soft_state_check_server(struct session *a);
 /* Updates each location's list of volumes after a set change. */
 void soft_state_index(struct controller *k, const struct set_record *before, const struct set_record *after);
+void soft_state_index_shards(struct controller *k, const struct shard_record *before, const struct shard_record *after);
+/* Touches the volumes that have shards at the location, or should have. */
+void soft_state_touch_shards(struct controller *k, uint32_t location);
 /* Forgets all volumes and locations.  No stream may be open. */
 void soft_state_clear(struct controller *k);
 

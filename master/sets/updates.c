@@ -5,6 +5,7 @@
 
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/topology/volume_layout.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
@@ -16,11 +17,14 @@ struct set_part {
     DfsPb__ReplicaSet set;
     DfsPb__VolumeKind kind;
     uint32_t members[FSM_MEMBERS_MAX]; /* full, then backfilling: locations at first, then indexes */
+    DfsPb__ListedShardSet listed[SET_SHARD_SETS_MAX], *listed_pointers[SET_SHARD_SETS_MAX];
 };
 
 struct update {
     DfsPb__SetUpdate message;
-    struct id_list locations;
+    const struct session *to; /* NULL in a response to GetSets */
+    struct id_list locations, shard_volumes;
+    uint32_t shard_set_cap;
     bool failed;
 };
 
@@ -48,6 +52,23 @@ static size_t add_members(struct update *l, const struct set_record *set, enum r
     return count;
 }
 
+static void add_coding(struct set_part *p, const struct set_record *set)
+{
+    if (set->flags & SET_IS_DELETED)
+        return;
+    if (set->coding.replicas != 0 || set_record_is_coded(set))
+        p->set.replicas = set_coding_replicas(&set->coding, set->replication);
+    p->set.shard_sets = p->listed_pointers;
+    for (uint32_t i = 0; i < SET_SHARD_SETS_MAX; i++) {
+        if (set->coding.ids[i] == 0)
+            continue;
+        dfs_pb__listed_shard_set__init(&p->listed[i]);
+        p->listed[i].id = set->coding.ids[i];
+        p->listed[i].state = set->coding.states[i];
+        p->listed_pointers[p->set.n_shard_sets++] = &p->listed[i];
+    }
+}
+
 static void add_set(struct controller *k, struct update *l, const struct set_record *set)
 {
     struct set_part *p = CONTAINER_OF(l->message.sets[l->message.n_sets], struct set_part, set);
@@ -60,11 +81,12 @@ static void add_set(struct controller *k, struct update *l, const struct set_rec
     p->set.unmanaged = (set->flags & SET_IS_UNMANAGED) != 0;
     p->set.awaits = set_record_count(set, ROLE_EXPECTED) > 0;
     p->set.may_degrade = (set->flags & SET_MAY_DEGRADE) != 0;
+    add_coding(p, set);
     p->set.in_sync = p->members;
     p->set.n_in_sync = add_members(l, set, ROLE_FULL, p->set.in_sync);
     /* Extra replicas get no writes, so they must forward. */
-    if (p->set.unmanaged && (set->flags & SET_WAS_MANAGED) && set->replication != 0)
-        p->set.n_in_sync = min_u64(p->set.n_in_sync, fsm_replica_count(set->replication));
+    if (p->set.unmanaged && (set->flags & SET_WAS_MANAGED) && (set->replication != 0 || p->set.replicas > 1))
+        p->set.n_in_sync = min_u64(p->set.n_in_sync, set_coding_replicas(&set->coding, set->replication));
     p->set.backfilling = p->members + p->set.n_in_sync;
     p->set.n_backfilling = add_members(l, set, ROLE_BACKFILLING, p->set.backfilling);
     if (p->set.n_backfilling == 0 || v == NULL || topo_volume_named(v) == 0)
@@ -75,6 +97,54 @@ static void add_set(struct controller *k, struct update *l, const struct set_rec
     p->kind.ttl = ttl_to_u32(v->layout->ttl);
     p->kind.version = v->version;
     p->set.kind = &p->kind;
+}
+
+static bool is_holder(const struct session *a, const struct shard_record *r)
+{
+    for (uint32_t i = 0; a != NULL && i < r->count; i++)
+        if (soft_state_location(a->controller, r->holders[i].location)->owner == a)
+            return true;
+    return false;
+}
+
+static void add_shard_set(struct controller *k, struct update *l, const struct shard_record *r)
+{
+    DfsPb__ShardSet *m = ARRAY_RESERVE(l->message.shard_sets, l->shard_set_cap, (uint32_t)l->message.n_shard_sets + 1) ? malloc(sizeof *m) : NULL;
+
+    l->failed |= m == NULL;
+    if (m == NULL)
+        return;
+    l->message.shard_sets[l->message.n_shard_sets++] = m;
+    dfs_pb__shard_set__init(m);
+    m->id = r->id;
+    m->volume_id = r->volume_id;
+    m->generation = r->generation;
+    m->data_shards = r->data_shards;
+    m->parity_shards = r->parity_shards;
+    m->shard_bytes = r->shard_bytes;
+    m->deleted = (r->flags & SHARD_SET_IS_DELETED) != 0;
+    m->encoder_uuid = pb_text(r->encoder != 0 ? k->fsm->locations[r->encoder - 1].uuid : "");
+    m->verifier_uuid = pb_text(r->verifier != 0 ? k->fsm->locations[r->verifier - 1].uuid : "");
+    m->holders = new_array(l, r->count, sizeof(DfsPb__Holder));
+    for (const struct shard_holder *h = r->holders; m->holders != NULL && h < r->holders + r->count; h++) {
+        DfsPb__Holder *holder = m->holders[m->n_holders++];
+
+        dfs_pb__holder__init(holder);
+        holder->shard = h->shard;
+        holder->location = h->location; /* an index later */
+        holder->role = h->role;
+        l->failed |= !id_list_add(&l->locations, h->location);
+    }
+}
+
+/* A replica keeps the last holders of a deleted shard set, for its running downloads. */
+static void add_shard_sets(struct controller *k, struct update *l)
+{
+    id_list_tidy(&l->shard_volumes);
+    for (uint32_t i = 0; i < l->shard_volumes.count; i++)
+        for (struct shard_record r = {0}; fsm_shards_next(&k->fsm->shards, l->shard_volumes.ids[i], r.id, &r);)
+            if (!(r.flags & SHARD_SET_IS_DELETED) || is_holder(l->to, &r))
+                add_shard_set(k, l, &r);
 }
 
 static void describe_location(struct controller *k, uint32_t number, DfsPb__Location *out)
@@ -107,6 +177,12 @@ static void add_locations(struct controller *k, struct update *l)
         for (size_t at = 0; at < set->n_in_sync + set->n_backfilling; at++)
             set->in_sync[at] = id_list_position(&l->locations, set->in_sync[at]);
     }
+    for (size_t i = 0; i < l->message.n_shard_sets; i++) {
+        DfsPb__ShardSet *set = l->message.shard_sets[i];
+
+        for (size_t at = 0; at < set->n_holders; at++)
+            set->holders[at]->location = id_list_position(&l->locations, set->holders[at]->location);
+    }
 }
 
 /* Adds the published sets among those, sends the message, and releases it. */
@@ -119,12 +195,22 @@ static int send_update(struct controller *k, struct update *l, const uint32_t *v
     for (uint32_t i = 0; !l->failed && i < count; i++)
         if (fsm_sets_find(&k->fsm->sets, volume_ids[i], &set) && (set.flags & SET_IS_PUBLISHED))
             add_set(k, l, &set);
+    for (uint32_t i = 0; i < count && k->fsm->shards.count > 0; i++)
+        l->failed |= !id_list_add(&l->shard_volumes, volume_ids[i]);
+    add_shard_sets(k, l);
     add_locations(k, l);
     rc = l->failed ? DFS_ENOMEM : grpc_call_send(call, &l->message.base);
     free(l->message.sets);
     free(l->message.locations);
     free(l->message.orders);
+    for (size_t i = 0; i < l->message.n_shard_sets; i++) {
+        free(l->message.shard_sets[i]->holders);
+        free(l->message.shard_sets[i]);
+    }
+    free(l->message.shard_sets);
+    free(l->message.shard_removals);
     id_list_release(&l->locations);
+    id_list_release(&l->shard_volumes);
     return rc;
 }
 
@@ -185,6 +271,36 @@ void updates_add_set(struct session *a, uint32_t volume_id)
         queue(a, &a->sets, volume_id);
 }
 
+void updates_add_shard_volume(struct session *a, uint32_t volume_id)
+{
+    if (a != NULL && a->briefed && fsm_shards_next_volume(&a->controller->fsm->shards, volume_id - 1) == volume_id)
+        queue(a, &a->shard_volumes, volume_id);
+}
+
+void updates_add_shard_set(struct controller *k, const struct shard_record *r)
+{
+    for (uint32_t i = 0; i < r->count; i++)
+        updates_add_shard_volume(soft_state_location(k, r->holders[i].location)->owner, r->volume_id);
+    for (const struct replica_note *c = soft_state_first(k, r->volume_id); c != NULL; c = c->next)
+        updates_add_shard_volume(c->session, r->volume_id);
+}
+
+void updates_add_removal(struct session *a, const struct shard_record *r, uint32_t shard, uint32_t dir)
+{
+    DfsPb__ShardRemoval m = DFS_PB__SHARD_REMOVAL__INIT;
+
+    m.shard_set_id = r->id;
+    m.generation = r->generation;
+    m.shard = shard;
+    m.dir_index = dir;
+    m.retain = r->flags == SHARD_SET_IS_DELETED;
+    if (ARRAY_RESERVE(a->removals, a->removal_cap, a->removal_count + 1))
+        a->removals[a->removal_count++] = m;
+    else
+        a->overflowed = true;
+    updates_wake(a);
+}
+
 void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation)
 {
     if (c->order == kind && c->order_generation == generation)
@@ -197,6 +313,20 @@ void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t g
     queue(c->session, &c->session->orders, c->volume_id);
 }
 
+/* Replicas read from a holder, and so do the other holders when they rebuild or repair. */
+static void add_holder_location(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    for (struct replica_note *c = soft_state_first(k, volume_id); c != NULL; c = c->next)
+        queue(c->session, &c->session->moved, location);
+    for (struct shard_record r = {0}; fsm_shards_next(&k->fsm->shards, volume_id, r.id, &r);)
+        for (uint32_t i = 0; i < r.count; i++) {
+            struct session *a = soft_state_location(k, r.holders[i].location)->owner;
+
+            if (a != NULL)
+                queue(a, &a->moved, location);
+        }
+}
+
 void updates_add_location(struct controller *k, uint32_t location)
 {
     const struct id_list *volumes = &soft_state_location(k, location)->volumes;
@@ -204,6 +334,9 @@ void updates_add_location(struct controller *k, uint32_t location)
     for (uint32_t i = 0; i < volumes->count; i++)
         for (struct replica_note *c = soft_state_first(k, volumes->ids[i]); c != NULL; c = c->next)
             queue(c->session, &c->session->moved, location);
+    volumes = &soft_state_location(k, location)->shard_volumes;
+    for (uint32_t i = 0; i < volumes->count; i++)
+        add_holder_location(k, volumes->ids[i], location);
 }
 
 void updates_add_server(struct session *a)
@@ -220,6 +353,7 @@ static void brief(struct session *a)
     a->briefed = true;
     for (const struct replica_note *c = LIST_FIRST(&a->notes); c != NULL; c = LIST_NEXT(c, entry)) {
         updates_add_set(a, c->volume_id);
+        updates_add_shard_volume(a, c->volume_id);
         fsm_sets_find(&a->controller->fsm->sets, c->volume_id, &set);
         for (uint32_t i = 0; i < set.count && (set.flags & SET_IS_PUBLISHED); i++)
             queue(a, &a->moved, set.members[i].location);
@@ -229,6 +363,9 @@ static void brief(struct session *a)
 
         for (uint32_t at = 0; at < volumes->count; at++)
             updates_add_set(a, volumes->ids[at]);
+        volumes = &soft_state_location(a->controller, a->locations[i])->shard_volumes;
+        for (uint32_t at = 0; at < volumes->count; at++)
+            updates_add_shard_volume(a, volumes->ids[at]);
     }
 }
 
@@ -237,6 +374,10 @@ void updates_clear(struct session *a)
     id_list_release(&a->sets);
     id_list_release(&a->orders);
     id_list_release(&a->moved);
+    id_list_release(&a->shard_volumes);
+    free(a->removals);
+    a->removals = NULL;
+    a->removal_count = a->removal_cap = 0;
 }
 
 /* ---- the lease ---- */
@@ -315,10 +456,24 @@ static void add_orders(struct session *a, struct update *l)
     }
 }
 
+static void add_removals(struct session *a, struct update *l)
+{
+    size_t count = min_u64(a->removal_count, UPDATE_SETS_MAX);
+
+    l->message.shard_removals = new_array(l, count, sizeof(DfsPb__ShardRemoval));
+    while (!l->failed && l->message.n_shard_removals < count)
+        *l->message.shard_removals[l->message.n_shard_removals++] = a->removals[--a->removal_count];
+}
+
+static uint32_t count_queued(const struct session *a)
+{
+    return a->sets.count + a->shard_volumes.count + a->orders.count + a->removal_count;
+}
+
 /* Orders follow the sets that they refer to, and the heartbeat response comes last. */
 static int send_next(struct session *a)
 {
-    struct update l = {.message = DFS_PB__SET_UPDATE__INIT, .locations = a->moved};
+    struct update l = {.message = DFS_PB__SET_UPDATE__INIT, .to = a, .locations = a->moved};
     uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
     char shown[FENCING_TOKEN_TEXT_MAX] = "", *draining[DATA_NODE_UUIDS_MAX];
     struct fencing_token fencing_token;
@@ -329,9 +484,13 @@ static int send_next(struct session *a)
     a->greeted = true;
     a->moved = (struct id_list){0};
     a->sets.count -= count;
-    if (a->sets.count == 0)
+    while (a->shard_volumes.count > 0 && l.shard_volumes.count < UPDATE_SETS_MAX && !l.failed)
+        l.failed = !id_list_add(&l.shard_volumes, a->shard_volumes.ids[--a->shard_volumes.count]);
+    if (a->sets.count + a->shard_volumes.count == 0) {
         add_orders(a, &l);
-    if (a->sets.count + a->orders.count == 0 && may_grant_lease(a)) {
+        add_removals(a, &l);
+    }
+    if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
         add_draining_dirs(a, &l.message, draining);
     }
@@ -343,7 +502,8 @@ static void send_all(struct session *a)
     if (a->listed && a->location_count > 0 && !a->briefed)
         brief(a);
     id_list_tidy(&a->sets);
-    while (!a->overflowed && (a->sets.count + a->orders.count + a->moved.count > 0 || may_grant_lease(a)))
+    id_list_tidy(&a->shard_volumes);
+    while (!a->overflowed && (count_queued(a) + a->moved.count > 0 || may_grant_lease(a)))
         a->overflowed = send_next(a) != 0;
     updates_clear(a);
     if (a->overflowed) /* it reconnects, and is sent everything */

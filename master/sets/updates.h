@@ -12,9 +12,15 @@
 void updates_wake(struct session *a);
 /* The set, if the server has reported an older one or none. */
 void updates_add_set(struct session *a, uint32_t volume_id);
+/* The shard sets of the volume, if it has any.  A set is always sent with them. */
+void updates_add_shard_volume(struct session *a, uint32_t volume_id);
+/* The same, to the holders of that shard set and to the volume's replicas. */
+void updates_add_shard_set(struct controller *k, const struct shard_record *r);
+/* The order to give up a shard file in that directory. */
+void updates_add_removal(struct session *a, const struct shard_record *r, uint32_t shard, uint32_t dir);
 /* An order, unless it equals the last one. */
 void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation);
-/* That server's current address, to all servers that share a set with it. */
+/* That server's current address, to all servers that share a set or a shard set with it. */
 void updates_add_server(struct session *a);
 /* The same for one location. */
 void updates_add_location(struct controller *k, uint32_t location);

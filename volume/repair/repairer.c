@@ -36,7 +36,7 @@ static enum task task_for(struct repair_volume *t, const struct set_view *view, 
         return t->notes.backfilled ? TASK_NONE : TASK_BACKFILL;
     if (unchecked)
         return TASK_CHECK;
-    if (t->notes.differs)
+    if (t->notes.differs || view->must_compare)
         return TASK_RECONCILE;
     return t->task == TASK_ROUND || (s->rounds && round_due(&t->notes, view, facts, s->now_ms)) ? TASK_ROUND : TASK_NONE;
 }

@@ -214,8 +214,8 @@ int task_check(struct pair *p)
     if (p->view.role != SET_IN_SYNC || p->view.checked)
         return 0;
     int rc = with_in_sync_peers(p, check_with_peer);
-    if (rc == 0)
-        sets_report_checked(p->repairer->deps.sets, p->id, p->view.generation, p->opening);
+    if (rc == 0 && !sets_report_checked(p->repairer->deps.sets, p->id, p->view.generation, p->opening))
+        return pair_fail(p, DFS_EAGAIN, "it uses a shard set that is retired");
     return rc;
 }
 
@@ -227,6 +227,7 @@ int task_reconcile(struct pair *p)
     if (rc == 0) {
         p->repair_volume->notes.differs = p->repair_volume->notes.scrubbed = false;
         report(p, REPLICA_STATE(HEALTHY), NULL);
+        sets_report_compared(p->repairer->deps.sets, p->id, p->view.generation, p->opening);
     }
     return rc;
 }

@@ -42,10 +42,19 @@ static uint64_t age_ms(const struct replicated_write *w)
     return loop_now_ms(w->l->loop) - w->begun_ms;
 }
 
-static unsigned replicas_wanted(struct replicated_write *w)
+static unsigned replicas_of_set(struct replicated_write *w, const struct set_view *set)
 {
     struct volume_facts v;
+    if (set->replicas != 0)
+        return set->replicas;
     return store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) ? v.copies : 1;
+}
+
+static unsigned replicas_wanted(struct replicated_write *w)
+{
+    struct set_view set;
+    sets_view(data_of(w)->sets, w->fid.volume_id, &set);
+    return replicas_of_set(w, &set);
 }
 
 static void forget_replicas(struct replicated_write *w)
@@ -564,7 +573,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 {
     static const struct volume_locations none;
     const struct volume_locations *at = &none;
-    unsigned copies = replicas_wanted(w);
+    unsigned copies = replicas_of_set(w, set);
     w->generation = 0;
     w->relaying = false;
     w->wait.done = on_locations;
@@ -583,7 +592,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
 {
     uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
     uint32_t duplicates = put_rule_duplicates(set, data_of(w)->node->self_url), unreachable = set->stopped | duplicates;
-    enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_wanted(w), unreachable);
+    enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_of_set(w, set), unreachable);
     if (decision != PUT_SEND) {
         describe_too_few(w, set->count + 1 - (uint32_t)__builtin_popcount(unreachable));
         await_members(w, decision);
@@ -712,7 +721,7 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
     struct volume_facts v;
     sets_view(s->sets, fid->volume_id, &set);
     if (set.role != SET_IN_SYNC || set.count == 0 || !store_volume_facts(s->store, fid->volume_id, &v) || v.no_write != 0 ||
-        put_rule_decide(&set, v.copies, set.stopped) != PUT_SEND)
+        put_rule_decide(&set, set.replicas != 0 ? set.replicas : v.copies, set.stopped) != PUT_SEND)
         return NULL;
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX];
     struct replica_body body = {0};

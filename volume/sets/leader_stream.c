@@ -27,6 +27,8 @@ struct set_heartbeat {
     DfsPb__SetHeartbeat m;
     DfsPb__ReplicaReport reports[REPORTS_MAX], *pointers[REPORTS_MAX];
     DfsPb__MoveReport moves[REPORTS_MAX];
+    uint64_t uses[REPORTS_MAX][2];
+    DfsPb__ShardTaskReport tasks[REPORTS_MAX], *task_pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     struct set_list sets;
 };
@@ -49,7 +51,33 @@ static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport 
     return out;
 }
 
-static void add_report(struct set_heartbeat *b, struct local_replica *c)
+/* They are read after the generation, so a conversion that begins later sees at least that generation, and is cancelled by it. */
+static void describe_uses(struct replica_table *t, struct local_replica *c, uint64_t uses[2], DfsPb__ReplicaReport *r)
+{
+    r->compared = local_replica_read_uses(t, c) && c->compared;
+    r->uses = uses;
+    if (c->uses.by_superblock != 0)
+        uses[r->n_uses++] = c->uses.by_superblock;
+    if (c->uses.by_conversion != 0)
+        uses[r->n_uses++] = c->uses.by_conversion;
+}
+
+/* Returns whether tasks remain. */
+static bool add_shards_locked(struct leader_stream *a, struct set_heartbeat *b)
+{
+    b->m.supports_shards = true;
+    b->m.shards_listed = a->shard_reports.complete;
+    b->m.shards = a->shard_reports.changes;
+    b->m.n_shards = a->shard_reports.change_count;
+    a->shard_reports.change_count = 0;
+    b->m.shard_tasks = b->task_pointers;
+    b->m.n_shard_tasks = shard_tasks_report_locked(a->shard_tasks, b->tasks, REPORTS_MAX);
+    for (size_t i = 0; i < b->m.n_shard_tasks; i++)
+        b->task_pointers[i] = &b->tasks[i];
+    return b->m.n_shard_tasks == REPORTS_MAX;
+}
+
+static void add_report(struct replica_table *t, struct set_heartbeat *b, struct local_replica *c)
 {
     DfsPb__ReplicaReport *r = &b->reports[b->m.n_reports];
     b->pointers[b->m.n_reports++] = r;
@@ -59,6 +87,7 @@ static void add_report(struct set_heartbeat *b, struct local_replica *c)
     r->dir_index = local_replica_dir(c, c->set);
     r->generation = local_replica_generation(c);
     r->state = c->state;
+    describe_uses(t, c, b->uses[r - b->reports], r);
     r->needs_out = c->needs_out_until_ms != 0;
     r->put_needs_out = c->put_needs_out_until_ms != 0;
     r->why = c->why;
@@ -89,7 +118,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.number = a->heartbeat + 1;
     while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_reports < REPORTS_MAX)
         if (c->unreported && (c->coming == NULL || a->listed_heartbeat == 0))
-            add_report(b, c);
+            add_report(a->table, b, c);
     while (a->silent_count > 0)
         b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
     if (!a->greeted)
@@ -103,7 +132,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
     b->m.n_sets = b->sets.set_count;
-    return c != NULL;
+    return add_shards_locked(a, b) || c != NULL;
 }
 
 static int send_heartbeat(struct leader_stream *a, const struct set_heartbeat *b)
@@ -153,12 +182,12 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         return;
     struct set_heartbeat *b = malloc(sizeof *b);
     uint64_t rate = background_rate(&a->deps);
-    int rc = b != NULL ? 0 : DFS_ENOMEM;
+    int rc = b != NULL ? shard_reports_collect(&a->shard_reports, a->table, even_empty) : DFS_ENOMEM;
     for (bool more = true; more && rc == 0;) {
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);
         b->m.background_bytes_per_s = rate;
-        if (even_empty || b->m.n_reports + b->m.n_silent > 0)
+        if (even_empty || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
             rc = send_heartbeat(a, b);
         pthread_mutex_unlock(&a->table->lock);
         set_list_release(&b->sets);
@@ -224,6 +253,8 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN, "the leader requested it");
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_GIVE_UP)
+        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
         c->set_task = SET_TASK_QUARANTINE;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
@@ -240,6 +271,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
         return;
     bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
     a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
+    a->table->shards.briefed_stream = a->stream;
     store_set_draining(a->table->store, m->draining_uuids, m->n_draining_uuids);
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
@@ -261,6 +293,8 @@ static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpd
     pthread_mutex_lock(&a->table->lock);
     for (size_t i = 0; i < m->n_orders; i++)
         obey_locked(a->table, m->orders[i]);
+    for (size_t i = 0; i < m->n_shard_removals; i++)
+        shard_tasks_obey_locked(a->shard_tasks, m->shard_removals[i]);
     take_response_locked(a, m);
     pthread_mutex_unlock(&a->table->lock);
 }
@@ -291,7 +325,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
         a->has_fencing_token = fencing_token_parse(bytes_str(m->fencing_token), &a->fencing_token) == 0;
     if (!passes_fence(a)) {
         dfs_pb__set_update__free_unpacked(m, NULL);
-    } else if (a->updates_pending == 0 && m->n_sets + m->n_locations == 0) {
+    } else if (a->updates_pending == 0 && m->n_sets + m->n_shard_sets + m->n_locations == 0) {
         take_orders_and_respond(a, m);
         dfs_pb__set_update__free_unpacked(m, NULL);
     } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
@@ -336,6 +370,8 @@ static void mark_unreported(struct leader_stream *a, bool all)
         c->unreported |= expire_request(&c->needs_out_until_ms);
         c->unreported |= expire_request(&c->put_needs_out_until_ms);
     }
+    if (all)
+        shard_tasks_restart_locked(a->shard_tasks);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -350,6 +386,7 @@ static void on_timer(void *arg)
     if (a->call == NULL) {
         a->greeted = a->has_fencing_token = false;
         a->listed_heartbeat = 0;
+        shard_reports_reset(&a->shard_reports);
         (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* retried at the next heartbeat */
     }
     send_reports(a, true);
@@ -364,11 +401,13 @@ void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)
     loop_timer_set(&a->timer, 0);
 }
 
-void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates)
+void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+                        struct shard_tasks *shard_tasks)
 {
     a->deps = *deps;
     a->table = set_updates->table;
     a->set_updates = set_updates;
+    a->shard_tasks = shard_tasks;
     set_updates->taken = on_taken;
     set_updates->arg = a;
     loop_timer_init(&a->timer, deps->control, on_timer, a);
@@ -381,6 +420,7 @@ void leader_stream_stop(struct leader_stream *a)
     a->call = NULL;
     a->channel = NULL;
     a->stream++;
+    shard_reports_reset(&a->shard_reports);
     loop_timer_release(&a->timer);
     loop_timer_release(&a->soon);
     loop_timer_release(&a->leave_timer);

@@ -5,6 +5,8 @@
 #include "net/sys/log.h"
 #include "volume/sets/set_updates.h"
 #include "volume/sets/sets_lifecycle.h"
+#include "volume/sets/shard_reports.h"
+#include "volume/sets/shard_tasks.h"
 
 #define LEADER_STREAM_HEARTBEAT_MS    1000u
 /* Counted from the sending of a heartbeat. The leader waits 3 s from its response, which tolerates a large clock drift. */
@@ -17,6 +19,8 @@ struct leader_stream {
     struct sets_deps deps;
     struct replica_table *table;
     struct set_updates *set_updates;
+    struct shard_tasks *shard_tasks;
+    struct shard_reports shard_reports;
     struct grpc_channel *channel; /* borrowed from heartbeat.c */
     struct grpc_call *call;
     uint64_t stream; /* increases with each call */
@@ -39,7 +43,8 @@ struct leader_stream {
 };
 
 /* Call it before the loop runs. It registers for the updates that set_updates has installed. */
-void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates);
+void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+                        struct shard_tasks *shard_tasks);
 /* Call it after the loop has ended. The gRPC call is freed with its channel. */
 void leader_stream_stop(struct leader_stream *a);
 /* Sets the channel to the leader, which must stay valid until the next call. NULL: there is no leader that keeps sets. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/ip_quota.h"
 
@@ -154,6 +155,16 @@ static bool add_member(struct members *m, struct member_location *p)
     return true;
 }
 
+static bool take_shard_sets(struct members *set, const DfsPb__ReplicaSet *m)
+{
+    if (m->n_shard_sets > ARRAY_LEN(set->shard_sets) || m->replicas > SET_MEMBERS_MAX)
+        return false;
+    set->replicas = m->replicas;
+    for (size_t i = 0; i < m->n_shard_sets; i++)
+        set->shard_sets[i] = (struct listed_shard_set){m->shard_sets[i]->id, m->shard_sets[i]->state};
+    return true;
+}
+
 int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *const *known, size_t count, struct members **out)
 {
     size_t n = m->n_in_sync + m->n_backfilling;
@@ -167,12 +178,14 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
                             .awaits = m->awaits,
                             .may_degrade = m->may_degrade,
                             .full = (uint32_t)m->n_in_sync};
-    for (size_t i = 0; i < n; i++) {
+    bool valid = take_shard_sets(set, m);
+    for (size_t i = 0; valid && i < n; i++) {
         uint32_t index = i < m->n_in_sync ? m->in_sync[i] : m->backfilling[i - m->n_in_sync];
-        if (index >= count || !add_member(set, known[index])) {
-            free(set);
-            return DFS_EPROTO;
-        }
+        valid = index < count && add_member(set, known[index]);
+    }
+    if (!valid) {
+        free(set);
+        return DFS_EPROTO;
     }
     *out = set;
     return 0;
@@ -180,7 +193,10 @@ int members_from_message(const DfsPb__ReplicaSet *m, struct member_location *con
 
 bool members_equal(const struct members *a, const struct members *b)
 {
-    return a->generation == b->generation && a->unmanaged == b->unmanaged && a->may_degrade == b->may_degrade &&
+    for (uint32_t i = 0; i < ARRAY_LEN(a->shard_sets); i++)
+        if (a->shard_sets[i].id != b->shard_sets[i].id || a->shard_sets[i].state != b->shard_sets[i].state)
+            return false;
+    return a->generation == b->generation && a->replicas == b->replicas && a->unmanaged == b->unmanaged && a->may_degrade == b->may_degrade &&
            a->full == b->full && a->count == b->count && memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
 }
 
@@ -192,6 +208,22 @@ uint32_t members_ours(const struct members *m)
     return NOT_OURS;
 }
 
+DfsPb__ShardSetState members_shard_set_state(const struct members *m, uint64_t id)
+{
+    for (uint32_t i = 0; m != NULL && i < ARRAY_LEN(m->shard_sets); i++)
+        if (m->shard_sets[i].id == id)
+            return m->shard_sets[i].state;
+    return DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_NONE;
+}
+
+uint64_t members_current_shard_set(const struct members *m)
+{
+    for (uint32_t i = 0; m != NULL && i < ARRAY_LEN(m->shard_sets); i++)
+        if (m->shard_sets[i].state == DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_CURRENT)
+            return m->shard_sets[i].id;
+    return 0;
+}
+
 /* ---- for a message ---- */
 /* Makes room for one more pointer in the array, which doubles whenever its count is a power of two. */
 static void *with_room(struct set_list *l, void *array, size_t count)
@@ -201,7 +233,7 @@ static void *with_room(struct set_list *l, void *array, size_t count)
     return grown != NULL ? grown : array;
 }
 
-static uint32_t index_of(struct set_list *l, struct member_location *p)
+uint32_t set_list_index(struct set_list *l, struct member_location *p)
 {
     for (size_t i = 0; i < l->location_count; i++)
         if (l->member_locations[i]->uuid == p->uuid)
@@ -216,26 +248,64 @@ static uint32_t index_of(struct set_list *l, struct member_location *p)
     return (uint32_t)l->location_count++;
 }
 
+struct listed_set {
+    DfsPb__ReplicaSet set; /* first, so that the list can free it */
+    DfsPb__ListedShardSet shard_sets[2], *pointers[2];
+    uint32_t members[];
+};
+
+static void list_shard_sets(struct listed_set *out, const struct members *m)
+{
+    out->set.replicas = m->replicas;
+    out->set.shard_sets = out->pointers;
+    for (uint32_t i = 0; i < ARRAY_LEN(m->shard_sets) && m->shard_sets[i].id != 0; i++) {
+        dfs_pb__listed_shard_set__init(&out->shard_sets[i]);
+        out->shard_sets[i].id = m->shard_sets[i].id;
+        out->shard_sets[i].state = m->shard_sets[i].state;
+        out->pointers[out->set.n_shard_sets++] = &out->shard_sets[i];
+    }
+}
+
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m)
 {
     l->sets = with_room(l, l->sets, l->set_count);
-    DfsPb__ReplicaSet *set = l->failed ? NULL : malloc(sizeof *set + m->count * sizeof *set->in_sync);
-    l->failed = set == NULL;
-    if (set == NULL)
+    struct listed_set *listed = l->failed ? NULL : malloc(sizeof *listed + m->count * sizeof *listed->members);
+    l->failed = listed == NULL;
+    if (listed == NULL)
         return;
+    DfsPb__ReplicaSet *set = &listed->set;
     dfs_pb__replica_set__init(set);
+    list_shard_sets(listed, m);
     set->volume_id = volume_id;
     set->generation = m->generation;
     set->unmanaged = m->unmanaged;
     set->awaits = m->awaits;
     set->may_degrade = m->may_degrade;
-    set->in_sync = (uint32_t *)(set + 1);
+    set->in_sync = listed->members;
     set->n_in_sync = m->full;
     set->backfilling = set->in_sync + m->full;
     set->n_backfilling = m->count - m->full;
     for (uint32_t i = 0; i < m->count; i++)
-        set->in_sync[i] = index_of(l, m->v[i]);
+        set->in_sync[i] = set_list_index(l, m->v[i]);
     l->sets[l->set_count++] = set;
+}
+
+DfsPb__ShardSet *set_list_add_shard_set(struct set_list *l, uint32_t holders)
+{
+    l->shard_sets = with_room(l, l->shard_sets, l->shard_set_count);
+    DfsPb__ShardSet *set = l->failed ? NULL : malloc(sizeof *set + holders * (sizeof *set->holders + sizeof **set->holders));
+    l->failed = set == NULL;
+    if (set == NULL)
+        return NULL;
+    dfs_pb__shard_set__init(set);
+    set->holders = (DfsPb__Holder **)(set + 1);
+    set->n_holders = holders;
+    for (uint32_t i = 0; i < holders; i++) {
+        set->holders[i] = (DfsPb__Holder *)(set->holders + holders) + i;
+        dfs_pb__holder__init(set->holders[i]);
+    }
+    l->shard_sets[l->shard_set_count++] = set;
+    return set;
 }
 
 DfsPb__SetUpdate set_list_news(const struct set_list *l)
@@ -245,6 +315,8 @@ DfsPb__SetUpdate set_list_news(const struct set_list *l)
     m.n_locations = l->location_count;
     m.sets = l->sets;
     m.n_sets = l->set_count;
+    m.shard_sets = l->shard_sets;
+    m.n_shard_sets = l->shard_set_count;
     return m;
 }
 
@@ -254,6 +326,9 @@ void set_list_release(struct set_list *l)
         free(l->member_locations[i]);
     for (size_t i = 0; i < l->set_count; i++)
         free(l->sets[i]);
+    for (size_t i = 0; i < l->shard_set_count; i++)
+        free(l->shard_sets[i]);
+    free(l->shard_sets);
     free(l->member_locations);
     free(l->sets);
 }

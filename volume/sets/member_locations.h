@@ -39,10 +39,17 @@ struct member_locations {
     bool moved; /* the contact of a location has changed; set_updates.c clears it */
 };
 
+struct listed_shard_set {
+    uint64_t id; /* 0 = none */
+    DfsPb__ShardSetState state;
+};
+
 /* One generation of a replica set. */
 struct members {
     uint32_t generation;
     bool unmanaged, awaits, may_degrade;
+    struct listed_shard_set shard_sets[2];
+    uint32_t replicas;    /* as in struct set_view */
     uint32_t full, count; /* the first `full` members are in sync, the others are being backfilled */
     struct member_location *v[];
 };
@@ -63,15 +70,24 @@ bool members_equal(const struct members *a, const struct members *b);
 /* Returns the index of the member on this server, or NOT_OURS if there is none or m is NULL. */
 uint32_t members_ours(const struct members *m);
 
+/* These two accept NULL for m.  The id is 0 if there is no current shard set. */
+DfsPb__ShardSetState members_shard_set_state(const struct members *m, uint64_t id);
+uint64_t members_current_shard_set(const struct members *m);
+
 /* Collects locations and sets for a message. It must be zeroed before use. */
 struct set_list {
     DfsPb__Location **member_locations;
     DfsPb__ReplicaSet **sets;
-    size_t location_count, set_count;
+    DfsPb__ShardSet **shard_sets;
+    size_t location_count, set_count, shard_set_count;
     bool failed; /* for lack of memory */
 };
 /* m is copied. */
 void set_list_add(struct set_list *l, uint32_t volume_id, const struct members *m);
+/* Returns an empty shard set with that many holders for the caller to fill in; NULL after a failure. */
+DfsPb__ShardSet *set_list_add_shard_set(struct set_list *l, uint32_t holders);
+/* Finds or adds the location, and returns its index. */
+uint32_t set_list_index(struct set_list *l, struct member_location *p);
 /* The message points into l. */
 DfsPb__SetUpdate set_list_news(const struct set_list *l);
 void set_list_release(struct set_list *l);

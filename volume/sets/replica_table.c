@@ -19,6 +19,7 @@
 
 #define OF_NO_USE (VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_DISK_FAILED)
 #define STATE(name) DFS_PB__REPLICA_STATE__REPLICA_##name
+#define LISTED(name) DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_##name
 #define MOVE(name)  DFS_PB__MOVE_STATE__MOVE_STATE_##name
 
 _Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
@@ -81,6 +82,21 @@ bool local_replica_is_partial(const struct local_replica *c, const struct member
 bool local_replica_needs_creating(const struct local_replica *c, const struct members *m)
 {
     return is_backfilling(m) && (!is_at_home(c, m) || c->broken || c->set_task != SET_TASK_NONE);
+}
+
+bool local_replica_uses_retired_shards(const struct local_replica *c)
+{
+    DfsPb__ShardSetState state = members_shard_set_state(c->set, c->uses.by_superblock);
+    return c->uses.by_superblock != 0 && state != LISTED(CURRENT) && state != LISTED(OLD);
+}
+
+/* A comparison is of use to the leader only once this replica has converted. */
+static bool must_compare(const struct local_replica *c)
+{
+    for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++)
+        if (c->set->shard_sets[i].state >= LISTED(OLD) && c->set->shard_sets[i].id != c->uses.by_superblock)
+            return !c->compared;
+    return false;
 }
 
 /* The last in-sync member keeps serving whatever it can. */
@@ -163,7 +179,8 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
     bool checked = role == SET_IN_SYNC && (c->checked || (m != NULL && m->full == 1));
     bool decided = c->set != NULL || c->open || c->broken;
     if (!again && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
-        c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided)
+        c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided &&
+        c->shown.must_compare == must_compare(c))
         return false;
     c->shown.serial++;
     for (uint32_t i = 0; m != NULL && i < m->count; i++)
@@ -172,6 +189,8 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
     c->shown.count = count;
     c->shown.full = m != NULL ? m->full - is_full(m) : 0;
     c->shown.may_degrade = m != NULL && m->may_degrade;
+    c->shown.replicas = m != NULL ? m->replicas : 0;
+    c->shown.must_compare = must_compare(c);
     c->shown.rank = is_full(m) ? ours : 0;
     c->shown.role = role;
     c->shown.generation = generation;
@@ -266,7 +285,7 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     c->partial = local_replica_is_partial(c, m);
     c->brought &= members_ours(m) == NOT_OURS;
     c->deleted &= !is_backfilling(m);
-    c->stepped_down = false;
+    c->stepped_down = c->compared = false;
     c->reported_state = STATE(HEALTHY);
     c->done_bytes = c->total_bytes = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
@@ -310,6 +329,8 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
 static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
+    c->compared = false;
+    c->uses = (struct shard_set_uses){0};
     c->move.state = MOVE(NONE);
     c->since_ms = clock_mono_ms();
 }
@@ -366,6 +387,7 @@ static void opened(struct local_replica *c, const struct volume_info *v, const s
 {
     c->checked &= !c->open && v->file_count == 0;
     c->open = true;
+    c->compared = false;
     c->opening = facts->opening;
     c->unreported |= c->agreed_ns != facts->agreed_ns;
     c->agreed_ns = facts->agreed_ns;
@@ -387,6 +409,20 @@ static void note_disk(const struct replica_table *t, struct local_replica *c, un
     c->stalled = stalled;
 }
 
+bool local_replica_read_uses(struct replica_table *t, struct local_replica *c)
+{
+    struct shard_set_uses uses;
+    if (!c->present || store_shard_set_uses(t->store, c->id, &uses) != 0)
+        return false;
+    if (uses.by_superblock != c->uses.by_superblock || uses.by_conversion != c->uses.by_conversion) {
+        c->uses = uses;
+        c->compared = false;
+        c->unreported = true;
+        t->changed(t);
+    }
+    return true;
+}
+
 static void look(struct replica_table *t, struct local_replica *c)
 {
     struct volume_info v;
@@ -402,6 +438,7 @@ static void look(struct replica_table *t, struct local_replica *c)
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
+        (void)local_replica_read_uses(t, c);
         c->replicated = replica_placement_copies(v.placement) > 1;
         /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
@@ -504,6 +541,8 @@ static void read_shown(struct replica_table *t, struct local_replica *c, struct 
     out->generation = c->shown.generation;
     out->leased = c->shown.confirmed_by_leader;
     out->checked = c->shown.checked;
+    out->must_compare = c->shown.must_compare;
+    out->replicas = c->shown.replicas;
     out->rank = c->shown.rank;
     out->full = c->shown.full;
     out->count = c->shown.count;
@@ -556,6 +595,7 @@ void replica_table_init(struct replica_table *t, struct store *store, void (*cha
     t->store = store;
     t->changed = changed;
     pthread_mutex_init(&t->lock, NULL);
+    shard_table_init(&t->shards);
     for (uint32_t i = 0; i < store_location_count(store); i++) {
         struct cluster_mark mark;
         store_cluster(store, i, &mark);
@@ -570,6 +610,7 @@ void replica_table_release(struct replica_table *t)
         clear(c);
         free(c);
     }
+    shard_table_release(&t->shards);
     member_locations_release(&t->member_locations);
     pthread_mutex_destroy(&t->lock);
 }

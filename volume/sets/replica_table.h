@@ -9,9 +9,10 @@
 
 #include <pthread.h>
 
+#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/store.h"
-#include "volume/sets/member_locations.h"
+#include "volume/sets/shard_table.h"
 
 #define REPLICA_TABLE_CHAINS 4096u
 #define REPLICA_TABLE_MAX    (1u << 20)
@@ -44,8 +45,8 @@ struct local_replica {
     _Atomic uint32_t id;       /* 0 = free */
     struct {
         _Atomic uint32_t serial; /* odd while it changes */
-        _Atomic uint32_t role, generation, rank, full, count;
-        atomic_bool decided, confirmed_by_leader, checked, may_degrade;
+        _Atomic uint32_t role, generation, rank, full, count, replicas;
+        atomic_bool decided, confirmed_by_leader, checked, may_degrade, must_compare;
         _Atomic(struct member_location *) others[SET_MEMBERS_MAX];
     } shown;
 
@@ -67,10 +68,12 @@ struct local_replica {
     bool reported_broken; /* lasts as long as these files exist */
     uint32_t dir_index;
     uint64_t opening, agreed_ns;
+    struct shard_set_uses uses; /* the last that the store could tell, for as long as the files exist */
     uint64_t since_ms; /* when it last appeared, disappeared, was opened or got its set */
 
     /* in this generation */
     bool stepped_down, checked;
+    bool compared; /* sets_report_compared() */
     DfsPb__ReplicaState reported_state;
     char why[REPLICA_WHY_MAX];
     uint64_t done_bytes, total_bytes;
@@ -100,6 +103,7 @@ struct replica_table {
     struct local_replica *first;
     uint32_t count;
     struct member_locations member_locations;
+    struct shard_table shards;
     bool started;        /* the volumes found at startup have their entries */
     bool has_queued_moves;
     bool duplicate;      /* sets_mark_duplicate() */
@@ -141,6 +145,10 @@ void local_replica_forget(struct replica_table *t, struct local_replica *c);
 
 /* Returns 0 if it has no set. */
 uint32_t local_replica_generation(const struct local_replica *c);
+/* Reads `uses` from the store again.  Returns false if the store cannot tell. */
+bool local_replica_read_uses(struct replica_table *t, struct local_replica *c);
+/* Whether its superblock names a shard set that its set lists as neither current nor old. */
+bool local_replica_uses_retired_shards(const struct local_replica *c);
 /* Whether it is served as an in-sync member, from the directory that its set names. */
 bool local_replica_may_move(const struct local_replica *c);
 /* Given the set m, which may be NULL, these return the directory that stores the set and is reported, whether the replica is

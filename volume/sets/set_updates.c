@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
 
@@ -69,8 +70,74 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
     return 0;
 }
 
-static int stage(struct replica_table *t, const DfsPb__SetUpdate *set_update, enum update_source source)
+static bool replica_needs(const struct local_replica *c, uint64_t id)
 {
+    return c != NULL && !c->deleted &&
+           (members_shard_set_state(newest(c), id) != DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_NONE || c->uses.by_superblock == id);
+}
+
+/* One bit for each directory whose file stores the shard set: those of its holders, and that of the volume's replica. */
+static uint64_t dirs_of(struct replica_table *t, const struct known_shard_set *r)
+{
+    const struct local_replica *c = replica_table_find(t, r->volume_id);
+    uint64_t dirs = c != NULL && !c->deleted ? 1ull << local_replica_dir(c, newest(c)) : 0;
+    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
+        uint32_t dir_index = h->at->dir_index;
+        dirs |= dir_index != NOT_OURS ? 1ull << dir_index : 0;
+    }
+    return dirs;
+}
+
+static bool is_ours(const struct set_updates *in, const char *uuid)
+{
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX && uuid[0] != '\0'; i++)
+        if (in->uuids[i] != NULL && strcmp(in->uuids[i], uuid) == 0)
+            return true;
+    return false;
+}
+
+/* The leader's version always counts, because a lost log begins the generations anew.  Takes ownership of r. */
+static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *r,
+                                  const struct set_update *n)
+{
+    struct replica_table *t = in->table;
+    const struct known_shard_set *had = shard_table_find(&t->shards, r->id);
+    if (had != NULL && n->source != UPDATE_FROM_LEADER && (had->stream != 0 || had->generation >= r->generation)) {
+        free(r);
+        return 0;
+    }
+    r->needed_ms = clock_mono_ms();
+    if (n->source == UPDATE_FROM_LEADER) {
+        r->stream = n->stream;
+        r->encodes = is_ours(in, told->encoder_uuid);
+        r->verifies = is_ours(in, told->verifier_uuid);
+        r->may_encode = had != NULL && had->stream != 0 ? had->may_encode : n->stream == t->shards.briefed_stream;
+    }
+    if (n->source != UPDATE_FROM_DISK && (had == NULL || !known_shard_set_equal(had, r)))
+        t->dirty |= dirs_of(t, r) | (had != NULL ? dirs_of(t, had) : 0);
+    t->changed(t);
+    return shard_table_put(&t->shards, r);
+}
+
+static int stage_shard_sets(struct set_updates *in, const struct set_update *n, struct member_location *const *known)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < n->m->n_shard_sets; i++) {
+        struct known_shard_set *r;
+        rc = known_shard_set_from_message(n->m->shard_sets[i], known, n->m->n_locations, &r);
+        pthread_mutex_lock(&in->table->lock);
+        if (rc == 0)
+            rc = stage_shard_set_locked(in, n->m->shard_sets[i], r, n);
+        pthread_mutex_unlock(&in->table->lock);
+    }
+    return rc;
+}
+
+static int stage(struct set_updates *in, const struct set_update *n)
+{
+    struct replica_table *t = in->table;
+    const DfsPb__SetUpdate *set_update = n->m;
+    enum update_source source = n->source;
     struct member_location **known = calloc(set_update->n_locations + 1, sizeof *known);
     int rc = known != NULL ? 0 : DFS_ENOMEM;
     for (size_t i = 0; rc == 0 && i < set_update->n_locations; i++) {
@@ -88,6 +155,8 @@ static int stage(struct replica_table *t, const DfsPb__SetUpdate *set_update, en
             rc = stage_locked(t, set_update->sets[i], m, source);
         pthread_mutex_unlock(&t->lock);
     }
+    if (rc == 0)
+        rc = stage_shard_sets(in, n, known);
     free(known);
     return rc;
 }
@@ -153,6 +222,9 @@ static int save_dir(struct set_updates *in, uint32_t dir_index)
         if (local_replica_is_partial(c, m))
             kept.partial[kept.n_partial++] = c->id;
     }
+    for (const struct known_shard_set *r = NULL; (r = shard_table_next(&t->shards, r)) != NULL;)
+        if ((dirs_of(t, r) >> dir_index & 1) != 0)
+            known_shard_set_list(r, &list);
     pthread_mutex_unlock(&t->lock);
     DfsPb__SetUpdate set_update = set_list_news(&list);
     kept.dir_uuid = in->uuids[dir_index];
@@ -170,6 +242,8 @@ static uint64_t take_dirty(struct replica_table *t)
     for (struct local_replica *c = NULL; t->member_locations.moved && (c = replica_table_next(t, c)) != NULL;)
         if (c->set != NULL)
             dirty |= 1ull << local_replica_dir(c, c->set);
+    for (const struct known_shard_set *r = NULL; t->member_locations.moved && (r = shard_table_next(&t->shards, r)) != NULL;)
+        dirty |= dirs_of(t, r);
     t->member_locations.moved = false;
     t->dirty = 0;
     pthread_mutex_unlock(&t->lock);
@@ -216,12 +290,41 @@ static bool is_over(struct replica_table *t, const struct local_replica *c)
     return c->deleted || (members_ours(c->set) == NOT_OURS && !store_has_unserved(t->store, c->id));
 }
 
+/* A holder without a file needs the shard set only if the present leader has not left it out. */
+static bool is_needed(struct replica_table *t, const struct known_shard_set *r)
+{
+    struct shard_file_info file;
+    if (t->shards.briefed_stream == 0 || replica_needs(replica_table_find(t, r->volume_id), r->id))
+        return true;
+    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
+        struct shard_place place = {r->id, h->shard, h->at->dir_index};
+        bool is_due = h->role <= DFS_PB__HOLDER_ROLE__HOLDER_ROLE_INCOMING && r->stream >= t->shards.briefed_stream;
+        if (place.dir_index != NOT_OURS && (is_due || store_shard_info(t->store, place, &file)))
+            return true;
+    }
+    return false;
+}
+
+static void forget_shard_sets_locked(struct replica_table *t)
+{
+    for (struct known_shard_set *r = shard_table_next(&t->shards, NULL), *next; r != NULL; r = next) {
+        next = shard_table_next(&t->shards, r);
+        if (is_needed(t, r)) {
+            r->needed_ms = clock_mono_ms();
+        } else if (clock_mono_ms() >= r->needed_ms + FORGET_AFTER_MS) {
+            t->dirty |= dirs_of(t, r);
+            shard_table_remove(&t->shards, r);
+        }
+    }
+}
+
 static void forget_what_is_over(struct replica_table *t)
 {
     pthread_mutex_lock(&t->lock);
     for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
         if (is_over(t, c))
             local_replica_forget(t, c);
+    forget_shard_sets_locked(t);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -260,7 +363,7 @@ static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__Se
         return DFS_ECORRUPT;
     if (strcmp(kept->dir_uuid, in->uuids[dir_index]) != 0)
         return DFS_ESTALE;
-    int rc = stage(t, kept->update, UPDATE_FROM_DISK);
+    int rc = stage(in, &(struct set_update){.m = kept->update, .source = UPDATE_FROM_DISK});
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < kept->n_partial; i++) {
         struct local_replica *c = replica_table_find(t, kept->partial[i]);
@@ -372,7 +475,7 @@ static void run_batch(struct work *w)
         member_locations_resolve(&in->table->member_locations);
     }
     for (struct set_update *n = in->taking; n != NULL; n = n->next)
-        n->rc = stage(in->table, n->m, n->source);
+        n->rc = stage(in, n);
     save(in, take_dirty(in->table) | (in->maintains ? in->failed : 0));
     install(in);
 }

@@ -1,4 +1,4 @@
-/* Connects the parts of volume/sets, and implements sets.h, sets_read.h and sets_lifecycle.h. */
+/* Connects the parts of volume/sets, and implements sets.h, sets_read.h, sets_lifecycle.h and shard_sets.h. */
 #include "volume/sets/sets.h"
 
 #include <stdlib.h>
@@ -18,6 +18,7 @@
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
+#define AWAIT_POLL_MS 10u
 /* How long the leader is asked to take stopped members OUT.  A write that waits renews its request; a local change makes only
  * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
 #define NEEDS_OUT_WRITE_MS  2500u
@@ -28,6 +29,7 @@ struct sets {
     struct set_updates set_updates;
     struct set_tasks set_tasks;
     struct set_moves set_moves;
+    struct shard_tasks shard_tasks;
     struct leader_stream leader_stream;
     struct set_queries set_queries;
 
@@ -47,6 +49,7 @@ static void on_wake(struct loop_msg *msg)
         return;
     s->woken = false;
     set_queries_wake(&s->set_queries);
+    shard_tasks_wake(&s->shard_tasks);
     leader_stream_wake(&s->leader_stream);
     set_updates_wake(&s->set_updates);
     set_tasks_wake(&s->set_tasks);
@@ -145,6 +148,42 @@ bool sets_is_silent(struct sets *s, const char *url)
     return false;
 }
 
+/* ---- shard sets ---- */
+bool sets_find_shard_set(struct sets *s, uint64_t id, struct shard_set_info *out)
+{
+    return shard_table_look_up(&s->table.shards, id, out);
+}
+
+bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, struct shard_set_info *out)
+{
+    uint64_t until_ms = clock_mono_ms() + timeout_ms;
+    while (!sets_find_shard_set(s, id, out)) {
+        if (s->stopped || clock_mono_ms() >= until_ms)
+            return false;
+        clock_sleep_ms(AWAIT_POLL_MS);
+    }
+    return true;
+}
+
+DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, uint64_t id)
+{
+    const struct local_replica *c = lock_replica(s, volume_id);
+    DfsPb__ShardSetState state = members_shard_set_state(c != NULL ? c->set : NULL, id);
+    unlock(s);
+    return state;
+}
+
+void sets_on_shard_task(struct sets *s, DfsPb__ShardTaskKind kind, shard_worker_fn *fn, void *arg)
+{
+    shard_tasks_set_worker(&s->shard_tasks, kind, fn, arg);
+}
+
+void sets_stop_shard_tasks(struct sets *s)
+{
+    if (s != NULL)
+        shard_tasks_stop(&s->shard_tasks);
+}
+
 /* ---- waits ---- */
 static void on_await(struct loop_msg *msg)
 {
@@ -234,12 +273,25 @@ void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
     unlock(s);
 }
 
-void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
+bool sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
+{
+    pthread_mutex_lock(&s->table.lock);
+    struct local_replica *c = replica_table_get(&s->table, volume_id);
+    bool retired = c != NULL && local_replica_uses_retired_shards(c);
+    if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation && !retired) {
+        c->checked = true;
+        local_replica_refresh(&s->table, c);
+    }
+    unlock(s);
+    return !retired;
+}
+
+void sets_report_compared(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
     struct local_replica *c = replica_table_get(&s->table, volume_id);
     if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation) {
-        c->checked = true;
+        c->compared = c->unreported = true;
         local_replica_refresh(&s->table, c);
     }
     unlock(s);
@@ -302,6 +354,16 @@ static void on_deleted(void *arg, uint32_t volume_id)
 }
 
 /* ---- queries from peers ---- */
+static void list_with_shard_sets_locked(struct sets *s, const struct local_replica *c, struct set_list *list)
+{
+    set_list_add(list, c->id, c->set);
+    for (uint32_t i = 0; i < ARRAY_LEN(c->set->shard_sets); i++) {
+        const struct known_shard_set *r = shard_table_find(&s->table.shards, c->set->shard_sets[i].id);
+        if (r != NULL)
+            known_shard_set_list(r, list);
+    }
+}
+
 static int get_sets(struct rpc *call)
 {
     const DfsPb__GetSetsRequest *q = call->request;
@@ -312,7 +374,7 @@ static int get_sets(struct rpc *call)
     for (size_t i = 0; i < q->n_volume_ids; i++) {
         const struct local_replica *c = lock_replica(s, q->volume_ids[i]);
         if (c != NULL && c->set != NULL)
-            set_list_add(&list, c->id, c->set);
+            list_with_shard_sets_locked(s, c, &list);
         unlock(s);
     }
     DfsPb__SetUpdate m = set_list_news(&list);
@@ -399,7 +461,8 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     self.grpc_port = deps->node->o.port_grpc;
     replica_table_init(&s->table, deps->store, on_table_change);
     int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
-    leader_stream_init(&s->leader_stream, deps, &s->set_updates);
+    shard_tasks_init(&s->shard_tasks, &s->table, s->control);
+    leader_stream_init(&s->leader_stream, deps, &s->set_updates, &s->shard_tasks);
     set_queries_init(&s->set_queries, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
     store_on_delete(deps->store, on_deleted, s);
@@ -423,6 +486,7 @@ void sets_stop(struct sets *s)
     s->stopped = true;
     s->woken = true;
     leader_stream_stop(&s->leader_stream);
+    shard_tasks_stop(&s->shard_tasks);
     set_moves_stop(&s->set_moves);
     set_tasks_stop(&s->set_tasks);
     set_updates_stop(&s->set_updates);
@@ -433,6 +497,7 @@ void sets_free(struct sets *s)
 {
     if (s == NULL)
         return;
+    shard_tasks_release(&s->shard_tasks);
     set_updates_release(&s->set_updates);
     replica_table_release(&s->table);
     free(s);

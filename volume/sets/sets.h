@@ -83,8 +83,11 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
  * over-replicated. Deletions by the store are reported automatically. */
 void sets_report_arriving(struct sets *s, uint32_t volume_id);
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
-/* Reports that the replica, in that opening (replica_facts), has everything that its in-sync peers of that generation have. */
-void sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
+/* Reports that the replica, in that opening (replica_facts), has everything that its in-sync peers of that generation have.
+ * Returns false, and reports nothing, if it uses a shard set that is closed or no longer listed. */
+bool sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
+/* The same after a comparison that `must_compare` has asked for. */
+void sets_report_compared(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
 /* The scrub results of any volume, whether or not it has a set. */
 #define SCRUB_KEYS_REPORTED 8u
 struct scrub_report {

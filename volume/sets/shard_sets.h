@@ -42,11 +42,12 @@ DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, ui
 
 /* ---- tasks ----
  * A task exists for as long as the sets ask for it, so it survives a change of leader.  Each kind has one thread, on which its tasks
- * run in turn.  A failed task is repeated with backoff, except for an encode, which never runs twice for one id.
+ * run in turn.  A failed task is repeated with backoff, except for an encode or a verification.  DFS_EBUSY, DFS_EAGAIN and
+ * DFS_ELOADING only postpone a task, but an encode never runs twice for one id.
  *
  *   KIND     THIS SERVER IS             THE WORKER RETURNS 0 WHEN
  *   ENCODE   the shard set's encoder    all holders have renamed their shards into place
- *   VERIFY   its verifier               parity, records and catalog are right; any error makes the leader drop the shard set
+ *   VERIFY   its verifier               parity, records and catalog are right; a failure makes the leader drop the shard set
  *   CONVERT  an in-sync replica         the superblock names set.id, or no shard set if that is 0
  *   REBUILD  an incoming holder         the store has the shard
  *   REMOVE   a released holder          (built in) */

@@ -44,8 +44,7 @@ struct shard_holder {
 enum shard_set_flag {
     SHARD_SET_IS_DELETED = 1, /* all holders are released; it is erased when none has a file */
     SHARD_SET_IS_UNUSED = 2,  /* it was deleted before it became current, so its files are not retained */
-    SHARD_SET_IS_PURGED = 4,  /* it has purged records, so its files are not retained either */
-    SHARD_SET_FLAGS = 7,
+    SHARD_SET_FLAGS = 3,
 };
 
 struct shard_record {

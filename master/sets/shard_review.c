@@ -1,0 +1,200 @@
+/* Reviews each shard set that a volume lists, has a record of, or uses, and carries out the decisions. */
+#include "master/sets/shard_review.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "master/sets/changes.h"
+#include "master/sets/shard_notes.h"
+#include "master/sets/shard_rules.h"
+#include "master/sets/updates.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+
+static void consider(uint64_t id, uint64_t after, uint64_t *least)
+{
+    if (id > after && (*least == 0 || id < *least))
+        *least = id;
+}
+
+/* The volume's shard set with the next higher id, or 0. */
+static uint64_t next_id(struct controller *k, const struct set_view *s, uint64_t after)
+{
+    struct shard_record r;
+    uint64_t least = fsm_shards_next(&k->fsm->shards, s->set.volume_id, after, &r) ? r.id : 0;
+
+    for (uint32_t i = 0; i < SET_SHARD_SETS_MAX; i++)
+        consider(s->set.coding.ids[i], after, &least);
+    FOREACH_REPLICA (c, s)
+        for (uint32_t i = 0; i < ARRAY_LEN(c->report->uses); i++)
+            consider(c->report->uses[i], after, &least);
+    return least;
+}
+
+static bool is_sound(struct controller *k, const struct set_view *s, uint64_t id)
+{
+    struct shard_set_view v;
+
+    shard_set_view_get(k, s->set.volume_id, id, &v);
+    return v.state != SHARD_SET_UNLISTED && shard_set_view_is_decodable(&v);
+}
+
+static bool has_sound_member(struct controller *k, const struct set_view *s)
+{
+    FOREACH_REPLICA (c, s) {
+        bool sound = replica_view_is_healthy(s, c);
+
+        for (uint32_t i = 0; sound && i < ARRAY_LEN(c->report->uses); i++)
+            sound = c->report->uses[i] == 0 || is_sound(k, s, c->report->uses[i]);
+        if (sound)
+            return true;
+    }
+    return false;
+}
+
+static void order_removals(struct controller *k, const struct shard_case *c)
+{
+    const struct shard_record *r = &c->shards->record;
+
+    FOREACH_HOLDER(h, c->shards) {
+        if (!shard_rules_remove(c, h))
+            continue;
+        for (struct shard_note *n = shard_notes_first(k, r->volume_id); n != NULL; n = n->next) {
+            if (n->is_task || n->id != r->id || n->shard != h->shard || shard_note_location(n) != h->location ||
+                n->file.removal_generation == r->generation)
+                continue;
+            n->file.removal_generation = r->generation;
+            updates_add_removal(n->session, r, n->shard, n->dir);
+        }
+    }
+}
+
+static void log_state(const struct shard_case *c, const struct shard_decision *d)
+{
+    static const char *const texts[] = {
+        [SHARD_SET_UNLISTED] = "is retired", [SHARD_SET_NEXT] = "is being encoded", [SHARD_SET_CURRENT] = "is current",
+        [SHARD_SET_OLD] = "is in use again", [SHARD_SET_CLOSED] = "is no longer used",
+    };
+
+    if (d->failure[0] != '\0')
+        log_warning("volume %u: shard set %016" PRIx64 " is dropped, because %s", d->record.volume_id, d->record.id, d->failure);
+    else if (c->shards->state == SHARD_SET_UNLISTED && !c->begun)
+        log_warning("volume %u: shard set %016" PRIx64 " is listed again, because a replica uses it", d->record.volume_id, d->record.id);
+    else
+        log_info("volume %u: shard set %016" PRIx64 " %s", d->record.volume_id, d->record.id,
+                 texts[set_coding_state(&d->coding, d->record.id)]);
+}
+
+static bool recode(struct controller *k, const struct shard_case *c, const struct shard_decision *d, struct shard_volume *note)
+{
+    struct decision v;
+
+    if (rules_recode(c->volume, &d->coding, &v) != 0 || !v.changes || changes_add(k, c->volume, &v) != 0)
+        return false;
+    log_state(c, d);
+    if (d->failure[0] != '\0') {
+        free(note->failure);
+        note->failure = strdup(d->failure);
+    }
+    return true;
+}
+
+/* Returns whether a change is queued. */
+static bool act(struct controller *k, const struct shard_case *c, struct shard_volume *note, struct decision *orders)
+{
+    const struct set_view *s = c->volume;
+    struct shard_decision d;
+
+    shard_rules_judge(c, &d);
+    if ((d.recodes && recode(k, c, &d, note)) || (d.changes && changes_add_shard_set(k, &d.record) == 0))
+        return true;
+    if (d.again || d.recodes || d.changes)
+        soft_state_defer(k, s->set.volume_id);
+    if (c->begun && !d.recodes) /* it is listed, or cannot be */
+        note->begun = 0;
+    FOREACH_REPLICA (r, s)
+        if (d.replaces_users && r->role <= ROLE_BACKFILLING && replica_report_uses(r->report, d.record.id))
+            orders->orders[r - s->replicas] = DFS_PB__ORDER_KIND__ORDER_GIVE_UP;
+    order_removals(k, c);
+    return false;
+}
+
+static void index_unknown(struct controller *k, uint32_t volume_id)
+{
+    const struct shard_note *n = shard_notes_first(k, volume_id);
+
+    while (n != NULL && !shard_note_is_unknown(k, n))
+        n = n->next;
+    if (n != NULL)
+        k->short_of_memory |= id_table_get(&k->unknown_shards, volume_id, sizeof volume_id) == NULL;
+    else if (id_table_find(&k->unknown_shards, volume_id) != NULL)
+        id_table_remove(&k->unknown_shards, volume_id);
+}
+
+/* Servers have shards or coded replicas, so a log that knew them was lost. */
+static bool awaits_feature(struct controller *k, const struct set_view *s, bool has_shard_sets)
+{
+    if (k->fsm->feature_version >= FEATURE_SHARDS)
+        return false;
+    if (has_shard_sets || shard_notes_first(k, s->set.volume_id) != NULL) {
+        raft_cluster_want_shards(k->raft, true);
+        soft_state_defer(k, s->set.volume_id);
+    }
+    return true;
+}
+
+bool shard_review(struct controller *k, const struct set_view *s, struct decision *orders)
+{
+    uint64_t id = next_id(k, s, 0), current = set_coding_find(&s->set.coding, SHARD_SET_CURRENT);
+    struct shard_set_view v;
+    struct shard_volume *note;
+
+    index_unknown(k, s->set.volume_id);
+    if (id == 0)
+        shard_notes_drop_if_blank(k, s->set.volume_id);
+    if (awaits_feature(k, s, id != 0) || id == 0 || (note = shard_notes_volume(k, s->set.volume_id)) == NULL)
+        return false;
+    FOREACH_REPLICA (r, s) /* the log is outdated, and learns the server's set first */
+        if (rules_is_ahead(s, r->report->generation) && !replica_report_says_gone(r->report))
+            return false;
+    struct shard_case c = {.volume = s,
+                           .shards = &v,
+                           .now_ms = loop_now_ms(k->loop),
+                           .changed_ms = note->changed_ms,
+                           .current_decodable = current != 0 && is_sound(k, s, current)};
+
+    for (; id != 0; id = next_id(k, s, id)) {
+        shard_set_view_get(k, s->set.volume_id, id, &v);
+        c.begun = id == note->begun;
+        c.has_sound_member = v.state == SHARD_SET_UNLISTED && has_sound_member(k, s);
+        if (act(k, &c, note, orders))
+            return true;
+    }
+    return false;
+}
+
+void shard_review_on_change(void *arg, const struct shard_record *before, const struct shard_record *after)
+{
+    struct controller *k = arg;
+    struct shard_volume *note = k->rules ? shard_notes_volume(k, after->volume_id) : NULL;
+
+    if (note == NULL)
+        return;
+    note->changed_ms = loop_now_ms(k->loop);
+    soft_state_index_shards(k, before, after);
+    soft_state_touch(k, after->volume_id);
+    updates_add_shard_set(k, before);
+    updates_add_shard_set(k, after);
+}
+
+void shard_review_all(struct controller *k)
+{
+    static const struct shard_record none;
+
+    for (uint32_t id = 0; (id = fsm_shards_next_volume(&k->fsm->shards, id)) != 0;) {
+        for (struct shard_record r = {0}; fsm_shards_next(&k->fsm->shards, id, r.id, &r);)
+            soft_state_index_shards(k, &none, &r);
+        soft_state_touch(k, id);
+    }
+}
