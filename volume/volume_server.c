@@ -285,7 +285,8 @@ static int new_sets(struct volume_server *s)
 
 static int new_holder(struct volume_server *s)
 {
-    return holder_new(&(struct holder_deps){&s->node, s->store}, &s->holder);
+    struct holder_deps deps = {&s->node, s->store, s->sets, s->budget, s->shard_client, &s->cluster_key};
+    return holder_new(&deps, &s->holder);
 }
 
 static int new_shard_client(struct volume_server *s)
@@ -300,7 +301,8 @@ static int new_shard_client(struct volume_server *s)
 static int new_background_work(struct volume_server *s)
 {
     struct auto_vacuum_deps vacuum = {&s->node, s->store, s->sets, s->budget};
-    struct scrub_deps scrub = {&s->node, s->store, s->sets, s->budget, s->caller, fetch_from_peers, s};
+    struct scrub_deps scrub = {&s->node,         s->store, s->sets,           s->budget, s->caller,
+                               fetch_from_peers, s,        holder_scrub_disk, s->holder};
     s->encoding = (struct encoding_deps){s->store, s->sets, s->fence, s->budget, s->shard_client};
     encoding_tasks_register(&s->encoding);
     s->converter = (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, s};
@@ -607,7 +609,7 @@ int volume_server_start(struct volume_server *s)
         rc = scrub_start(s->scrub);
     if (rc == 0)
         rc = disks_start(s->disks, &(struct disks_deps){&s->node, s->control, s->store, s->fence, s->sets, s->scrub, s->auto_vacuum,
-                                                        s->heartbeat});
+                                                        s->heartbeat, s->holder});
     if (rc != 0) {
         log_error("cannot start loading volumes: %s", dfs_err_text(rc));
         return rc;
@@ -621,7 +623,9 @@ int volume_server_start(struct volume_server *s)
 /* ---- while it runs ---- */
 static void run_maintain(struct work *w)
 {
-    store_maintain((CONTAINER_OF(w, struct volume_server, maintain_work))->store);
+    struct volume_server *s = CONTAINER_OF(w, struct volume_server, maintain_work);
+    store_maintain(s->store);
+    holder_maintain(s->holder);
 }
 
 static void done_maintain(struct work *w)

@@ -18,6 +18,7 @@ struct disks_deps {
     struct scrub *scrub;
     struct auto_vacuum *auto_vacuum;
     struct heartbeat *heartbeat;
+    struct holder *holder;
 };
 
 /* Call it before the store is opened.  It finds the directories whose replacement is pending, and sets so->released_uuids for them.

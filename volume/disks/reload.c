@@ -82,16 +82,20 @@ static int check_contents(struct plan *p, uint32_t index)
     char *why = p->request->why;
     struct slot_contents has;
 
-    if (slot_examine(p->disks, index, &has) != 0)
+    if (slot_examine(p->disks, index, false, &has) != 0)
         return dir_fail(why, DFS_ENOMEM, "out of memory");
-    if (has.replicas > 0 && !has.has_failed)
+    if (has.replicas + has.stake.shards > 0 && !has.has_failed)
         return dir_fail(why, DFS_EBUSY, "data directory '%s' still holds %s; drain it first: %s", dir->dir_as_given,
-                        phrase_count(has.replicas, "replica", "replicas").text,
+                        slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, dir->dir, p->disks->deps.node->o.masters).text);
     if (has.needed > 0)
         return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to "
                         "give them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
                         has.needed_id, advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
+    if (has.stake.needed)
+        return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' holds shard %s, and too few other shards are confirmed to "
+                        "rebuild it; to give it up, first run: %s", dir->dir_as_given, has.stake.needed_name,
+                        advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
     if (has.unserved > 0)
         return dir_fail(why, DFS_EBUSY, "data directory '%s' holds %s that the server does not serve (see /status): move those "
                         "files away first", dir->dir_as_given, phrase_count(has.unserved, "volume", "volumes").text);

@@ -15,7 +15,7 @@
 #include "volume/disks/slots.h"
 #include "volume/engine/store_health.h"
 
-#define STORY_LINES 6u
+#define STORY_LINES 7u
 
 struct disk_request {
     struct vs_request q;
@@ -126,15 +126,18 @@ static int check_contents(struct disk_request *q)
     const char *path = q->dir.dir_as_given, *server = q->disks->deps.node->self_url;
     struct slot_contents has;
 
-    if (slot_examine(q->disks, (uint32_t)q->number, &has) != 0)
+    if (slot_examine(q->disks, (uint32_t)q->number, q->force, &has) != 0)
         return dir_fail(q->error, 503, "out of memory");
-    if (has.replicas > 0 && !has.has_failed && !q->force)
+    if (has.replicas + has.stake.shards > 0 && !has.has_failed && !q->force)
         return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path,
-                        phrase_count(has.replicas, "replica", "replicas").text,
+                        slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
     if (has.needed > 0 && !q->force)
         return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
+    if (has.stake.needed && !q->force)
+        return dir_fail(q->error, 409, "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; -force gives "
+                        "up its files", path, has.stake.needed_name);
     if (has.unserved > 0 && !q->force)
         return dir_fail(q->error, 409, "'%s' holds %s that the server does not serve (see /status); -force gives up their files",
                         path, phrase_count(has.unserved, "volume", "volumes").text);
@@ -147,6 +150,11 @@ static int check_contents(struct disk_request *q)
     if (has.replicas > has.needed)
         say(q, "%s there can be rebuilt from current replicas on other servers.",
             phrase_count(has.replicas - has.needed, "replica", "replicas").text);
+    if (has.stake.needed)
+        say(q, "WARNING: too few other shards are confirmed to rebuild shard %s. Its files may be lost with this disk.",
+            has.stake.needed_name);
+    else if (has.stake.shards > 0)
+        say(q, "%s there can be rebuilt from the other shards.", phrase_count(has.stake.shards, "shard", "shards").text);
     if (q->dir.trash_bytes > 0)
         say(q, "Its trash (%s) leaves with the disk, so `dfs undo` cannot restore files from it.",
             phrase_bytes(q->dir.trash_bytes).text);

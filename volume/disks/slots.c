@@ -104,7 +104,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
 
 /* ---- releasing ---- */
 
-int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out)
+int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_contents *out)
 {
     struct location_info dir;
     struct volume_info *all;
@@ -124,7 +124,12 @@ int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out)
             out->needed_id = v->id;
     }
     free(all);
-    return 0;
+    return holder_examine_dir(d->deps.holder, index, out->has_failed || forced, &out->stake);
+}
+
+struct phrase slot_phrase_held(const struct slot_contents *has)
+{
+    return has->replicas > 0 ? phrase_count(has->replicas, "replica", "replicas") : phrase_count(has->stake.shards, "shard", "shards");
 }
 
 const char *slot_state_dir(const struct disks *d, const struct location_info *dir)

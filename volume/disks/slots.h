@@ -5,8 +5,10 @@
 
 #include <pthread.h>
 
+#include "net/text/reporter.h"
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
+#include "volume/holder/holder.h"
 
 struct slot {
     char mount_point[PATH_MAX]; /* of the directory when it was opened; "" if that is unknown */
@@ -44,9 +46,12 @@ struct slot_contents {
     uint32_t needed;    /* those that may be the only current replica of their volume */
     uint32_t needed_id; /* one of these */
     uint32_t unserved;  /* volumes that are unmounted, erasure-coded or on a remote tier */
+    struct holder_stake stake; /* its shards */
 };
-/* DFS_ENOMEM. */
-int slot_examine(struct disks *d, uint32_t index, struct slot_contents *out);
+/* The holders of other shards are asked only if the disk has failed, or with `forced`.  DFS_ENOMEM. */
+int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_contents *out);
+/* Counts its replicas, or its shards if it has no replica. */
+struct phrase slot_phrase_held(const struct slot_contents *has);
 /* Returns the master's or a gateway's directory if it lies in this data directory, or else NULL. */
 const char *slot_state_dir(const struct disks *d, const struct location_info *dir);
 /* Releases a directory that is fenced, and tells all parts of the server.  After DFS_ENOMEM it is still fenced. */

@@ -9,6 +9,7 @@
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/health/peers.h"
+#include "volume/health/shard_findings.h"
 #include "volume/health/sources.h"
 #include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
@@ -88,6 +89,7 @@ static void on_timer(void *arg)
         return; /* the last list ages, and is reported as out of date */
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
         dir_check(s, i, &c->dirs[i], &c->next);
+    shards_check(s, &c->next);
     check_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);

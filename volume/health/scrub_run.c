@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "volume/health/sources.h"
+#include "volume/holder/holder.h"
 #include "volume/maintenance/scrub.h"
 
 struct scrub_run {
@@ -39,10 +40,10 @@ static bool parse_run(const struct http_params *params, struct scrub_run *run)
            run->since_ms > 0 && http_params_u64(params, "lastVolumeId", run->last_volume_id, &run->last_volume_id) == 0;
 }
 
-static bool is_chosen(const struct scrub_run *run, const struct volume_info *v)
+static bool is_chosen(const struct scrub_run *run, uint32_t id, const char *collection)
 {
-    return v->id <= run->last_volume_id && (run->volumes.n == 0 || list_has(run->volumes, v->id) > 0) &&
-           (run->collection.p == NULL || collection_name_is(run->collection, v->collection));
+    return id <= run->last_volume_id && (run->volumes.n == 0 || list_has(run->volumes, id) > 0) &&
+           (run->collection.p == NULL || collection_name_is(run->collection, collection));
 }
 
 static void reply_progress(struct http_req *r, const struct scrub_run *run, const struct scrub_progress *p)
@@ -71,6 +72,27 @@ static void reply_progress(struct http_req *r, const struct scrub_run *run, cons
     jsonw_release(&w);
 }
 
+/* A shard counts like a replica of its volume. */
+static int follow_shards(const struct health_sources *s, const struct scrub_run *run, struct scrub_progress *p, uint32_t *last_id)
+{
+    char collection[COLLECTION_NAME_MAX + 1];
+    struct shard_file_info *all;
+    uint32_t count;
+    int rc = store_shards_list(s->store, SHARD_ANY_DIR, &all, &count);
+
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < count; i++) {
+        store_shard_collection(s->store, all[i].place, collection);
+        if (!is_chosen(run, all[i].volume_id, collection))
+            continue;
+        holder_scrub_follow(s->holder, &all[i], run->since_ms, p);
+        *last_id = all[i].volume_id > *last_id ? all[i].volume_id : *last_id;
+    }
+    free(all);
+    return 0;
+}
+
 static void follow_run(struct http_req *r, const struct health_sources *s, struct scrub_run *run)
 {
     struct scrub_progress progress = {0};
@@ -81,12 +103,12 @@ static void follow_run(struct http_req *r, const struct health_sources *s, struc
         vs_reply_error(r, 503, "the server is still loading its volumes");
         return;
     }
-    if (store_snapshot(s->store, &all, &count) != 0) {
+    if (follow_shards(s, run, &progress, &last_id) != 0 || store_snapshot(s->store, &all, &count) != 0) {
         vs_reply_error(r, 503, "%s", dfs_err_text(DFS_ENOMEM));
         return;
     }
     for (const struct volume_info *v = all; v < all + count; v++) {
-        if (!is_chosen(run, v))
+        if (!is_chosen(run, v->id, v->collection))
             continue;
         scrub_follow(s->scrub, v, run->since_ms, &progress);
         last_id = v->id > last_id ? v->id : last_id;

@@ -20,6 +20,7 @@
 #include "volume/health/page.h"
 #include "volume/health/sources.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/holder/holder.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/repairer.h"
@@ -199,6 +200,7 @@ static int render_status(const struct health_sources *s, struct page *p)
     heartbeat_status(s->heartbeat, &w);
     auto_vacuum_status(s->auto_vacuum, &w);
     scrub_status(s->scrub, &w);
+    holder_status(s->holder, &w);
     jsonw_put_array(&w, "Volumes");
     for (uint32_t i = 0; i < n; i++)
         put_volume(&w, s->store, &v[i]);
@@ -311,6 +313,7 @@ void vs_metrics(const struct health_sources *s, struct text_buffer *out)
     store_metrics(s->store, out);
     auto_vacuum_metrics(s->auto_vacuum, out);
     scrub_metrics(s->scrub, out);
+    holder_metrics(s->holder, out);
     repairer_metrics(s->repairer, out);
     health_check_metrics(s->health_check, out);
     phases_metrics(s->data, out);

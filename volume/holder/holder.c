@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/holder/state.h"
+#include "volume/holder/fill.h"
 
 /* A commit has a thread for as long as it reads its shard back. */
 #define WORKERS_MAX 128u
@@ -16,6 +16,7 @@ int holder_new(const struct holder_deps *deps, struct holder **out)
     if (h == NULL)
         return DFS_ENOMEM;
     h->deps = *deps;
+    pthread_mutex_init(&h->key_lock, NULL);
     int rc = work_pool_new("vs-holder", 1, &h->dispatcher);
     if (rc == 0)
         rc = work_pool_new_growing("vs-holder-io", WORKERS_MAX, &h->workers);
@@ -23,6 +24,8 @@ int holder_new(const struct holder_deps *deps, struct holder **out)
         holder_free(h);
         return rc;
     }
+    holder_load_key(h);
+    sets_on_shard_task(deps->sets, DFS_PB__SHARD_TASK_KIND__SHARD_TASK_KIND_REBUILD, holder_rebuild, h);
     *out = h;
     return 0;
 }
@@ -38,6 +41,9 @@ void holder_stop(struct holder *h)
 
 void holder_free(struct holder *h)
 {
+    if (h == NULL)
+        return;
     holder_stop(h);
+    pthread_mutex_destroy(&h->key_lock);
     free(h);
 }

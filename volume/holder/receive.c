@@ -107,6 +107,7 @@ static int check_running(void *holder, uint64_t bytes)
 
 static int run_commit(struct holder_request *q)
 {
+    holder_keep_key(q->holder);
     return store_shard_commit(q->holder->deps.store, q->place, q->length, 0, (struct shard_pace){check_running, q->holder});
 }
 

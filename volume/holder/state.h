@@ -2,15 +2,45 @@
 #ifndef DFS_VOLUME_HOLDER_STATE_H
 #define DFS_VOLUME_HOLDER_STATE_H
 
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "net/http/cluster_key.h"
 #include "net/metrics.h"
 #include "volume/engine/store.h"
 #include "volume/holder/holder.h"
+
+/* The scrub of the shards in one slot of the store. */
+struct dir_scrub {
+    atomic_bool busy;            /* two threads may overlap when another disk takes the slot; the one that sets this owns the rest */
+    _Atomic uint64_t active_set; /* the shard set that is being scrubbed or repaired, or 0 */
+    char uuid[STORE_UUID_MAX];   /* of the directory that the rest describes */
+    uint64_t saved_version;      /* store_shards_version() when the state file was last compared */
+    uint32_t saved_crc;          /* of the state file as it was last written */
+    uint64_t faults;             /* bad blocks and damaged files that the last round of repairs has left */
+    uint32_t setbacks;           /* consecutive rounds that have left any */
+    uint64_t repair_at_ms, scrub_at_ms;
+};
+
+struct saved_key {
+    char uuid[STORE_UUID_MAX]; /* of the directory */
+    char key[CLUSTER_KEY_BYTES + 1];
+};
 
 struct holder {
     struct holder_deps deps;
     /* A loop must not start a thread, so its work reaches `workers` through the one thread of `dispatcher`. */
     struct work_pool *dispatcher, *workers;
-    struct metric_counter sent_bytes, received_bytes;
+    struct dir_scrub scrubs[STORE_LOCATIONS_MAX];
+
+    atomic_bool keeps_key;
+    pthread_mutex_t key_lock; /* held while the key is saved */
+    struct saved_key saved_keys[STORE_LOCATIONS_MAX];
+
+    struct metric_counter sent_bytes, received_bytes, scrubbed_bytes, repaired_blocks, rebuilt_shards;
 };
+
+/* ---- issued_key.c ---- */
+void holder_load_key(struct holder *h);
 
 #endif

@@ -472,7 +472,7 @@ static uint32_t step(void *arg, uint32_t disk)
     order.volume_id = pick_locked(s, disk, &all);
     pthread_mutex_unlock(&s->lock);
     rc = order.volume_id != 0 ? run_pass(s, &order, all) : DFS_ENOVOLUME;
-    return rc == 0 ? PASS_GAP_MS : LOOK_MS;
+    return s->deps.scrub_shards(s->deps.shards_arg, disk, s->period_ms) || rc == 0 ? PASS_GAP_MS : LOOK_MS;
 }
 
 /* ---- status and metrics ---- */

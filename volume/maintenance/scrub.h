@@ -23,6 +23,9 @@ struct scrub_deps {
     /* Fetches a record from the peers of a managed replica, with the contract of repair_fetch_record(). */
     int (*fetch)(void *arg, uint32_t volume_id, uint64_t key, int (*use)(void *use_arg, struct bytes record), void *use_arg);
     void *fetch_arg;
+    /* Is called between the passes of a disk's thread, with the contract of holder_scrub_disk(). */
+    bool (*scrub_shards)(void *arg, uint32_t disk, uint64_t period_ms);
+    void *shards_arg;
 };
 
 /* Loads the scrub state of the directories. Blocks. DFS_ENOMEM. */
