@@ -35,6 +35,8 @@ static int move_to_trash(struct stored_shard *f, const char *path)
     (void)snprintf(suffix, sizeof suffix, TRASH_SHARD_SUFFIX "%s", name);
     format_base(&f->manifest, base);
     if (rc == 0)
+        rc = disk_sync_folder(loc->dir); /* the trash may be new, and must not vanish with the file */
+    if (rc == 0)
         rc = disk_rename(path, trash_dir_path_of(loc, base, clock_wall_ns(), suffix, to));
     if (rc != 0)
         return rc;

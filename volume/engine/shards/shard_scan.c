@@ -65,6 +65,8 @@ void shard_dir_scan(struct shard_dir *d)
     int rc = disk_list(shard_dir_path(d, path), visit, d);
     if (rc != 0 && rc != DFS_ENOTFOUND && log_every(&rate, LOG_EVERY_MS, &skipped))
         log_error("cannot list '%s': %s", path, dfs_err_text(rc));
+    if (rc == 0 && !d->loaded && !d->loc->read_only)
+        (void)disk_sync_folder(path); /* the last process may have been killed just after a rename */
     /* After an error the shards count as missing: one bad disk must not hold back the reports about the others. */
     if (!atomic_exchange(&d->loaded, true))
         shard_dir_changed(d);
