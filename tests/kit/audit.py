@@ -11,7 +11,7 @@ from kit.wait import PATIENCE_S
 from kit.workload import version_in
 
 DIRECTORY_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'dfs.collections',
-                   'vol_dir.uuid'}
+                   'dfs.shard-scrub', 'dfs.issued-key', 'dfs.shards', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(?:\w+_)?(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
 FINDINGS_TOLD, LINES_TOLD = 3, 20
 
