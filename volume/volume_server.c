@@ -261,7 +261,7 @@ static int new_loops(struct volume_server *s)
     return rc;
 }
 
-/* The next three functions let a part reach one that lies above it. */
+/* The next four functions let a part reach one that lies above it. */
 static struct grpc_channel *master_channel(void *arg, uint64_t *tried)
 {
     return heartbeat_channel(((struct volume_server *)arg)->heartbeat, tried);
@@ -270,6 +270,11 @@ static struct grpc_channel *master_channel(void *arg, uint64_t *tried)
 static int fetch_from_peers(void *arg, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *use_arg)
 {
     return repair_fetch_record(((struct volume_server *)arg)->repairer, volume_id, key, use, use_arg);
+}
+
+static void keep_key(void *arg)
+{
+    holder_keep_key(((struct volume_server *)arg)->holder);
 }
 
 static void on_peers(void *arg, uint32_t list_id, char *const *urls, size_t count)
@@ -285,7 +290,7 @@ static int new_sets(struct volume_server *s)
 
 static int new_holder(struct volume_server *s)
 {
-    struct holder_deps deps = {&s->node, s->store, s->sets, s->budget, s->shard_client, &s->cluster_key};
+    struct holder_deps deps = {&s->node, s->store, s->sets, s->fence, s->budget, s->shard_client, &s->cluster_key};
     return holder_new(&deps, &s->holder);
 }
 
@@ -305,7 +310,7 @@ static int new_background_work(struct volume_server *s)
                                fetch_from_peers, s,        holder_scrub_disk, s->holder};
     s->encoding = (struct encoding_deps){s->store, s->sets, s->fence, s->budget, s->shard_client};
     encoding_tasks_register(&s->encoding);
-    s->converter = (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, s};
+    s->converter = (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, keep_key, s};
     converter_register(&s->converter);
     int rc = auto_vacuum_new(&vacuum, &s->auto_vacuum);
     if (rc == 0)

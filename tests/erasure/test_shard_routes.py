@@ -41,6 +41,7 @@ class Holder:
         env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': data}
         self.node = Server(o.dfs, options=[self.keys.option, f'-dir={data}'], env=env)
         self.data = pathlib.Path(data)
+        self.node.wait('a volume', lambda: self.node.assign().get('fid'))  # the cluster gets its id with the first one
         self.node.wait('the cluster id', (self.data / 'dfs.cluster').exists)
         self.cluster_id = (self.data / 'dfs.cluster').read_text().split()[0]
         self.uuid = (self.data / 'vol_dir.uuid').read_text().strip()

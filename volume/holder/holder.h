@@ -18,6 +18,7 @@ struct holder_deps {
     const struct volume_node *node;
     struct store *store;
     struct sets *sets;
+    struct fence *fence;
     struct budget *budget;
     struct shard_client *client;
     struct cluster_key *cluster_key;
@@ -35,7 +36,7 @@ void holder_free(struct holder *h);
 void holder_request(struct holder *h, struct http_req *r, struct bytes path);
 
 /* ---- the issued key (net/http/cluster_key.h), without which a restarted server would need a master to exchange shards ---- */
-/* Saves it in the data directories, now and whenever it changes.  Failures are logged.  Blocks. */
+/* Saves it in the data directories, now and whenever it changes, and the cluster id before it.  Failures are logged.  Blocks. */
 void holder_keep_key(struct holder *h);
 /* Does that if the server has shards or coded volumes.  Call it every few seconds.  Blocks. */
 void holder_maintain(struct holder *h);

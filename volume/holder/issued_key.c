@@ -10,6 +10,7 @@
 #include "net/keyring.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "volume/base/fence.h"
 #include "volume/engine/store_health.h"
 #include "volume/holder/state.h"
 
@@ -87,6 +88,7 @@ void holder_keep_key(struct holder *h)
     char key[CLUSTER_KEY_BYTES + 1];
 
     h->keeps_key = true;
+    fence_keep_term(h->deps.fence);
     if (keyring_enforced() || cluster_key_text(h->deps.cluster_key, key)[0] == '\0')
         return;
     pthread_mutex_lock(&h->key_lock);

@@ -44,7 +44,7 @@ static int fetch(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg)
 {
     const struct run *r = arg;
 
-    return r->deps->fetch(r->deps->fetch_arg, r->replica.id, key, use, use_arg);
+    return r->deps->fetch(r->deps->arg, r->replica.id, key, use, use_arg);
 }
 
 static int ask_holders(const struct run *r)
@@ -77,8 +77,10 @@ static int convert(void *arg, struct shard_task *task)
         return 0;
     if (rc == 0)
         rc = store_volume_info(r.deps->store, task->volume_id, &r.replica) ? ask_holders(&r) : DFS_ENOVOLUME;
-    if (rc == 0)
+    if (rc == 0) {
+        r.deps->prepare(r.deps->arg);
         rc = store_convert(r.deps->store, &c, &out);
+    }
     if (rc != 0 && task->why[0] == '\0')
         snprintf(task->why, sizeof task->why, "%s", out.why[0] != '\0' ? out.why : dfs_err_text(rc));
     return rc;

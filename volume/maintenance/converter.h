@@ -15,7 +15,9 @@ struct converter_deps {
     const struct shard_content *shard_content;
     /* Fetches a record from the peer replicas, with the contract of repair_fetch_record(). */
     int (*fetch)(void *arg, uint32_t volume_id, uint64_t key, int (*use)(void *use_arg, struct bytes record), void *use_arg);
-    void *fetch_arg;
+    /* Saves what the server needs to reach the holders after a restart without a master. Blocks. */
+    void (*prepare)(void *arg);
+    void *arg;
 };
 
 /* Registers the worker. Call it before the loops run. *deps is borrowed until sets_stop_shard_tasks() has returned. */
