@@ -597,6 +597,8 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_COLLECTION_SET, "disk", c->tool.disk},
         {CMD_COLLECTION_SET, "ttl", c->tool.ttl},
         {CMD_COLLECTION_SET, "quota", c->tool.quota},
+        {CMD_COLLECTION_SET, "code", c->tool.code},
+        {CMD_EC_POLICY, "code", c->tool.code},
     };
 
     for (size_t i = 0; i < sizeof options / sizeof *options; i++)
@@ -617,6 +619,8 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(VOLUME_LS));
     if (cmd == CMD_LS)
         c->tool.names_collection = config_given(c, "collection", IN(LS));
+    if (cmd == CMD_EC_POLICY || cmd == CMD_EC_STATUS)
+        c->tool.names_collection = config_given(c, "collection", IN(EC_POLICY));
     if (check_not_empty(c, cmd) != 0)
         return -1;
     if (cmd == CMD_S3_BUCKET) {

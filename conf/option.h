@@ -85,6 +85,10 @@ enum command_id {
     CMD_UNSEAL,
     CMD_COLLECTION_SET,
     CMD_COLLECTION_RM,
+    CMD_EC_STATUS,
+    CMD_EC_POLICY,
+    CMD_EC_ENCODE,
+    CMD_EC_DISCARD,
     CMD_SCRUB,
     CMD_VACUUM,
     CMD_DISK_REPLACE,
@@ -117,11 +121,13 @@ typedef __uint128_t option_scope;
 #define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
 #define IN_TOOLS (IN(LS) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
+#define IN_EC (IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE) | IN(EC_DISCARD))
+#define IN_CODE (IN(COLLECTION_SET) | IN(EC_POLICY))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
 /* The administration commands that have -dryRun, and all of them. */
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
-#define IN_ADMIN (IN_CHANGES | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
+#define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISKS \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
@@ -172,7 +178,7 @@ static inline option_scope command_scope(enum command_id cmd)
 /* Whether the command deletes, overwrites or moves data or keys, or can do so. */
 static inline bool command_is_destructive(int cmd)
 {
-    option_scope others = IN(NBD_RELEASE) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
+    option_scope others = IN(EC_DISCARD) | IN(NBD_RELEASE) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
 
     return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | others)) != 0;
 }

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/cluster/code_policy.h"
 #include "net/cluster/journal_register.h"
 #include "net/http/http_util.h"
 
@@ -62,6 +63,28 @@ static const char *check_policy_ttl(const char *value)
     if (value[0] != '\0' && value[strspn(value, "0123456789")] == '\0')
         return "must be a time to live with a unit, such as 12h or 30d, or none";
     return strcmp(value, "none") == 0 ? NULL : check_ttl(value);
+}
+
+static const char *check_policy_code(const char *value)
+{
+    struct code_policy code;
+
+    return value[0] == '\0' || code_policy_parse(bytes_str(value), &code) ? NULL : "must be none, or " CODE_POLICY_SYNTAX;
+}
+
+static const char *check_policy_domain(const char *value)
+{
+    uint8_t domain;
+
+    return value[0] == '\0' || failure_domain_parse(bytes_str(value), &domain) ? NULL : "must be host, rack or dc";
+}
+
+static const char *check_policy_quiet(const char *value)
+{
+    double ms;
+    bool fine = value[0] == '\0' || (duration_parse_ms(value, &ms) && ms >= 0 && ms / 1000 <= UINT32_MAX);
+
+    return fine ? NULL : "must be a duration such as 30m or 24h";
 }
 
 static const char *check_policy_quota(const char *value)
@@ -675,6 +698,24 @@ const struct option option_table[] = {
      "Longest time to live of all files, new and existing, such as 30d; none removes the setting.", check_policy_ttl},
     {"quota", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(quota), 0, 0, 0, NULL, "", "size",
      "Limit for the collection's files, counting one replica, such as 1t; none or 0 removes it.", check_policy_quota},
+    {"collection", NULL, IN(EC_POLICY) | IN(EC_STATUS), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
+     "The collection; \"\" is the default collection.", NULL},
+    {"code", NULL, IN_CODE, OPTION_TEXT, TOOL(code), 0, 0, 0, NULL, "", "K+M",
+     "Erasure code for full volumes, as data and parity shards, such as 4+2; none decodes them again.", check_policy_code},
+    {"survive", NULL, IN_CODE, OPTION_TEXT, TOOL(survive), 0, 0, 0, NULL, "", "number",
+     "With -code, the number of failure domains that may be lost together, from 1 to M. If omitted, it is M.", NULL},
+    {"domain", NULL, IN_CODE, OPTION_TEXT, TOOL(domain), 0, 0, 0, NULL, "", "kind",
+     "With -code, the kind of failure domain: host, rack or dc. If omitted, it is host.", check_policy_domain},
+    {"quiet", NULL, IN_CODE, OPTION_TEXT, TOOL(quiet), 0, 0, 0, NULL, "", "duration",
+     "With -code, the time without a write after which a full volume is encoded. If omitted, it is 24h.", check_policy_quiet},
+    {"apply", NULL, IN(EC_POLICY), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,
+     "Set the policy. Otherwise the command only shows its effect.", NULL},
+    {"apply", NULL, IN(EC_DISCARD), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,
+     "Move the shards to the trash. Otherwise the command only counts them.", NULL},
+    {"force", NULL, IN(EC_POLICY), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Start to decode although there is not enough space for it yet.", NULL},
+    {"wait", NULL, IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE), OPTION_BOOL, TOOL(waits_for_balance), 0, 0, 0, NULL, "false", NULL,
+     "Show the progress until nothing is left to encode, decode or rebuild. The masters continue either way.", NULL},
     {"force", NULL, IN(COLLECTION_SET), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Set a ttl that deletes files now, or start a conversion for which there is not enough space yet.", NULL},
     {"wait", NULL, IN(COLLECTION_SET), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
@@ -921,10 +962,17 @@ const struct command command_table[CMD_COUNT] = {
                     "dfs volume accept -master 127.0.0.1:9333 7 127.0.0.1:8080", true},
     [CMD_SEAL] = {"volume seal", "ID ...", "stop writes to volumes; reads and deletes go on", "dfs volume seal 7", true},
     [CMD_UNSEAL] = {"volume unseal", "ID ...", "let sealed or read-only volumes take writes again", "dfs volume unseal 7", true},
-    [CMD_COLLECTION_SET] = {"collection set", "NAME", "set the replication, disk type, ttl or quota of a collection",
+    [CMD_COLLECTION_SET] = {"collection set", "NAME", "set the replication, disk type, ttl, quota or code of a collection",
                             "dfs collection set photos -replication 002 -quota 1t", true},
     [CMD_COLLECTION_RM] = {"collection rm", "NAME", "move a collection with all its files to the trash",
                            "dfs collection rm photos -dryRun", true},
+    [CMD_EC_STATUS] = {"ec status", "[ID]", "show the erasure-coded volumes, or the shards of one", "dfs ec status -collection photos",
+                       true},
+    [CMD_EC_POLICY] = {"ec policy", NULL, "show or set the erasure code of a collection",
+                       "dfs ec policy -collection photos -code 4+2 -apply", false},
+    [CMD_EC_ENCODE] = {"ec encode", "ID", "encode a volume now, even if it is not full or quiet", "dfs ec encode 7 -wait", true},
+    [CMD_EC_DISCARD] = {"ec discard", "SERVER", "move shards that belong to no volume to the trash",
+                        "dfs ec discard 127.0.0.1:8080 -apply", true},
     [CMD_SCRUB] = {"scrub", "[ID ...]", "verify the checksums of volumes now, and repair corrupt records",
                    "dfs scrub -collection photos", true},
     [CMD_VACUUM] = {"vacuum", "[ID ...]", "rewrite volumes without their deleted files", "dfs vacuum -garbageThreshold 0.1 -dryRun",

@@ -31,6 +31,8 @@ struct tool_options {
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;
     const char *quota;       /* collection set: a size, "none", or "" if it is not given */
+    const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */
+    const char *survive, *domain, *quiet; /* the details of that code, or "" */
     bool purge_all;
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */
@@ -39,7 +41,7 @@ struct tool_options {
     bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
-    bool waits_for_balance;     /* separate from `wait`, whose default differs */
+    bool waits_for_balance;     /* also for the ec commands; separate from `wait`, whose default differs */
     bool json, now, apply, cancel, wait, watch, dry_run;
 };
 

@@ -85,6 +85,7 @@ struct master_server {
     struct policies policies;
     struct grower grower;
     struct repair *repair;
+    struct coding *coding;
     struct health *health;
     struct master_page *page;
     struct inventory *inventory;

@@ -7,6 +7,7 @@
 
 #include "master/api/follower_ids.h"
 #include "master/assign/assign.h"
+#include "master/coding/coding.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
 #include "master/heartbeat/membership.h"
@@ -361,6 +362,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = repair_new(m, &m->repair);
     if (rc == 0)
+        rc = coding_new(m, &m->coding);
+    if (rc == 0)
         rc = health_new(m, &m->health);
     if (rc == 0)
         rc = master_page_new(m, &m->page);
@@ -479,6 +482,7 @@ void master_server_free(struct master_server *m)
     master_page_free(m->page);
     inventory_free(m->inventory);
     health_free(m->health);
+    coding_free(m->coding);
     repair_free(m->repair);
     plans_release(&m->grower.plans);
     topology_release(&m->topology);

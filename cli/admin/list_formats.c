@@ -184,7 +184,7 @@ static void print_volume(struct table *t, const struct list_entry *e, struct tex
     put_bytes(t, e, "Bytes");
     put_number(t, e, "Files");
     put_percent(t, list_entry_number(e, "GarbageBytes"), list_entry_number(e, "Bytes"));
-    put_text(t, e, "Replication", s);
+    put_text(t, e, list_entry_get(e, "Code").n > 0 ? "Code" : "Replication", s);
     put_text(t, e, "DiskType", s);
     put_text(t, e, "Ttl", s);
     put_states(t, e, s);
@@ -228,6 +228,7 @@ static void print_collection(struct table *t, const struct list_entry *e, struct
     append_setting(s, "replication", list_entry_get(&policy, "Replication"));
     append_setting(s, "disk", list_entry_get(&policy, "Disk"));
     append_setting(s, "ttl", list_entry_get(&policy, "Ttl"));
+    append_setting(s, "code", list_entry_get(&policy, "Code"));
     put_collected(t, s);
     put_bytes(t, &policy, "QuotaBytes");
     put_percent(t, list_entry_number(&policy, "UsedBytes"), list_entry_number(&policy, "QuotaBytes"));

@@ -10,6 +10,28 @@
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
+/* The master sends "Code" before its details. */
+static int parse_code_setting(const char *key, const json_t *value, struct bytes text, struct collection_policy *p)
+{
+    json_int_t number = json_integer_value(value);
+    bool fits = number >= 0 && number <= UINT32_MAX;
+
+    if (strcmp(key, "Code") == 0) {
+        p->fields |= POLICY_CODE;
+        fits = code_policy_parse(text, &p->code);
+    } else if (strcmp(key, "Survive") == 0) {
+        p->code.survive = (uint8_t)number;
+        fits &= number <= UINT8_MAX;
+    } else if (strcmp(key, "Domain") == 0) {
+        fits = failure_domain_parse(text, &p->code.domain);
+    } else if (strcmp(key, "QuietSeconds") == 0) {
+        p->code.quiet_s = (uint32_t)number;
+    } else {
+        return DFS_EVERSION;
+    }
+    return fits && code_policy_is_valid(&p->code) ? 0 : DFS_EPROTO;
+}
+
 /* One member of the object `Policy`.  DFS_EVERSION: this version does not know it, and the backup would lose it. */
 static int parse_setting(const char *key, const json_t *value, struct collection_policy *p)
 {
@@ -33,7 +55,7 @@ static int parse_setting(const char *key, const json_t *value, struct collection
         p->quota_bytes = (uint64_t)json_integer_value(value);
         return json_integer_value(value) > 0 ? 0 : DFS_EPROTO;
     }
-    return strcmp(key, "UsedBytes") == 0 ? 0 : DFS_EVERSION;
+    return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, text, p);
 }
 
 static int parse_policies(const json_t *list, struct fsm_policies *out)

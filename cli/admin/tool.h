@@ -34,6 +34,11 @@ int tool_disk_clear(const struct tool_options *o, int argc, char **argv);
 int tool_disk_replace(const struct tool_options *o, int argc, char **argv);
 /* argv: a collection. */
 int tool_collection_set(const struct tool_options *o, int argc, char **argv);
+/* argv: nothing (policy); at most one volume (status); a volume (encode); a server (discard). */
+int tool_ec_policy(const struct tool_options *o, int argc, char **argv);
+int tool_ec_status(const struct tool_options *o, int argc, char **argv);
+int tool_ec_encode(const struct tool_options *o, int argc, char **argv);
+int tool_ec_discard(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 /* argv: a server and a directory; a volume, an optional source, and a target. */
 int tool_disk_drain(const struct tool_options *o, int argc, char **argv);

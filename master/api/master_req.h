@@ -90,6 +90,12 @@ void master_move(struct master_req *q);
 /* /col/policy, on the leader. */
 void master_policy(struct master_req *q);
 
+/* ---- coding_http.c ---- */
+/* /ec/status, /ec/encode and /ec/discard, on the leader. */
+void master_coding_status(struct master_req *q);
+void master_coding_encode(struct master_req *q);
+void master_coding_discard(struct master_req *q);
+
 /* ---- journal_http.c ---- */
 /* /journal, on the leader. */
 void master_journal(struct master_req *q);

@@ -1,6 +1,7 @@
 /* Admin requests that name a data directory or a single replica.  Each responds with {"Story": [sentences]}, changes nothing
  * without `apply`, and may be repeated. */
 #include "master/api/master_req.h"
+#include "master/coding/shard_drain.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/move.h"
 #include "master/topology/disk_name.h"
@@ -54,7 +55,7 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     const struct repair_node *d = disk->node->repair_node;
     const struct fsm_location *location = disk_drain_location(r, disk->node, disk->dir);
     bool on = location != NULL && fsm_location_disk_drains(location);
-    struct stats_server left = on ? disk_drain_left(d, disk->dir) : (struct stats_server){0};
+    struct stats_server left = on ? disk_drain_left(r, d, disk->dir) : (struct stats_server){0};
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
     bool done = on && disk_drain_say(r, d, disk->dir, &s);
@@ -65,11 +66,15 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     else if (!on && more == NULL)
         reportf(&s, "Disk %u of %s is not being drained.", disk->dir, d->url);
     if (more != NULL)
+        shard_drain_say_dry_run(q->master->coding, disk->node, disk->dir, &s);
+    if (more != NULL)
         reportf(&s, "%s This was a dry run.", more);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
     jsonw_put_u64(&w, "VolumesLeft", left.volumes);
     jsonw_put_u64(&w, "BytesLeft", left.bytes);
+    if (left.shards > 0)
+        jsonw_put_u64(&w, "ShardsLeft", left.shards);
     jsonw_put_bool(&w, "Done", done);
     jsonw_put_bool(&w, "Failed", !on && asks(q, "follow"));
     jsonw_object_end(&w);
@@ -123,7 +128,8 @@ static void begin_disk_drain(struct master_req *q, const struct move_end *disk, 
     struct stats_examples said = {0};
     struct reporter s = planner_speaker(q->master->repair, &said);
 
-    if (!disk_drain_is_possible(q->master->repair, disk->node->repair_node, disk->dir, &s))
+    if (!shard_drain_is_possible(q->master->coding, disk->node, disk->dir, &s) ||
+        !disk_drain_is_possible(q->master->repair, disk->node->repair_node, disk->dir, &s))
         http_reply_error(q->http, 409, "Disk %u of %s cannot be drained. %s", disk->dir, disk->node->url, said.first[0]);
     else if (!log_supports_disk_drains(q))
         return;

@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "master/api/master_req.h"
+#include "master/coding/code_effect.h"
+#include "master/coding/coding.h"
 #include "master/lookup.h"
 #include "master/policy/effect.h"
 #include "master/repair/conversion_progress.h"
@@ -14,6 +16,8 @@ struct policy_request {
     struct master_req *req;
     struct policy_commit commit;
     struct policy_effect effect;
+    bool names_code;                /* the request does */
+    struct code_effect code_effect; /* if so */
     char needs_force[POLICY_REJECTION_MAX]; /* why, or "" */
 };
 
@@ -77,6 +81,54 @@ static bool parse_settings(struct master_req *q, struct policy_change *change)
     return true;
 }
 
+static bool parse_number(struct bytes text, uint64_t least, uint64_t most, uint64_t *value)
+{
+    return text.p == NULL || (bytes_u64(text, value) && *value >= least && *value <= most);
+}
+
+/* The code and its details replace the earlier ones together.  Responds like parse_settings(). */
+static bool parse_code(struct master_req *q, struct policy_change *change)
+{
+    struct bytes text = http_params_get(&q->params, "code"), survive = http_params_get(&q->params, "survive");
+    struct bytes domain = http_params_get(&q->params, "domain"), quiet = http_params_get(&q->params, "quiet");
+    struct code_policy *code = &change->to.code;
+
+    if (text.p != NULL && !code_policy_parse(text, code)) {
+        master_reply_rejected(q, 400, "parameter", "invalid code '%.*s': use " CODE_POLICY_SYNTAX ", or none", BYTES_SHOWN(text, 40));
+        return false;
+    }
+    uint64_t domains = code->survive, quiet_s = code->quiet_s;
+
+    if (code->k == 0 && (survive.p != NULL || domain.p != NULL || quiet.p != NULL)) {
+        master_reply_rejected(q, 400, "parameter", "survive, domain and quiet need a code such as 4+2");
+    } else if (!parse_number(survive, 1, code->m, &domains)) {
+        master_reply_rejected(q, 400, "parameter", "invalid survive '%.*s': use 1 to %u, the number of parity shards",
+                              BYTES_SHOWN(survive, 40), code->m);
+    } else if (domain.p != NULL && !failure_domain_parse(domain, &code->domain)) {
+        master_reply_rejected(q, 400, "parameter", "invalid domain '%.*s': use host, rack or dc", BYTES_SHOWN(domain, 40));
+    } else if (!parse_number(quiet, 0, UINT32_MAX, &quiet_s)) {
+        master_reply_rejected(q, 400, "parameter", "invalid quiet '%.*s': use a number of seconds", BYTES_SHOWN(quiet, 40));
+    } else {
+        code->survive = (uint8_t)domains;
+        code->quiet_s = (uint32_t)quiet_s;
+        change->replaces |= text.p != NULL ? POLICY_CODE : 0;
+        change->to.fields |= text.p != NULL ? POLICY_CODE : 0;
+        return true;
+    }
+    return false;
+}
+
+/* The code "none" is stored only while there is something to decode, and must not raise the feature version. */
+static void drop_needless_none(const struct master_server *m, struct policy_change *change)
+{
+    if (!policy_sets(&change->to, POLICY_CODE) || change->to.code.k != 0 ||
+        code_effect_has_shards(m, fsm_collection_hash(change->to.collection)))
+        return;
+    change->to.fields &= ~(uint32_t)POLICY_CODE;
+    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SHARDS)
+        change->replaces &= ~(uint32_t)POLICY_CODE;
+}
+
 /* As in an assign, a name must be plain unless the collection was taken over from SeaweedFS.  Responds like parse_settings(). */
 static bool parse_name(struct master_req *q, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
@@ -127,6 +179,8 @@ static void put_effect(const struct policy_request *r, struct jsonw *w)
     jsonw_put_u64(w, "FilesToDelete", e->expired_files);
     jsonw_put_u64(w, "BytesToDelete", e->expired_bytes);
     jsonw_put_bool(w, "NeedsForce", r->needs_force[0] != '\0');
+    if (r->names_code)
+        code_effect_json(&r->code_effect, w);
     jsonw_object_end(w);
 }
 
@@ -145,9 +199,10 @@ static void reply(const struct policy_request *r, bool is_applied)
 {
     struct master_server *m = r->req->master;
     const char *collection = r->effect.after.collection;
-    bool is_change = r->commit.change.replaces != 0;
+    bool is_change = r->commit.change.replaces != 0 || r->names_code;
     bool converts = policy_sets(policy_find(m, collection), POLICY_REPLICATION | POLICY_DISK) && r->effect.exists;
     struct conversion_progress progress = conversion_progress(m->repair, r->effect.after.hash);
+    struct coding_counts coded = coding_counts_of(m->coding, r->effect.after.hash);
     struct jsonw w;
     struct reporter s = {loop_wall_s(m->loop), report_to_json, &w};
 
@@ -156,6 +211,10 @@ static void reply(const struct policy_request *r, bool is_applied)
     jsonw_put_array(&w, "Story");
     if (is_change || !http_params_bool(&r->req->params, "progress", false))
         policy_effect_describe(m, &r->effect, is_applied, &s);
+    if (r->names_code)
+        code_effect_describe(&r->code_effect, is_applied, &s);
+    if (!is_change)
+        coding_counts_say_summary(&coded, &s);
     if (!is_change && converts)
         describe_progress(&progress, collection, &s);
     if (is_change && !is_applied && r->needs_force[0] != '\0')
@@ -191,6 +250,8 @@ static void on_committed(void *arg, int rc, const char *why)
         http_reply_error(q->http, 409, "the policy was removed at the same time, or the cluster has %u policies", FSM_POLICIES_MAX);
     } else {
         policy_effect_describe(q->master, &r->effect, true, &(struct reporter){.say = log_sentence});
+        if (r->names_code)
+            coding_wake(q->master->coding);
         reply(r, true);
     }
     http_req_drop(q->http);
@@ -203,11 +264,15 @@ static bool check_change(struct policy_request *r)
 {
     struct master_req *q = r->req;
     char why[POLICY_REJECTION_MAX];
-    int rc = r->effect.changed != 0 ? policy_check_masters(q->master, why) : 0;
+    int rc = r->effect.changed != 0 ? policy_check_masters(q->master, &r->commit.change, why) : 0;
 
     if (rc == 0)
         rc = policy_effect_check(q->master, &r->effect, why);
-    if (rc != 0)
+    if (rc == 0 && (r->effect.changed & POLICY_CODE) != 0)
+        rc = code_effect_check(q->master, &r->code_effect, why);
+    if (rc == DFS_EAGAIN)
+        master_reply_rejected(q, 503, "starting", "%s", why);
+    else if (rc != 0)
         http_reply_error(q->http, rc == DFS_EINVAL ? 400 : 409, "%s", why);
     return rc == 0;
 }
@@ -236,11 +301,31 @@ static bool needs_all_volumes(const struct master_server *m, const struct policy
     return change->replaces != 0 && (change->replaces != POLICY_QUOTA || policy_find(m, change->to.collection) == NULL);
 }
 
+static void evaluate(struct policy_request *r)
+{
+    struct master_server *m = r->req->master;
+    struct policy_change *change = &r->commit.change;
+    bool applies = http_params_bool(&r->req->params, "apply", false);
+
+    r->names_code = (change->replaces & POLICY_CODE) != 0;
+    drop_needless_none(m, change);
+    policy_effect_of(m, change, &r->effect);
+    if (r->names_code)
+        code_effect_of(m, &r->effect.after, &r->code_effect);
+    if (!check_change(r))
+        return;
+    if (!policy_effect_needs_force(&r->effect, r->needs_force))
+        code_effect_needs_force(&r->code_effect, r->needs_force);
+    if (applies && change->replaces != 0)
+        apply(r);
+    else
+        reply(r, applies && r->names_code);
+}
+
 void master_policy(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
     struct policy_request *r = http_req_alloc(q->http, sizeof *r);
-    bool applies = http_params_bool(&q->params, "apply", false);
 
     if (r == NULL) {
         http_reply_error(q->http, 503, "out of memory");
@@ -249,7 +334,7 @@ void master_policy(struct master_req *q)
     struct policy_change *change = &r->commit.change;
 
     r->req = q;
-    if (!parse_settings(q, change) || (name.p != NULL && !parse_name(q, name, change->to.collection)))
+    if (!parse_settings(q, change) || !parse_code(q, change) || (name.p != NULL && !parse_name(q, name, change->to.collection)))
         return;
     if (name.p == NULL && change->replaces == 0) {
         reply_all(q);
@@ -258,13 +343,6 @@ void master_policy(struct master_req *q)
     } else if (needs_all_volumes(q->master, change) && lookup_may_miss(q->master)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
     } else {
-        policy_effect_of(q->master, change, &r->effect);
-        if (!check_change(r))
-            return;
-        policy_effect_needs_force(&r->effect, r->needs_force);
-        if (applies && change->replaces != 0)
-            apply(r);
-        else
-            reply(r, false);
+        evaluate(r);
     }
 }

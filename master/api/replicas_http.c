@@ -1,5 +1,8 @@
 /* Admin requests about replicas.  Each responds with {"Story": [sentences]}, and may be repeated. */
 #include "master/api/master_req.h"
+#include "master/coding/coding.h"
+#include "master/coding/shard_balance.h"
+#include "master/coding/shard_drain.h"
 #include "master/health/replica_status.h"
 #include "master/repair/accept.h"
 #include "master/repair/balance.h"
@@ -88,6 +91,7 @@ void master_repair(struct master_req *q)
 
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
+    coding_wake(q->master->coding);
     reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
     end_array_and_reply(q, &w);
 }
@@ -109,7 +113,7 @@ static void put_moves(struct jsonw *w, const struct balance_plan *plan)
 static void end_balance_reply(struct master_req *q, struct jsonw *w, const struct balance_plan *plan)
 {
     const struct balance *b = &q->master->repair->balance;
-    bool has_ended = b->was_asked && !b->on && asks(q, "apply");
+    bool has_ended = b->was_asked && !b->on && !shard_balance_is_on(q->master->coding) && asks(q, "apply");
 
     jsonw_array_end(w);
     jsonw_put_bool(w, "Done", has_ended && !b->cancelled && b->failures == 0);
@@ -129,9 +133,30 @@ static void follow_balance(struct master_req *q, struct repair *r)
     if (!r->balance.was_asked && asks(q, "apply") && balance_may_resume(r)) {
         balance_plan(r, &plan);
         balance_apply(r, &plan);
+        shard_balance_set(q->master->coding, true);
     }
-    balance_say(r, &s);
+    if (shard_balance_is_on(q->master->coding) && !r->balance.on)
+        reportf(&s, "The balance is moving shards.");
+    else
+        balance_say(r, &s);
     end_balance_reply(q, &w, &plan);
+}
+
+static void begin_balance(struct master_req *q, const struct balance_plan *plan, const struct reporter *s)
+{
+    struct repair *r = q->master->repair;
+    uint32_t shard_moves = shard_balance_describe(q->master->coding, s);
+
+    if (plan->count > 0 || shard_moves == 0)
+        balance_describe(plan, s);
+    if (!repair_stats_settled(&r->repair_stats))
+        reportf(s, "Volumes that are being repaired, moved or compared were skipped.");
+    if (asks(q, "apply")) {
+        balance_apply(r, plan);
+        shard_balance_set(q->master->coding, true);
+    }
+    if (plan->count + shard_moves > 0)
+        reportf(s, "%s", asks(q, "apply") ? "Started: `dfs cluster status` shows the progress." : "This was a dry run: -apply makes these moves.");
 }
 
 void master_balance(struct master_req *q)
@@ -147,28 +172,28 @@ void master_balance(struct master_req *q)
         follow_balance(q, r);
         return;
     }
-    if (!cancel && !r->balance.on)
+    bool is_on = r->balance.on || shard_balance_is_on(q->master->coding);
+
+    if (!cancel && !is_on && !shard_balance_can_plan(q->master->coding)) {
+        master_reply_rejected(q, 503, "starting", "the leader is counting the shards: try again");
+        return;
+    }
+    if (!cancel && !is_on)
         balance_plan(r, &plan);
     if (plan.count > 0 && asks(q, "apply") && !master_req_may_move(q))
         return;
     struct reporter s = master_req_begin_story(q, &w);
 
     if (cancel) {
-        reportf(&s, "%s", r->balance.on ? "The balance is cancelled." : "No balance is in progress.");
+        reportf(&s, "%s", is_on ? "The balance is cancelled." : "No balance is in progress.");
+        r->balance.cancelled |= is_on;
         balance_cancel(r);
-    } else if (r->balance.on) {
+        shard_balance_set(q->master->coding, false);
+    } else if (is_on) {
         reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
     } else {
-        balance_describe(&plan, &s);
-        if (!repair_stats_settled(&r->repair_stats))
-            reportf(&s, "Volumes that are being repaired, moved or compared were skipped.");
-        if (asks(q, "apply"))
-            balance_apply(r, &plan);
+        begin_balance(q, &plan, &s);
     }
-    if (plan.count > 0)
-        reportf(&s, "%s",
-                r->balance.on ? "Started: `dfs cluster status` shows the progress."
-                              : "This was a dry run: -apply makes these moves.");
     end_balance_reply(q, &w, &plan);
 }
 
@@ -180,6 +205,8 @@ static void reply_drain(struct master_req *q, bool on)
     struct reporter s = master_req_begin_story(q, &w);
     bool done = on && drain_say(q->master->repair, server_of(q), &s);
 
+    if (!on && checked)
+        shard_drain_say_dry_run(q->master->coding, topology_find_node(&q->master->topology, bytes_str(server_of(q))), DIR_NONE, &s);
     if (!on && checked)
         drain_say_dry_run(q->master->repair, server_of(q), &s);
     else if (!on)
@@ -207,6 +234,14 @@ static void on_drain_set(void *arg, int rc, const char *why)
     http_req_drop(q->http);
 }
 
+static bool may_drain(const struct master_req *q, const char *url, const struct reporter *s)
+{
+    struct master_server *m = q->master;
+
+    return drain_is_possible(m->repair, url, s) &&
+           shard_drain_is_possible(m->coding, topology_find_node(&m->topology, bytes_str(url)), DIR_NONE, s);
+}
+
 void master_drain(struct master_req *q)
 {
     struct repair *r = master_req_planner(q, false);
@@ -220,7 +255,7 @@ void master_drain(struct master_req *q)
 
     if (drain_is_on(r, url, &on) != 0)
         http_reply_error(q->http, 404, "unknown volume server '%.100s': `dfs node ls` lists the servers", url);
-    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !drain_is_possible(r, url, &s))
+    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !may_drain(q, url, &s))
         http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "master/health/cluster_findings.h"
+#include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
@@ -114,6 +115,7 @@ void cluster_status_json(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
     put_group(m, w);
     replica_status_json(m, w);
+    coding_status_json(m, w);
     gate_status(&m->gate, w);
     jsonw_object_end(w);
 }

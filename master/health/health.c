@@ -5,6 +5,7 @@
 #include <sys/queue.h>
 
 #include "master/health/cluster_findings.h"
+#include "master/health/coding_health.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/node_health.h"
 #include "master/health/policy_health.h"
@@ -188,6 +189,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
     struct cluster_check e = {m, c, &h->files, now_s, &h->next};
     char overview[FINDING_TEXT_MAX] = "";
+    struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
 
     findings_clear(e.out, h->files.began_s);
@@ -204,6 +206,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         h->probes.pairs = writes->pairs;
         check_writes(&e, writes);
         check_policies(&e);
+        check_coding(&e);
         check_vdisks(&e);
         check_s3(&e, &h->shown.s3);
         check_settling(h, &e);
@@ -211,6 +214,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
         file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0, overview);
+    coding_say_summary(m, &in_overview);
     findings_summarize(e.out, overview);
 }
 

@@ -1,5 +1,6 @@
 /* The master's /metrics.  Belongs to the master's loop. */
 #include "master/health/cluster_status.h"
+#include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/policy_health.h"
 #include "master/health/replica_status.h"
@@ -105,6 +106,7 @@ void master_metrics(struct master_server *m, struct text_buffer *out)
     replica_status_metrics(m, out);
     health_metrics(m, out);
     policy_metrics(m, out);
+    coding_metrics(m, out);
     vdisk_metrics(m, out);
     s3_cluster_metrics(m, out);
     gate_metrics(&m->gate, out);

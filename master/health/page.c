@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "master/health/cluster_status.h"
+#include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/page_tables.h"
 #include "master/health/replica_status.h"
@@ -78,6 +79,7 @@ static void respond(struct master_page *p, struct reader *reader)
     s3_cluster_page(m, f.view, &text);
     cluster_status_page(m, &text);
     replica_status_page(m, &text);
+    coding_status_page(m, &text);
     frame_end(&f, &text);
     http_reply_begin(reader->r, text.failed ? 500 : 200);
     http_reply_header(reader->r, "Content-Type", BYTES_LIT(FRAME_TYPE));

@@ -2,6 +2,7 @@
 #include "master/health/replica_status.h"
 
 #include "master/health/cluster_findings.h"
+#include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/min_replicas_status.h"
 #include "master/repair/planner.h"
@@ -44,7 +45,7 @@ static bool is_settled(const struct master_server *m)
 static bool has_loss(const struct findings *all)
 {
     return all->verdict == SEVERITY_UNREADABLE &&
-           (all->list->kind == FINDING_DIRECTORY_MISSING || all->list->kind == FINDING_BROKEN);
+           (all->list->kind == FINDING_DIRECTORY_MISSING || all->list->kind == FINDING_BROKEN || all->list->kind == FINDING_UNREADABLE);
 }
 
 static void say_summary(const struct master_server *m, const struct reporter *s)
@@ -73,7 +74,9 @@ static void put_counts(const struct master_server *m, struct jsonw *w, const str
     jsonw_put_array(w, "Story");
     if (planner_ready(m->repair))
         health_report(m, check_replicas, s);
+    health_report(m, check_coding, s);
     say_summary(m, s);
+    coding_say_summary(m, s);
     jsonw_array_end(w);
 }
 

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "master/coding/coding.h"
 #include "master/inventory/collection_walk.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
@@ -19,6 +20,7 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
 {
     static const char *const roles[] = {[COLLECTION_USER] = "user", [COLLECTION_JOURNAL_LOG] = "journal-log",
                                         [COLLECTION_JOURNAL_DATA] = "journal-data", [COLLECTION_S3] = "s3"};
+    struct coding_counts coded = coding_counts_of(p->master->coding, e->hash);
     struct jsonw *w = &p->w;
 
     list_page_add(p);
@@ -31,7 +33,7 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
     if ((e->states & STATE_BIT(COLLECTION_UNAVAILABLE)) == 0) {
         jsonw_put_u64(w, "Files", e->usage.files);
         jsonw_put_u64(w, "Bytes", e->live_bytes);
-        jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes);
+        jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes + coded.shard_bytes);
     }
     jsonw_put_array(w, "Replications");
     for (uint32_t i = 0; i < e->replication_count; i++)
@@ -41,6 +43,8 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
         policy_json(p->master, e->policy, w);
     if (policy_sets(e->policy, POLICY_REPLICATION | POLICY_DISK))
         conversion_progress_json(&e->conversion, w);
+    if (coded.volumes + coded.unsettled > 0)
+        coding_counts_json(&coded, w);
     jsonw_object_end(w);
 }
 

@@ -259,7 +259,7 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
         bool is_empty = d->path != NULL ? d->volumes == 0 && d->state != DISK_REPORT_LOADING : n->volume_count == 0;
 
         if (d->number < n->uuid_count && n->uuids[d->number].draining && n->repair_node != NULL) {
-            struct stats_server left = disk_drain_left(n->repair_node, d->number);
+            struct stats_server left = disk_drain_left(p->master->repair, n->repair_node, d->number);
 
             is_empty = left.volumes == 0 && !left.is_unconfirmed;
         }

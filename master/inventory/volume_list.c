@@ -17,12 +17,12 @@
 
 enum volume_state {
     WRITABLE, FULL, SEALED, READ_ONLY, UNAVAILABLE,
-    UNDER_REPLICATED, OVER_REPLICATED, MISPLACED, BACKFILLING, MOVING, INCONSISTENT, CORRUPT,
+    UNDER_REPLICATED, OVER_REPLICATED, MISPLACED, BACKFILLING, MOVING, INCONSISTENT, CORRUPT, CODED,
 };
 
 static const char *const state_names[] = {
     "writable", "full", "sealed", "read-only", "unavailable",
-    "under-replicated", "over-replicated", "misplaced", "backfilling", "moving", "inconsistent", "corrupt", NULL,
+    "under-replicated", "over-replicated", "misplaced", "backfilling", "moving", "inconsistent", "corrupt", "coded", NULL,
 };
 
 struct volume_walk {
@@ -130,6 +130,8 @@ static bool describe_from_set(struct master_server *m, struct volume_entry *e, c
         add_replica(e, (struct replica_entry){c->url, n, c->replica, member_state(c)});
     }
     e->states = states_of_traits(v.traits | (item != NULL ? item->traits & TRAIT(MOVING) : 0));
+    if (set_record_is_coded(&v.set_view.set))
+        e->states |= STATE_BIT(CODED) | ((v.traits & TRAIT(UNDER_REPLICATED)) != 0 ? STATE_BIT(UNDER_REPLICATED) : 0);
     return true;
 }
 
@@ -158,7 +160,7 @@ static enum volume_state access_of(const struct topology *t, struct volume_entry
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (is_sealed(t, &v->replicas[i]))
             return SEALED;
-    return topo_volume_size(v) >= t->size_limit_bytes ? FULL : READ_ONLY;
+    return v->coded || topo_volume_size(v) >= t->size_limit_bytes ? FULL : READ_ONLY;
 }
 
 /* Returns false if there is no such volume.  The replica set is slower to read, and adds nothing about a healthy volume. */
@@ -181,6 +183,8 @@ static bool describe(struct master_server *m, const struct topo_volume *v, uint3
             describe_from_set(m, e, item);
     }
     e->states |= STATE_BIT(access_of(&m->topology, e));
+    if (v != NULL && v->coded)
+        e->states |= STATE_BIT(CODED);
     if (e->serving > 0 && e->serving < replica_placement_copies(e->placement))
         e->states |= STATE_BIT(UNDER_REPLICATED);
     return true;
@@ -235,6 +239,17 @@ static void put_collection(struct list_page *p, const struct volume_entry *e)
         jsonw_put_str(&p->w, "Collection", name);
 }
 
+static void put_code(struct list_page *p, uint32_t volume_id)
+{
+    const struct fsm *state = raft_cluster_fsm(p->master->raft);
+    struct shard_record current;
+    struct set_record set;
+
+    if (fsm_sets_find(&state->sets, volume_id, &set) &&
+        fsm_shards_find(&state->shards, volume_id, set_coding_find(&set.coding, SHARD_SET_CURRENT), &current))
+        jsonw_put_str(&p->w, "Code", code_name(current.data_shards, current.parity_shards).text);
+}
+
 static void put_volume(struct list_page *p, const struct volume_entry *e)
 {
     struct jsonw *w = &p->w;
@@ -248,6 +263,8 @@ static void put_volume(struct list_page *p, const struct volume_entry *e)
         jsonw_put_str(w, "NotWritable", e->not_writable);
     replica_placement_format(e->placement, replication);
     jsonw_put_str(w, "Replication", replication);
+    if ((e->states & STATE_BIT(CODED)) != 0)
+        put_code(p, e->id);
     if (e->volume != NULL)
         put_contents(w, &p->master->topology, e->volume);
     jsonw_put_array(w, "Replicas");

@@ -38,6 +38,8 @@ static uint32_t changed_settings(const struct collection_policy *a, const struct
         changed |= POLICY_TTL;
     if (a->quota_bytes != b->quota_bytes)
         changed |= POLICY_QUOTA;
+    if (!code_policy_equal(&a->code, &b->code))
+        changed |= POLICY_CODE;
     return changed;
 }
 
@@ -207,17 +209,29 @@ bool policy_effect_needs_force(const struct policy_effect *e, char why[POLICY_RE
 
 /* ---- describing ---- */
 
+static struct phrase phrase_code(const struct code_policy *code)
+{
+    struct phrase out;
+
+    if (code->k == 0)
+        snprintf(out.text, sizeof out.text, "none");
+    else
+        snprintf(out.text, sizeof out.text, "%s (survive %u %s, quiet %.20s)", code_name(code->k, code->m).text, code->survive,
+                 failure_domain_noun(code->domain, code->survive), phrase_span(code->quiet_s).text);
+    return out;
+}
+
 static void describe_settings(const struct policy_effect *e, bool is_applied, const struct reporter *s)
 {
     const struct collection_policy *p = &e->after;
     const char *has = e->changed == 0 || is_applied ? "has" : "would have";
-    char replication[4] = "", ttl[TTL_TEXT_MAX], text[256] = "";
+    char replication[4] = "", ttl[TTL_TEXT_MAX], text[384] = "";
+    struct phrase quota = phrase_bytes(p->quota_bytes), code = phrase_code(&p->code);
     const struct {
         enum policy_field field;
         const char *name, *value;
     } settings[] = {{POLICY_REPLICATION, "replication", replication}, {POLICY_DISK, "disk type", disk_type_shown(p->disk)},
-                    {POLICY_TTL, "ttl", ttl}, {POLICY_QUOTA, "quota", NULL}};
-    struct phrase quota = phrase_bytes(p->quota_bytes);
+                    {POLICY_TTL, "ttl", ttl}, {POLICY_QUOTA, "quota", quota.text}, {POLICY_CODE, "code", code.text}};
     size_t n = 0;
 
     replica_placement_format(p->replication, replication);
@@ -225,7 +239,7 @@ static void describe_settings(const struct policy_effect *e, bool is_applied, co
     for (size_t i = 0; i < ARRAY_LEN(settings); i++)
         if (policy_sets(p, settings[i].field))
             n += (size_t)snprintf(text + n, sizeof text - n, "%s%s %s", n == 0 ? "" : ", ", settings[i].name,
-                                  settings[i].value != NULL ? settings[i].value : quota.text);
+                                  settings[i].value);
     if (n == 0)
         reportf(s, "Collection '%s' %s no policy.", p->collection, has);
     else

@@ -35,8 +35,11 @@ const struct collection_policy *policy_find(const struct master_server *m, const
 
 bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field)
 {
-    return policy_sets(p, field) &&
-           ((field & (POLICY_TTL | POLICY_QUOTA)) == 0 || topology_collection_role(&m->topology, p->collection) == COLLECTION_USER);
+    if (!policy_sets(p, field))
+        return false;
+    if (field == POLICY_CODE)
+        return p->code.k == 0 || !collection_holds_journals(topology_collection_role(&m->topology, p->collection));
+    return (field & (POLICY_TTL | POLICY_QUOTA)) == 0 || topology_collection_role(&m->topology, p->collection) == COLLECTION_USER;
 }
 
 bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl)
@@ -57,6 +60,16 @@ bool policy_admits(const struct master_server *m, const struct volume_layout *l)
     return !policy_shortens(m, p, l->ttl);
 }
 
+static void put_code(const struct code_policy *code, struct jsonw *w)
+{
+    jsonw_put_str(w, "Code", code_name(code->k, code->m).text);
+    if (code->k == 0)
+        return;
+    jsonw_put_u64(w, "Survive", code->survive);
+    jsonw_put_str(w, "Domain", failure_domain_name(code->domain));
+    jsonw_put_u64(w, "QuietSeconds", code->quiet_s);
+}
+
 void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w)
 {
     char replication[4], ttl[TTL_TEXT_MAX];
@@ -70,6 +83,8 @@ void policy_json(struct master_server *m, const struct collection_policy *p, str
         jsonw_put_str(w, "Disk", disk_type_shown(p->disk));
     if (policy_enforces(m, p, POLICY_TTL))
         jsonw_put_string(w, "Ttl", bytes_of(ttl, ttl_format(p->ttl, ttl)));
+    if (policy_enforces(m, p, POLICY_CODE))
+        put_code(&p->code, w);
     if (policy_enforces(m, p, POLICY_QUOTA)) {
         jsonw_put_u64(w, "QuotaBytes", p->quota_bytes);
         jsonw_put_u64(w, "UsedBytes", quota_usage(m, p));
@@ -113,24 +128,30 @@ static void drop_outdated_states(struct master_server *m)
 
 /* ---- commits ---- */
 
-static bool log_has_policies(const struct master_server *m)
+static enum feature_version feature_of(const struct policy_change *change)
 {
-    return raft_cluster_fsm(m->raft)->feature_version >= FEATURE_POLICIES;
+    return (change->replaces & POLICY_CODE) != 0 ? FEATURE_SHARDS : FEATURE_POLICIES;
 }
 
-int policy_check_masters(const struct master_server *m, char why[RAFT_TEXT_MAX])
+static bool log_can_store(const struct master_server *m, const struct policy_change *change)
 {
+    return raft_cluster_fsm(m->raft)->feature_version >= feature_of(change);
+}
+
+int policy_check_masters(const struct master_server *m, const struct policy_change *change, char why[RAFT_TEXT_MAX])
+{
+    bool is_code = feature_of(change) == FEATURE_SHARDS;
     const struct raft_view *view = raft_view(m->raft);
     int rc = 0;
 
-    for (const struct raft_member *o = view->members; o < view->members + view->member_count && !log_has_policies(m); o++) {
-        if (o->up && o->feature_version < FEATURE_POLICIES) {
-            snprintf(why, RAFT_TEXT_MAX, "the master %s runs a version without policies: upgrade all masters first",
-                     master_name(o->address).text);
+    for (const struct raft_member *o = view->members; o < view->members + view->member_count && !log_can_store(m, change); o++) {
+        if (o->up && o->feature_version < feature_of(change)) {
+            snprintf(why, RAFT_TEXT_MAX, "the master %s runs a version without %s: upgrade all masters first",
+                     master_name(o->address).text, is_code ? "erasure coding" : "policies");
             return DFS_EUNSUPPORTED;
         }
         if (!o->up) {
-            snprintf(why, RAFT_TEXT_MAX, "the first policy needs all masters to be up, and %s is down",
+            snprintf(why, RAFT_TEXT_MAX, "the first %s needs all masters to be up, and %s is down", is_code ? "code" : "policy",
                      master_name(o->address).text);
             rc = DFS_EUNAVAILABLE;
         }
@@ -151,17 +172,21 @@ static int propose(struct master_server *m, const struct policy_commit *c)
 
 int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX])
 {
-    int rc = policy_check_masters(m, why);
+    int rc = policy_check_masters(m, &c->change, why);
 
     if (rc != 0)
         return rc;
-    if (m->draining || log_has_policies(m)) {
+    if (m->draining || log_can_store(m, &c->change)) {
         rc = m->draining ? DFS_ECANCELLED : propose(m, c);
         snprintf(why, RAFT_TEXT_MAX, "%s", rc == DFS_ECANCELLED ? "the master is stopping" : dfs_err_text(rc));
         return rc;
     }
     policies_want_feature(m);
     c->until_ms = m->policies.feature_wanted_until_ms;
+    if (feature_of(&c->change) == FEATURE_SHARDS) {
+        m->policies.shards_wanted_until_ms = c->until_ms;
+        raft_cluster_want_shards(m->raft, true);
+    }
     LIST_INSERT_HEAD(&m->policies.waiting, c, entry);
     return 0;
 }
@@ -172,12 +197,12 @@ static void advance_commits(struct master_server *m, bool is_stopping)
         bool may_propose = master_leads(m) && !is_stopping;
 
         next = LIST_NEXT(c, entry);
-        if (may_propose && !log_has_policies(m) && loop_now_ms(m->loop) < c->until_ms)
+        if (may_propose && !log_can_store(m, &c->change) && loop_now_ms(m->loop) < c->until_ms)
             continue;
         LIST_REMOVE(c, entry);
         if (!may_propose)
             c->done(c->arg, DFS_ECANCELLED, "this master is no longer the leader: try again");
-        else if (!log_has_policies(m))
+        else if (!log_can_store(m, &c->change))
             c->done(c->arg, DFS_ETIMEOUT, "the masters have not raised their feature version: see `dfs cluster status`");
         else if (propose(m, c) != 0)
             c->done(c->arg, DFS_ECANCELLED, "the Raft log cannot take an entry now: try again");
@@ -196,6 +221,10 @@ void policies_update(struct master_server *m)
     advance_commits(m, false);
     /* A request that has failed must not raise the feature version later. */
     raft_cluster_want_policies(m->raft, loop_now_ms(m->loop) < m->policies.feature_wanted_until_ms);
+    if (m->policies.shards_wanted_until_ms != 0 && loop_now_ms(m->loop) >= m->policies.shards_wanted_until_ms) {
+        m->policies.shards_wanted_until_ms = 0;
+        raft_cluster_want_shards(m->raft, false);
+    }
     drop_outdated_states(m);
     policy_limits_update(m, &m->policies.limits);
 }

@@ -37,8 +37,9 @@ struct policy_commit {
 struct policies {
     struct policy_state *states; /* by ascending hash; empty on a follower */
     uint32_t count, cap;
-    LIST_HEAD(, policy_commit) waiting; /* for FEATURE_POLICIES */
+    LIST_HEAD(, policy_commit) waiting; /* for their feature version */
     uint64_t feature_wanted_until_ms;
+    uint64_t shards_wanted_until_ms;    /* the same for FEATURE_SHARDS */
     uint32_t usage_entries;             /* proposed by quota.c, and not yet committed */
     struct policy_limits limits;
     struct expiry expiry;
@@ -60,7 +61,7 @@ uint64_t policy_hash_of(struct collection_totals *totals);
 /* The committed policy, or NULL.  Valid for the current step of the loop. */
 const struct collection_policy *policy_find(const struct master_server *m, const char *collection);
 /* Whether the policy, which may be NULL, sets the field and is enforced.  A ttl or a quota is not enforced if the gateways have
- * taken the collection's name since it was set. */
+ * taken the collection's name since it was set, nor a code if the journals have. */
 bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field);
 /* Whether the policy enforces a ttl that is shorter than this one, which may be none. */
 bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl);
@@ -80,6 +81,6 @@ void policies_want_feature(struct master_server *m);
  * old), DFS_EUNAVAILABLE (the version of a master is unknown, because it is down), DFS_ENOMEM or DFS_ECANCELLED. */
 int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX]);
 /* The first two of those errors, without committing anything. */
-int policy_check_masters(const struct master_server *m, char why[RAFT_TEXT_MAX]);
+int policy_check_masters(const struct master_server *m, const struct policy_change *change, char why[RAFT_TEXT_MAX]);
 
 #endif

@@ -364,7 +364,7 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
     for (uint32_t i = 0; i < a->journals.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = a->journals.all[i]}, out);
     for (uint32_t i = 0; i < a->policies.count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = {POLICY_FIELDS, a->policies.all[i]}}, out);
+        entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = policy_as_change(&a->policies.all[i])}, out);
 }
 
 /* Those of the volumes above `after`, up to `last`. */

@@ -42,6 +42,16 @@ static void code_ttl(struct codec *c, struct ttl *ttl)
     codec_require(c, !ttl_is_none(*ttl) && ttl->unit <= TTL_YEAR);
 }
 
+static void code_erasure_code(struct codec *c, struct code_policy *code)
+{
+    codec_u8(c, &code->k);
+    codec_u8(c, &code->m);
+    codec_u8(c, &code->survive);
+    codec_u8(c, &code->domain);
+    codec_u32(c, &code->quiet_s);
+    codec_require(c, code_policy_is_valid(code));
+}
+
 void policy_change_code(struct codec *c, struct policy_change *change)
 {
     struct collection_policy *to = &change->to;
@@ -64,6 +74,13 @@ void policy_change_code(struct codec *c, struct policy_change *change)
     }
     if (policy_sets(to, POLICY_USAGE))
         codec_u64(c, &to->usage_bytes);
+    if (policy_sets(to, POLICY_CODE))
+        code_erasure_code(c, &to->code);
+}
+
+struct policy_change policy_as_change(const struct collection_policy *p)
+{
+    return (struct policy_change){p->fields | (POLICY_FIELDS & ~(uint32_t)POLICY_CODE), *p};
 }
 
 /* ---- lookups ---- */
@@ -102,6 +119,7 @@ struct collection_policy fsm_policies_preview(const struct fsm_policies *p, cons
     next.replication = source_of(old, change, POLICY_REPLICATION)->replication;
     memcpy(next.disk, source_of(old, change, POLICY_DISK)->disk, sizeof next.disk);
     next.ttl = source_of(old, change, POLICY_TTL)->ttl;
+    next.code = source_of(old, change, POLICY_CODE)->code;
     next.quota_bytes = source_of(old, change, POLICY_QUOTA)->quota_bytes;
     if (policy_sets(&next, POLICY_QUOTA))
         next.usage_bytes = source_of(old, change, POLICY_USAGE)->usage_bytes;

@@ -7,7 +7,8 @@
  *   2+n   the collection's name
  *   4     the fields that it replaces (enum policy_field)
  *   4     those of them that get a value; the others are unset
- *         the values, in the order of their bits: replication (1), disk type (2+n), ttl (2), quota (8), usage (8)
+ *         the values, in the order of their bits: replication (1), disk type (2+n), ttl (2), quota (8), usage (8),
+ *         code (k, m, survive and domain, 1 each; quiet, 4)
  *
  * A later field takes the next bit and a new feature version. */
 #ifndef DFS_MASTER_RAFT_FSM_POLICIES_H
@@ -21,6 +22,7 @@
 #include "needle/label.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
+#include "net/cluster/code_policy.h"
 
 #define FSM_POLICIES_MAX 4096u
 
@@ -31,7 +33,8 @@ enum policy_field {
     POLICY_TTL = 4,
     POLICY_QUOTA = 8,
     POLICY_USAGE = 16, /* not a setting: the leader records it while there is a quota */
-    POLICY_SETTINGS = POLICY_REPLICATION | POLICY_DISK | POLICY_TTL | POLICY_QUOTA,
+    POLICY_CODE = 32,  /* from feature version 6 on; without it, coded volumes stay as they are */
+    POLICY_SETTINGS = POLICY_REPLICATION | POLICY_DISK | POLICY_TTL | POLICY_QUOTA | POLICY_CODE,
     POLICY_FIELDS = POLICY_SETTINGS | POLICY_USAGE,
 };
 
@@ -41,6 +44,7 @@ struct collection_policy {
     uint32_t fields; /* those that are set (enum policy_field) */
     struct replica_placement replication;
     struct ttl ttl;
+    struct code_policy code;
     uint64_t quota_bytes;
     uint64_t usage_bytes;              /* approximate; for a leader that has never seen some of the collection's volumes */
     char disk[DISK_TYPE_NAME_MAX + 1]; /* canonical (disk_type_name()), so hdd is "" */
@@ -66,6 +70,9 @@ static inline bool policy_sets(const struct collection_policy *p, uint32_t field
 
 /* Encodes or decodes a change.  A reader fails with DFS_EVERSION on an unknown field, and with DFS_ECORRUPT on an invalid value. */
 void policy_change_code(struct codec *c, struct policy_change *change);
+
+/* The change that creates the policy.  It names the code only if there is one, so that older releases can read it otherwise. */
+struct policy_change policy_as_change(const struct collection_policy *p);
 
 /* The policy of the collection with that fsm_collection_hash().  NULL if there is none; valid until the next entry is applied. */
 const struct collection_policy *fsm_policies_find(const struct fsm_policies *p, uint64_t hash);

@@ -5,10 +5,6 @@
 #include "master/repair/conversion.h"
 #include "master/topology/disk_report.h"
 
-/* Two servers or disks are balanced when the emptier one is at least this share as full as the other. */
-#define EVEN_SHARE 0.9
-/* A move closes at most this share of the difference, so the target stays emptier than the source was and nothing moves back. */
-#define STEP_SHARE 0.75
 /* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
 #define VOLUMES_SEEN 64u
 #define LOOKS_MAX 40000u
@@ -58,14 +54,14 @@ static bool plan_between(struct planning *p, struct repair_node *from, struct re
 {
     uint8_t type = p->disk_type;
     double most_bytes =
-        (repair_node_fullness(from, type) - repair_node_fullness(to, type)) * repair_node_capacity(to, type) * STEP_SHARE;
+        (repair_node_fullness(from, type) - repair_node_fullness(to, type)) * repair_node_capacity(to, type) * BALANCE_STEP_SHARE;
     const struct data_node *n = from->node;
     struct balance_move best = {0};
 
     for (uint32_t i = 0; i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX; i++, p->looks++) {
         struct topo_volume *v = n->volumes[from->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
-        struct balance_move m = {v->id, copy->size_bytes, from->node, to->node, copy->disk_id, DIR_NONE};
+        struct balance_move m = {v->id, copy->coded_kib != 0 ? replica_disk_bytes(copy) : copy->size_bytes, from->node, to->node, copy->disk_id, DIR_NONE};
 
         if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
             m.from_dir < n->uuid_count && repair_node_has_room(to, type, m.bytes) && may_move(p, &m))
@@ -91,7 +87,7 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
     for (uint32_t i = 0; i < source && p->looks < LOOKS_MAX; i++, p->looks++) {
         if (!takes_part(all[i]))
             continue;
-        if (repair_node_fullness(all[i], p->disk_type) >= EVEN_SHARE * repair_node_fullness(from, p->disk_type))
+        if (repair_node_fullness(all[i], p->disk_type) >= BALANCE_EVEN_SHARE * repair_node_fullness(from, p->disk_type))
             break;
         if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, 0) && plan_between(p, from, all[i]))
             return true;
@@ -151,7 +147,7 @@ static uint32_t find_emptiest(const struct planning *p, const struct repair_node
             repair_node_dir_has_room(d, i, 0))
             best = i;
     }
-    return best != DIR_NONE && fills[best].fullness < EVEN_SHARE * most ? best : DIR_NONE;
+    return best != DIR_NONE && fills[best].fullness < BALANCE_EVEN_SHARE * most ? best : DIR_NONE;
 }
 
 /* The largest volume of the fullest disk that leaves the target clearly emptier than that disk was. */
@@ -170,9 +166,9 @@ static bool plan_within(struct planning *p, struct repair_node *d)
         struct balance_move m = {v->id, replica_disk_bytes(copy), n, n, copy->disk_id, to};
         double fullness = m.from_dir < n->uuid_count ? fills[m.from_dir].fullness : 0;
 
-        if (fills[to].fullness >= EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
+        if (fills[to].fullness >= BALANCE_EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
             (fullness <= best_fullness && m.bytes <= best.bytes) ||
-            (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * STEP_SHARE ||
+            (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * BALANCE_STEP_SHARE ||
             !repair_node_dir_has_room(d, to, m.bytes) || !may_move(p, &m))
             continue;
         best = m;

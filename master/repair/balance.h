@@ -9,6 +9,11 @@
 
 #include "master/repair/planner.h"
 
+/* Two servers or disks are balanced when the emptier one is at least this share as full as the other. */
+#define BALANCE_EVEN_SHARE 0.9
+/* A move closes at most this share of the difference, so the target stays emptier than the source was and nothing moves back. */
+#define BALANCE_STEP_SHARE 0.75
+
 #define BALANCE_MOVES_MAX 200u
 
 struct balance_plan {

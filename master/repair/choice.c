@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/sets/shard_sets.h"
+
 /* After a failure, a server is the target of last resort for this long. */
 #define FAILED_LATELY_MS 600000u
 
@@ -43,7 +45,7 @@ struct placement choice_keep(const struct choice *c)
     struct data_node *members[VIEW_REPLICAS_MAX];
     uint32_t count = list_members(c, members);
 
-    return placement_best(c->volume->rp, members, count, count);
+    return condition_place(c->volume, members, count, count);
 }
 
 struct placement choice_keep_after_move(const struct choice *c)
@@ -67,11 +69,11 @@ bool choice_move_is_safe(const struct condition *v, const struct data_node *from
     FOREACH_REPLICA (copy, &v->set_view)
         if (replica_serves(copy))
             nodes[count++] = copy->node;
-    before = placement_best(v->rp, nodes, count, count);
+    before = condition_place(v, nodes, count, count);
     for (uint32_t i = 0; i < count; i++)
         if (nodes[i] == from)
             nodes[i] = to;
-    after = placement_best(v->rp, nodes, count, count);
+    after = condition_place(v, nodes, count, count);
     return !placement_safer(&before, &after);
 }
 
@@ -124,6 +126,8 @@ static bool is_too_old(const struct choice *c, const struct data_node *n)
 {
     const struct topo_volume *v = c->volume->set_view.volume;
 
+    if (c->volume->spread.count != 0 || set_record_is_coded(&c->volume->set_view.set))
+        return !shard_sets_supported(n);
     return !n->supports_journals && v != NULL && volume_layout_role(v->layout) != COLLECTION_USER;
 }
 
@@ -155,7 +159,7 @@ static bool is_near(const struct condition *v, const struct data_node *n)
     FOREACH_REPLICA (copy, &v->set_view)
         if (replica_serves(copy) && placement_same_data_center(copy->node, n))
             return true;
-    return false;
+    return v->spread.domain == DOMAIN_DATA_CENTER;
 }
 
 enum rank {
@@ -215,7 +219,7 @@ static struct data_node *best_target(struct repair *r, const struct choice *c, s
     uint32_t members = list_members(c, nodes);
     uint32_t targets = list_targets(r, c, now.count == c->volume->set_view.wanted, nodes + members);
 
-    *goal = placement_best(c->volume->rp, nodes, members + targets, members);
+    *goal = condition_place(c->volume, nodes, members + targets, members);
     for (uint32_t i = 0; placement_safer(goal, &now) && i < goal->count; i++)
         if (!placement_has(nodes, members, goal->nodes[i]))
             return goal->nodes[i];
@@ -239,13 +243,27 @@ static struct phrase phrase_more(unsigned count, const char *where)
     return out;
 }
 
+static void describe_rule(const struct condition *v, char *out, size_t cap)
+{
+    char rp[4];
+
+    replica_placement_format(v->rp, rp);
+    if (v->spread.count != 0)
+        snprintf(out, cap, "its erasure code needs %u servers in at least %u %s", v->spread.count, v->spread.domains,
+                 failure_domain_noun(v->spread.domain, v->spread.domains));
+    else
+        snprintf(out, cap, "replication %s needs %s%s%s", rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
+                 phrase_more(v->rp.other_racks, " more in other racks").text,
+                 phrase_more(v->rp.other_data_centers, " more in other data centers").text);
+}
+
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
 {
     const struct condition *v = c->volume;
     uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0, failed = 0, others;
     struct choice wider = last_resort(c);
     uint8_t disk_type = allowed_type(&wider);
-    char rp[4], without_type[DISK_TYPE_NAME_MAX + 64] = "";
+    char rule[320], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
         const struct repair_node *d = r->repair_nodes.all[i];
@@ -273,13 +291,10 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
         snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
     others = closed + legacy + full + old + elsewhere + other_type + failed;
-    replica_placement_format(v->rp, rp);
-    reportf(s, "Volume %u (%s) can place only %u of %s: replication %s needs %s%s%s. %s up%s%s%s%s%s%s%s. %s%s.",
+    describe_rule(v, rule, sizeof rule);
+    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.",
             v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
-            phrase_count(v->set_view.wanted, "replica", "replicas").text, rp,
-            phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
-            phrase_more(v->rp.other_racks, " more in other racks").text,
-            phrase_more(v->rp.other_data_centers, " more in other data centers").text,
+            phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
             phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,

@@ -97,14 +97,43 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
     return traits;
 }
 
+struct placement condition_place(const struct condition *v, struct data_node *const *nodes, uint32_t count, uint32_t members)
+{
+    return v->spread.count != 0 ? placement_best_spread(v->spread, nodes, count, members) : placement_best(v->rp, nodes, count, members);
+}
+
+/* A replication cannot say "any three hosts", so the replicas that a code asks for follow the code's failure domain. */
+static struct spread spread_of(const struct condition *v)
+{
+    const struct set_coding *coding = &v->set_view.set.coding;
+    struct spread spread = {.count = (uint8_t)min_u64(v->set_view.wanted, PLACEMENT_REPLICAS_MAX), .domains = 1};
+
+    if (coding->replicas == 0 && (!set_record_is_coded(&v->set_view.set) || v->set_view.wanted == replica_placement_copies(v->rp)))
+        return (struct spread){0};
+    if (coding->replicas != 0 && policy_sets(v->policy, POLICY_CODE) && v->policy->code.k != 0) {
+        spread.domain = v->policy->code.domain;
+        spread.domains = (uint8_t)min_u64(v->policy->code.survive + 1u, spread.count);
+    }
+    return spread;
+}
+
+/* Whether it has lost no replica, and lacks only those that its code adds. */
+static bool is_growing(const struct condition *v)
+{
+    const struct set_view *s = &v->set_view;
+
+    return s->set.coding.replicas != 0 && s->count == v->full + v->backfilling && v->full >= replica_placement_copies(v->rp) &&
+           v->full >= (set_record_is_coded(&s->set) ? 2u : 1u);
+}
+
 static unsigned traits_of_placement(struct condition *v, struct data_node *const *nodes)
 {
     uint32_t wanted = v->set_view.wanted;
     struct placement p;
 
     if (v->full < wanted)
-        return v->full == 0 ? TRAIT(UNAVAILABLE) : TRAIT(UNDER_REPLICATED);
-    p = placement_best(v->rp, nodes, v->full, v->full);
+        return v->full == 0 ? TRAIT(UNAVAILABLE) : is_growing(v) ? TRAIT(CONVERTING) : TRAIT(UNDER_REPLICATED);
+    p = condition_place(v, nodes, v->full, v->full);
     v->shares_host = p.count == wanted && p.hosts < wanted;
     return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (v->full > wanted ? TRAIT(OVER_REPLICATED) : 0);
 }
@@ -129,6 +158,7 @@ void condition_judge(struct condition *v)
     v->shares_host = v->legacy = v->brought = false;
     v->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
     replica_placement_from_byte(s->replication, &v->rp);
+    v->spread = spread_of(v);
     FOREACH_REPLICA (c, s) {
         v->brought |= c->brought;
         v->backfilling += replica_is_backfilling(c);

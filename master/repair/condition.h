@@ -2,6 +2,7 @@
 #ifndef DFS_MASTER_REPAIR_CONDITION_H
 #define DFS_MASTER_REPAIR_CONDITION_H
 
+#include "master/raft/fsm_policies.h"
 #include "master/sets/set_view.h"
 #include "master/topology/placement.h"
 
@@ -15,7 +16,9 @@ enum converting {
 
 struct condition {
     struct set_view set_view;
+    const struct collection_policy *policy; /* of its collection, or NULL; read only if the set has a coding */
     struct replica_placement rp;
+    struct spread spread; /* replaces rp for a coded volume; its count is 0 otherwise */
     uint32_t full, backfilling; /* members that are up */
     uint64_t bytes;         /* of the largest full one */
     unsigned traits;        /* repair_stats.h; those that follow from the view alone */
@@ -28,8 +31,10 @@ struct condition {
     uint8_t wanted_disk_type;
 };
 
-/* Fills in the rest from v->set_view. */
+/* Fills in the rest from v->set_view and v->policy. */
 void condition_judge(struct condition *v);
+/* placement_best() by the rule that applies to the volume. */
+struct placement condition_place(const struct condition *v, struct data_node *const *nodes, uint32_t count, uint32_t members);
 /* The disk type that a new replica should be on; DISK_TYPE_ANY for a volume that spans several. */
 uint8_t condition_disk_type(const struct condition *v);
 /* The replica on that server, or NULL.  A member is preferred, unless it is expected in the wrong directory. */

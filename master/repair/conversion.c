@@ -42,6 +42,8 @@ static bool is_placed(const struct condition *v, struct replica_placement rp)
     FOREACH_REPLICA (c, &v->set_view)
         if (replica_serves(c) && !c->draining)
             nodes[count++] = c->node;
+    if (v->set_view.set.coding.replicas != 0) /* its code decides where they are */
+        return count >= replica_placement_copies(rp);
     return placement_best(rp, nodes, count, count).count == replica_placement_copies(rp);
 }
 
@@ -71,9 +73,10 @@ void conversion_aim(const struct collection_policy *p, const struct disk_types *
     uint8_t type = type_of(p, types);
 
     *s = v->set_view;
+    out->policy = p;
     if (policy_sets(p, POLICY_REPLICATION)) {
         s->set.replication = s->replication = replica_placement_to_byte(p->replication);
-        s->wanted = replica_placement_copies(p->replication);
+        s->wanted = (uint32_t)max_u64(replica_placement_copies(p->replication), set_coding_replicas(&s->set.coding, s->replication));
     }
     for (struct replica_view *c = s->replicas; stage == CONVERTING_DISK_TYPE && c < s->replicas + s->count; c++)
         c->draining |= replica_serves(c) && c->replica->disk_type != type;

@@ -277,6 +277,8 @@ static unsigned update_work_item(struct repair *r, struct work_item *c, const st
 
 static uint8_t urgency_of(const struct repair *r, const struct condition *v, unsigned traits)
 {
+    if ((traits & TRAIT(CONVERTING)) != 0)
+        return URGENCY_CONVERSION;
     if (v->full < v->set_view.wanted)
         return (uint8_t)min_u64(v->full, URGENCY_LEAST - 1);
     return (traits & OUT_OF_SHAPE) != 0 || (v->shares_host && r->round.many_hosts) ? URGENCY_LEAST : URGENCY_NONE;
@@ -375,12 +377,12 @@ static void record_drain(struct repair *r, struct repair_node *d)
         d->told.drained = false;
         return;
     }
-    left = drain_left(d);
-    if (left.volumes > 0 || repair_node_is_up(d))
+    left = drain_left(r, d);
+    if (!stats_server_is_drained(&left) || repair_node_is_up(d))
         list_server(&r->round.repair_stats.drained, &left);
-    if (left.volumes == 0 && !d->told.drained && r->counted)
+    if (stats_server_is_drained(&left) && !d->told.drained && r->counted)
         planner_note(r, (struct event){EVENT_DRAINED, d->url, 0, 0, NULL});
-    d->told.drained = left.volumes == 0;
+    d->told.drained = stats_server_is_drained(&left);
 }
 
 /* The drain of the whole server says all that matters about its disks. */
@@ -389,7 +391,7 @@ static void record_disk_drains(struct repair *r, struct repair_node *d)
     for (uint32_t i = 0; d->node != NULL && i < d->node->uuid_count; i++) {
         d->dirs[i].last = d->dirs[i].now;
         if (d->node->uuids[i].draining && !d->now.draining) {
-            struct stats_server left = disk_drain_left(d, i);
+            struct stats_server left = disk_drain_left(r, d, i);
 
             list_server(&r->round.repair_stats.drained, &left);
         }

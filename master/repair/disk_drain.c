@@ -85,18 +85,18 @@ bool disk_drain_count(struct repair *r, const struct work_item *w, const struct 
 }
 
 /* The server's own count includes volumes that have no set yet, and retired ones that are still open. */
-struct stats_server disk_drain_left(const struct repair_node *d, uint32_t dir)
+struct stats_server disk_drain_left(const struct repair *r, const struct repair_node *d, uint32_t dir)
 {
     const struct disk_report *disk = data_node_disk_by_uuid(d->node, d->node->uuids[dir].text);
     const struct dir_tally *t = &d->dirs[dir].last;
-    struct stats_server left = {.volumes = t->volumes, .bytes = t->bytes, .is_disk = true, .disk = dir};
+    struct stats_server left = {.volumes = t->volumes, .bytes = t->bytes, .shards = d->dirs[dir].shards, .is_disk = true, .disk = dir};
 
     memcpy(left.url, d->url, sizeof left.url);
     if (disk != NULL)
         left.volumes = (uint32_t)min_u64(max_u64(left.volumes, (uint64_t)disk->volumes + disk->unserved), UINT32_MAX);
     left.holds_master = disk != NULL && disk->holds_master;
     /* Until the server knows of the drain, it may create another volume there. */
-    left.is_unconfirmed = !t->counted || disk == NULL || !disk->draining || d->node->loading;
+    left.is_unconfirmed = !t->counted || disk == NULL || !disk->draining || d->node->loading || !planner_knows_shards(r);
     return left;
 }
 
@@ -123,8 +123,8 @@ static void say_obstacles(const struct repair *r, const struct dir_tally *t, con
 bool disk_drain_say(const struct repair *r, const struct repair_node *d, uint32_t dir, const struct reporter *s)
 {
     const struct disk_report *disk = data_node_disk_by_uuid(d->node, d->node->uuids[dir].text);
-    struct stats_server left = disk_drain_left(d, dir);
-    bool done = left.volumes == 0 && !left.is_unconfirmed;
+    struct stats_server left = disk_drain_left(r, d, dir);
+    bool done = stats_server_is_drained(&left);
 
     if (done && disk->trash_bytes > 0)
         reportf(s, "The trash on the disk still holds %s, which `dfs undo` cannot restore once the disk is removed.",

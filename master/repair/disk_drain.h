@@ -11,7 +11,7 @@ bool disk_drain_mark(struct repair *r, struct repair_node *d);
 /* Adds the volume to the tallies of the draining directories that it keeps from being removed.  Returns whether there is one. */
 bool disk_drain_count(struct repair *r, const struct work_item *w, const struct condition *v);
 /* What keeps a draining directory from being removed, as of the last round; it has no volumes when nothing does. */
-struct stats_server disk_drain_left(const struct repair_node *d, uint32_t dir);
+struct stats_server disk_drain_left(const struct repair *r, const struct repair_node *d, uint32_t dir);
 
 /* The directory's entry in the log; NULL if it has none yet. */
 const struct fsm_location *disk_drain_location(struct repair *r, const struct data_node *n, uint32_t dir);

@@ -48,9 +48,9 @@ void drain_mark(struct repair *r)
     }
 }
 
-struct stats_server drain_left(const struct repair_node *d)
+struct stats_server drain_left(const struct repair *r, const struct repair_node *d)
 {
-    struct stats_server left = {.volumes = d->last.to_drain};
+    struct stats_server left = {.volumes = d->last.to_drain, .shards = d->shards, .is_unconfirmed = !planner_knows_shards(r)};
 
     memcpy(left.url, d->url, sizeof left.url);
     if (repair_node_is_up(d)) { /* also volumes that have no set yet */
@@ -176,9 +176,11 @@ bool drain_say(struct repair *r, const char *url, const struct reporter *s)
         reportf(s, "%s gets no new data, and its replicas are being moved to other servers.", url);
         return false;
     }
-    left = drain_left(d);
+    left = drain_left(r, d);
     repair_stats_say_drain(&left, s);
     if (left.volumes > 0 && (r->repair_stats.locked || repair_stats_needs_operator(&r->repair_stats)))
         reportf(s, "The drain may be blocked: see `dfs cluster status`.");
-    return left.volumes == 0;
+    else if (left.shards > 0)
+        reportf(s, "`dfs ec status` shows the progress of the shards.");
+    return stats_server_is_drained(&left);
 }

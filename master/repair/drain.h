@@ -11,7 +11,7 @@
 /* Copies the committed marks to the servers' state, so that draining servers get no new data. */
 void drain_mark(struct repair *r);
 /* What is still to be moved off the server, as of the last round. */
-struct stats_server drain_left(const struct repair_node *d);
+struct stats_server drain_left(const struct repair *r, const struct repair_node *d);
 /* Whether the volume can be placed without that server; if not, reports what is missing.  Reserves the space for the trial. */
 bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s);
 

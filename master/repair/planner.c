@@ -60,6 +60,7 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
     FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
             return false;
+    out->policy = fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, out->set_view.collection);
     condition_judge(out);
     return true;
 }

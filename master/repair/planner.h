@@ -114,6 +114,7 @@ struct repair {
     struct repair_stats repair_stats; /* these two: of the last round, once `counted` */
     struct gauges gauges;
     bool counted;
+    bool shards_counted; /* the coding planner has set repair_node.shards */
     bool woken;         /* something has happened since the last round began */
     bool stale;         /* the same for the last completed round */
     uint64_t whole_ms;  /* when all volumes are to be counted again */
@@ -132,6 +133,12 @@ static inline uint64_t planner_now_ms(const struct repair *r)
 static inline bool planner_ready(const struct repair *r)
 {
     return r->counted && controller_is_active(r->master->controller);
+}
+
+/* Whether repair_node.shards can be trusted. */
+static inline bool planner_knows_shards(const struct repair *r)
+{
+    return r->shards_counted || raft_cluster_fsm(r->master->raft)->shards.count == 0;
 }
 
 /* Makes the next round begin soon. */

@@ -51,6 +51,7 @@ struct dir_tally {
 struct repair_dir {
     struct dir_tally now, last;
     struct promise trial;
+    uint32_t shards; /* like repair_node.shards */
 };
 
 struct repair_node {
@@ -59,6 +60,8 @@ struct repair_node {
     struct node_tally now, last;  /* of the round under way, and of the one before */
     struct promises trial;        /* while a drain or a balance is simulated; else zeros */
     uint32_t trial_cursor;        /* among its volumes */
+    uint32_t shards;              /* that it holds, as of the last round of the coding planner */
+    uint32_t offline_shards;      /* of the round under way, while it is down */
     uint32_t rank;                /* as a target, while one is chosen */
     uint64_t went_ms;             /* when it went down with replicas, even if now replaced; 0 = it is up */
     uint64_t failed_ms;           /* when creating a replica here last failed; 0 = never */

@@ -37,6 +37,7 @@ struct stats_server {
     uint32_t volumes;
     uint64_t since_s; /* absent ones */
     uint64_t bytes;   /* from here on: drained ones */
+    uint32_t shards;
     uint32_t disk;    /* with is_disk: the number of the one directory that is drained */
     bool is_disk;
     bool holds_master;   /* as in its disk_report */
@@ -87,6 +88,12 @@ bool repair_stats_settled(const struct repair_stats *c);
 bool repair_stats_needs_operator(const struct repair_stats *c);
 /* Says what is in order; problems are findings.  has_loss: a server has reported a loss that the replica sets do not show. */
 void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
+/* Whether nothing is left on a server or a disk that is being drained. */
+static inline bool stats_server_is_drained(const struct stats_server *server)
+{
+    return server->volumes == 0 && server->shards == 0 && !server->is_unconfirmed;
+}
+
 /* The sentence on a server or a disk that is being drained. */
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
 /* A reporter's `say`: stores the sentence in a struct stats_examples, if that has room. */

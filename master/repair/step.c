@@ -210,7 +210,7 @@ static bool listed_are_enough(const struct condition *v)
     FOREACH_REPLICA (c, &v->set_view)
         if (replica_serves(c) && !condition_is_unlisted(v, c))
             nodes[count++] = c->node;
-    return count >= v->set_view.wanted && placement_best(v->rp, nodes, count, count).count == v->set_view.wanted;
+    return count >= v->set_view.wanted && condition_place(v, nodes, count, count).count == v->set_view.wanted;
 }
 
 /* A replica that gets no writes and cannot be backfilled, or NULL.  With `held`, only one that is not part of an operator's
@@ -287,7 +287,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
     if (rc != 0)
         return 0;
     s->work_item->asked = target;
-    s->work_item->under_replicated = v->full < v->set_view.wanted && v->converting == CONVERTING_NOTHING;
+    s->work_item->under_replicated = (v->traits & TRAIT(UNDER_REPLICATED)) != 0 && v->converting == CONVERTING_NOTHING;
     planner_book(v, target, 0);
     return TRAIT(BACKFILLING);
 }

@@ -71,8 +71,11 @@ int policy_file_write(const char *dir, const char *name, const struct fsm_polici
     if (rc != 0 || p->count == 0)
         return rc != 0 ? rc : disk_unlink(path);
     code_header(&c);
-    for (uint32_t i = 0; i < p->count; i++)
-        policy_change_code(&c, &(struct policy_change){POLICY_FIELDS, p->all[i]});
+    for (uint32_t i = 0; i < p->count; i++) {
+        struct policy_change change = policy_as_change(&p->all[i]);
+
+        policy_change_code(&c, &change);
+    }
     codec_u32(&c, &(uint32_t){crc32c(0, c.out, c.n)});
     rc = c.rc != 0 ? c.rc : disk_replace_file(path, c.out, c.n);
     codec_release(&c);

@@ -78,6 +78,7 @@ void listing_judge(void *arg, struct topo_volume *v)
     v->by_set = fsm_sets_find(&k->fsm->sets, v->id, &set) && (set.flags & (SET_WAS_MANAGED | SET_IS_DELETED));
     for (uint32_t i = 0; i < v->replica_count; i++)
         v->replicas[i].outside = v->by_set;
+    v->coded = set_record_is_coded(&set);
     v->degraded = set.generation == 0 && is_created_degraded(k, v);
     if (!v->by_set)
         return;

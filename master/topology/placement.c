@@ -36,6 +36,28 @@ static uint32_t count_alike(struct data_node *const *nodes, uint32_t count, cons
     return found;
 }
 
+static bool (*const same_domain[FAILURE_DOMAINS])(const struct data_node *a, const struct data_node *b) = {
+    [DOMAIN_HOST] = same_host, [DOMAIN_RACK] = placement_same_rack, [DOMAIN_DATA_CENTER] = placement_same_data_center};
+
+bool placement_same_domain(enum failure_domain domain, const struct data_node *a, const struct data_node *b)
+{
+    return same_domain[domain](a, b);
+}
+
+uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count, const struct data_node *n)
+{
+    return count_alike(nodes, count, n, same_domain[domain]);
+}
+
+uint32_t placement_domains(enum failure_domain domain, struct data_node *const *nodes, uint32_t count)
+{
+    uint32_t domains = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        domains += placement_count_in_domain(domain, nodes, i, nodes[i]) == 0;
+    return domains;
+}
+
 bool placement_has(struct data_node *const *nodes, uint32_t count, const struct data_node *n)
 {
     return count_alike(nodes, count, n, same_server) > 0;
@@ -48,11 +70,7 @@ bool placement_has_host(struct data_node *const *nodes, uint32_t count, const st
 
 uint32_t placement_hosts(struct data_node *const *nodes, uint32_t count)
 {
-    uint32_t hosts = 0;
-
-    for (uint32_t i = 0; i < count; i++)
-        hosts += !placement_has_host(nodes, i, nodes[i]);
-    return hosts;
+    return placement_domains(DOMAIN_HOST, nodes, count);
 }
 
 bool placement_admits(struct replica_placement rp, const struct data_node *anchor, struct data_node *const *nodes, uint32_t count,
@@ -79,7 +97,18 @@ struct search {
     struct replica_placement rp;
     struct data_node *const *nodes;
     uint32_t count, members;
+    struct spread spread; /* replaces rp, unless its count is 0 */
 };
+
+/* A server may share a domain only while enough positions remain for the domains that are missing. */
+static bool admits(const struct search *s, const struct data_node *anchor, const struct placement *p, const struct data_node *n)
+{
+    if (s->spread.count == 0)
+        return placement_admits(s->rp, anchor, p->nodes, p->count, n);
+    return placement_count_in_domain(s->spread.domain, p->nodes, p->count, n) == 0 ||
+           (!placement_has(p->nodes, p->count, n) &&
+            p->count + s->spread.domains < s->spread.count + placement_domains(s->spread.domain, p->nodes, p->count));
+}
 
 /* Puts a server of another host in the place of p->nodes[at], if that one shares its host. */
 static bool exchange(const struct search *s, const struct data_node *anchor, struct placement *p, uint32_t at)
@@ -90,8 +119,7 @@ static bool exchange(const struct search *s, const struct data_node *anchor, str
     if (!placement_has_host(rest.nodes, rest.count, p->nodes[at]))
         return false;
     for (uint32_t i = 0; i < s->count; i++) {
-        if (!placement_has_host(rest.nodes, rest.count, s->nodes[i]) &&
-            placement_admits(s->rp, anchor, rest.nodes, rest.count, s->nodes[i])) {
+        if (!placement_has_host(rest.nodes, rest.count, s->nodes[i]) && admits(s, anchor, &rest, s->nodes[i])) {
             p->nodes[at] = s->nodes[i];
             return true;
         }
@@ -101,12 +129,12 @@ static bool exchange(const struct search *s, const struct data_node *anchor, str
 
 static struct placement best_around(const struct search *s, const struct data_node *anchor)
 {
-    uint32_t replicas = replica_placement_copies(s->rp);
+    uint32_t replicas = s->spread.count != 0 ? s->spread.count : replica_placement_copies(s->rp);
     struct placement p = {0};
 
     CHECK(replicas <= PLACEMENT_REPLICAS_MAX);
     for (uint32_t i = 0; i < s->count && p.count < replicas; i++)
-        if (placement_admits(s->rp, anchor, p.nodes, p.count, s->nodes[i]))
+        if (admits(s, anchor, &p, s->nodes[i]))
             p.nodes[p.count++] = s->nodes[i];
     for (uint32_t at = p.count; at > 0;) /* each exchange gains a host, so this ends */
         at = exchange(s, anchor, &p, at - 1) ? p.count : at - 1;
@@ -116,9 +144,15 @@ static struct placement best_around(const struct search *s, const struct data_no
     return p;
 }
 
+struct placement placement_best_spread(struct spread spread, struct data_node *const *nodes, uint32_t count, uint32_t members)
+{
+    CHECK(spread.domains >= 1 && spread.domains <= spread.count);
+    return best_around(&(struct search){.nodes = nodes, .count = count, .members = members, .spread = spread}, NULL);
+}
+
 struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members)
 {
-    const struct search s = {rp, nodes, count, members};
+    const struct search s = {.rp = rp, .nodes = nodes, .count = count, .members = members};
     uint32_t replicas = replica_placement_copies(rp), racks = 0;
     struct data_node *tried[PLACEMENT_RACKS_MAX];
     struct placement best = {0};

@@ -12,6 +12,7 @@
 
 #include "master/topology/data_node.h"
 #include "needle/replica_placement.h"
+#include "net/cluster/code_policy.h"
 
 #define PLACEMENT_REPLICAS_MAX 28u /* 1 + 9 + 9 + 9 */
 /* placement_best() tries at most this many racks as the main one, which limits the work for an impossible placement. */
@@ -25,9 +26,19 @@ struct placement {
     uint32_t kept;  /* servers that have a replica already */
 };
 
+/* The other kind of rule, for the replicas of a coded volume: `count` servers that span at least `domains` failure domains. */
+struct spread {
+    uint8_t count, domains;
+    uint8_t domain; /* enum failure_domain */
+};
+
 /* Racks of one name in two data centers are two racks. */
 bool placement_same_data_center(const struct data_node *a, const struct data_node *b);
 bool placement_same_rack(const struct data_node *a, const struct data_node *b);
+bool placement_same_domain(enum failure_domain domain, const struct data_node *a, const struct data_node *b);
+/* How many of the servers are in the domain of n, and how many different domains they are in. */
+uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count, const struct data_node *n);
+uint32_t placement_domains(enum failure_domain domain, struct data_node *const *nodes, uint32_t count);
 /* Whether n is one of the servers; whether it runs on the host of one of them. */
 bool placement_has(struct data_node *const *nodes, uint32_t count, const struct data_node *n);
 bool placement_has_host(struct data_node *const *nodes, uint32_t count, const struct data_node *n);
@@ -42,6 +53,8 @@ bool placement_admits(struct replica_placement rp, const struct data_node *ancho
  * members, then the earliest servers.  Its non-members get new replicas, and the members outside it are retired.  If one host is
  * in several racks, the result is only a local optimum: no swap of one server gives more hosts, though a swap of two might. */
 struct placement placement_best(struct replica_placement rp, struct data_node *const *nodes, uint32_t count, uint32_t members);
+/* The same for a spread. */
+struct placement placement_best_spread(struct spread spread, struct data_node *const *nodes, uint32_t count, uint32_t members);
 /* Whether a has more replicas than b, or as many on more hosts. */
 bool placement_safer(const struct placement *a, const struct placement *b);
 

@@ -413,6 +413,8 @@ uint64_t topo_volume_size(const struct topo_volume *v)
 
 uint64_t replica_disk_bytes(const struct replica *r)
 {
+    if (r->coded_kib != 0)
+        return (uint64_t)r->coded_kib * 1024;
     return r->size_bytes - (r->has_holes ? min_u64(r->size_bytes, r->deleted_bytes) : 0);
 }
 
@@ -802,7 +804,8 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->outdated = false;
     rep->size_bytes = r->size_bytes;
     rep->file_count = r->file_count;
-    rep->delete_count = r->delete_count;
+    rep->delete_count = (uint32_t)min_u64(r->delete_count, UINT32_MAX);
+    rep->coded_kib = (uint32_t)min_u64(r->coded_bytes / 1024 + (r->coded_bytes % 1024 != 0), UINT32_MAX);
     rep->deleted_bytes = r->deleted_bytes;
     rep->read_only = r->read_only;
     rep->can_delete = r->can_delete;

@@ -34,6 +34,7 @@ struct volume_report {
     struct ttl ttl;
     uint8_t version;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
+    uint64_t coded_bytes;       /* on disk, if it has stubs; else 0 */
     bool read_only, can_delete; /* can_delete: though read-only */
     uint32_t compact_revision;
     int64_t modified_s;
@@ -46,7 +47,9 @@ struct volume_report {
 
 struct replica {
     struct data_node *node;
-    uint64_t size_bytes, file_count, delete_count, deleted_bytes;
+    uint64_t size_bytes, file_count, deleted_bytes; /* a stub counts as its whole record */
+    uint32_t delete_count;
+    uint32_t coded_kib;            /* on disk, if it has stubs; else 0 */
     struct disk_entry *disk_entry; /* where it is indexed while the volume is writable; or NULL */
     uint32_t entry_pos : 24;       /* below TOPOLOGY_VOLUMES_MAX */
     uint32_t disk_type : 8;
@@ -93,6 +96,7 @@ struct topo_volume {
     bool by_set : 1;                /* its replica set says which replicas count, not their sizes */
     bool incomplete : 1;            /* by_set: a member is missing, or there are fewer members than the volume wants */
     bool degraded : 1;              /* it accepts puts although replicas are missing, or are on servers that assigns avoid */
+    bool coded : 1;                 /* the log lists a shard set for it */
     struct volume_layout *layout;
     struct replica *replicas;       /* inline_replicas, until there are more */
     struct volume_due *due;         /* or NULL */
@@ -102,7 +106,7 @@ struct topo_volume {
 
 /* The replica sets; zeroed without any. */
 struct topology_sets {
-    /* Sets by_set, incomplete, degraded, and each replica's outside. */
+    /* Sets by_set, incomplete, degraded, coded, and each replica's outside. */
     void (*judge)(void *arg, struct topo_volume *v);
     /* A replica was added, removed or has changed its kind.  Must only record that. */
     void (*on_replicas)(void *arg, uint32_t volume_id);
@@ -203,7 +207,7 @@ struct volume_work topo_volume_work(const struct topo_volume *v);
 int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 /* Its files less the overwritten and the deleted ones, which file_count has until a vacuum. */
 uint64_t replica_live_files(const struct replica *r);
-/* The space that it takes on its disk, which is less than its size if it has holes. */
+/* The space that it takes on its disk, which is less than its size if it has holes or stubs. */
 uint64_t replica_disk_bytes(const struct replica *r);
 /* Greatest size that a replica reports. */
 uint64_t topo_volume_size(const struct topo_volume *v);

@@ -124,6 +124,8 @@ static const char *why_unavailable(const struct topo_volume *v)
 
     if (taken_as != NULL)
         return taken_as;
+    if (v->coded)
+        return "erasure-coded";
     if (!has_enough_replicas(v))
         return "missing copies";
     if (topo_volume_is_stale(v))

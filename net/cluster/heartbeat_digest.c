@@ -8,7 +8,7 @@ uint64_t heartbeat_digest(const MasterPb__VolumeInformationMessage *v)
 {
     const uint64_t words[] = {
         (uint64_t)v->id << 32 | v->disk_id,
-        v->size,
+        v->size ^ v->coded_size << 20,
         v->file_count,
         v->delete_count,
         v->deleted_byte_count,

@@ -33,6 +33,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(CORRUPT, "corrupt", "a record is corrupt") \
     X(STALE, "behind", "a replica is stale") \
     X(UNDER_REPLICATED, "few_copies", "files are under-replicated") \
+    X(FEW_SHARDS, "few_shards", "coded volumes have missing shards") \
     X(DEGRADED, "degraded", "under-replicated volumes accept writes") \
     X(DISK_FULL, "disk_full", "a disk is full") \
     X(READ_ONLY, "read_only", "a volume accepts no writes") \
@@ -49,6 +50,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SECURITY, "security", "the security settings have a weakness") \
     X(PLACEMENT, "placement", "a replica is misplaced") \
     X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet") \
+    X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume") \
     X(QUOTA, "quota", "a collection has reached its quota") \
     X(EXPIRY, "expiry", "expired volumes cannot be deleted") \
     X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue") \

@@ -45,7 +45,7 @@ static void count_partial(struct heartbeat_report *r, bool keep)
  * every master obeys at once, whereas SeaweedFS's masters check sizes only about every ten seconds. */
 static bool is_full(const struct volume_info *v, uint64_t limit_bytes)
 {
-    return limit_bytes != 0 && v->dat_bytes >= limit_bytes;
+    return limit_bytes != 0 && v->logical_bytes >= limit_bytes;
 }
 
 static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct heartbeat_report *r, const struct volume_info *v)
@@ -53,7 +53,8 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct hear
     bool full = is_full(v, r->limit_bytes);
     master_pb__volume_information_message__init(m);
     m->id = v->id;
-    m->size = v->dat_bytes;
+    m->size = v->logical_bytes;
+    m->coded_size = v->shard_set != 0 ? v->dat_bytes : 0;
     m->collection = pb_text(v->collection);
     m->file_count = v->file_count;
     m->delete_count = v->delete_count;
@@ -376,13 +377,13 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
             fill_short(went.pointers[n_went++], now, b);
             i++;
         } else if (b == NULL || a->id < b->id) {
-            if (a->no_write != 0 || is_full(a, limit))
+            if (a->no_write != 0 || is_full(a, limit) || a->shard_set != 0)
                 goto out; /* the master would assume that it is writable */
             fill_short(came.pointers[n_came++], now, a);
             j++;
         } else {
             if (a->no_write != b->no_write || a->location_index != b->location_index || strcmp(a->collection, b->collection) != 0 ||
-                store_fill_step(limit, a->dat_bytes) != store_fill_step(limit, b->dat_bytes))
+                a->shard_set != b->shard_set || store_fill_step(limit, a->logical_bytes) != store_fill_step(limit, b->logical_bytes))
                 goto out;
             i++;
             j++;

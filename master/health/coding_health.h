@@ -1,0 +1,16 @@
+/* What the master reports about erasure coding: findings, status, page and metrics.  Runs on the master's loop. */
+#ifndef DFS_MASTER_HEALTH_CODING_HEALTH_H
+#define DFS_MASTER_HEALTH_CODING_HEALTH_H
+
+#include "master/health/cluster_findings.h"
+
+/* Reports unreadable and degraded coded volumes, misplaced and unknown shards, and the encodes and decodes that are left. */
+void check_coding(const struct cluster_check *e);
+/* Reports the sentence on all coded volumes, if there are any. */
+void coding_say_summary(const struct master_server *m, const struct reporter *s);
+/* Each writes nothing unless this master is the leader and the cluster has used erasure coding. */
+void coding_status_json(const struct master_server *m, struct jsonw *w);
+void coding_status_page(const struct master_server *m, struct text_buffer *out);
+void coding_metrics(const struct master_server *m, struct text_buffer *out);
+
+#endif
