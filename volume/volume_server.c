@@ -464,7 +464,7 @@ static int new_clients(struct vs_loop *l)
     co.max_per_address = UINT32_MAX; /* bounded by their shares in the memory for answers: none waits for another */
     if (rc == 0)
         rc = http_client_new(&co, &l->relays);
-    return rc;
+    return rc != 0 ? rc : vs_read_loop_init(l);
 }
 
 static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
@@ -783,6 +783,7 @@ static void free_ports(struct volume_server *s)
         store_stop(s->store);
     for (uint32_t i = 0; i < s->data.loop_count; i++) {
         struct http_client *clients[] = {s->data.loops[i].client, s->data.loops[i].deletes, s->data.loops[i].relays};
+        shard_reader_stop(s->data.loops[i].shards);
         for (size_t k = 0; k < ARRAY_LEN(clients); k++)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */

@@ -54,6 +54,7 @@ struct vs_loop {
     struct http_client *client;  /* replica writes and undos: others wait for them, they for nobody */
     struct http_client *deletes; /* of chunks, and relayed writes: the other server calls its replicas before it answers */
     struct http_client *relays;  /* proxied reads and chunks: as slow as our clients read */
+    struct shard_reader *shards;
     struct volume_lookup *lookup;
     struct id_source *ids; /* for uploads without an id */
     struct read_op *spare_reads; /* kept for the next requests */

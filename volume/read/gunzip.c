@@ -240,7 +240,7 @@ static int feed(struct gunzip *g)
     if (g->in_buf == NULL && (g->in_buf = malloc(GUNZIP_IN_BYTES)) == NULL)
         return DFS_ENOMEM;
     uint64_t want = all - g->in_pos < GUNZIP_IN_BYTES ? all - g->in_pos : GUNZIP_IN_BYTES;
-    int rc = needle_read_piece(&op->nr, g->in_pos, want, &g->file);
+    int rc = read_stored_piece(op, g->in_pos, want, all, &g->file);
     if (rc != 0)
         return rc;
     if (g->file.is_file) {

@@ -10,6 +10,7 @@
 #include "net/auth/tokens.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
+#include "volume/read/coded_read.h"
 #include "volume/read/image_response.h"
 #include "volume/read/read_op.h"
 #include "volume/sets/sets_read.h"
@@ -37,6 +38,8 @@ static struct read_op *op_new(struct vs_loop *l)
 void read_op_release(struct read_op *op)
 {
     struct vs_loop *l = op->l;
+    if (op->coded != NULL)
+        coded_read_free(op->coded);
     if (op->gz != NULL)
         gunzip_free(op->gz);
     if (op->mf != NULL)
@@ -67,6 +70,8 @@ void read_op_abandon(struct read_op *op)
     }
     if (op->pending && ((op->image != NULL && image_read_stop(op->image)) || (op->mf != NULL && manifest_read_stop(op->mf))))
         op->pending = false;
+    if (op->coded != NULL && coded_read_is_awaited(op->coded)) /* releasing it cancels its reads */
+        op->pending = false;
     if (op->pending) {
         op->orphan = true;
         return;
@@ -85,8 +90,15 @@ void read_op_hold(struct read_op *op)
     http_req_hold(op->r);
 }
 
+int vs_read_loop_init(struct vs_loop *l)
+{
+    return coded_reader_new(l, &l->shards);
+}
+
 void vs_read_loop_release(struct vs_loop *l)
 {
+    shard_reader_free(l->shards);
+    l->shards = NULL;
     while (l->spare_reads != NULL) {
         struct read_op *op = l->spare_reads;
         l->spare_reads = op->next_spare;
@@ -116,10 +128,43 @@ static void start(struct read_op *op)
         finish(op, rc);
 }
 
+static void on_coded(void *arg, int rc)
+{
+    struct read_op *op = arg;
+    read_op_arrived(op, rc, op->after_read != NULL ? op->after_read : finish);
+}
+
+static void load_coded(struct read_op *op)
+{
+    op->lasts = true;
+    int rc = coded_read_load(op->coded, op->wants.range);
+    op->pending = rc == DFS_EAGAIN;
+    if (op->pending)
+        read_op_hold(op);
+    else
+        finish(op, rc);
+}
+
+static void follow_stub(struct read_op *op)
+{
+    if (coded_read_new(op->r, &op->nr, on_coded, op, &op->coded) != 0) {
+        finish(op, DFS_ENOMEM);
+        return;
+    }
+    needle_read_release(&op->nr); /* a long download must not keep a replaced .dat open */
+    op->started = false;
+    load_coded(op);
+}
+
 /* A HEAD reads no data, and a large record is read in pieces. If the response turns out to depend on all the data, the read
  * restarts and loads it. */
 static void restart_with_data(struct read_op *op, uint32_t whole_bytes)
 {
+    if (op->coded != NULL) { /* which is never a manifest */
+        op->nr.meta_only = false;
+        load_coded(op);
+        return;
+    }
     struct fid fid = op->nr.fid;
     bool read_deleted = op->nr.read_deleted;
     needle_read_release(&op->nr);
@@ -303,6 +348,18 @@ static void broken(struct read_op *op, int rc)
         vs_reply_refused(r, 500, rc == DFS_ECORRUPT ? "corrupt" : "io", "cannot read this file: %s", dfs_err_text(rc));
 }
 
+/* A peer may reach holders that this server does not, or may still have the whole record. */
+static void lacks_shards(struct read_op *op)
+{
+    struct http_req *r = op->r;
+    uint32_t volume_id = op->nr.fid.volume_id;
+    server_metrics_event(&op->l->data->metrics, EVENT_GET_INTERNAL);
+    if (proxy_to_replica(op, PROXY_NO_SHARDS))
+        return;
+    read_op_release(op);
+    coded_reply_unavailable(r, volume_id);
+}
+
 /* The number of replicas is not known until the volume is open, so the master is asked. */
 static void loading(struct read_op *op)
 {
@@ -365,7 +422,14 @@ static void finish(struct read_op *op, int rc)
         vs_reply_error(r, 503, "%s", dfs_err_text(rc));
         return;
     default:
-        broken(op, rc);
+        if (rc == DFS_EUNAVAILABLE && op->coded != NULL)
+            lacks_shards(op);
+        else
+            broken(op, rc);
+        return;
+    }
+    if (op->nr.coded && op->coded == NULL) {
+        follow_stub(op);
         return;
     }
     if (op->nr.range.bytes != 0) {

@@ -14,6 +14,7 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "volume/read/answer_share.h"
+#include "volume/read/coded_read.h"
 #include "volume/read/relay.h"
 #include "volume/sets/sets_read.h"
 
@@ -93,6 +94,9 @@ static void reply_for(struct proxy *p)
             vs_reply_refused(p->r, 503, "unavailable", "this file cannot be read here, and a peer replica is unavailable");
         else
             vs_reply_refused(p->r, 500, "corrupt", "this file is corrupt here and no peer replica responded");
+        return;
+    case PROXY_NO_SHARDS:
+        coded_reply_unavailable(p->r, p->fid.volume_id);
         return;
     case PROXY_LOADING:
         vs_reply_refused(p->r, 503, "loading", "the volume is still loading");

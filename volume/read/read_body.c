@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
+#include "volume/read/coded_read.h"
 
 #define PART_ENCODING_MAX 48u
 
@@ -72,13 +73,18 @@ void read_set_data(struct read_op *op, struct bytes data)
     op->lasts = false;
 }
 
+int read_stored_piece(struct read_op *op, uint64_t off, uint64_t want, uint64_t end, struct http_piece *out)
+{
+    return op->coded != NULL ? coded_read_piece(op->coded, off, want, end, out) : needle_read_piece(&op->nr, off, want, out);
+}
+
 static int read_fetch_needle(struct read_op *op, uint64_t off, uint64_t want, struct http_piece *out)
 {
     if (op->nr.in_memory) {
         *out = (struct http_piece){.mem = bytes_of(op->nr.data.p + off, want)};
         return 0;
     }
-    int rc = needle_read_piece(&op->nr, off, want, out);
+    int rc = read_stored_piece(op, off, want, off + want, out);
     op->pending = rc == DFS_EAGAIN;
     if (rc == DFS_ECORRUPT)
         server_metrics_event(&op->l->data->metrics, EVENT_CRC);

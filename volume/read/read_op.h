@@ -14,6 +14,7 @@
 /* Text up to this is inflated on the loop, into vs_loop.text. */
 #define READ_TEXT_BYTES (64u * 1024u)
 
+struct coded_read;
 struct gunzip;
 struct manifest_read;
 struct image_read;
@@ -66,6 +67,7 @@ struct read_op {
     char part_head[RAND_TEXT_BYTES + 512];
     char *copy;              /* of small data that outlives the step */
     bool lasts;              /* the data does so by itself: the read waited, and has it in memory of its own */
+    struct coded_read *coded; /* the record is in shards: coded_read.h */
     struct gunzip *gz;
     struct manifest_read *mf;
     struct image_read *image; /* the request asked for another size: image_response.h */
@@ -121,6 +123,8 @@ void read_unverified_response(struct read_op *op);
 void read_stored(struct read_op *op);
 /* Body of op->ranges over op->fetch: hands op to a source.  Takes op. */
 void read_body_start(struct read_op *op, uint64_t body_bytes);
+/* The next piece of the stored data at `off`, as needle_read_piece() returns it.  The caller will go on to read up to `end`. */
+int read_stored_piece(struct read_op *op, uint64_t off, uint64_t want, uint64_t end, struct http_piece *out);
 /* Bytes of a multipart/byteranges body.  Draws its boundary, which no content can have been made for. */
 uint64_t read_multipart_bytes(struct read_op *op);
 /* Copies an in-memory needle, texts and data, so that it outlives this step of the loop; DFS_ENOMEM. */
@@ -145,7 +149,7 @@ void read_limit_wait(struct http_req *r);
 
 /* proxy.c: the needle is elsewhere, or cannot be had here.  Takes op.  Where no other server has an answer, it is that of
  * `why`; with PROXY_BUSY, read_limit_wait(); with PROXY_IN_DOUBT, read_stale(). */
-enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT };
+enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_NO_SHARDS, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT };
 void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
 /* The same when the volume has other replicas and the request comes from no server that sends it on; else false, and op stays. */
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why);

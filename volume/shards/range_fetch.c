@@ -5,14 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
 #include "volume/shards/holder_request.h"
 
 struct range_fetch {
     struct range_fetch_request q; /* done is NULL after a cancellation */
-    struct shard_fetch io;
-    struct http_call *call; /* NULL with a transport */
+    struct http_call *call;
+    uint8_t *buf;
     uint64_t heard_ms;
     uint64_t received_bytes;
     uint64_t call_offset; /* in the range, where the present call began */
@@ -24,7 +23,7 @@ static int call_holder(struct range_fetch *f);
 static void finish(struct range_fetch *f, int rc)
 {
     struct range_fetch_request q = f->q;
-    uint8_t *data = f->io.buf;
+    uint8_t *data = f->buf;
 
     free(f);
     if (rc != 0 || q.done == NULL) {
@@ -34,8 +33,6 @@ static void finish(struct range_fetch *f, int rc)
     if (q.done != NULL)
         q.done(q.arg, q.range.shard, rc, data);
 }
-
-/* ---- from a holder ---- */
 
 static uint64_t missing_bytes(const struct range_fetch *f)
 {
@@ -51,7 +48,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     f->refusal = holder_status_error(head->status);
     if (f->refusal == 0 && (!head->has_length || head->content_length != missing_bytes(f)))
         f->refusal = DFS_EPROTO;
-    if (f->refusal == 0 && f->io.buf == NULL && (f->io.buf = malloc(f->q.range.bytes)) == NULL)
+    if (f->refusal == 0 && f->buf == NULL && (f->buf = malloc(f->q.range.bytes)) == NULL)
         f->refusal = DFS_ENOMEM;
 }
 
@@ -62,7 +59,7 @@ static size_t offer_room(void *arg, void **p)
 
     if (f->refusal != 0)
         return 0;
-    *p = f->io.buf + f->received_bytes;
+    *p = f->buf + f->received_bytes;
     return missing_bytes(f);
 }
 
@@ -75,7 +72,7 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
         return 0;
     if (in.n > missing_bytes(f))
         return DFS_EPROTO;
-    uint8_t *at = f->io.buf + f->received_bytes;
+    uint8_t *at = f->buf + f->received_bytes;
     if ((const void *)in.p != at)
         memcpy(at, in.p, in.n);
     f->received_bytes += in.n;
@@ -121,23 +118,6 @@ static int call_holder(struct range_fetch *f)
     return request.addr != NULL && http_call_start(q->http, &request, &f->call) == 0 ? 0 : DFS_EUNAVAILABLE;
 }
 
-/* ---- through a transport ---- */
-
-static void on_transport_done(struct shard_fetch *io, int rc)
-{
-    finish(CONTAINER_OF(io, struct range_fetch, io), rc);
-}
-
-static int call_transport(struct range_fetch *f)
-{
-    const struct range_fetch_request *q = &f->q;
-
-    f->io = (struct shard_fetch){.loop = q->loop, .range = q->range, .buf = malloc(q->range.bytes), .done = on_transport_done};
-    return f->io.buf != NULL ? q->layout->transport->start(q->layout, &f->io) : DFS_ENOMEM;
-}
-
-/* ---- the interface ---- */
-
 int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **out)
 {
     struct range_fetch *f = malloc(sizeof *f);
@@ -145,9 +125,8 @@ int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **
     if (f == NULL)
         return DFS_ENOMEM;
     *f = (struct range_fetch){.q = *q, .heard_ms = loop_now_ms(q->loop)};
-    int rc = q->layout->transport != NULL ? call_transport(f) : call_holder(f);
+    int rc = call_holder(f);
     if (rc != 0) {
-        free(f->io.buf);
         free(f);
         return rc;
     }
@@ -163,6 +142,5 @@ uint64_t range_fetch_heard_ms(const struct range_fetch *f)
 void range_fetch_cancel(struct range_fetch *f)
 {
     f->q.done = NULL;
-    if (f->call != NULL)
-        http_call_cancel(f->call);
+    http_call_cancel(f->call);
 }

@@ -1,4 +1,4 @@
-/* Fetches one range of one shard, from its holder or through the layout's transport. Internal. Loop thread. */
+/* Fetches one range of one shard from its holder. Internal. Loop thread. */
 #ifndef DFS_VOLUME_SHARDS_RANGE_FETCH_H
 #define DFS_VOLUME_SHARDS_RANGE_FETCH_H
 

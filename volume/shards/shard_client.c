@@ -15,11 +15,11 @@
 #define STALL_MS             30000u
 #define RECONSTRUCTION_BYTES (32u << 20)
 /* shard_client_read() fetches this many pieces at once. */
-#define READ_PIECE_BYTES (1u << 20)
-#define READ_PIECES      4u
+#define READ_PIECE_BYTES     (1u << 20)
+#define READ_PIECES          4u
 /* A commit reads the whole file back. This allows for a busy disk. */
-#define COMMIT_BASE_MS      60000u
-#define COMMIT_BYTES_PER_MS 1000u
+#define COMMIT_BASE_MS       60000u
+#define COMMIT_BYTES_PER_MS  1000u
 
 struct shard_client {
     struct cluster_key *cluster_key;
@@ -128,7 +128,7 @@ static int start_request(struct running_call *x)
     struct bytes body = bytes_of(call->buf, call->bytes);
     struct http_call_request q = {.headers = bytes_str(cluster_key_line(c->cluster_key, key)), .ops = &ops, .arg = x};
 
-    CHECK(call->shard < SHARD_LAYOUT_MAX && layout->transport == NULL);
+    CHECK(call->shard < SHARD_LAYOUT_MAX);
     q.addr = layout->holders[call->shard];
     if (q.addr == NULL)
         return DFS_EUNAVAILABLE;
@@ -260,7 +260,8 @@ int shard_client_read(struct shard_client *c, const struct shard_layout *layout,
         uint32_t count = 0;
         for (; count < READ_PIECES && at < range.bytes; count++) {
             uint64_t n = min_u64(READ_PIECE_BYTES, range.bytes - at);
-            calls[count] = (struct shard_call){SHARD_CALL_READ, range.shard, range.offset + at, n, (char *)buf + at, flags, NULL, 0};
+            calls[count] =
+                (struct shard_call){SHARD_CALL_READ, range.shard, range.offset + at, n, (char *)buf + at, flags, NULL, 0};
             at += n;
         }
         rc = shard_client_run(c, layout, calls, count);
@@ -305,7 +306,6 @@ void shard_client_free(struct shard_client *c)
         return;
     shard_client_stop(c);
     if (c->loop != NULL) {
-        loop_run_posted(c->loop); /* the ends of a transport's fetches */
         shard_reader_free(c->reader);
         loop_free(c->loop);
     }

@@ -99,7 +99,8 @@ static int find_catalog(void *arg, uint64_t set_id, struct catalog_extent *out)
         rc = shard_content_manifest(c->client, &layout, &m);
     if (rc != 0)
         return engine_error(rc);
-    *out = (struct catalog_extent){.volume_id = m.volume_id, .offset = m.geometry.records_bytes, .stub_count = m.geometry.stub_count};
+    *out =
+        (struct catalog_extent){.volume_id = m.volume_id, .offset = m.geometry.records_bytes, .stub_count = m.geometry.stub_count};
     shard_manifest_release(&m);
     return 0;
 }

@@ -4,12 +4,10 @@
 #include "needle/err.h"
 #include "volume/sets/shard_sets.h"
 
-_Static_assert(SET_SHARDS_MAX <= SHARD_LAYOUT_MAX, "a layout has room for every holder");
-
 void shard_layout_of(const struct shard_set_info *set, struct shard_layout *out)
 {
     *out = (struct shard_layout){.id = set->id, .k = set->data_shards, .m = set->parity_shards, .shard_bytes = set->shard_bytes};
-    for (uint32_t i = 0; i < out->k + out->m && i < SET_SHARDS_MAX; i++)
+    for (uint32_t i = 0; i < out->k + out->m && i < SHARD_LAYOUT_MAX; i++)
         if (set->holders[i].peer != NULL)
             out->holders[i] = &set->holders[i].peer->at.addr;
 }

@@ -11,9 +11,9 @@
 #include "volume/http/server_metrics.h"
 #include "volume/shards/shard_layout.h"
 
-#define SHARD_READ_MAX (8u << 20)
+#define SHARD_READ_MAX (4u << 20)
 /* In place of a shard's index: the offset refers to the content, and the range may cover several data shards. */
-#define SHARD_CONTENT UINT32_MAX
+#define SHARD_CONTENT  UINT32_MAX
 
 enum shard_read_flag {
     SHARD_UNVERIFIED = 1,    /* the holders do not verify blocks, because the caller has a checksum of its own */
@@ -37,7 +37,7 @@ struct shard_job;
 int shard_reader_new(const struct shard_reader_options *o, struct shard_reader **out);
 /* Ends all reads with DFS_ECANCELLED, and refuses new ones. Also allowed after the loop has ended. NULL is allowed. */
 void shard_reader_stop(struct shard_reader *s);
-/* After transports have ended their fetches. NULL is allowed. */
+/* Stops it first. NULL is allowed. */
 void shard_reader_free(struct shard_reader *s);
 /* The connections to holders, for requests other than reads. Valid until shard_reader_free(). */
 struct http_client *shard_reader_http(struct shard_reader *s);
@@ -52,7 +52,7 @@ struct shard_read {
     void (*done)(struct shard_read *r, int rc);
 
     /* out, after done() with 0 */
-    uint8_t *data; /* range.bytes; it is malloc'd, and the owner may take it and set this to NULL */
+    uint8_t *data; /* range.bytes, until the next start or the release */
 
     /* private */
     struct shard_job *job;
