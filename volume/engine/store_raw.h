@@ -18,6 +18,10 @@ struct raw_volume {
 };
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out);
 void raw_close(struct raw_volume *r); /* NULL is allowed */
+/* Makes a coded volume appear as an ordinary one, in which each stub is replaced by its record. This applies to the offsets, sizes
+ * and bytes of all later calls but raw_read_stored(). Reads then fail with DFS_EUNAVAILABLE if too few
+ * shards can be reached. Other volumes are unaffected. DFS_ETOOBIG: the offsets would not fit the index. DFS_ECORRUPT. */
+int raw_expand(struct raw_volume *r);
 
 /* Reads bytes of the .dat; *out is valid until the next read. DFS_EINVAL: the range is not inside the file. */
 int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out);

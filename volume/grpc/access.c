@@ -74,6 +74,8 @@ int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, str
     if (rc == 0)
         rc = raw_open(deps_of(c)->store, volume_id, &r);
     if (rc == 0)
+        rc = raw_expand(r);
+    if (rc == 0)
         rc = use(c, r, arg);
     raw_close(r);
     return access_failed(c, volume_id, rc);

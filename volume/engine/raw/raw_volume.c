@@ -6,9 +6,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/raw/arrival_files.h"
+#include "volume/engine/raw/expanded_dat.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 
@@ -19,6 +21,7 @@
 struct reader {
     struct raw_volume shown;
     struct replica_view view;
+    struct expanded_dat *expanded; /* NULL: the files appear as they are stored */
     char *buf;
     size_t cap;
 };
@@ -62,12 +65,44 @@ void raw_close(struct raw_volume *r)
     if (r == NULL)
         return;
     atomic_store(&reader_of(r)->view.volume->raw_read_ms, clock_mono_ms() | 1); /* see PUNCH_PAUSE_AFTER_RAW_MS */
+    expanded_dat_close(reader_of(r)->expanded);
     replica_view_close(&reader_of(r)->view);
     free(reader_of(r)->buf);
     free(reader_of(r));
 }
 
+/* The present end of the .dat, which may have grown since the snapshot. */
+static uint64_t dat_end(const struct reader *d)
+{
+    uint64_t end = atomic_load(&d->view.gen->end);
+
+    return d->expanded != NULL ? expanded_dat_pos(d->expanded, end) : end;
+}
+
+int raw_expand(struct raw_volume *r)
+{
+    struct reader *d = reader_of(r);
+
+    if (d->view.gen->shard_set == 0 || d->expanded != NULL)
+        return 0;
+    int rc = expanded_dat_open(&d->view, &d->expanded);
+    if (rc != 0)
+        return rc;
+    r->info.dat_bytes = expanded_dat_pos(d->expanded, r->info.dat_bytes);
+    return r->info.dat_bytes > idx_addressable_end(r->offset_width) ? DFS_ETOOBIG : 0;
+}
+
 /* ---- records and index entries ---- */
+
+static int read_dat(struct reader *d, void *out, size_t n, uint64_t pos)
+{
+    return d->expanded != NULL ? expanded_dat_read(d->expanded, pos, n, out) : volume_gen_read(d->view.gen, out, n, pos);
+}
+
+static int show_entry(struct reader *d, struct idx_row *row)
+{
+    return d->expanded != NULL ? expanded_dat_entry(d->expanded, row) : 0;
+}
 
 /* An unmount waits for the readers of a volume, so they fail once it is closing. */
 static int prepare_read(struct reader *d, size_t n)
@@ -85,11 +120,11 @@ static int prepare_read(struct reader *d, size_t n)
 int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out)
 {
     struct reader *d = reader_of(r);
-    uint64_t end = atomic_load(&d->view.gen->end);
+    uint64_t end = dat_end(d);
     int rc = pos > end || n > end - pos ? DFS_EINVAL : prepare_read(d, n);
 
     if (rc == 0 && n > 0)
-        rc = volume_gen_read(d->view.gen, d->buf, n, pos);
+        rc = read_dat(d, d->buf, n, pos);
     if (rc == 0)
         *out = bytes_of(d->buf, n);
     return rc;
@@ -116,7 +151,9 @@ int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out)
 
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
 {
-    return replica_view_find(&reader_of(r)->view, key, out);
+    int rc = replica_view_find(&reader_of(r)->view, key, out);
+
+    return rc != 0 ? rc : show_entry(reader_of(r), out);
 }
 
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out)
@@ -133,9 +170,26 @@ void raw_suspect(struct raw_volume *r, uint64_t key)
     volume_suspect(reader_of(r)->view.volume, key);
 }
 
+struct entry_walk {
+    struct reader *reader;
+    int (*fn)(void *arg, const struct idx_row *row);
+    void *arg;
+};
+
+static int pass_entry(void *arg, const struct idx_row *stored)
+{
+    const struct entry_walk *w = arg;
+    struct idx_row row = *stored;
+    int rc = show_entry(w->reader, &row);
+
+    return rc != 0 ? rc : w->fn(w->arg, &row);
+}
+
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg)
 {
-    return replica_view_each_entry(&reader_of(r)->view, from, r->entry_count, fn, arg);
+    struct reader *d = reader_of(r);
+
+    return replica_view_each_entry(&d->view, from, r->entry_count, pass_entry, &(struct entry_walk){d, fn, arg});
 }
 
 struct search {
@@ -169,7 +223,7 @@ int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
         return 0;
     }
     struct search s = {&view->reader, since_ns, replica_view_entry_after(view, since_ns - 1), r->entry_count};
-    int rc = raw_each_entry(r, s.row, search_entry, &s);
+    int rc = replica_view_each_entry(view, s.row, r->entry_count, search_entry, &s);
     *row = rc != FOUND && r->info.compact_revision != 0 && since_ns <= r->info.last_append_ns ? 0 : s.first;
     return rc == FOUND ? 0 : rc;
 }
@@ -183,6 +237,40 @@ static bool is_suffix(const char *text)
     while (text[0] == '.' && isalnum((unsigned char)text[n]))
         n++;
     return n > 1 && n < VOLUME_SUFFIX_MAX && text[n] == '\0';
+}
+
+/* The range may begin and end inside an entry. */
+static int read_expanded_idx(struct reader *d, char *out, size_t n, uint64_t pos)
+{
+    unsigned width = d->shown.offset_width;
+    size_t step = idx_row_bytes(width), lead = pos % step, bytes = (lead + n + step - 1) / step * step;
+    uint8_t *entries = malloc(bytes);
+    int rc = entries != NULL ? disk_read(d->view.idx_fd, entries, bytes, pos - lead, NULL) : DFS_ENOMEM;
+
+    for (size_t at = 0; at < bytes && rc == 0; at += step) {
+        uint8_t encoded[IDX_ROW_BYTES_MAX];
+        struct idx_row row;
+
+        idx_row_decode(width, entries + at, &row);
+        rc = expanded_dat_entry(d->expanded, &row);
+        if (rc == 0 && needle_offset_bytes(row.offset) >= idx_addressable_end(width))
+            rc = DFS_ECORRUPT;
+        if (rc == 0)
+            memcpy(entries + at, encoded, idx_row_encode(width, &row, encoded));
+    }
+    if (rc == 0)
+        memcpy(out, entries + lead, n);
+    free(entries);
+    return rc;
+}
+
+static int read_file(struct reader *d, int fd, size_t n, uint64_t pos)
+{
+    if (fd == d->view.gen->fd)
+        return read_dat(d, d->buf, n, pos);
+    if (fd == d->view.idx_fd && d->expanded != NULL)
+        return read_expanded_idx(d, d->buf, n, pos);
+    return disk_read(fd, d->buf, n, pos, NULL);
 }
 
 static int each_piece(struct reader *d, int fd, uint64_t from, uint64_t to, raw_piece_fn *fn, void *arg)
@@ -200,7 +288,7 @@ static int each_piece(struct reader *d, int fd, uint64_t from, uint64_t to, raw_
 
         rc = prepare_read(d, n);
         if (rc == 0 && n > 0)
-            rc = is_dat ? volume_gen_read(d->view.gen, d->buf, n, pos) : disk_read(fd, d->buf, n, pos, NULL);
+            rc = read_file(d, fd, n, pos);
         if (rc == 0)
             rc = fn(arg, bytes_of(d->buf, n), (uint64_t)st.st_mtim.tv_sec * 1000000000 + (uint64_t)st.st_mtim.tv_nsec);
         pos += n;
@@ -221,12 +309,26 @@ struct fingerprints {
     uint8_t of_entry[FINGERPRINTS_AT_ONCE][RAW_FINGERPRINT_BYTES];
 };
 
+/* A stub has all that a fingerprint needs, so the shards are not read. */
+static int read_for_fingerprint(struct raw_volume *r, struct idx_row row, struct needle *out)
+{
+    const struct volume_gen *g = reader_of(r)->view.gen;
+    struct stub stub;
+
+    if (!volume_gen_has_stub(g, row.offset))
+        return show_entry(reader_of(r), &row) != 0 ? DFS_ECORRUPT : raw_read_meta(r, needle_offset_bytes(row.offset), out);
+    int rc = volume_gen_read_stub(g, &row, false, &stub);
+    if (rc == 0)
+        *out = stub_needle(&stub);
+    return rc;
+}
+
 static int add_fingerprint(void *arg, const struct idx_row *row)
 {
     struct fingerprints *m = arg;
     struct needle n;
 
-    if (idx_row_deletes(row) || raw_read_meta(m->volume, needle_offset_bytes(row->offset), &n) != 0)
+    if (idx_row_deletes(row) || read_for_fingerprint(m->volume, *row, &n) != 0)
         n = (struct needle){0};
     raw_fingerprint(&n, m->of_entry[m->count++]);
     return 0;

@@ -5,6 +5,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 
@@ -69,6 +70,22 @@ struct key_reader {
     void *arg;
 };
 
+/* A stub lacks the name and the type, which are at the end of its record in the shards. */
+static int add_texts_from_shards(const struct key_reader *r, const struct idx_row *row, struct needle *n)
+{
+    uint64_t at = needle_trail_offset(NEEDLE_V3, n->body_bytes, n->data_bytes);
+    size_t bytes = (size_t)min_u64(needle_record_bytes(NEEDLE_V3, n->body_bytes) - at, NEEDLE_TRAILER_MAX);
+    uint8_t head[NEEDLE_HEADER_BYTES + 4];
+
+    if ((n->flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME)) == 0)
+        return 0;
+    int rc = volume_gen_read_record(r->gen, row, at, bytes, r->trailer);
+    if (rc != 0)
+        return rc;
+    size_t head_bytes = needle_encode_head(NEEDLE_V3, n, head);
+    return needle_decode_split(NEEDLE_V3, bytes_of(head, head_bytes), bytes_of(r->trailer, bytes), n) != 0 ? DFS_ECORRUPT : 0;
+}
+
 static int visit_key(struct file_listing *l, const struct key_reader *r)
 {
     uint8_t version = r->gen->version;
@@ -81,14 +98,18 @@ static int visit_key(struct file_listing *l, const struct key_reader *r)
     if (rc != 0 || value.deleted)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     l->disk_bytes += min_u64(needle_record_bytes(version, value.size), RECORD_READ_BYTES);
-    if (volume_gen_read_needle(r->gen, &(struct idx_row){l->next_key, value.offset, value.size}, r->trailer, &n) != 0)
+    struct idx_row row = {l->next_key, value.offset, value.size};
+    if (volume_gen_read_needle(r->gen, &row, r->trailer, &n) != 0)
         return DFS_ECORRUPT;
     uint64_t written_ns = version == NEEDLE_V3 ? n.append_at_ns : n.last_modified_s * SECOND_NS;
     bool is_filler = needle_is_filler(&(struct needle_header){n.cookie, n.key, n.body_bytes});
-    if (!is_filler && !needle_expired(version, &n, clock_wall_s()) && written_ns >= l->since_ns &&
-        (l->until_ns == 0 || written_ns < l->until_ns))
+    if (is_filler || needle_expired(version, &n, clock_wall_s()) || written_ns < l->since_ns ||
+        (l->until_ns != 0 && written_ns >= l->until_ns))
+        return 0;
+    rc = volume_gen_has_stub(r->gen, row.offset) ? add_texts_from_shards(r, &row, &n) : 0;
+    if (rc == 0)
         r->fn(r->arg, &n, written_ns);
-    return 0;
+    return rc;
 }
 
 static int visit_keys(struct file_listing *l, struct volume *v, const struct key_reader *r, uint32_t limit)
