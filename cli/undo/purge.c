@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/undo/purge_shards.h"
 #include "cli/undo/trash_client.h"
 #include "cli/undo/undo.h"
 #include "needle/check.h"
@@ -26,21 +27,40 @@ static bool is_complete_or_dropped(struct trash_client *a, struct holdings volum
     return !wanted;
 }
 
-/* files: NULL for all.  The holdings of one server are adjacent. */
+static bool purge_on(struct trash_client *a, const struct holding *h, const struct version_list *files, struct shard_set_ids fresh)
+{
+    DfsPb__TrashRequest q = {.fresh_shard_sets = fresh.v, .n_fresh_shard_sets = fresh.count};
+
+    if (h->legacy)
+        TRASH_FAIL(a, "%s cannot purge: it runs another program; vacuum volume %u there", h->server->url, h->volume_id);
+    else if (!a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Purge", q, files, NULL, NULL) != 0)
+        TRASH_FAIL(a, "not purged on %s", a->why);
+    else
+        return true;
+    return false;
+}
+
+static const struct holding *holding_on(struct holdings volume, const struct trash_server *server)
+{
+    HOLDINGS_EACH(h, volume)
+        if (h->server == server)
+            return h;
+    return NULL;
+}
+
+/* files: NULL for all.  While a volume was encoded again, any server may have received shards or a replica of it. */
 static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
+    struct shard_renewal shards;
     bool done = true;
 
-    HOLDINGS_EACH(h, volume) {
-        if (h != volume.first && h[-1].server == h->server)
-            continue;
-        if (h->legacy)
-            TRASH_FAIL(a, "%s cannot purge: it runs another program; vacuum volume %u there", h->server->url, h->volume_id);
-        else if (!a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Purge", (DfsPb__TrashRequest){0}, files, NULL, NULL) != 0)
-            TRASH_FAIL(a, "not purged on %s", a->why);
-        else
-            continue;
-        done = false;
+    if (!purge_renew_shards(a, volume.first->volume_id, &shards))
+        return false;
+    for (const struct trash_server *s = a->servers; s != NULL; s = s->next) {
+        const struct holding *h = holding_on(volume, s), none = {.server = s, .volume_id = volume.first->volume_id};
+
+        if (h != NULL || (shards.had_shards && s->has_trash))
+            done &= purge_on(a, h != NULL ? h : &none, files, shards.fresh);
     }
     return done;
 }

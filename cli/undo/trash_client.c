@@ -279,6 +279,7 @@ static int query_server(void *arg, const MasterPb__DataNodeInfo *node)
                                           .response_type = &dfs_pb__trash_volume__descriptor,
                                           .silence_ms = a->o->timeout_ms},
                   take_volume, a);
+    s->has_trash = rc == 0;
     if (rc == DFS_EUNSUPPORTED)
         rc = take_legacy(a, node);
     if (rc != 0)

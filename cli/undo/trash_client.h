@@ -13,6 +13,7 @@
 struct trash_server {
     char url[ADDR_TEXT_MAX];
     struct addr addr;
+    bool has_trash; /* it has responded, and runs a program that has one */
     struct trash_server *next;
 };
 
@@ -46,12 +47,12 @@ struct trash_client {
     struct fids named; /* on the command line */
     int status;        /* the exit status */
     char why[ADDR_TEXT_MAX + GRPC_WHY_MAX + 2]; /* of the last call that failed */
+    struct sync_client *client;
+    struct found_master master;
+    struct trash_server *servers; /* the online ones */
 
     /* private */
     struct grpc_caller *caller;
-    struct sync_client *client;
-    struct found_master master;
-    struct trash_server *servers;
     struct holding *v;
     size_t count, cap;
 };

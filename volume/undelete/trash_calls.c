@@ -10,6 +10,7 @@
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
 #include "volume/base/collection_limits.h"
+#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
@@ -24,6 +25,9 @@
 /* A comparison by a peer blocks a vacuum briefly. */
 #define VACUUM_TRIES 40
 #define VACUUM_PAUSE_MS 500u
+/* A holder learns of a retirement a little later than the caller of a purge. */
+#define RETIREMENT_TRIES    150
+#define RETIREMENT_PAUSE_MS 200u
 
 static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows))
 {
@@ -80,6 +84,23 @@ static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_nam
     return send_kept(c, &v);
 }
 
+static int send_all_shards(struct rpc *c)
+{
+    struct shard_file_info *shards = NULL;
+    uint32_t count = 0;
+    int rc = store_shards_list(deps_of(c)->store, SHARD_ANY_DIR, &shards, &count);
+
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        struct trash_volume v = {.id = shards[i].volume_id};
+
+        store_shard_collection(deps_of(c)->store, shards[i].place, v.collection);
+        if (v.id != 0 && shards[i].state != SHARD_FILE_FOREIGN)
+            rc = send_kept(c, &v);
+    }
+    free(shards);
+    return rc;
+}
+
 static int send_all_unserved(struct rpc *c)
 {
     struct quarantined *quarantined = NULL;
@@ -95,6 +116,8 @@ static int send_all_unserved(struct rpc *c)
         rc = send_unserved(c, taken[i].id, taken[i].name);
     free(quarantined);
     free(taken);
+    if (rc == 0)
+        rc = send_all_shards(c);
     return rc == 0 ? trash_each_volume(deps_of(c)->store, send_kept, c) : rc;
 }
 
@@ -268,6 +291,37 @@ static int vacuum(struct rpc *c, uint32_t volume_id)
     return rc == 0 ? 0 : rpc_fail(c, rc, "cannot vacuum volume %u: %s", volume_id, out.why[0] != '\0' ? out.why : dfs_err_text(rc));
 }
 
+static bool is_fresh(const DfsPb__TrashRequest *q, uint64_t shard_set)
+{
+    for (size_t i = 0; i < q->n_fresh_shard_sets; i++)
+        if (q->fresh_shard_sets[i] == shard_set)
+            return true;
+    return false;
+}
+
+/* DFS_EEXIST: a shard that may hold purged bytes is in place, or the directories have not been listed yet. */
+static int check_shards_are_fresh(struct store *store, const DfsPb__TrashRequest *q)
+{
+    struct shard_file_info *shards = NULL;
+    uint32_t count = 0;
+    int rc = store_shards_loaded(store) ? store_shards_list(store, SHARD_ANY_DIR, &shards, &count) : DFS_EEXIST;
+
+    for (uint32_t i = 0; i < count && rc == 0; i++)
+        if (shards[i].volume_id == q->volume_id && shards[i].state != SHARD_FILE_FOREIGN && !is_fresh(q, shards[i].place.set_id))
+            rc = DFS_EEXIST;
+    free(shards);
+    return rc;
+}
+
+static int await_retirement(struct rpc *c, const DfsPb__TrashRequest *q)
+{
+    int rc = DFS_EEXIST;
+
+    for (int i = 0; i < RETIREMENT_TRIES && rc == DFS_EEXIST && (i == 0 || rpc_sleep(c, RETIREMENT_PAUSE_MS) == 0); i++)
+        rc = check_shards_are_fresh(deps_of(c)->store, q);
+    return rc == DFS_EEXIST ? rpc_fail(c, DFS_EBUSY, "volume %u still has earlier shards here: purge again", q->volume_id) : rc;
+}
+
 /* A replica that is not complete may still have the file as live, or be about to fetch it. */
 static int purge_served(struct rpc *c, uint32_t volume_id)
 {
@@ -277,7 +331,12 @@ static int purge_served(struct rpc *c, uint32_t volume_id)
     if (!store_volume_info(deps_of(c)->store, volume_id, &info))
         return store_has_unserved(deps_of(c)->store, volume_id) ? rpc_fail(c, DFS_EBUSY, "volume %u is not mounted", volume_id) : 0;
     int rc = access_whole(c, volume_id, &generation);
-    return rc == 0 ? vacuum(c, volume_id) : rc;
+    if (rc != 0 || info.shard_set == 0)
+        return rc != 0 ? rc : vacuum(c, volume_id);
+    /* The conversion to a fresh shard set has done what a vacuum does. */
+    if (is_fresh(c->request, info.shard_set))
+        return 0;
+    return rpc_fail(c, DFS_EBUSY, "volume %u is erasure coded, and has not been encoded again: purge again", volume_id);
 }
 
 static int purge_quarantined(struct store *store, uint32_t volume_id)
@@ -297,6 +356,8 @@ static int purge(struct rpc *c, const DfsPb__TrashRequest *q, struct version_lis
 {
     int rc = purge_served(c, q->volume_id);
 
+    if (rc == 0)
+        rc = await_retirement(c, q);
     if (rc == 0)
         rc = purge_quarantined(deps_of(c)->store, q->volume_id);
     if (rc == 0)

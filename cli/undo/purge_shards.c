@@ -1,0 +1,129 @@
+/* Has the leader replace the shard sets of a volume, and follows its progress. */
+#include "cli/undo/purge_shards.h"
+
+#include <stdio.h>
+
+#include "cli/admin/admin_call.h"
+#include "needle/erasure/manifest.h"
+#include "net/sys/clock.h"
+
+#define POLL_MS      250u
+/* The wait ends if the leader reports the same for this long. */
+#define UNCHANGED_MS (10u * 60 * 1000)
+
+/* What the leader says about one volume. */
+struct coding {
+    json_t *response; /* NULL if there was none, or if the master knows no erasure coding */
+    struct shard_set_ids sets;
+    uint64_t current; /* 0 = none */
+    bool is_at_rest;  /* it is coded, and nothing is being encoded or converted */
+};
+
+static bool has_text(const json_t *object, const char *key, const char *text)
+{
+    const char *value = json_string_value(json_object_get(object, key));
+
+    return value != NULL && strcmp(value, text) == 0;
+}
+
+static struct coding ask_leader(struct trash_client *a, uint32_t volume_id)
+{
+    char target[64];
+    size_t i;
+    json_t *set;
+
+    (void)snprintf(target, sizeof target, "/ec/status?volume=%u", volume_id);
+    struct coding c = {.response = sync_get_json(a->client, &a->master.addr, target, NULL)};
+    const json_t *volume = json_object_get(c.response, "Volume");
+    c.is_at_rest = has_text(volume, "Stage", "coded");
+    json_array_foreach(json_object_get(volume, "ShardSets"), i, set)
+    {
+        const json_t *text = json_object_get(set, "Id");
+        uint64_t id;
+
+        if (c.sets.count == SHARD_SET_IDS_MAX ||
+            shard_set_id_parse(bytes_of(json_string_value(text), json_string_length(text)), &id) != 0)
+            continue;
+        c.sets.v[c.sets.count++] = id;
+        if (has_text(set, "State", "current"))
+            c.current = id;
+    }
+    return c;
+}
+
+static bool contains(const struct shard_set_ids *ids, uint64_t id)
+{
+    for (size_t i = 0; i < ids->count; i++)
+        if (ids->v[i] == id)
+            return true;
+    return false;
+}
+
+static bool has_none_of(const struct coding *c, const struct shard_set_ids *ids)
+{
+    for (size_t i = 0; i < ids->count; i++)
+        if (contains(&c->sets, ids->v[i]))
+            return false;
+    return c->response != NULL;
+}
+
+static bool request_encoding(struct trash_client *a, uint32_t volume_id)
+{
+    struct admin_target target = admin_target("/ec/encode");
+    struct admin admin;
+
+    if (admin_open(&admin, a->tool, a->o) != 0) {
+        a->status = 1;
+        return false;
+    }
+    admin.is_quiet = true;
+    admin_target_number(&target, "volume", volume_id);
+    json_t *response = admin_post(&admin, &target);
+    bool accepted = response != NULL;
+    if (!accepted)
+        TRASH_FAIL(a, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin.error);
+    json_decref(response);
+    admin_close(&admin);
+    return accepted;
+}
+
+/* The request is repeated, because a new leader does not know of it, and an encoding that was under way does not satisfy it. */
+static bool await_retirement(struct trash_client *a, uint32_t volume_id, struct coding *c)
+{
+    const struct shard_set_ids former = c->sets;
+    uint64_t changed_ms = clock_mono_ms();
+
+    while (!has_none_of(c, &former)) {
+        if (c->is_at_rest && contains(&former, c->current) && !request_encoding(a, volume_id))
+            return false;
+        if (clock_mono_ms() - changed_ms > UNCHANGED_MS) {
+            TRASH_FAIL(a, "volume %u is not purged, because its former shards are still needed: see `dfs ec status`", volume_id);
+            return false;
+        }
+        clock_sleep_ms(POLL_MS);
+        struct coding next = ask_leader(a, volume_id);
+        if (next.response != NULL && !json_equal(next.response, c->response))
+            changed_ms = clock_mono_ms();
+        json_decref(c->response);
+        *c = next;
+    }
+    return true;
+}
+
+bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_renewal *out)
+{
+    struct coding c = ask_leader(a, volume_id);
+    bool done = true;
+
+    *out = (struct shard_renewal){.had_shards = c.sets.count > 0};
+    if (out->had_shards) {
+        printf("Volume %u has shards, and %s encoded again.\n", volume_id, a->o->dry_run ? "would be" : "is being");
+        (void)fflush(stdout);
+    }
+    if (out->had_shards && !a->o->dry_run) {
+        done = await_retirement(a, volume_id, &c);
+        out->fresh = c.sets;
+    }
+    json_decref(c.response);
+    return done;
+}
