@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The routes of a holder, with shard files that this script makes: who may use them, what is stored, and what bad requests get.
 scale: asan tsan
-timers: 5"""
+it waits"""
 import os
 import pathlib
 import random
@@ -34,11 +34,11 @@ def manifest(cluster_id, set_id):
 
 
 class Holder:
-    def __init__(self):
+    def __init__(self, **env):
         self.keys = Keys(o.dfs)
         self.control = pathlib.Path(self.keys.directory, 'disk-fault')
         data = os.path.join(os.path.realpath(self.keys.directory), 'data')
-        env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': data}
+        env |= {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': data}
         self.node = Server(o.dfs, options=[self.keys.option, f'-dir={data}'], env=env)
         self.data = pathlib.Path(data)
         self.node.wait('a volume', lambda: self.node.assign().get('fid'))  # the cluster gets its id with the first one
@@ -124,6 +124,12 @@ def bad_requests_store_nothing(c):
         c.equal('bad ranges', [h.read(1, *r)[0] for r in ((0, 0), (len(DATA), 1), (1, len(DATA)), (2**63 - 1, 2**63 - 1))], [416] * 4)
 
 
+def an_abandoned_file_is_removed(c):
+    with Holder(DFS_TEST_TIMER_FACTOR='20') as h:
+        c.equal('it is begun', h.put(1, 0, b'x'), 204)
+        c.ok('and removed, because the log has no such shard set', eventually(lambda: not h.files()))
+
+
 def a_corrupt_block_fails_only_its_own_range(c):
     with Holder() as h:
         h.store(1)
@@ -150,5 +156,5 @@ def a_disk_that_hangs_blocks_no_request(c):
 
 checks = Checks()
 run_cases(checks, [a_disk_that_hangs_blocks_no_request, a_shard_is_stored_and_read, bad_requests_store_nothing,
-                   a_corrupt_block_fails_only_its_own_range], at_once=2)
+                   an_abandoned_file_is_removed, a_corrupt_block_fails_only_its_own_range], at_once=2)
 checks.done()

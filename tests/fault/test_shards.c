@@ -172,6 +172,17 @@ static void replace_file(const struct rig *r, const char *file, size_t n)
     free(path);
 }
 
+static void overwrite_file(const struct rig *r, const char *file)
+{
+    char *path = tmpdir_path(r->dir, NAME);
+    int fd = -1;
+
+    assert_int_equal(disk_open(path, O_WRONLY, &fd), 0);
+    assert_int_equal(disk_write(fd, file, FILE_BYTES, 0), 0);
+    disk_close(&fd);
+    free(path);
+}
+
 static const char *with_flipped_bit(size_t offset)
 {
     static char file[FILE_BYTES];
@@ -244,6 +255,9 @@ static void test_a_changed_file_is_not_trusted(void **state)
     (void)state;
     new_store(&r);
     assert_int_equal(send_file(&r, good, 0), 0);
+    make_file(other, CLUSTER, SET + 1, 1);
+    overwrite_file(&r, other);
+    assert_int_equal(read_shard(&r), DFS_ECORRUPT);
     replace_file(&r, with_flipped_bit(5), FILE_BYTES);
     assert_int_not_equal(confirm(&r), 0);
     assert_int_not_equal(confirm(&r), 0);

@@ -1,13 +1,49 @@
-/* Creates and stops the holder. */
+/* Creates, maintains and stops the holder. */
 #include "volume/holder/holder.h"
 
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/store_health.h"
 #include "volume/holder/fill.h"
 
 /* A commit has a thread for as long as it reads its shard back. */
 #define WORKERS_MAX 128u
+/* An encoder may hear of a shard set this long before the holder does. */
+#define UNLISTED_MS clock_interval_ms(60000u)
+#define UNFINISHED_AT_ONCE 64u
+
+struct unfinished {
+    struct store *store;
+    struct shard_place place;
+};
+
+static void abandon(void *arg)
+{
+    const struct unfinished *u = arg;
+
+    (void)store_shard_abandon(u->store, u->place);
+}
+
+static void remove_abandoned(struct holder *h, uint32_t dir_index)
+{
+    static const struct disk_job job = {.run = abandon, .arg_bytes = sizeof(struct unfinished)};
+    struct shard_place places[UNFINISHED_AT_ONCE];
+    uint32_t count = store_shards_unfinished(h->deps.store, dir_index, UNLISTED_MS, places, UNFINISHED_AT_ONCE);
+    struct shard_set_info set;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (!sets_find_shard_set(h->deps.sets, places[i].set_id, &set) || set.deleted)
+            (void)store_run_on_disk(h->deps.store, dir_index, &job, &(struct unfinished){h->deps.store, places[i]});
+}
+
+void holder_maintain(struct holder *h)
+{
+    for (uint32_t i = 0; i < store_location_count(h->deps.store); i++)
+        remove_abandoned(h, i);
+    holder_review_key(h);
+}
 
 int holder_new(const struct holder_deps *deps, struct holder **out)
 {

@@ -32,14 +32,15 @@ void holder_stop(struct holder *h);
 /* NULL is allowed. */
 void holder_free(struct holder *h);
 
+/* Removes the files of abandoned encodings, and keeps the saved key current.  Call it every few seconds.  Blocks. */
+void holder_maintain(struct holder *h);
+
 /* Serves a request whose decoded path begins with HOLDER_PATH.  The request's loop. */
 void holder_request(struct holder *h, struct http_req *r, struct bytes path);
 
 /* ---- the issued key (net/http/cluster_key.h), without which a restarted server would need a master to exchange shards ---- */
 /* Saves it in the data directories, now and whenever it changes, and the cluster id before it.  Failures are logged.  Blocks. */
 void holder_keep_key(struct holder *h);
-/* Does that if the server has shards or coded volumes.  Call it every few seconds.  Blocks. */
-void holder_maintain(struct holder *h);
 
 /* ---- scrub ---- */
 /* Repairs what is known to be bad on a disk (store_disk_of()), and scrubs one shard of each directory there if that is due.  With a

@@ -112,7 +112,7 @@ static bool uses_shards(struct store *store)
     return uses;
 }
 
-void holder_maintain(struct holder *h)
+void holder_review_key(struct holder *h)
 {
     if (!keyring_enforced() && (h->keeps_key || uses_shards(h->deps.store)))
         holder_keep_key(h);

@@ -42,5 +42,7 @@ struct holder {
 
 /* ---- issued_key.c ---- */
 void holder_load_key(struct holder *h);
+/* Calls holder_keep_key() if the server has shards or coded volumes, or has had any. */
+void holder_review_key(struct holder *h);
 
 #endif

@@ -153,7 +153,7 @@ void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state,
     shard_dir_changed(f->dir);
 }
 
-/* An open file keeps its space, so one that the trash has evicted is closed at once. */
+/* An open file keeps its space, so it is closed at once if the trash has evicted it, or if the disk is low on space. */
 static bool is_wanted(const struct stored_shard *f)
 {
     uint64_t used_ms = f->used_ms;
@@ -161,7 +161,7 @@ static bool is_wanted(const struct stored_shard *f)
 
     if (!f->lingers || disk_location_is_released(f->dir->loc) || clock_mono_ms() - used_ms >= LINGER_MS)
         return false;
-    return !f->in_trash || disk_fstat(f->fd, &st) != 0 || st.st_nlink > 0;
+    return f->in_trash ? disk_fstat(f->fd, &st) != 0 || st.st_nlink > 0 : !f->dir->loc->low_space;
 }
 
 void shard_dir_sweep(struct shard_dir *d)

@@ -13,6 +13,7 @@
 #include "volume/engine/shards/store_shards.h"
 
 #define SHARD_TEMP_SUFFIX ".tmp"
+#define SHARD_CRC_BYTES 4u
 #define SHARD_PATH_MAX (VOLUME_PATH_MAX + 64)
 
 struct stored_shard {
@@ -25,6 +26,7 @@ struct stored_shard {
     bool has_manifest;
     bool unreadable; /* an error that may pass has kept the footer from being read */
     struct shard_manifest manifest;
+    uint32_t footer_crc;      /* the last four bytes of the file */
     atomic_uint refs;         /* not counting the directory's own */
     _Atomic uint64_t used_ms; /* when it was last asked for or left the table */
 

@@ -182,6 +182,22 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
     return rc;
 }
 
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place *out, uint32_t cap)
+{
+    struct shard_dir *d = shard_dir_at(s, dir_index);
+    const struct shard_intake *in;
+    uint32_t count = 0;
+
+    if (d == NULL)
+        return 0;
+    pthread_mutex_lock(&d->lock);
+    LIST_FOREACH(in, &d->intakes, link)
+        if (count < cap && in->users == 0 && clock_mono_ms() - in->used_ms >= idle_ms)
+            out[count++] = (struct shard_place){in->set_id, in->index, dir_index};
+    pthread_mutex_unlock(&d->lock);
+    return count;
+}
+
 int store_shard_abandon(struct store *s, struct shard_place place)
 {
     struct shard_dir *d = shard_dir_at(s, place.dir_index);

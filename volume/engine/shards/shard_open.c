@@ -44,10 +44,12 @@ static int read_footer(struct stored_shard *f, const char *path)
     rc = disk_read(f->fd, footer, sizeof footer, f->file_bytes - sizeof footer, NULL);
     if (rc == 0)
         rc = shard_manifest_decode_footer(bytes_of(footer, sizeof footer), &m);
-    if (rc == 0)
-        f->manifest = m;
-    f->has_manifest = rc == 0;
-    return rc;
+    if (rc != 0)
+        return rc;
+    f->manifest = m;
+    f->footer_crc = be32_get(footer + sizeof footer - SHARD_CRC_BYTES);
+    f->has_manifest = true;
+    return 0;
 }
 
 /* Returns what is wrong with the file, or NULL.  rc is the result of read_footer(). */

@@ -5,7 +5,6 @@
 #include "net/sys/clock.h"
 #include "volume/engine/shards/shard_dir.h"
 
-#define CRC_BYTES 4u
 #define BLOCKS_AT_ONCE 16u
 
 typedef int read_fn(struct stored_shard *f, void *buf, size_t n, uint64_t pos);
@@ -29,22 +28,31 @@ static int read_waiting(struct stored_shard *f, void *buf, size_t n, uint64_t po
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
+/* Another shard that has been copied over the open file agrees with its own CRCs, and only its footer differs. */
+static int check_identity(struct stored_shard *f, read_fn *read_at)
+{
+    uint8_t crc[SHARD_CRC_BYTES];
+    int rc = read_at(f, crc, sizeof crc, f->file_bytes - sizeof crc);
+
+    return rc == 0 && be32_get(crc) != f->footer_crc ? DFS_ECORRUPT : rc;
+}
+
 static int read_verified(struct stored_shard *f, uint64_t offset, uint8_t *buf, size_t n, read_fn *read_at)
 {
     const struct shard_geometry *g = &f->manifest.geometry;
-    uint8_t crcs[BLOCKS_AT_ONCE * CRC_BYTES];
+    uint8_t crcs[BLOCKS_AT_ONCE * SHARD_CRC_BYTES];
     size_t blocks = n / SHARD_BLOCK_BYTES;
     int rc = read_at(f, buf, n, offset);
 
     CHECK(offset % SHARD_BLOCK_BYTES == 0 && n % SHARD_BLOCK_BYTES == 0 && offset + n <= g->shard_bytes);
     for (size_t i = 0; rc == 0 && i < blocks; i++) {
         if (i % BLOCKS_AT_ONCE == 0)
-            rc = read_at(f, crcs, min_u64(blocks - i, BLOCKS_AT_ONCE) * CRC_BYTES,
+            rc = read_at(f, crcs, min_u64(blocks - i, BLOCKS_AT_ONCE) * SHARD_CRC_BYTES,
                          shard_block_crc_pos(g, f->index, offset / SHARD_BLOCK_BYTES + i));
-        if (rc == 0 && crc32c(0, buf + i * SHARD_BLOCK_BYTES, SHARD_BLOCK_BYTES) != be32_get(crcs + i % BLOCKS_AT_ONCE * CRC_BYTES))
+        if (rc == 0 && crc32c(0, buf + i * SHARD_BLOCK_BYTES, SHARD_BLOCK_BYTES) != be32_get(crcs + i % BLOCKS_AT_ONCE * SHARD_CRC_BYTES))
             rc = DFS_ECORRUPT;
     }
-    return rc;
+    return rc == 0 ? check_identity(f, read_at) : rc;
 }
 
 /* Finds out which blocks have caused an error.  A second try may well succeed, because it does not use the same cached pages. */

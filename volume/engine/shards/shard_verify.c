@@ -11,7 +11,6 @@
 #include "volume/engine/scrub/direct_reader.h"
 #include "volume/engine/shards/shard_dir.h"
 
-#define CRC_BYTES 4u
 #define LOG_EVERY_MS 1000u
 
 /* ---- bad blocks ---- */
@@ -128,7 +127,7 @@ static int check_manifest(struct check *c)
     int rc = 0;
 
     for (unsigned shard = 0; rc == 0 && shard < erasure_code_shards(g->code); shard++)
-        rc = sum_range(c, shard_block_crc_pos(g, shard, 0), shard_block_count(g) * CRC_BYTES, shard == f->index ? c->crcs : NULL,
+        rc = sum_range(c, shard_block_crc_pos(g, shard, 0), shard_block_count(g) * SHARD_CRC_BYTES, shard == f->index ? c->crcs : NULL,
                        &crc, &lost);
     if (rc == 0)
         rc = direct_reader_read(&c->reader, f->file_bytes - SHARD_FOOTER_BYTES, SHARD_FOOTER_BYTES, &footer, &lost);
@@ -164,11 +163,11 @@ int stored_shard_verify(struct stored_shard *f, const char *suffix, struct shard
     int rc = check_begin(&c, f, suffix, pace);
 
     if (rc == 0) {
-        c.crcs = calloc(blocks, CRC_BYTES);
+        c.crcs = calloc(blocks, SHARD_CRC_BYTES);
         rc = c.crcs != NULL ? check_manifest(&c) : DFS_ENOMEM;
     }
     for (uint64_t block = 0; rc == 0 && block < blocks; block++)
-        rc = check_block(&c, block, be32_get(c.crcs + block * CRC_BYTES), &bad);
+        rc = check_block(&c, block, be32_get(c.crcs + block * SHARD_CRC_BYTES), &bad);
     if (direct_reader_has_failed(&c.reader)) {
         stored_shard_set_fault(f, SHARD_FILE_DAMAGED, "has too many unreadable blocks");
         rc = DFS_ECORRUPT;
@@ -256,7 +255,7 @@ static int write_block(struct stored_shard *f, uint64_t block, const void *data)
 int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data)
 {
     uint32_t crc = crc32c(0, data, SHARD_BLOCK_BYTES);
-    uint8_t stored[CRC_BYTES];
+    uint8_t stored[SHARD_CRC_BYTES];
     struct check c;
     bool bad = false;
 

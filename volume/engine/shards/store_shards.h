@@ -82,7 +82,7 @@ struct work_pool *stored_shard_readers(struct stored_shard *f);
  * DFS_ENOTFOUND (also if it is retired), DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE, DFS_ENOMEM.  Blocks. */
 int stored_shard_confirm(struct stored_shard *f);
 
-/* ---- writing: blocks ---- */
+/* ---- writing: blocks, unless noted ---- */
 /* Receives the number of bytes that are about to be read; it may sleep, and cancels the work by returning an error. */
 struct shard_pace {
     int (*spend)(void *arg, uint64_t bytes);
@@ -97,6 +97,8 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
  * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
  * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
 int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
+/* Lists up to `cap` new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place *out, uint32_t cap);
 /* Removes a new file that has not been committed.  DFS_EBUSY: it is in use. */
 int store_shard_abandon(struct store *s, struct shard_place place);
 
