@@ -19,6 +19,7 @@ struct replica_report {
     bool needs_out, put_needs_out;
     bool disk_failed, stalled;
     bool compared;    /* with the other members, in `generation` */
+    uint32_t listing; /* a digest of the shard sets in its server's version of the set */
     uint64_t uses[2]; /* the shard sets of its superblock and its running conversion; 0 = none */
     uint32_t corrupt, repaired;
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
@@ -109,11 +110,19 @@ static inline bool replica_report_uses(const struct replica_report *r, uint64_t 
     return r->uses[0] == shard_set_id || r->uses[1] == shard_set_id;
 }
 
+/* Whether it was made for this very set, and not for one that a lost log has given the same generation. */
+static inline bool replica_report_is_for(const struct replica_report *r, const struct set_record *set)
+{
+    const struct set_coding *c = &set->coding;
+
+    return r->generation == set->generation && r->listing == (uint32_t)(c->ids[0] * c->states[0] + c->ids[1] * c->states[1]);
+}
+
 /* Whether it is a full member that can be coded, and reports no fault in the present generation. */
 static inline bool replica_view_is_healthy(const struct set_view *s, const struct replica_view *c)
 {
     return c->role == ROLE_FULL && c->heard && c->supports_shards && c->replica != NULL && c->reported && !c->restored &&
-           c->report->generation == s->set.generation && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
+           replica_report_is_for(c->report, &s->set) && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
 }
 
 /* Whether it has to leave its directory, and its server has failed to read it. */

@@ -12,6 +12,9 @@
 #include "needle/check.h"
 #include "net/sys/log.h"
 
+#define RESTORE_AGAIN_MS      2000u
+#define RESTORE_DOUBLINGS_MAX 8u
+
 static void consider(uint64_t id, uint64_t after, uint64_t *least)
 {
     if (id > after && (*least == 0 || id < *least))
@@ -144,6 +147,18 @@ static bool awaits_feature(struct controller *k, const struct set_view *s, bool 
     return true;
 }
 
+/* The order is repeated for holders that were offline, at growing intervals, because the shards may be gone for good. */
+static void plan_restores(struct controller *k, struct shard_volume *note, bool needed, bool ordered)
+{
+    if (!needed) {
+        note->restore_ms = note->restores = 0;
+        return;
+    }
+    if (ordered)
+        note->restore_ms = loop_now_ms(k->loop) + (RESTORE_AGAIN_MS << min_u64(note->restores++, RESTORE_DOUBLINGS_MAX));
+    soft_state_defer(k, note->id);
+}
+
 bool shard_review(struct controller *k, const struct set_view *s, struct decision *orders)
 {
     uint64_t id = next_id(k, s, 0), current = set_coding_find(&s->set.coding, SHARD_SET_CURRENT);
@@ -163,14 +178,21 @@ bool shard_review(struct controller *k, const struct set_view *s, struct decisio
                            .now_ms = loop_now_ms(k->loop),
                            .changed_ms = note->changed_ms,
                            .current_decodable = current != 0 && is_sound(k, s, current)};
+    bool restores = false, is_due = c.now_ms >= note->restore_ms;
 
     for (; id != 0; id = next_id(k, s, id)) {
         shard_set_view_get(k, s->set.volume_id, id, &v);
         c.begun = id == note->begun;
-        c.has_sound_member = v.state == SHARD_SET_UNLISTED && has_sound_member(k, s);
+        c.has_sound_member = v.state != SHARD_SET_CURRENT && has_sound_member(k, s);
         if (act(k, &c, note, orders))
             return true;
+        if (!shard_rules_restore(&c))
+            continue;
+        restores = true;
+        if (is_due)
+            updates_add_restore(k, s->set.volume_id, id);
     }
+    plan_restores(k, note, restores, is_due);
     return false;
 }
 

@@ -271,6 +271,14 @@ static void judge_used(const struct shard_case *c, struct shard_decision *d)
     d->replaces_users = !d->recodes && c->has_sound_member;
 }
 
+bool shard_rules_restore(const struct shard_case *c)
+{
+    const struct shard_set_view *v = c->shards;
+
+    return (v->state == SHARD_SET_UNLISTED || v->state == SHARD_SET_OLD) && !(c->volume->set.flags & SET_IS_DELETED) &&
+           is_used(c->volume, v->record.id, ROLE_FULL) && !shard_set_view_is_decodable(v) && !c->has_sound_member;
+}
+
 /* An encoder that was cancelled may still deliver a shard, so the record of its shard set stays for a while. */
 static void judge_deleted(const struct shard_case *c, struct shard_decision *d)
 {

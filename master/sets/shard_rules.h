@@ -34,6 +34,8 @@ struct shard_decision {
 void shard_rules_judge(const struct shard_case *c, struct shard_decision *out);
 /* Whether the holder is to give up its file now. */
 bool shard_rules_remove(const struct shard_case *c, const struct holder_view *h);
+/* Whether the servers are to take the shards back from their retention areas. */
+bool shard_rules_restore(const struct shard_case *c);
 /* Whether the volume's replicas prove that none of them uses the shard set, or the volume is deleted. */
 bool shard_rules_is_unused(const struct set_view *s, uint64_t id);
 /* A healthy in-sync member other than `except` to encode or verify the shard set; 0 if there is none. */

@@ -45,7 +45,8 @@ struct session {
     struct id_list sets, orders, moved; /* to be sent: volume ids, volume ids, locations */
     struct id_list shard_volumes;       /* to be sent: the shard sets of these volumes */
     DfsPb__ShardRemoval *removals;      /* to be sent after them */
-    uint32_t removal_count, removal_cap;
+    DfsPb__ShardRestore *restores;
+    uint32_t removal_count, removal_cap, restore_count, restore_cap;
     LIST_HEAD(, shard_note) shard_notes;
     struct shard_usage shard_usage[DATA_NODE_UUIDS_MAX];
     bool overflowed;                    /* something is missing from those, or from its notes */

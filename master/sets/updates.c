@@ -209,6 +209,7 @@ static int send_update(struct controller *k, struct update *l, const uint32_t *v
     }
     free(l->message.shard_sets);
     free(l->message.shard_removals);
+    free(l->message.shard_restores);
     id_list_release(&l->locations);
     id_list_release(&l->shard_volumes);
     return rc;
@@ -250,8 +251,10 @@ static bool is_member(const struct session *a, const struct set_record *set)
 /* A replica without a set may still join an unmanaged or deleted set, so it is not told that it is not a member. */
 static bool affects(const struct session *a, const struct replica_note *c, const struct set_record *set)
 {
-    if (c != NULL && (c->report.generation >= set->generation || c->report.state == DFS_PB__REPLICA_STATE__REPLICA_DELETED))
+    if (c != NULL && (c->report.generation > set->generation || c->report.state == DFS_PB__REPLICA_STATE__REPLICA_DELETED))
         return false;
+    if (c != NULL && c->report.generation == set->generation)
+        return !(set->flags & SET_IS_DELETED) && !replica_report_is_for(&c->report, set);
     if (is_member(a, set) && !(set->flags & SET_IS_DELETED))
         return true;
     if (c != NULL && (set->flags & SET_WAS_MANAGED) && c->dir < a->location_count &&
@@ -299,6 +302,22 @@ void updates_add_removal(struct session *a, const struct shard_record *r, uint32
     else
         a->overflowed = true;
     updates_wake(a);
+}
+
+void updates_add_restore(struct controller *k, uint32_t volume_id, uint64_t id)
+{
+    DfsPb__ShardRestore m = DFS_PB__SHARD_RESTORE__INIT;
+
+    m.shard_set_id = id;
+    m.volume_id = volume_id;
+    TOPOLOGY_FOREACH_NODE(n, k->topology) {
+        struct session *a = n->session;
+
+        if (!shard_sets_supported(n) || !ARRAY_RESERVE(a->restores, a->restore_cap, a->restore_count + 1)) /* it is repeated */
+            continue;
+        a->restores[a->restore_count++] = m;
+        updates_wake(a);
+    }
 }
 
 void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation)
@@ -376,8 +395,10 @@ void updates_clear(struct session *a)
     id_list_release(&a->moved);
     id_list_release(&a->shard_volumes);
     free(a->removals);
+    free(a->restores);
     a->removals = NULL;
-    a->removal_count = a->removal_cap = 0;
+    a->restores = NULL;
+    a->removal_count = a->removal_cap = a->restore_count = a->restore_cap = 0;
 }
 
 /* ---- the lease ---- */
@@ -465,9 +486,18 @@ static void add_removals(struct session *a, struct update *l)
         *l->message.shard_removals[l->message.n_shard_removals++] = a->removals[--a->removal_count];
 }
 
+static void add_restores(struct session *a, struct update *l)
+{
+    size_t count = min_u64(a->restore_count, UPDATE_SETS_MAX);
+
+    l->message.shard_restores = new_array(l, count, sizeof(DfsPb__ShardRestore));
+    while (!l->failed && l->message.n_shard_restores < count)
+        *l->message.shard_restores[l->message.n_shard_restores++] = a->restores[--a->restore_count];
+}
+
 static uint32_t count_queued(const struct session *a)
 {
-    return a->sets.count + a->shard_volumes.count + a->orders.count + a->removal_count;
+    return a->sets.count + a->shard_volumes.count + a->orders.count + a->removal_count + a->restore_count;
 }
 
 /* Orders follow the sets that they refer to, and the heartbeat response comes last. */
@@ -489,6 +519,7 @@ static int send_next(struct session *a)
     if (a->sets.count + a->shard_volumes.count == 0) {
         add_orders(a, &l);
         add_removals(a, &l);
+        add_restores(a, &l);
     }
     if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);

@@ -18,6 +18,8 @@ void updates_add_shard_volume(struct session *a, uint32_t volume_id);
 void updates_add_shard_set(struct controller *k, const struct shard_record *r);
 /* The order to give up a shard file in that directory. */
 void updates_add_removal(struct session *a, const struct shard_record *r, uint32_t shard, uint32_t dir);
+/* The order to take a shard set back from the retention area, to all servers: the log no longer says who held it. */
+void updates_add_restore(struct controller *k, uint32_t volume_id, uint64_t id);
 /* An order, unless it equals the last one. */
 void updates_add_order(struct replica_note *c, DfsPb__OrderKind kind, uint32_t generation);
 /* That server's current address, to all servers that share a set or a shard set with it. */

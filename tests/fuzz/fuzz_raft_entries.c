@@ -43,6 +43,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(fsm_lock(&state, state.locks[i].name) == &state.locks[i]);
     for (struct set_record set = {0}; fsm_sets_next(&state.sets, set.volume_id, &set);)
         CHECK(set.generation != 0 && set_record_is_valid(&set));
+    for (uint32_t id = 0; (id = fsm_shards_next_volume(&state.shards, id)) != 0;)
+        for (struct shard_record r = {0}; fsm_shards_next(&state.shards, id, r.id, &r);)
+            CHECK(r.generation != 0 && r.volume_id == id && shard_record_is_valid(&r));
     for (uint32_t i = 0; i < state.journals.count; i++)
         CHECK(fsm_journals_find(&state.journals, state.journals.all[i].reg.id) == &state.journals.all[i].reg);
     for (const struct collection_policy *p = state.policies.all; p != NULL && p < state.policies.all + state.policies.count; p++)

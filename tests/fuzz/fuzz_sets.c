@@ -1,9 +1,10 @@
-/* Fuzzes dfs.sets and the replica sets in it. An accepted set survives a round trip through its message. */
+/* Fuzzes dfs.sets and the replica sets and shard sets in it. An accepted set survives a round trip through its message. */
 #include <stdlib.h>
 
 #include "needle/check.h"
 #include "volume/sets/member_locations.h"
 #include "volume/sets/set_file.h"
+#include "volume/sets/shard_table.h"
 
 #define PLACES 64u
 
@@ -38,6 +39,26 @@ static void there_and_back(struct member_locations *all, const struct members *m
     set_list_release(&list);
 }
 
+/* Takes ownership of r. */
+static void shard_set_there_and_back(struct member_locations *all, struct known_shard_set *r)
+{
+    static struct shard_table table;
+    struct set_list list = {0};
+    struct member_location *known[PLACES];
+    struct known_shard_set *again;
+    struct shard_set_info info;
+
+    known_shard_set_list(r, &list);
+    DfsPb__SetUpdate set_update = set_list_news(&list);
+    CHECK(known_shard_set_from_message(set_update.shard_sets[0], known, learn(all, &set_update, known), &again) == 0);
+    shard_table_init(&table);
+    CHECK(known_shard_set_equal(r, again) && shard_table_put(&table, r) == 0 && shard_table_look_up(&table, r->id, &info));
+    shard_table_remove(&table, r);
+    shard_table_release(&table);
+    free(again);
+    set_list_release(&list);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes body = bytes_of(data, size);
@@ -49,12 +70,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     DfsPb__SetFile *kept = (DfsPb__SetFile *)grpc_unpack(&dfs_pb__set_file__descriptor, body);
     if (kept != NULL && kept->update != NULL) {
         size_t count = learn(&all, kept->update, known);
+        struct known_shard_set *r;
         struct members *m;
 
         for (size_t i = 0; i < kept->update->n_sets && members_from_message(kept->update->sets[i], known, count, &m) == 0; i++) {
             there_and_back(&all, m);
             free(m);
         }
+        for (size_t i = 0; i < kept->update->n_shard_sets; i++)
+            if (known_shard_set_from_message(kept->update->shard_sets[i], known, count, &r) == 0)
+                shard_set_there_and_back(&all, r);
     }
     dfs_pb__set_file__free_unpacked(kept, NULL);
     member_locations_release(&all);

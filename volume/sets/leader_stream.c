@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
@@ -55,6 +56,8 @@ static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport 
 static void describe_uses(struct replica_table *t, struct local_replica *c, uint64_t uses[2], DfsPb__ReplicaReport *r)
 {
     r->compared = local_replica_read_uses(t, c) && c->compared;
+    for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++)
+        r->listing += (uint32_t)(c->set->shard_sets[i].id * c->set->shard_sets[i].state);
     r->uses = uses;
     if (c->uses.by_superblock != 0)
         uses[r->n_uses++] = c->uses.by_superblock;
@@ -294,7 +297,9 @@ static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpd
     for (size_t i = 0; i < m->n_orders; i++)
         obey_locked(a->table, m->orders[i]);
     for (size_t i = 0; i < m->n_shard_removals; i++)
-        shard_tasks_obey_locked(a->shard_tasks, m->shard_removals[i]);
+        shard_tasks_remove_locked(a->shard_tasks, m->shard_removals[i]);
+    for (size_t i = 0; i < m->n_shard_restores; i++)
+        shard_tasks_restore_locked(a->shard_tasks, m->shard_restores[i]);
     take_response_locked(a, m);
     pthread_mutex_unlock(&a->table->lock);
 }

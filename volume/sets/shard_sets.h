@@ -50,7 +50,8 @@ DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, ui
  *   VERIFY   its verifier               parity, records and catalog are right; a failure makes the leader drop the shard set
  *   CONVERT  an in-sync replica         the superblock names set.id, or no shard set if that is 0
  *   REBUILD  an incoming holder         the store has the shard
- *   REMOVE   a released holder          (built in) */
+ *   REMOVE   a released holder          (built in)
+ *   RESTORE  told so by the leader      (built in) */
 struct shard_task {
     DfsPb__ShardTaskKind kind;
     uint32_t volume_id;

@@ -32,7 +32,8 @@ struct task_entry {
     uint64_t number; /* the order of arrival */
     DfsPb__ShardTaskState state;
     bool unreported;
-    bool ordered, retain; /* of a removal */
+    bool ordered; /* a removal or a restore, on the present stream */
+    bool retain;  /* of a removal */
     uint32_t failures;
     uint64_t retry_ms, done_bytes, total_bytes;
     char why[SHARD_TASK_WHY_MAX];
@@ -51,6 +52,7 @@ static const struct {
     [KIND(CONVERT)] = {"vs-convert", "convert"},
     [KIND(REBUILD)] = {"vs-rebuild", "rebuild a shard of"},
     [KIND(REMOVE)] = {"vs-shard-remove", "remove a shard of"},
+    [KIND(RESTORE)] = {"vs-shard-undo", "restore the shards of"},
 };
 
 static struct task_entry *next_entry(const struct shard_tasks *h, const struct task_entry *e)
@@ -95,6 +97,8 @@ static bool is_wanted(struct replica_table *t, const struct task_entry *e)
         return c != NULL && needs_conversion(c) && k->id == members_current_shard_set(c->set);
     case KIND(REBUILD):
         return r != NULL && known_shard_set_names(r, k->shard, k->dir_index, ROLE(INCOMING));
+    case KIND(RESTORE):
+        return e->ordered;
     default:
         return e->ordered && r != NULL && known_shard_set_names(r, k->shard, k->dir_index, ROLE(RELEASED));
     }
@@ -152,7 +156,7 @@ static void add_tasks(struct shard_tasks *h)
                 (void)want(h, (struct task_key){KIND(REBUILD), r->volume_id, r->id, at->shard, at->at->dir_index});
 }
 
-void shard_tasks_obey_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order)
+void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order)
 {
     const struct known_shard_set *r = shard_table_find(&h->table->shards, order->shard_set_id);
     if (r == NULL || r->generation != order->generation || order->dir_index == NOT_OURS ||
@@ -165,6 +169,14 @@ void shard_tasks_obey_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *o
     e->retain = order->retain != 0;
 }
 
+void shard_tasks_restore_locked(struct shard_tasks *h, const DfsPb__ShardRestore *order)
+{
+    struct task_key key = {KIND(RESTORE), order->volume_id, order->shard_set_id, 0, 0};
+    struct task_entry *e = key.volume_id != 0 && key.id != 0 ? want(h, key) : NULL;
+    if (e != NULL)
+        e->ordered = true;
+}
+
 /* ---- on a task's thread ---- */
 static int remove_shard(void *arg, struct shard_task *task)
 {
@@ -173,6 +185,12 @@ static int remove_shard(void *arg, struct shard_task *task)
     if (shard_task_is_cancelled(task))
         return DFS_ECANCELLED;
     return store_shard_retire(lane->tasks->table->store, place, lane->retains ? SHARD_TO_TRASH : SHARD_REMOVE);
+}
+
+static int restore_shards(void *arg, struct shard_task *task)
+{
+    int rc = store_shards_restore(arg, task->set.id);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static void run_task(struct work *w)
@@ -215,7 +233,7 @@ static void end_task_locked(struct task_lane *lane, struct task_entry *e)
 {
     struct shard_tasks *h = lane->tasks;
     bool is_busy = lane->rc == DFS_EBUSY || lane->rc == DFS_EAGAIN || lane->rc == DFS_ELOADING;
-    if (lane->cancelled || (lane->rc == 0 && e->key.kind == KIND(REMOVE))) {
+    if (lane->cancelled || (lane->rc == 0 && (e->key.kind == KIND(REMOVE) || e->key.kind == KIND(RESTORE)))) {
         set_state(h, e, STATE(OVER));
     } else if (lane->rc == 0) {
         set_state(h, e, STATE(DONE));
@@ -263,7 +281,7 @@ static void start(struct shard_tasks *h, struct task_entry *e)
         fail(h, e, why);
         return;
     }
-    lane->task = (struct shard_task){.kind = e->key.kind, .volume_id = e->key.volume_id, .shard = e->key.shard, .dir_index = e->key.dir_index};
+    lane->task = (struct shard_task){.kind = e->key.kind, .volume_id = e->key.volume_id, .set.id = e->key.id, .shard = e->key.shard, .dir_index = e->key.dir_index};
     (void)shard_table_look_up(&h->table->shards, e->key.id, &lane->task.set);
     lane->running = e;
     lane->retains = e->retain;
@@ -279,6 +297,8 @@ static bool is_ready(struct shard_tasks *h, const struct task_entry *e)
 {
     const struct known_shard_set *r = shard_table_find(&h->table->shards, e->key.id);
     const struct local_replica *c = replica_table_find(h->table, e->key.volume_id);
+    if (e->key.kind == KIND(RESTORE))
+        return true;
     if (e->key.id != 0 && (r == NULL || r->stream == 0))
         return false;
     if (e->key.kind != KIND(REBUILD) && e->key.kind != KIND(REMOVE))
@@ -415,6 +435,7 @@ void shard_tasks_init(struct shard_tasks *h, struct replica_table *table, struct
         lane->work = (struct work){.loop = control, .run = run_task, .done = done_task};
     }
     shard_tasks_set_worker(h, KIND(REMOVE), remove_shard, &h->lanes[KIND(REMOVE)]);
+    shard_tasks_set_worker(h, KIND(RESTORE), restore_shards, table->store);
     loop_timer_init(&h->retry, control, on_retry, h);
 }
 

@@ -1,12 +1,12 @@
 /* Derives the tasks of erasure coding (shard_sets.h) from the replica table, runs them, and reports their states.  Only removals
- * are ordered by the leader.  Internal to volume/sets; control loop.  The tasks are guarded by the replica table's lock. */
+ * and restores are ordered by the leader.  Internal to volume/sets; control loop.  The tasks are guarded by the replica table's lock. */
 #ifndef DFS_VOLUME_SETS_SHARD_TASKS_H
 #define DFS_VOLUME_SETS_SHARD_TASKS_H
 
 #include "net/cluster/id_table.h"
 #include "volume/sets/replica_table.h"
 
-#define SHARD_TASK_KINDS (DFS_PB__SHARD_TASK_KIND__SHARD_TASK_KIND_REMOVE + 1u)
+#define SHARD_TASK_KINDS (DFS_PB__SHARD_TASK_KIND__SHARD_TASK_KIND_RESTORE + 1u)
 
 struct task_entry;
 
@@ -46,7 +46,9 @@ void shard_tasks_stop(struct shard_tasks *h);
 void shard_tasks_release(struct shard_tasks *h);
 
 /* ---- with the lock ---- */
-void shard_tasks_obey_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order);
+/* These two take an order of the leader. */
+void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order);
+void shard_tasks_restore_locked(struct shard_tasks *h, const DfsPb__ShardRestore *order);
 /* A new stream begins: all tasks are to be reported, and the orders of the last leader are void. */
 void shard_tasks_restart_locked(struct shard_tasks *h);
 /* Describes up to `max` tasks that have changed since they were last reported, and returns how many.  The texts are valid until

@@ -131,7 +131,7 @@ static void send_set(uint32_t generation, const char *full, const char *backfill
         set.in_sync[set.n_in_sync++] = (uint32_t)(*full - 'a');
     for (set.backfilling = members[1]; *backfilling != '\0'; backfilling++)
         set.backfilling[set.n_backfilling++] = (uint32_t)(*backfilling - 'a');
-    DfsPb__SetUpdate m = set_list_news(&(struct set_list){place_list, &set_list, 3, 1, false});
+    DfsPb__SetUpdate m = set_list_news(&(struct set_list){place_list, &set_list, NULL, 3, 1, 0, false});
     DfsPb__SetUpdate *own = dfs_pb__set_update__unpack(NULL, dfs_pb__set_update__pack(&m, packed), packed);
     assert_int_equal(set_updates_submit(&x.set_updates, own, UPDATE_FROM_LEADER, 0), 0);
 }
