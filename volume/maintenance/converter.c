@@ -68,7 +68,7 @@ static int confirm(void *arg)
 static int convert(void *arg, struct shard_task *task)
 {
     struct run r = {.deps = arg, .task = task};
-    struct conversion c = {task->volume_id, task->set.id, keep_pace, fetch, confirm, &r};
+    struct conversion c = {task->volume_id, task->set.id, keep_pace, fetch, confirm, .arg = &r};
     struct vacuum_outcome out = {0};
     struct shard_set_uses uses;
     int rc = store_shard_set_uses(r.deps->store, task->volume_id, &uses);

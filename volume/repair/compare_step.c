@@ -45,6 +45,7 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__ReplicaStat
     if (!store_volume_info(store, volume_id, &info))
         return false;
     out->version = info.version;
+    out->shard_set_id = info.shard_set;
     out->vacuumed = info.compact_revision != 0;
     out->live_bytes = info.file_bytes - min_u64(info.deleted_bytes, info.file_bytes);
     if ((info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0) {

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
+#include "volume/engine/coded/store_coded.h"
 #include "volume/repair/pull.h"
 
 static struct repairer *repairer_of(const struct rpc *c)
@@ -90,6 +91,18 @@ static int read_records(struct visit *v)
     read.buf = malloc(read.room);
     int rc = read.buf == NULL ? DFS_ENOMEM : store_entries_read(v->pair.store, &read, &v->page);
     v->response.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
+    return rc;
+}
+
+static int list_stubs(struct visit *v)
+{
+    struct stub_page page = {v->request->shard_set_id, v->request->offset, malloc(STUB_PAGE_MAX * STUB_BYTES), 0};
+    int rc = page.stubs == NULL ? DFS_ENOMEM : store_list_stubs(v->pair.store, v->pair.id, &page);
+
+    v->response.records = (ProtobufCBinaryData){(size_t)page.count * STUB_BYTES, page.stubs};
+    v->response.next_offset = page.position;
+    v->page.count = 0;
+    v->page.dat_bytes = v->response.records.len;
     return rc;
 }
 
@@ -182,6 +195,11 @@ static int run_fetch(struct rpc *c)
     return serve(c, read_records);
 }
 
+static int run_stubs(struct rpc *c)
+{
+    return serve(c, list_stubs);
+}
+
 static int run_take(struct rpc *c)
 {
     return serve(c, take_versions);
@@ -196,6 +214,7 @@ const struct rpc_method peer_calls[] = {
     {PEER_SERVICE "List", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_list, WIRE_REQUEST_BYTES_MAX},
     {PEER_SERVICE "Find", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_find, WIRE_REQUEST_BYTES_MAX},
     {PEER_SERVICE "Fetch", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_fetch, WIRE_REQUEST_BYTES_MAX},
+    {PEER_SERVICE "Stubs", PERM_SERVER, RPC_LOOKS, RPC_ON_THREAD, PEER_REQUEST, run_stubs, WIRE_REQUEST_BYTES_MAX},
     {PEER_SERVICE "Take", PERM_SERVER, RPC_CHANGES, RPC_ON_THREAD, PEER_REQUEST, run_take, WIRE_REQUEST_BYTES_MAX},
     {0},
 };

@@ -12,6 +12,7 @@
 #include "volume/repair/digest_compare.h"
 #include "volume/repair/merge_walk.h"
 #include "volume/repair/reconcile.h"
+#include "volume/repair/seed.h"
 #include "volume/repair/trash_backfill.h"
 
 static void report(struct pair *p, DfsPb__ReplicaState state, const char *why)
@@ -260,6 +261,16 @@ static int take_over_mark(struct pair *p)
     return store_mark(p->store, p->id, (enum volume_mark)p->theirs.mark, true);
 }
 
+static int seed_and_compare(struct pair *p, bool *equal)
+{
+    int rc = seed_replica(p);
+
+    if (rc == 0)
+        rc = digest_compare_step(p, STEP(LOOK), 0);
+    p->done_bytes = p->mine.live_bytes;
+    return rc == 0 ? digest_compare_at_watermark(p, equal) : rc;
+}
+
 int task_backfill(struct pair *p)
 {
     uint64_t began_ms = clock_mono_ms();
@@ -278,6 +289,8 @@ int task_backfill(struct pair *p)
     rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && !equal)
         rc = reject_another_volume(p);
+    if (rc == 0 && seed_is_worthwhile(p))
+        rc = seed_and_compare(p, &equal);
     if (rc == 0)
         rc = reconcile_replicas(p, equal);
     if (rc == 0)

@@ -228,6 +228,8 @@ static int read_records(struct rpc *c, const DfsPb__TrashRequest *q, struct vers
     int rc = buf == NULL ? DFS_ENOMEM : budget_spend(deps_of(c)->budget, info.location_index, BUDGET_REPAIR, span.n);
     if (rc == 0)
         rc = trash_read(deps_of(c)->store, q->volume_id, &span, buf);
+    if (rc == DFS_EUNAVAILABLE && info.shard_set != 0) /* a backfill must give up the trash, and not wait for the shards */
+        rc = DFS_EIO;
     if (rc == 0)
         rc = send_data(c, buf, span.n);
     free(buf);

@@ -10,8 +10,8 @@
 #include "net/sys/log.h"
 #include "volume/engine/coded/content.h"
 #include "volume/engine/raw/index_check.h"
+#include "volume/engine/replica/digest_state.h"
 
-#define CATALOG_STUBS_AT_ONCE (SHARD_SOURCE_READ_MAX / STUB_BYTES)
 /* A record that begins this close after the previous one is likely to be followed by more. */
 #define NEAR_BYTES (64u << 10)
 
@@ -49,60 +49,95 @@ static int add_entry(struct vacuum *r, uint64_t key, uint64_t pos, uint32_t size
 /* ---- the new table ---- */
 
 /* An expired record is left to the later steps, which drop it if they may. */
-static int take_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded)
+static int replica_has(struct vacuum *r, const struct stub *stub, bool *has)
 {
     struct needle n = stub_needle(stub);
-    uint64_t pos = r->dat_bytes;
+    uint64_t read_before = r->reader.read_bytes;
     struct version_id id;
     struct idx_row live;
     int rc = find_live(r, stub->key, &live);
 
     if (rc == 0)
         rc = version_read(&r->reader, &live, &id);
-    if (rc != 0 || !is_same_version(r, &id, &n) || needle_expired(NEEDLE_V3, &n, clock_wall_s()))
+    *has = rc == 0 && is_same_version(r, &id, &n) && !needle_expired(NEEDLE_V3, &n, clock_wall_s());
+    if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
+    return r->reader.read_bytes != read_before ? vacuum_breathe(r, r->reader.read_bytes - read_before) : 0;
+}
+
+static int put_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded)
+{
+    uint64_t pos = r->dat_bytes;
+    int rc = vacuum_put_bytes(r, encoded, STUB_BYTES);
+
     r->saved_bytes += stub_saved_bytes(stub->body_bytes);
-    rc = vacuum_put_bytes(r, encoded, STUB_BYTES);
+    if (append_time_is_plausible(stub->append_at_ns, clock_wall_ns()))
+        r->newest_stub_ns = max_u64(r->newest_stub_ns, stub->append_at_ns);
     return rc == 0 ? add_entry(r, stub->key, pos, stub->body_bytes) : rc;
 }
 
-static int take_catalog(struct vacuum *r, uint8_t *buf)
-{
-    uint64_t shard_set = r->conversion->shard_set, last_key = 0;
-    struct catalog_extent catalog;
-    int rc = content_locate_catalog(r->volume, shard_set, &catalog);
+/* The stubs that are offered for the new table. */
+struct offer {
+    struct stub_page page;
+    struct catalog_extent catalog; /* unless they come from a peer */
+    uint64_t count, last_key;      /* so far */
+};
 
-    for (uint64_t i = 0; rc == 0 && i < catalog.stub_count; i++) {
-        uint8_t *encoded = buf + i % CATALOG_STUBS_AT_ONCE * STUB_BYTES;
-        uint64_t read_before = r->reader.read_bytes;
+static int read_catalog_page(struct vacuum *r, struct offer *o)
+{
+    struct stub_page *page = &o->page;
+    uint64_t first = page->position;
+
+    page->count = (uint32_t)min_u64(o->catalog.stub_count - first, STUB_PAGE_MAX);
+    page->position = first + page->count < o->catalog.stub_count ? first + page->count : 0;
+    return content_read(r->volume->shared, page->shard_set, o->catalog.offset + first * STUB_BYTES, (size_t)page->count * STUB_BYTES,
+                        page->stubs);
+}
+
+static int take_page(struct vacuum *r, struct offer *o)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < o->page.count && rc == 0; i++) {
+        const uint8_t *encoded = o->page.stubs + i * STUB_BYTES;
+        bool is_wanted = true;
         struct stub stub;
 
-        if (encoded == buf)
-            rc = content_read(r->volume->shared, shard_set, catalog.offset + i * STUB_BYTES,
-                              (size_t)min_u64(catalog.stub_count - i, CATALOG_STUBS_AT_ONCE) * STUB_BYTES, buf);
-        if (rc != 0)
-            return rc;
-        if (stub_decode(encoded, shard_set, &stub) != 0 || (i > 0 && stub.key <= last_key) ||
-            stub.content_offset + stub_record_bytes(&stub) > catalog.offset)
+        if (stub_decode(encoded, o->page.shard_set, &stub) != 0 || (o->count++ > 0 && stub.key <= o->last_key))
             return DFS_ECORRUPT;
-        last_key = stub.key;
-        rc = take_stub(r, &stub, encoded);
-        if (rc == 0 && r->reader.read_bytes != read_before)
-            rc = vacuum_breathe(r, r->reader.read_bytes - read_before);
+        o->last_key = stub.key;
+        if (!vacuum_seeds(r))
+            rc = stub.content_offset + stub_record_bytes(&stub) > o->catalog.offset ? DFS_ECORRUPT : replica_has(r, &stub, &is_wanted);
+        if (rc == 0 && is_wanted)
+            rc = put_stub(r, &stub, encoded);
+    }
+    return rc;
+}
+
+static int take_all(struct vacuum *r, struct offer *o)
+{
+    const struct conversion *c = r->conversion;
+    int rc = c->seed != NULL ? 0 : content_locate_catalog(r->volume, c->shard_set, &o->catalog);
+
+    for (bool more = true; more && rc == 0; more = o->page.position != 0) {
+        rc = c->seed != NULL ? c->seed(c->arg, &o->page) : read_catalog_page(r, o);
+        if (rc == 0)
+            rc = take_page(r, o);
     }
     return rc;
 }
 
 int convert_write_table(struct vacuum *r)
 {
+    struct offer o = {.page.shard_set = r->conversion->shard_set};
     uint8_t head[SUPERBLOCK_CODED_BYTES];
 
-    if (r->conversion->shard_set == 0)
+    if (o.page.shard_set == 0)
         return 0;
-    uint8_t *buf = malloc(SHARD_SOURCE_READ_MAX);
-    int rc = buf != NULL ? take_catalog(r, buf) : DFS_ENOMEM;
+    o.page.stubs = malloc(STUB_PAGE_MAX * STUB_BYTES);
+    int rc = o.page.stubs != NULL ? take_all(r, &o) : DFS_ENOMEM;
 
-    free(buf);
+    free(o.page.stubs);
     if (rc != 0)
         return rc;
     superblock_set_coded(&r->sb, r->conversion->shard_set, r->dat_bytes - stub_table_pos(0));

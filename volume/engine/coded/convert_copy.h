@@ -5,7 +5,8 @@
 
 #include "volume/engine/vacuum/vacuum_run.h"
 
-/* Makes a stub of each live record that the target's catalog has in the same version, and completes the superblock. It comes first. */
+/* Makes a stub of each live record that the target's catalog has in the same version, or stores the stubs of a seed,
+ * and completes the superblock. It comes first. */
 int convert_write_table(struct vacuum *r);
 /* Stores the record of each live stub of the old table that is not in the new one. */
 int convert_expand_stubs(struct vacuum *r);

@@ -52,7 +52,7 @@ int convert_digest_verify(const struct vacuum *r)
 
     if (!kept->summed || kept->inherited_ns != r->inherited_ns)
         return DFS_EBUSY;
-    for (uint32_t i = 0; i < DIGEST_BUCKETS; i++) {
+    for (uint32_t i = 0; i < DIGEST_BUCKETS && !vacuum_seeds(r); i++) {
         if (r->copy_digest[i] + r->expired[i] == kept->buckets[i])
             continue;
         volume_suspect_bucket(r->volume, i);

@@ -131,9 +131,9 @@ void digest_state_hold(struct digest_state *l, uint32_t hold_ms)
     atomic_raise_u64(&l->held_until_ms, clock_mono_ms() + hold_ms);
 }
 
-bool digest_state_blocks_vacuum(const struct digest_state *l)
+bool digest_state_is_being_read(const struct digest_state *l)
 {
-    return digest_state_guard(l).backfilling || atomic_load(&l->views) > 0 || clock_mono_ms() < atomic_load(&l->held_until_ms);
+    return atomic_load(&l->views) > 0 || clock_mono_ms() < atomic_load(&l->held_until_ms);
 }
 
 /* ---- versions ---- */
@@ -208,6 +208,14 @@ void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, ui
     l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     digest_state_adjust(l, digest_bucket_of(key), delta);
     l->entry_count++;
+    l->changes++;
+}
+
+void digest_state_seed(struct digest_state *l, const uint64_t buckets[DIGEST_BUCKETS], uint64_t time_ns)
+{
+    for (uint32_t i = 0; i < DIGEST_BUCKETS; i++)
+        digest_state_adjust(l, i, buckets[i] - l->kept.buckets[i]);
+    l->steps_from_ns = l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     l->changes++;
 }
 

@@ -130,7 +130,7 @@ static void run_start(struct writer_cmd *cmd)
     const unsigned no = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE |
                         VOLUME_DAMAGED | VOLUME_FLUSH_FAILED | VOLUME_READ_FAILED | VOLUME_PROTECTED | VOLUME_MOVING;
 
-    if (c->run->conversion == NULL && superblock_is_coded(&v->sb)) {
+    if ((c->run->conversion == NULL || vacuum_seeds(c->run)) && superblock_is_coded(&v->sb)) {
         c->rc = DFS_EUNSUPPORTED;
         return;
     }
@@ -200,7 +200,7 @@ static void run_hold(struct writer_cmd *cmd)
     struct vacuum_call *c = call_of(cmd);
 
     c->rc = volume_gen_peek(c->volume) == c->run->gen ? look(c->run) : DFS_ECANCELLED;
-    if (c->rc == 0 && digest_state_blocks_vacuum(c->volume->digest_state))
+    if (c->rc == 0 && vacuum_is_blocked(c->run))
         c->rc = DFS_EBUSY;
     if (c->rc == 0)
         append_queue_hold(c->volume);
@@ -250,6 +250,17 @@ static void commit_map(const struct vacuum *r)
         log_warning("the leveldb map of '%s' will be rebuilt at the next start", r->volume->base);
 }
 
+/* A stub may be younger than any record that the replica had. */
+static void note_stub_times(const struct vacuum *r)
+{
+    struct volume *v = r->volume;
+
+    v->last_append_ns = max_u64(v->last_append_ns, r->newest_stub_ns);
+    atomic_store(&v->last_append_seen_ns, v->last_append_ns);
+    if (vacuum_seeds(r))
+        expiry_begin(v, r->idx_bytes);
+}
+
 /* The copy is the volume from here on. */
 static void run_publish(struct writer_cmd *cmd)
 {
@@ -262,6 +273,8 @@ static void run_publish(struct writer_cmd *cmd)
     disk_close(&v->idx_fd);
     volume_index_attach(v, r->idx_fd, r->idx_bytes, r->idx_crc);
     expiry_moved(v, r->idx_bytes);
+    if (r->conversion != NULL)
+        note_stub_times(r);
     vacuum_digest_publish(r);
     r->idx_fd = r->dat_fd = -1;
     /* The rest of it stays what it was, and loops look at that. */
@@ -465,7 +478,7 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
 
     if (rc == 0)
         rc = vacuum_copy_flush(r);
-    if (rc == 0)
+    if (rc == 0 && !vacuum_seeds(r))
         rc = vacuum_copy_verify(r);
     pthread_mutex_lock(&r->volume->lock);
     sb = r->volume->sb;
@@ -530,6 +543,8 @@ static int confirm_and_hold(struct vacuum *r)
         rc = on_writer(r->volume, r, run_hold);
         if (rc != DFS_EBUSY || attempt == HOLD_ATTEMPTS)
             return rc;
+        if (vacuum_is_in_wrong_role(r))
+            return DFS_ESTALE;
         clock_sleep_ms(HOLD_RETRY_MS);
         rc = vacuum_breathe(r, 0);
         if (rc == 0)
@@ -621,7 +636,20 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
 
 /* ---- convert ---- */
 
-/* How much room the copy needs is known only when the table is written. */
+/* How much room the records need is known only when the table is written. */
+static int copy_behind_table(struct vacuum *r, struct vacuum_outcome *out)
+{
+    uint64_t whole_bytes = copy_bytes(r);
+    int rc = check_room(r, whole_bytes - min_u64(whole_bytes, r->saved_bytes), out);
+
+    if (rc == 0)
+        rc = convert_expand_stubs(r);
+    if (rc == 0)
+        rc = vacuum_copy_live(r);
+    return rc == 0 ? vacuum_copy_dead(r) : rc;
+}
+
+/* A seed leaves all entries of the replica to the catching up. */
 static int convert(struct vacuum *r, struct vacuum_outcome *out)
 {
     int rc = vacuum_breathe(r, 0);
@@ -630,17 +658,8 @@ static int convert(struct vacuum *r, struct vacuum_outcome *out)
         rc = vacuum_copy_open(r);
     if (rc == 0)
         rc = convert_write_table(r);
-    if (rc == 0) {
-        uint64_t whole_bytes = copy_bytes(r);
-
-        rc = check_room(r, whole_bytes - min_u64(whole_bytes, r->saved_bytes), out);
-    }
     if (rc == 0)
-        rc = convert_expand_stubs(r);
-    if (rc == 0)
-        rc = vacuum_copy_live(r);
-    if (rc == 0)
-        rc = vacuum_copy_dead(r);
+        rc = vacuum_seeds(r) ? vacuum_copy_flush(r) : copy_behind_table(r, out);
     if (rc == 0)
         rc = convert_digest_begin(r);
     return rc == 0 ? on_writer(r->volume, r, run_ready) : rc;

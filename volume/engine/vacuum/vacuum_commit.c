@@ -111,11 +111,11 @@ static int finish_swap(const struct swap_paths *p, bool again)
     return rc;
 }
 
-static int finish_conversion(const struct swap_paths *p)
+static int finish_conversion(const struct swap_paths *p, bool again)
 {
     int rc = disk_rename(p->new_dat, p->dat);
 
-    if (rc == 0)
+    if (rc == 0 || (again && rc == DFS_ENOTFOUND))
         rc = disk_sync_folder(p->folder);
     return rc == 0 ? finish_swap(p, true) : rc;
 }
@@ -287,6 +287,7 @@ static int check_names(const struct vacuum *r, const struct swap_paths *p)
 
 int vacuum_swap_files(struct vacuum *r, bool *swapped)
 {
+    int (*finish)(const struct swap_paths *, bool) = r->conversion != NULL ? finish_conversion : finish_swap;
     struct swap_paths p;
     int rc;
 
@@ -304,17 +305,17 @@ int vacuum_swap_files(struct vacuum *r, bool *swapped)
         return rc;
     rc = make_marker(&p);
     if (rc == 0)
-        rc = r->conversion != NULL ? finish_conversion(&p) : finish_swap(&p, false);
+        rc = finish(&p, false);
     if (rc == 0) {
         *swapped = true;
         return 0;
     }
     log_error("cannot swap the files of '%s': %s", r->volume->base, strerror(errno));
     /* Was the first name changed?  Its old file is gone then, and the copy is what there is. */
-    *swapped = r->conversion != NULL ? has_name(r->dat_fd, p.dat) : has_name(r->idx_fd, p.idx);
+    *swapped = r->conversion != NULL ? !has_name(r->gen->fd, p.dat) : has_name(r->idx_fd, p.idx);
     if (!*swapped && take_marker_back(&p) != 0)
-        *swapped = r->conversion == NULL; /* a crash would finish it: so do we */
-    if (*swapped && (r->conversion == NULL || disk_sync_folder(p.folder) == 0))
-        (void)finish_swap(&p, true);
+        *swapped = true; /* a crash would finish it: so do we */
+    if (*swapped)
+        (void)finish(&p, true);
     return rc;
 }

@@ -631,7 +631,8 @@ static int copy_tail_row(struct vacuum *r, const struct idx_row *row)
 /* A conversion reads back both the version that the row replaces and the one that it adds. */
 static int convert_tail_row(struct vacuum *r, const struct idx_row *row)
 {
-    int rc = convert_digest_count(r, row->key, -1);
+    bool is_from_repair = row->offset.units8 == 0 || (row->key == 0 && vacuum_seeds(r)); /* only a seed meets entries so old */
+    int rc = is_from_repair ? DFS_EUNSUPPORTED : convert_digest_count(r, row->key, -1);
 
     if (rc == 0)
         rc = copy_tail_row(r, row);

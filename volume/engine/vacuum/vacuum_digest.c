@@ -8,11 +8,24 @@
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
+/* Like a fetched record, a seed is valid only in the generation in which it was begun. */
+bool vacuum_is_in_wrong_role(const struct vacuum *r)
+{
+    struct replica_guard guard = digest_state_guard(r->volume->digest_state);
+
+    return vacuum_seeds(r) ? !guard.backfilling || guard.generation != r->conversion->generation : guard.backfilling;
+}
+
+bool vacuum_is_blocked(const struct vacuum *r)
+{
+    return vacuum_is_in_wrong_role(r) || digest_state_is_being_read(r->volume->digest_state);
+}
+
 int vacuum_digest_start(struct vacuum *r)
 {
     struct digest_state *l = r->volume->digest_state;
 
-    if (digest_state_blocks_vacuum(l))
+    if (vacuum_is_blocked(r))
         return DFS_EBUSY;
     r->reader.gen = r->gen;
     r->inherited_ns = l->kept.inherited_ns;
@@ -31,7 +44,7 @@ int vacuum_digest_save(struct vacuum *r)
     struct digest_state *l = v->digest_state;
     struct digest_successor successor = {.named = true, .idx_bytes = r->idx_bytes, .idx_crc = r->idx_crc};
 
-    if (digest_state_guard(l).backfilling || r->forgot_ns > digest_state_keep_after(l))
+    if (vacuum_is_in_wrong_role(r) || r->forgot_ns > digest_state_keep_after(l))
         return DFS_EBUSY; /* the replica set has changed meanwhile */
     int rc = r->conversion != NULL ? convert_digest_verify(r) : 0;
 
@@ -55,6 +68,8 @@ void vacuum_digest_publish(const struct vacuum *r)
         l->changes++;
         l->steps_from_ns = max_u64(l->steps_from_ns, r->forgot_ns);
     }
+    if (vacuum_seeds(r))
+        digest_state_seed(l, r->copy_digest, r->newest_stub_ns);
     digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that cannot be sent to a peer must not win over its record */
     l->kept.marks = r->marks;
     l->entry_count = vacuum_copy_rows(r);

@@ -74,6 +74,7 @@ struct vacuum {
 
     /* for a conversion */
     const struct conversion *conversion; /* NULL: this is a plain vacuum */
+    uint64_t newest_stub_ns;             /* of the new table */
     uint64_t saved_bytes;                /* by the new table: see struct volume_gen */
     struct volume_gen *copy_gen;         /* these three: coded/convert_digest.h; it borrows dat_fd */
     struct version_reader copy_reader;
@@ -85,13 +86,22 @@ struct vacuum {
     bool hurry; /* writes are held: no pacing, no progress */
 };
 
+static inline bool vacuum_seeds(const struct vacuum *r)
+{
+    return r->conversion != NULL && r->conversion->seed != NULL;
+}
+
 static inline uint64_t vacuum_copy_rows(const struct vacuum *r)
 {
     return r->idx_bytes / idx_row_bytes(r->volume->offset_width);
 }
 
 /* ---- vacuum_digest.c; writer thread ---- */
-/* DFS_EBUSY: the volume is being read or filled. */
+/* Whether the volume is being filled; for a seed, whether it is not.  Any thread. */
+bool vacuum_is_in_wrong_role(const struct vacuum *r);
+/* Whether the run must not start or swap now, because the volume is being read, or filled by anything but this run. */
+bool vacuum_is_blocked(const struct vacuum *r);
+/* DFS_EBUSY: it is blocked, or is a conversion and the digest is unknown. */
 int vacuum_digest_start(struct vacuum *r);
 /* Before the swap, when the copy is whole.  DFS_EBUSY: it lacks what has to stay by now; the errors of a checkpoint. */
 int vacuum_digest_save(struct vacuum *r);

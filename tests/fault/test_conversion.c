@@ -1,0 +1,180 @@
+/* A power failure or an I/O error at any file call of a conversion leaves one whole form of the replica, and only a shard set that
+ * the replica reported as used. */
+#include <errno.h>
+#include <limits.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "needle/err.h"
+#include "tests/support/coded_rig.h"
+#include "tests/support/fault.h"
+#include "tests/support/simdisk.h"
+#include "tests/support/tmpdir.h"
+
+struct direction {
+    uint64_t from, to;
+};
+
+static const struct direction directions[] = {{0, 1}, {1, 2}, {1, 0}};
+static const enum simdisk_mode modes[] = {SIMDISK_DROP_ALL, SIMDISK_KEEP_ALL, SIMDISK_RANDOM};
+
+#define DIRECTIONS (sizeof directions / sizeof *directions)
+#define MODES      (sizeof modes / sizeof *modes)
+
+static char *root;
+static uint64_t seed;
+
+static const char *new_path(char out[PATH_MAX])
+{
+    static unsigned serial;
+
+    (void)snprintf(out, PATH_MAX, "%s/%u", root, serial++);
+    return out;
+}
+
+static bool has_file(const char *dir, const char *suffix)
+{
+    char path[2 * PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof path, "%s/%u%s", dir, RRIG_VOLUME, suffix);
+    return disk_stat(path, &st) == 0;
+}
+
+/* The target lacks one live version, and has one that is dead. */
+static void make_history(struct crig *c, const char *dir, struct direction d)
+{
+    *c = (struct crig){0};
+    crig_open(c, dir);
+    for (uint32_t key = 1; key <= 5; key++)
+        assert_int_equal(crig_put(c, key, key == 5 ? 0 : 600 * key), 0);
+    crig_encode(c, 1);
+    assert_int_equal(d.from != 0 ? crig_convert(c, d.from) : 0, 0);
+    crig_encode(c, 2);
+    assert_int_equal(crig_delete(c, 1), 0);
+    assert_int_equal(crig_put(c, 2, 900), 0);
+}
+
+/* Opens the directory, and returns the shard set that it uses. A conversion that was stopped in its swap is then repeated. */
+static uint64_t expect_whole(struct crig *c, const char *dir, struct direction d)
+{
+    bool was_swapping = has_file(dir, ".cpc");
+
+    crig_open(c, dir);
+    struct volume_info info = crig_info(c);
+
+    assert_int_equal(info.no_write, 0);
+    assert_true(info.shard_set == d.from || info.shard_set == d.to);
+    assert_false(has_file(dir, ".cpd") || has_file(dir, ".cpx") || has_file(dir, ".cpc"));
+    assert_int_equal(crig_wrong_key(c), 0);
+    assert_true(crig_digest_is_right(c));
+    if (was_swapping && info.shard_set != d.to) {
+        assert_int_equal(crig_convert(c, d.to), 0);
+        assert_int_equal(crig_wrong_key(c), 0);
+    }
+    crig_close(c);
+    tmpdir_remove(dir);
+    return info.shard_set;
+}
+
+/* Returns whether the power was cut before the conversion had ended. */
+static bool cut_power_at(struct direction d, uint64_t step, unsigned *marked)
+{
+    char dir[PATH_MAX], into[MODES][PATH_MAX];
+    struct shard_set_uses uses;
+    struct crig c;
+
+    assert_int_equal(disk_mkdir(new_path(dir)), 0);
+    struct simdisk *sim = simdisk_new(dir);
+    simdisk_activate(sim);
+    make_history(&c, dir, d);
+    simdisk_crash_after(sim, step);
+    int rc = crig_convert(&c, d.to);
+    bool cut = simdisk_dead(sim);
+
+    assert_true(cut || rc == 0);
+    assert_int_equal(store_shard_set_uses(c.r.e.store, RRIG_VOLUME, &uses), 0);
+    for (size_t i = 0; i < MODES; i++)
+        simdisk_crash(sim, (seed << 16) + step, modes[i], new_path(into[i]));
+    crig_close(&c);
+    simdisk_free(sim);
+    for (size_t i = 0; i < MODES; i++) {
+        bool has_old_dat = has_file(into[i], ".cpd");
+
+        *marked += has_old_dat && has_file(into[i], ".cpc");
+        uint64_t found = expect_whole(&c, into[i], d);
+
+        assert_true(rc != 0 || found == d.to);
+        assert_true(!has_old_dat || found == d.from);
+        assert_true(found == 0 || found == uses.by_superblock || found == uses.by_conversion);
+    }
+    crig_free_sets(&c);
+    tmpdir_remove(dir);
+    return cut;
+}
+
+static void test_a_power_cut_at_each_call(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < DIRECTIONS; i++) {
+        unsigned marked = 0;
+
+        for (uint64_t step = 1; cut_power_at(directions[i], step, &marked);)
+            step++;
+        assert_true(marked > 0);
+    }
+}
+
+/* Returns whether the conversion has made that many calls. */
+static bool fail_call(struct direction d, uint64_t nth)
+{
+    char dir[PATH_MAX];
+    struct crig c;
+
+    assert_int_equal(disk_mkdir(new_path(dir)), 0);
+    make_history(&c, dir, d);
+    int rule = fault_add(&(struct fault_rule){.calls = FAULT_MUTATING | FAULT(FAULT_OPEN) | FAULT(FAULT_READ), .path_has = dir, .first = nth, .err = EIO});
+    int rc = crig_convert(&c, d.to);
+    bool failed = fault_hits(rule) > 0;
+
+    fault_clear();
+    assert_true(failed || rc == 0);
+    assert_int_equal(crig_wrong_key(&c), 0);
+    uint64_t served = crig_info(&c).shard_set;
+
+    assert_true(rc != 0 || served == d.to);
+    (void)crig_put(&c, 3, 800); /* if this is acknowledged, it must last */
+    crig_close(&c);
+    assert_int_equal(expect_whole(&c, dir, d), served);
+    crig_free_sets(&c);
+    return failed;
+}
+
+static void test_an_error_at_each_call(void **state)
+{
+    (void)state;
+    fault_install(NULL);
+    for (size_t i = 0; i < DIRECTIONS; i++)
+        for (uint64_t nth = 1; fail_call(directions[i], nth);)
+            nth++;
+    fault_remove();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_power_cut_at_each_call),
+        cmocka_unit_test(test_an_error_at_each_call),
+    };
+
+    seed = rrig_init();
+    root = tmpdir_new("conversion");
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    tmpdir_free(root);
+    return failed;
+}
