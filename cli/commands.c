@@ -117,6 +117,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);
     case CMD_EXPORT:
         return export_main(&c->files, argc, argv);
+    case CMD_EC_JOIN:
+        return join_main(&c->files, argc, argv);
     case CMD_SHOW:
         return show_main(&c->files, argc, argv);
     case CMD_CERT:

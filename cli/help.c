@@ -27,7 +27,7 @@ static const struct {
     {"look at the cluster", IN(STATUS) | IN_LISTS},
     {"files", IN(LS) | IN(PUT) | IN(GET) | IN(RM) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE)},
     {"collections and volumes", IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM) | IN(SEAL) | IN(UNSEAL)},
-    {"erasure coding", IN_EC},
+    {"erasure coding", IN_EC | IN(EC_JOIN)},
     {"servers and their disks", IN(CLUSTER) | IN_MOVES | IN(DISK_REPLACE) | IN(DISK_CLEAR)},
     {"S3", IN_S3_TOOLS},
     {"virtual disks", IN_DISKS},

@@ -89,6 +89,7 @@ enum command_id {
     CMD_EC_POLICY,
     CMD_EC_ENCODE,
     CMD_EC_DISCARD,
+    CMD_EC_JOIN,
     CMD_SCRUB,
     CMD_VACUUM,
     CMD_DISK_REPLACE,

@@ -805,6 +805,8 @@ const struct option option_table[] = {
      NULL},
     {"volumes", NULL, IN(RESTORE) | IN(CHECK) | IN(FIX) | IN(EXPORT) | IN(SHOW), OPTION_TEXT, FILES(volumes), 0, 0, 0, NULL, "",
      "list", "Act only on these volumes, such as 3,7-12.", volume_choice_check},
+    {"dir", NULL, IN(EC_JOIN), OPTION_TEXT, FILES(dirs), 0, 0, 0, NULL, "", "dir",
+     "Directory for the new volume. It is created if it does not exist.", NULL},
     {"rows", NULL, IN(SHOW), OPTION_BOOL, FILES(rows), 0, 0, 0, NULL, "false", NULL, "List the index entries.", NULL},
 
     /* what deployments of SeaweedFS pass and dfs does not need */
@@ -973,6 +975,8 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_EC_ENCODE] = {"ec encode", "ID", "encode a volume now, even if it is not full or quiet", "dfs ec encode 7 -wait", true},
     [CMD_EC_DISCARD] = {"ec discard", "SERVER", "move shards that belong to no volume to the trash",
                         "dfs ec discard 127.0.0.1:8080 -apply", true},
+    [CMD_EC_JOIN] = {"ec join", "SHARD ...", "build a volume from shard files when all of its replicas are lost",
+                     "dfs ec join -dir ./new ./saved/00000000000004d2.*", true},
     [CMD_SCRUB] = {"scrub", "[ID ...]", "verify the checksums of volumes now, and repair corrupt records",
                    "dfs scrub -collection photos", true},
     [CMD_VACUUM] = {"vacuum", "[ID ...]", "rewrite volumes without their deleted files", "dfs vacuum -garbageThreshold 0.1 -dryRun",

@@ -82,5 +82,7 @@ int collection_scan_run(struct collection_scan *scan);
 int check_main(const struct file_tool_options *o, bool fix, int argc, char **argv);
 int export_main(const struct file_tool_options *o, int argc, char **argv);
 int show_main(const struct file_tool_options *o, int argc, char **argv);
+/* argv: shard files of one shard set.  o->dirs: the directory for the new volume. */
+int join_main(const struct file_tool_options *o, int argc, char **argv);
 
 #endif
