@@ -3,6 +3,7 @@
 space, and a re-encode from a damaged shard.
 
 timers: 5"""
+import contextlib
 import os
 import pathlib
 import random
@@ -28,6 +29,15 @@ def with_bad_disks(**more):
     return s, control
 
 
+def damage_a_shard(s):
+    """Returns the shard, or None if there is none at the moment."""
+    with contextlib.suppress(FileNotFoundError):
+        for shard in s.shards()[-1:]:
+            shard.flip_bit(1000)
+            return shard
+    return None
+
+
 def corrupt_records_are_repaired_and_then_encoded(c):
     with CodedCluster(o.dfs).up() as s:
         volume_id, files = s.fill(random.Random(SEED))
@@ -48,13 +58,12 @@ def a_shard_that_is_damaged_after_its_commit_is_never_used(c):
         control.write_text('hang flush .00.tmp')  # so the encode cannot end
         s.set_code('2+1')
         s.encode(volume_id)
-        parity = s.wait('the parity shard', lambda: [x for x in s.shards() if x.number == 2])[0]
-        parity.flip_bit(1000)
+        damaged = s.wait('a committed shard', lambda: damage_a_shard(s))
         control.unlink()
         s.wait_coded(volume_id)
         used = {path.read_bytes()[8:16].hex() for path in s.replicas(volume_id).values()}
-        c.ok('the replicas use another shard set', parity.set_id not in used, used)
-        s.wait_shards('2+1', other_than=[parity.set_id])
+        c.ok('the replicas use another shard set', damaged.set_id not in used, used)
+        s.wait_shards('2+1', other_than=[damaged.set_id])
         c.equal('wrong files', s.wrong_files(files), {})
 
 
@@ -62,10 +71,12 @@ def a_failed_commit_leaves_the_replicas_alone(c):
     s, control = with_bad_disks()
     with s.up():
         volume_id, files = s.fill(random.Random(SEED))
-        control.write_text('ENOSPC flush .01.tmp')
+        control.write_text('hang flush .01.tmp')
         s.set_code('2+1')
         s.encode(volume_id)
         first = s.wait('a committed shard', s.shards)[0]
+        control.with_suffix('.new').write_text('ENOSPC flush .01.tmp')
+        control.with_suffix('.new').rename(control)
         s.wait('its removal', lambda: not first.path.exists(), explain=s.describe_coding)
         c.ok('no replica has converted', not any(map(is_coded, s.replicas(volume_id).values())))
         control.unlink()
