@@ -7,6 +7,8 @@
 
 /* Searches for a directory in one round. */
 #define SEARCHES_MAX 2000u
+/* A live server gets at least this long to list its shards, whatever the repair delay. */
+#define LISTING_MS 60000u
 
 static bool is_usable(const struct shard_set_view *s, uint32_t shard)
 {
@@ -84,7 +86,7 @@ enum shard_need shard_repair_need(const struct coding *c, const struct coded_vol
 
 /* ---- waiting ---- */
 
-/* The loop time until which the holder is expected back, or 0.  One that is live but has not reported yet is always waited for. */
+/* The loop time until which the holder is expected back, or 0. */
 static uint64_t expected_until_ms(const struct coding *c, const struct shard_set_view *s, const struct holder_view *h)
 {
     const struct repair *r = c->master->repair;
@@ -93,8 +95,8 @@ static uint64_t expected_until_ms(const struct coding *c, const struct shard_set
     if (h == NULL || h->heard || h->dir_gone || h->draining)
         return 0;
     if (h->away_ms == 0)
-        return h->node != NULL && h->node->has_failed_disk ? 0 : coding_now_ms(c) + 1;
-    if (h->away_ms > r->hurry_ms)
+        until_ms = max_u64(h->node != NULL ? h->node->up_ms : 0, r->leader_epoch_ms) + max_u64(c->master->options.repair_delay_ms, LISTING_MS);
+    else if (h->away_ms > r->hurry_ms)
         until_ms = h->away_ms + c->master->options.repair_delay_ms;
     if (r->mass_failure_ms > r->hurry_ms && shard_set_view_spare(s) > 0)
         until_ms = max_u64(until_ms, r->mass_failure_ms + MASS_FAILURE_GUARD_MS);
@@ -221,7 +223,7 @@ static bool fall_back(struct coding *c, const struct coded_volume *v, const stru
     if (spare >= 0 || s != v->current)
         return false;
     FOREACH_REPLICA (r, &v->replicas.set_view)
-        if (replica_serves(r) && r->reported && !replica_uses(r, s->record.id))
+        if (replica_serves(r) && (r->replica->coded_kib == 0 || (r->reported && !replica_uses(r, s->record.id))))
             return shard_sets_decode(k, v->id) == 0;
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (replica_is_stray(r) && r->heard && r->reported && !replica_is_lost(r) && !replica_uses(r, s->record.id))

@@ -224,8 +224,8 @@ static bool servers_are_free(const struct coding *c, const struct coded_volume *
 
 static bool is_healthy(const struct coded_volume *v, const char *verb, const struct reporter *waits)
 {
-    if ((v->replicas.traits & (NEEDS_REPAIR | TRAIT(CORRUPT))) != 0)
-        reportf(waits, "Volume %u must be repaired before it is %s.", v->id, verb);
+    if ((v->replicas.traits & (NEEDS_REPAIR | TRAIT(CORRUPT) | TRAIT(CONVERTING))) != 0)
+        reportf(waits, "Volume %u needs all its replicas, intact, before it is %s.", v->id, verb);
     return v->replicas.traits == 0;
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/coding/coding.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
 #include "master/inventory/inventory.h"
@@ -175,14 +176,22 @@ static uint32_t states_of_server(const struct master_server *m, const struct dat
     if (n->maintenance)
         states |= STATE_BIT(NODE_MAINTENANCE);
     if (n->draining) {
-        uint32_t left = n->volume_count + (n->repair_node != NULL ? n->repair_node->last.to_drain : 0);
+        uint32_t left = n->volume_count + (n->repair_node != NULL ? n->repair_node->last.to_drain + n->repair_node->shards : 0);
 
-        states |= STATE_BIT(left > 0 || n->loading ? NODE_DRAINING : NODE_DRAINED);
+        states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(m->repair) ? NODE_DRAINING : NODE_DRAINED);
     }
     return states;
 }
 
 /* Directories on one device share its space, but the sums of a heartbeat count it for each of them. */
+static void put_shards(struct jsonw *w, struct shard_usage usage)
+{
+    if (usage.shards == 0)
+        return;
+    jsonw_put_u64(w, "Shards", usage.shards);
+    jsonw_put_u64(w, "ShardBytes", usage.bytes);
+}
+
 static void put_space(struct jsonw *w, const struct data_node *n)
 {
     uint64_t total_bytes = 0, free_bytes = 0;
@@ -222,9 +231,12 @@ static void put_server(struct list_page *p, const char *url, const struct data_n
     if (n != NULL && n->disk_count + n->uuid_count > 0)
         jsonw_put_u64(w, "Disks", n->disk_count > 0 ? n->disk_count : n->uuid_count);
     if (n != NULL && n->up) {
+        struct shard_usage shards = coding_shard_usage(p->master->coding, n, DIR_NONE);
+
         jsonw_put_u64(w, "Volumes", n->volume_count);
+        put_shards(w, shards);
         jsonw_put_u64(w, "FreeSlots", data_node_free_slots(n));
-        jsonw_put_u64(w, "StoredBytes", n->stored_bytes);
+        jsonw_put_u64(w, "StoredBytes", n->stored_bytes + shards.bytes);
         put_space(w, n);
     }
     jsonw_object_end(w);
@@ -261,7 +273,9 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
         if (d->number < n->uuid_count && n->uuids[d->number].draining && n->repair_node != NULL) {
             struct stats_server left = disk_drain_left(p->master->repair, n->repair_node, d->number);
 
-            is_empty = left.volumes == 0 && !left.is_unconfirmed;
+            is_empty = stats_server_is_drained(&left);
+        } else if (n->repair_node != NULL && d->number < n->uuid_count) {
+            is_empty &= n->repair_node->dirs[d->number].shards == 0 && planner_knows_shards(p->master->repair);
         }
         states |= STATE_BIT(is_empty ? DISK_DRAINED : DISK_DRAINING);
     }
@@ -276,6 +290,7 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
         jsonw_put_str(w, "Path", d->path);
         jsonw_put_str(w, "DiskType", disk_types_shown(&p->master->topology.disk_types, d->disk_type));
         jsonw_put_u64(w, "Volumes", d->volumes);
+        put_shards(w, coding_shard_usage(p->master->coding, n, d->number));
         jsonw_put_u64(w, "FreeSlots", d->free_slots);
         jsonw_put_u64(w, "TotalBytes", d->total_bytes);
         jsonw_put_u64(w, "FreeBytes", d->free_bytes);

@@ -162,6 +162,21 @@ static uint32_t select_volumes(const struct disk_location *loc, struct volume **
     return own;
 }
 
+static uint32_t count_coded(struct volume *const *list, uint32_t count)
+{
+    uint32_t coded = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume_gen *g = volume_gen_ref(list[i]);
+
+        if (g == NULL)
+            continue;
+        coded += g->shard_set != 0;
+        volume_gen_unref(g);
+    }
+    return coded;
+}
+
 static void maintain_volumes(struct disk_location *loc)
 {
     uint64_t now_s = clock_wall_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
@@ -180,6 +195,8 @@ static void maintain_volumes(struct disk_location *loc)
         move_mark_tidy(list[i]);
         expire(loc->store, list[i], now_s, look_until_ms);
     }
+    if (!loc->max_volumes_auto)
+        atomic_store(&loc->coded_count, count_coded(list, own));
     make_checkpoints(loc, list, own);
     sweep(loc, list, own);
     store_volumes_free(list, own);

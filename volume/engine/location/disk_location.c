@@ -81,7 +81,7 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     struct disk_space space;
 
     if (!loc->max_volumes_auto)
-        return loc->max_volumes;
+        return (uint32_t)min_u64((uint64_t)loc->max_volumes + atomic_load(&loc->coded_count), UINT32_MAX);
     disk_location_space(loc, &space);
     space.free_bytes += atomic_load(&loc->trash_bytes);
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);

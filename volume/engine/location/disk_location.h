@@ -76,6 +76,7 @@ struct disk_location {
     uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
     bool max_volumes_auto;
     atomic_uint volume_count;
+    atomic_uint coded_count;        /* of those, as of the last maintenance; they take no slot */
     atomic_uint moves;              /* running moves from or to this directory: store_move.h */
     atomic_uint switches;           /* moves to it that can no longer be cancelled, and whose volume is not in the table yet */
     atomic_bool low_space, offline;
