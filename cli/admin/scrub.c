@@ -1,4 +1,4 @@
-/* dfs scrub asks the volume servers to verify their replicas now, and follows their progress. */
+/* dfs scrub asks the volume servers to verify their replicas and shards now, and follows their progress. */
 #include <string.h>
 
 #include "cli/admin/list_walk.h"
@@ -39,6 +39,41 @@ static uint64_t sum_of(const struct scrub_run *r, const char *key)
 
 /* ---- which servers ---- */
 
+static bool is_chosen(const struct scrub_run *r, const char *server)
+{
+    return r->node[0] == '\0' || strcmp(server, r->node) == 0;
+}
+
+static bool add_server(struct scrub_run *r, const char *server)
+{
+    if (json_object_get(r->servers, server) != NULL || json_object_set_new(r->servers, server, json_object()) == 0)
+        return true;
+    r->is_incomplete = tool_complain(TOOL, "out of memory");
+    return false;
+}
+
+static bool take_holders(void *run, const json_t *volume)
+{
+    struct scrub_run *r = run;
+    struct admin_target target = admin_target("/ec/status");
+    const json_t *set, *shard;
+    size_t i, k;
+
+    if (json_object_get(volume, "Code") == NULL)
+        return true;
+    admin_target_number(&target, "volume", survey_number(volume, "Id"));
+    json_t *status = admin_get(&r->admin, &target);
+    bool added = status != NULL;
+
+    json_array_foreach(json_object_get(json_object_get(status, "Volume"), "ShardSets"), i, set)
+        json_array_foreach(json_object_get(set, "Shards"), k, shard)
+            if (added && is_chosen(r, survey_text(shard, "Server")))
+                added = add_server(r, survey_text(shard, "Server"));
+    json_decref(status);
+    r->is_incomplete |= !added;
+    return added;
+}
+
 static bool take_volume(void *run, const json_t *volume)
 {
     struct scrub_run *r = run;
@@ -48,13 +83,12 @@ static bool take_volume(void *run, const json_t *volume)
     json_array_foreach(json_object_get(volume, "Replicas"), i, replica) {
         const char *server = survey_text(replica, "Node"), *state = survey_text(replica, "State");
 
-        if ((r->node[0] != '\0' && strcmp(server, r->node) != 0) || strcmp(state, "unused") == 0)
+        if (!is_chosen(r, server) || strcmp(state, "unused") == 0)
             continue;
         if (strcmp(state, "lost") == 0) {
             r->lost++;
             r->lost_volume_id = (uint32_t)survey_number(volume, "Id");
-        } else if (json_object_get(r->servers, server) == NULL && json_object_set_new(r->servers, server, json_object()) != 0) {
-            r->is_incomplete = tool_complain(TOOL, "out of memory");
+        } else if (!add_server(r, server)) {
             return false;
         }
     }
@@ -69,8 +103,11 @@ static int add_servers(struct scrub_run *r)
 
     admin_target_text(&walk.target, "volumeId", r->volumes);
     admin_target_text(&walk.target, "collection", o->names_collection ? o->collection : NULL);
+    struct list_walk coded = walk; /* without -node, which would omit the volumes of which the server has only a shard */
+
+    coded.take = take_holders;
     admin_target_text(&walk.target, "node", r->node[0] != '\0' ? r->node : NULL);
-    if (list_walk_run(&r->admin, &walk) != 0)
+    if (list_walk_run(&r->admin, &walk) != 0 || list_walk_run(&r->admin, &coded) != 0)
         return 1;
     if (walk.warning[0] != '\0')
         r->is_incomplete = tool_complain(TOOL, "some replicas may not be scrubbed: %s", walk.warning);

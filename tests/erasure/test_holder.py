@@ -60,7 +60,7 @@ def disk_command(verb, shard, *options):
 
 
 def every_kind_of_damage_is_repaired(c):
-    with CodedCluster(o.dfs, master_options=['-repairDelay=1s']).up() as s:
+    with CodedCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         _, files, shards, originals = coded(s)
         size = len(originals[0])
         damage = {'a bit of data': lambda: shards[0].flip_bit(BLOCK_BYTES + 7),
@@ -80,18 +80,21 @@ def every_kind_of_damage_is_repaired(c):
 
 
 def a_lost_shard_is_rebuilt_around_a_lost_block(c):
-    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=1s']).up() as s:
+    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=1h']).up() as s:
         volume_id, files, shards, originals = coded(s)
         c.equal('a scrub of intact shards', s.tool('scrub', volume_id)[0], 0)
+        scrubbed = [metric(x.server.volume, 'dfs_volume_shard_scrubbed_bytes_total') for x in shards]
+        c.ok('has read all of them', min(scrubbed) >= len(originals[0]), scrubbed)
         shards[0].server.kill()
         shards[1].flip_bit(BLOCK_BYTES)
-        rebuilt = s.wait('the rebuild', lambda: [x for x in s.shards() if x.number == 0], explain=s.describe_coding)[0]
+        [rebuilt] = s.wait('the rebuild', lambda: s.tool('cluster', 'repair', '-now') and [x for x in s.shards() if x.number == 0],
+                           explain=s.describe_coding)
         got = content(rebuilt.path)
-        c.equal('only the block that is intact nowhere differs', [at for at in range(0, len(got), BLOCK_BYTES)
-                                                                  if got[at:at + BLOCK_BYTES] != originals[0][at:at + BLOCK_BYTES]], [BLOCK_BYTES])
+        differing = [at for at in range(0, len(got), BLOCK_BYTES) if got[at:at + BLOCK_BYTES] != originals[0][at:at + BLOCK_BYTES]]
+        c.equal('only the block that is intact nowhere differs', differing, [BLOCK_BYTES])
         s.wait('the finding', lambda: rebuilt.path.name in str(ask(rebuilt.server.volume, '/health')[2]))
         said = s.tool('scrub', f'-node={rebuilt.server.volume}')
-        c.ok('a scrub reports it', said[0] == 1, said)
+        c.ok('a scrub reports it', said[0] == 1 and '1 corrupt' in said[1], said)
         shards[0].server.start()
         wait_intact(s, 'the repair from the holder that has returned', originals)
         c.equal('wrong files', s.wrong_files(files), {})
@@ -123,7 +126,7 @@ def a_drain_moves_shards(c):
         wait_intact(s, 'the moved shard', originals)
         c.equal('the disk is released', disk_command('replace', shard, '-wait=false')[0], 0)
         holder = s.shards()[0].server
-        s.must('cluster', 'drain', holder.volume)
+        s.must('volume', 'drain', holder.volume)
         s.wait('the drain of a server', lambda: not shard_files(holder), explain=s.describe_coding)
         wait_intact(s, 'the shard of the drained server', originals)
         c.equal('wrong files', s.wrong_files(files), {})
