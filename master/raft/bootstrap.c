@@ -134,6 +134,9 @@ static int bootstrap_from_files(struct node *n, struct fsm *state)
 
     if (state->policies.count > 0)
         state->feature_version = FEATURE_POLICIES;
+    for (uint32_t i = 0; i < state->policies.count; i++)
+        if (policy_sets(&state->policies.all[i], POLICY_CODE))
+            state->feature_version = FEATURE_SHARDS;
     if (rc == 0)
         bootstrap_with(n, state);
     else

@@ -62,9 +62,12 @@ static uint32_t count_staying(const struct set_view *s)
     return count;
 }
 
+/* After a lost log, a coded volume has more replicas than its replication asks for, and none of them has missed a write. */
 static bool is_named(const struct set_view *s, const struct replica_view *c)
 {
-    return c->replica != NULL && topo_volume_names(s->volume, c->node);
+    bool is_rediscovered = set_record_is_coded(&s->set) && !(s->set.flags & SET_WAS_MANAGED);
+
+    return c->replica != NULL && (is_rediscovered || topo_volume_names(s->volume, c->node));
 }
 
 /* For a replica that cannot be backfilled.  Every put, overwrite and delete that it has missed shows in one of these counts until

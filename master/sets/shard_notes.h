@@ -36,6 +36,7 @@ struct shard_volume {
     struct shard_note *notes;
     uint64_t changed_ms; /* when a shard set was last committed, a file reported, or a task ended */
     uint64_t begun;      /* a shard set that this leader has proposed, and not yet listed as next */
+    uint64_t discarded;  /* the unknown shard set that this leader last discarded */
     uint64_t restore_ms; /* no restore is ordered before this time */
     uint32_t restores;   /* how many have been ordered in a row */
     char *failure;       /* shard_sets_failure() */

@@ -193,12 +193,14 @@ static bool may_discard(struct controller *k, const struct shard_set_view *v)
 
 static int discard(struct controller *k, uint32_t volume_id, uint64_t id)
 {
+    struct shard_volume *note = id_table_find(&k->shard_volumes, volume_id);
     struct shard_set_view v;
 
     if (shard_set_view_get(k, volume_id, id, &v) || !may_discard(k, &v))
         return DFS_EDENIED;
     if (v.changing)
-        return DFS_EBUSY;
+        return note->discarded == id ? 0 : DFS_EBUSY;
+    note->discarded = id;
     FOREACH_HOLDER(h, &v)
         shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
     shard_rules_delete(&v.record, 0);

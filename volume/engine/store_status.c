@@ -47,7 +47,7 @@ bool store_volume_facts(struct store *s, uint32_t volume_id, struct volume_facts
     pthread_mutex_unlock(&v->lock);
     *out = (struct volume_facts){
         .no_write = atomic_load_explicit(&v->no_write, memory_order_relaxed) | disk_location_no_write(v->location),
-        .copies = replica_placement_copies(sb.placement),
+        .copies = (unsigned)max_u64(replica_placement_copies(sb.placement), sb.shard_set_id != 0 ? 2 : 1),
         .ttl = sb.ttl,
         .version = sb.version,
         .role = volume_role(v),

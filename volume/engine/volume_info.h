@@ -44,7 +44,7 @@ static inline bool volume_takes_deletes_only(unsigned no_write)
 /* What a request must know about a volume before it accesses a needle. */
 struct volume_facts {
     unsigned no_write; /* enum volume_no_write */
-    unsigned copies;   /* configured number of replicas, including this one */
+    unsigned copies;   /* configured number of replicas, including this one; at least 2 if it is coded */
     struct ttl ttl;
     uint8_t version;   /* of its needles */
     enum collection_role role;

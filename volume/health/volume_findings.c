@@ -48,7 +48,7 @@ static const struct {
 
 static bool is_sole(const struct volume_info *v)
 {
-    return replica_placement_copies(v->placement) == 1;
+    return replica_placement_copies(v->placement) == 1 && v->shard_set == 0;
 }
 
 /* The last full member of a replica set never steps down, so the set does not show the masters that it is lost.  A volume that

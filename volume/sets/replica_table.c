@@ -439,7 +439,7 @@ static void look(struct replica_table *t, struct local_replica *c)
             (!c->open || facts.opening != c->opening))
             opened(c, &v, &facts);
         (void)local_replica_read_uses(t, c);
-        c->replicated = replica_placement_copies(v.placement) > 1;
+        c->replicated = replica_placement_copies(v.placement) > 1 || c->uses.by_superblock != 0;
         /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
         note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));

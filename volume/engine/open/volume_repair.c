@@ -613,8 +613,9 @@ static bool restore_tombstones(const struct repair *p)
     struct load *l = p->load;
     uint64_t end = l->dat_bytes;
     int rc = 0;
+    bool is_sole = replica_placement_copies(l->sb.placement) == 1 && l->sb.shard_set_id == 0;
 
-    if (replica_placement_copies(l->sb.placement) == 1 || !l->can_write || l->damaged || l->no_new_idx || end % NEEDLE_ALIGN != 0)
+    if (is_sole || !l->can_write || l->damaged || l->no_new_idx || end % NEEDLE_ALIGN != 0)
         return false;
     for (const struct placeless *t = p->placeless; t < p->placeless + p->placeless_count && rc == 0; t++) {
         uint8_t record[NEEDLE_TOMBSTONE_MAX];
