@@ -4,6 +4,7 @@
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
+#include "master/topology/legacy_shards.h"
 #include "needle/err.h"
 #include "needle/fid.h"
 
@@ -61,8 +62,27 @@ static struct topo_volume *find_served(struct master_server *m, uint32_t volume_
     return v != NULL && topo_volume_named(v) > 0 ? v : NULL;
 }
 
+/* 0, or DFS_EUNAVAILABLE if none of the holders serves the shards now, or DFS_ENOTFOUND. */
+static int find_holders(struct master_server *m, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
+{
+    char name[COLLECTION_NAME_MAX + 1];
+    int rc = DFS_ENOTFOUND;
+
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        const struct legacy_holding *h = n->legacy_shards != NULL ? legacy_shards_find(n, volume_id) : NULL;
+
+        if (h == NULL || h->shards == 0 || fsm_supersedes(raft_cluster_fsm(m->raft), volume_id, h->encoded_ns) ||
+            (collection.n != 0 && (collection_name_text(collection, name) != 0 || fsm_collection_hash(name) != h->collection)))
+            continue;
+        rc = DFS_EUNAVAILABLE;
+        if (n->up && !h->held && out->count < LOOKUP_SERVERS_MAX)
+            out->v[out->count++] = n;
+    }
+    return out->count > 0 ? 0 : rc;
+}
+
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
-                  struct topo_volume **out)
+                  struct lookup_servers *out)
 {
     struct topo_volume *v;
 
@@ -72,11 +92,19 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
         return DFS_EINVAL;
     }
     v = find_served(m, *volume_id);
+    out->count = 0;
+    out->volume = v;
+    int of_holders = v == NULL ? find_holders(m, *volume_id, collection, out) : DFS_ENOTFOUND;
+    if (of_holders != DFS_ENOTFOUND) {
+        m->counts[COUNT_LOOKUP_FAILED] += of_holders != 0;
+        return of_holders;
+    }
     if (v == NULL || (collection.n != 0 && !collection_name_is(collection, v->layout->collection))) {
         m->counts[COUNT_LOOKUP_FAILED]++;
         return v == NULL ? why_not_served(m, *volume_id, collection) : DFS_ENOTFOUND;
     }
-    *out = v;
+    for (; out->count < topo_volume_named(v) && out->count < LOOKUP_SERVERS_MAX; out->count++)
+        out->v[out->count] = v->replicas[out->count].node;
     return 0;
 }
 

@@ -11,11 +11,20 @@ struct master_server;
  * Points into the text. */
 struct bytes lookup_volume_part(struct bytes text);
 
+#define LOOKUP_SERVERS_MAX 32u
+
+/* The servers that clients are told of, valid for the current step of the loop. */
+struct lookup_servers {
+    uint32_t count;
+    const struct data_node *v[LOOKUP_SERVERS_MAX];
+    const struct topo_volume *volume; /* whose first replicas they have; NULL: they hold SeaweedFS's shards of it */
+};
+
 /* text: a volume id, or a whole file id in any of these spellings.  0 and *out; DFS_EINVAL: no id; DFS_ENOTFOUND: no such volume,
  * or none in that collection (when one is named); DFS_EAGAIN instead, with *volume_id, while lookup_may_miss();
  * DFS_EUNAVAILABLE: the log has it, and no full member is up. */
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
-                  struct topo_volume **out);
+                  struct lookup_servers *out);
 
 /* Who is to answer a lookup of that text: BY_ANY on the leader, and for a volume of which this master knows all copies.  Of several
  * ids the greatest value counts. */

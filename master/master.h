@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "master/admin_lock.h"
+#include "master/adoption/adoption.h"
 #include "master/assign/assign.h"
 #include "master/assign/volume_growth.h"
 #include "master/heartbeat/registration_queue.h"
@@ -84,6 +85,7 @@ struct master_server {
     struct journal_calls journal_calls;
     struct policies policies;
     struct grower grower;
+    struct adoption adoption;
     struct repair *repair;
     struct coding *coding;
     struct health *health;

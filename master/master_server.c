@@ -79,6 +79,7 @@ static void on_sweep(void *arg)
     node_reach_sweep(m);
     admin_locks_sweep(m);
     registry_sweep(m);
+    adoption_sweep(m);
     assign_sweep(m);
     assign_retry(m); /* those that wait for a server, which may have waited long enough */
     volume_layout_drop_idle(&m->topology);
@@ -485,6 +486,7 @@ void master_server_free(struct master_server *m)
     coding_free(m->coding);
     repair_free(m->repair);
     plans_release(&m->grower.plans);
+    adoption_release(&m->adoption);
     topology_release(&m->topology);
     registry_release(&m->journals);
     policies_release(&m->policies);

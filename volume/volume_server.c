@@ -31,6 +31,7 @@
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/holder/holder.h"
 #include "volume/legacy/legacy_watch.h"
+#include "volume/legacy_shards/legacy_shards.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/converter.h"
 #include "volume/maintenance/scrub.h"
@@ -81,6 +82,7 @@ struct volume_server {
     struct shard_content shard_content;
     struct data_path data;
     struct legacy_watch *legacy;
+    struct legacy_shards *legacy_shards;
     struct scrub *scrub;
     struct holder *holder;
     struct encoding_deps encoding;
@@ -319,6 +321,15 @@ static int new_background_work(struct volume_server *s)
     return rc != 0 ? rc : repairer_new(&repair, &s->repairer);
 }
 
+static int new_legacy_shards(struct volume_server *s)
+{
+    struct legacy_shards_deps deps = {&s->node, s->control, s->store, s->sets, s->budget, s->caller, master_channel, s};
+    int rc = legacy_shards_new(&deps, &s->legacy_shards);
+    if (rc == 0)
+        s->data.legacy_source = legacy_shards_source(s->legacy_shards);
+    return rc;
+}
+
 static int new_heartbeat(struct volume_server *s)
 {
     struct heartbeat_deps deps = {
@@ -332,6 +343,7 @@ static int new_heartbeat(struct volume_server *s)
         .cluster_key = &s->cluster_key,
         .limits = &s->limits,
         .asker = s->asker,
+        .legacy_shards = s->legacy_shards,
         .auto_vacuum = s->auto_vacuum,
         .disconnections = &s->data.metrics.master_disconnections,
         .on_peers = on_peers,
@@ -411,6 +423,8 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
         rc = new_holder(s);
     if (rc == 0)
         rc = new_background_work(s);
+    if (rc == 0)
+        rc = new_legacy_shards(s);
     if (rc == 0)
         rc = new_heartbeat(s);
     connect_data_path(s);
@@ -562,10 +576,11 @@ static int open_grpc_port(struct volume_server *s)
         {trash_calls, c},  {copy_calls, c},   {delete_calls, c},     {file_calls, c},
         {record_calls, c}, {scrub_calls, c},  {server_calls, c},     {tail_calls, c},
         {vacuum_calls, c}, {volume_calls, c}, {sets_calls, s->sets}, {peer_calls, s->repairer},
-        {list_calls, c},   {0},
+        {list_calls, c},   {legacy_shard_calls, s->legacy_shards}, {adoption_calls, s->legacy_shards},
+        {0},
     };
     *c = (struct call_deps){&s->node,  s->control, s->store, s->sets,        s->budget,   &s->stamps,
-                            s->caller, &s->data,   s->scrub, s->auto_vacuum, s->heartbeat};
+                            s->caller, &s->data,   s->scrub, s->auto_vacuum, s->heartbeat, s->legacy_shards};
     return rpc_server_new(&deps, services, &s->grpc);
 }
 
@@ -612,6 +627,8 @@ int volume_server_start(struct volume_server *s)
         rc = store_load_start(s->store);
     if (rc == 0)
         rc = scrub_start(s->scrub);
+    if (rc == 0)
+        rc = legacy_shards_start(s->legacy_shards);
     if (rc == 0)
         rc = disks_start(s->disks, &(struct disks_deps){&s->node, s->control, s->store, s->fence, s->sets, s->scrub, s->auto_vacuum,
                                                         s->heartbeat, s->holder});
@@ -773,6 +790,7 @@ static void free_ports(struct volume_server *s)
         work_pool_free(s->data.images);
     if (s->data.pool != NULL)
         work_pool_free(s->data.pool);
+    legacy_shards_end_reads(s->legacy_shards);
     work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
     holder_stop(s->holder);
@@ -809,6 +827,7 @@ void volume_server_free(struct volume_server *s)
     grpc_caller_stop(s->caller);
     scrub_stop(s->scrub);
     repairer_stop(s->repairer);
+    legacy_shards_stop(s->legacy_shards);
     rpc_server_stop(s->grpc);
     legacy_watch_free(s->legacy);
     stop_loops(s);
@@ -857,6 +876,7 @@ void volume_server_free(struct volume_server *s)
     in_flight_release(&s->data.downloads);
     in_flight_release(&s->data.image_slots);
     in_flight_release(&s->data.image_memory);
+    legacy_shards_free(s->legacy_shards);
     repairer_free(s->repairer);
     auto_vacuum_free(s->auto_vacuum);
     budget_free(s->budget);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/api/follower_ids.h"
+#include "master/api/legacy_shards_api.h"
 #include "master/assign/assign_error.h"
 #include "master/lookup.h"
 #include "master/sets/session.h"
@@ -250,17 +251,28 @@ struct lookup_storage {
     char error[RELAY_WHY_MAX + 32], token[JWT_TEXT_MAX];
 };
 
+static size_t describe_holders(struct lookup_storage *s, const struct lookup_servers *at)
+{
+    size_t count = (size_t)min_u64(at->count, LOCATIONS_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        s->locations[i] = legacy_shards_location(at->v[i]);
+        s->list[i] = &s->locations[i];
+    }
+    return count;
+}
+
 static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
 {
-    struct topo_volume *v = NULL;
+    struct lookup_servers at;
     char *text = req->volume_or_file_ids[i], why[RELAY_WHY_MAX];
     uint32_t id = 0;
-    int rc = lookup_volume(m, bytes_str(text), bytes_str(req->collection), &id, &v);
+    int rc = lookup_volume(m, bytes_str(text), bytes_str(req->collection), &id, &at);
 
     master_pb__lookup_volume_response__volume_id_location__init(&s->entry);
     s->entry.volume_or_file_id = text;
     if (rc == 0) {
-        s->entry.n_locations = describe_all(s->locations, s->list, v);
+        s->entry.n_locations = at.volume != NULL ? describe_all(s->locations, s->list, at.volume) : describe_holders(s, &at);
         s->entry.locations = s->list;
         if (token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(text)}, s->token) != 0)
             s->entry.auth = s->token;
@@ -385,6 +397,7 @@ const struct grpc_method master_grpc_methods[] = {
     {"/master_pb.Seaweed/StreamAssign", &stream_assign_method.front, 0, PERM_CLIENT},
     {"/dfs_pb.Uploads/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_SERVER},
     {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, PERM_CLIENT},
+    {"/master_pb.Seaweed/LookupEcVolume", LEADER(lookup_ec_volume_ops, BY_LEADER), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, PERM_ADMIN},
     {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0, PERM_CLIENT},

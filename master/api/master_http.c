@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "master/api/legacy_shards_api.h"
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
 #include "master/assign/assign.h"
@@ -423,6 +424,7 @@ static const struct master_route routes[] = {
     {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},
     {"/ec/discard", PERM_ADMIN, 0, BY_LEADER, master_coding_discard},
+    {"/ec/adopt", PERM_ADMIN, 0, BY_LEADER, master_adopt},
     {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
     {"/col/rm", PERM_ADMIN, 0, BY_LEADER_ONCE, master_collection_remove},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},

@@ -13,11 +13,11 @@
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
 
-static void put_locations(struct jsonw *w, const struct topo_volume *v)
+static void put_locations(struct jsonw *w, const struct lookup_servers *at)
 {
     jsonw_put_array(w, "locations");
-    for (uint32_t i = 0; i < topo_volume_named(v); i++) {
-        const struct data_node *n = v->replicas[i].node;
+    for (uint32_t i = 0; i < at->count; i++) {
+        const struct data_node *n = at->v[i];
 
         jsonw_object(w);
         jsonw_put_str(w, "url", n->url);
@@ -174,9 +174,9 @@ static bool forwards(struct master_req *q, enum handled_by by)
 /* Writes one result; returns its status. */
 static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 {
-    struct topo_volume *v = NULL;
+    struct lookup_servers at;
     uint32_t id = 0;
-    int rc = lookup_volume(q->master, text, http_params_get(&q->params, "collection"), &id, &v);
+    int rc = lookup_volume(q->master, text, http_params_get(&q->params, "collection"), &id, &at);
     struct bytes shown = lookup_volume_part(text);
     char why[RELAY_WHY_MAX];
 
@@ -184,7 +184,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     jsonw_put_string(w, "volumeId", shown);
     jsonw_put_string(w, "volumeOrFileId", shown);
     if (rc == 0)
-        put_locations(w, v);
+        put_locations(w, &at);
     else if (rc == DFS_EINVAL)
         jsonw_put_printf(w, "error", "unknown volume id %.*s", BYTES_SHOWN(text, 100));
     else if (rc == DFS_EAGAIN)
@@ -268,11 +268,11 @@ void master_batch_lookup(struct master_req *q)
 static void redirect(struct master_req *q, struct bytes path)
 {
     const struct http_head *h = &q->http->head;
-    struct topo_volume *v = NULL;
+    struct lookup_servers at;
     char why[RELAY_WHY_MAX];
     const char *to;
     uint32_t id = 0;
-    int rc = lookup_volume(q->master, path, http_params_get(&q->params, "collection"), &id, &v);
+    int rc = lookup_volume(q->master, path, http_params_get(&q->params, "collection"), &id, &at);
 
     if (rc == DFS_EINVAL) {
         http_reply_text(q->http, 404, "404 page not found\n");
@@ -284,7 +284,7 @@ static void redirect(struct master_req *q, struct bytes path)
     } else if (rc != 0) {
         master_reply_rejected(q, 404, "volume", "volume id %u not found", id);
     } else {
-        const struct data_node *n = v->replicas[rand_below(topo_volume_named(v))].node;
+        const struct data_node *n = at.v[rand_below(at.count)];
 
         to = addr_for_redirect(n->public_url, n->url);
         http_reply_begin(q->http, 308);

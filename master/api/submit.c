@@ -358,21 +358,21 @@ static bool prepare_delete(struct delete_batch *deletes, uint32_t index, uint32_
 {
     struct batch *b = CONTAINER_OF(deletes, struct batch, deletes);
     struct batch_item *it = &b->items[index];
-    struct topo_volume *v = NULL;
+    struct lookup_servers at;
     uint32_t id;
     int rc;
 
     if (fid_parse_spelled(it->fid, &req->fid) != 0) {
         it->status = 400;
         it->error = "Wrong fid format.";
-    } else if ((rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &v)) != 0) {
+    } else if ((rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &at)) != 0) {
         it->status = rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
         it->error = rc == DFS_EAGAIN ? LOOKUP_STARTING : rc == DFS_EUNAVAILABLE ? LOOKUP_AWAY : "volume not found";
-    } else if (!v->replicas[0].node->reachable) {
+    } else if (!at.v[0]->reachable) {
         it->status = 500;
         it->error = "cannot call the volume server";
     } else {
-        b->addrs[slot] = v->replicas[0].node->reach;
+        b->addrs[slot] = at.v[0]->reach;
         req->addr = &b->addrs[slot];
         req->headers = bytes_str(b->key);
     }

@@ -20,6 +20,7 @@
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/topology/disk_report.h"
+#include "master/topology/legacy_shards.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -408,6 +409,15 @@ static void help_to_leader(struct master_server *m, struct data_node *n, const M
         heartbeat_response_send(m, n);
 }
 
+static void take_legacy_shards(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    bool was_ready = n->adopts_shards, changed = legacy_shards_take(n, hb, fsm_collection_hash);
+
+    if (n->legacy_shards != NULL && (changed || !was_ready))
+        membership_saw_volume(m, n, n->legacy_shards->v[n->legacy_shards->count - 1].volume_id);
+    m->adoption.is_due |= changed || (n->legacy_shards != NULL && was_ready != n->adopts_shards);
+}
+
 static void take_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
@@ -415,6 +425,7 @@ static void take_heartbeat(struct master_server *m, struct data_node *n, const M
     n->last_heartbeat_ms = loop_now_ms(m->loop);
     take_capacity(m, n, hb);
     take_state(m, n, hb);
+    take_legacy_shards(m, n, hb);
     duplicates_note(n, hb);
     if (hb->max_file_key != 0) {
         sequencer_saw_key(m->sequencer, hb->max_file_key);

@@ -130,6 +130,11 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_SHARD_SETS:
         code_shard_changes(c, &e->changes);
         break;
+    case ENTRY_SUPERSEDE:
+        codec_u32(c, &e->superseded.volume_id);
+        codec_u64(c, &e->superseded.encoded_ns);
+        codec_require(c, e->superseded.volume_id != 0);
+        break;
     }
 }
 
@@ -160,7 +165,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_SHARD_SETS || version != ENTRY_VERSION)
+    if (op > ENTRY_SUPERSEDE || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -277,6 +282,23 @@ static void drop_lock(struct fsm *a, const struct fsm_lock *lock)
         a->locks[at] = a->locks[--a->lock_count];
 }
 
+bool fsm_supersedes(const struct fsm *a, uint32_t volume_id, uint64_t encoded_ns)
+{
+    const struct fsm_superseded *row = id_table_find(&a->superseded, volume_id);
+
+    return row != NULL && encoded_ns <= row->encoded_ns;
+}
+
+static int put_superseded(struct fsm *a, const struct fsm_superseded *s)
+{
+    struct fsm_superseded *row = id_table_get(&a->superseded, s->volume_id, sizeof *row);
+
+    if (row == NULL)
+        return DFS_ENOMEM;
+    row->encoded_ns = max_u64(row->encoded_ns, s->encoded_ns);
+    return 0;
+}
+
 static int apply_to_journals(struct fsm *a, const struct entry *e)
 {
     if (a->feature_version < FEATURE_JOURNALS || a->brief)
@@ -341,6 +363,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
         return a->feature_version >= FEATURE_POLICIES && !a->brief ? fsm_policies_apply(&a->policies, &e->policy_change) : 0;
     case ENTRY_SHARD_SETS:
         return a->feature_version >= FEATURE_SHARDS && !a->brief ? fsm_shards_change(&a->shards, e->changes, a->location_count) : 0;
+    case ENTRY_SUPERSEDE:
+        return a->feature_version >= FEATURE_SHARDS && !a->brief ? put_superseded(a, &e->superseded) : 0;
     }
     return 0;
 }
@@ -365,6 +389,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = a->journals.all[i]}, out);
     for (uint32_t i = 0; i < a->policies.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = policy_as_change(&a->policies.all[i])}, out);
+    for (const struct fsm_superseded *s = id_table_next(&a->superseded, 0); s != NULL; s = id_table_next(&a->superseded, s->volume_id))
+        entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
 }
 
 /* Those of the volumes above `after`, up to `last`. */
@@ -446,6 +472,7 @@ void fsm_release(struct fsm *a)
     free(a->locks);
     fsm_sets_release(&a->sets);
     fsm_shards_release(&a->shards);
+    id_table_release(&a->superseded);
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
     *a = (struct fsm){0};

@@ -105,6 +105,13 @@ struct fsm_lock {
     uint64_t time_ns;
 };
 
+/* The shards that SeaweedFS made of this volume up to that time were adopted or deleted.  It stays for ever, because a holder may
+ * return at any time. */
+struct fsm_superseded {
+    uint32_t volume_id;
+    uint64_t encoded_ns;
+};
+
 /* A zeroed fsm is the state before the first entry. */
 struct fsm {
     uint32_t feature_version;
@@ -116,6 +123,7 @@ struct fsm {
     struct fsm_lock *locks;
     struct fsm_sets sets;
     struct fsm_shards shards;
+    struct id_table superseded; /* of struct fsm_superseded */
     struct fsm_journals journals;
     struct fsm_policies policies;
     bool brief; /* stores no locations, plans, sets, shard sets, journals or policies, which its owner does not need */
@@ -141,6 +149,7 @@ enum entry_op {
     ENTRY_JOURNAL_REGISTER, /* journal: only in snapshots */
     ENTRY_POLICY,           /* policy_change: from FEATURE_POLICIES on */
     ENTRY_SHARD_SETS,       /* changes: fsm_shards.h; from FEATURE_SHARDS on */
+    ENTRY_SUPERSEDE,        /* superseded: from FEATURE_SHARDS on; it never lowers the time */
 };
 
 /* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
@@ -165,6 +174,7 @@ struct entry {
         struct fsm_journals journals;
         struct fsm_journal journal;
         struct policy_change policy_change;
+        struct fsm_superseded superseded;
     };
 };
 
@@ -183,6 +193,8 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer);
 /* NULL when there is none; valid until the next entry is applied. */
 const struct fsm_plan *fsm_plan(const struct fsm *a, uint32_t volume_id);
 const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name);
+/* Whether SeaweedFS's shards of the volume from that time, which is 0 if unknown, must no longer be served. */
+bool fsm_supersedes(const struct fsm *a, uint32_t volume_id, uint64_t encoded_ns);
 
 /* Appends a snapshot, which is the entries that rebuild this state from an empty one.  out->rc reports failure. */
 void fsm_encode(const struct fsm *a, struct codec *out);

@@ -45,6 +45,7 @@ void data_node_free(struct data_node *n)
     rejected_replicas_clear(&n->rejected);
     free(n->uuids);
     free(n->disks);
+    free(n->legacy_shards);
     free(n->volumes);
     free(n);
 }

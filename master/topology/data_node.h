@@ -116,6 +116,8 @@ struct data_node {
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
     struct node_health *health;    /* what master/health notes of it, freed with it; or NULL */
+    struct legacy_holdings *legacy_shards; /* legacy_shards.h; or NULL */
+    bool adopts_shards;            /* it has listed all of those, and serves dfs_pb.Adoption */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;

@@ -248,6 +248,7 @@ void topology_node_down(struct topology *t, struct data_node *n)
         drop_replica(t, n, n->volumes[n->volume_count - 1]);
     }
     n->ec_slots = 0;
+    n->adopts_shards = false;
     topology_set_uuids(t, n, NULL, 0);
     topology_set_loading(t, n, false);
     n->maintenance = false;

@@ -59,7 +59,7 @@ for index in ('memory', 'leveldb'):
         again = {f: d for f, d in directory_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
         c.equal(f'{title}, {index}: opening a second time changes nothing', [f for f in first if first[f] != again.get(f)], [])
 
-# Erasure-coded shards: dfs does not read them, and must not harm them.
+# Erasure-coded shards: dfs serves them, also without any four, and does not change them.
 folder = temp_dir()
 data = os.path.join(folder, 'data')
 os.mkdir(data)
@@ -71,11 +71,17 @@ for f in inner:
 before = directory_digest(data)
 s = Server(o.dfs, directory=folder, options=['-volume.max=100'])
 with open(os.path.join(VOLUMES, 'ec', 'manifest.json')) as f:
-    entries = json.load(f)['entries']
-got = {e['path']: ask(s.volume, e['path'], headers=e.get('request_headers', {}))[0] for e in entries}
-c.equal('ec: every file is 404', {p: g for p, g in got.items() if g != 404}, {})
+    first_path = json.load(f)['entries'][0]['path']
+s.wait('the shards', lambda: ask(s.volume, first_path)[0] != 503)
+check('ec', s, ['ec'])
 c.ok('ec: files can be written beside the shards', s.put(b'beside') is not None)
 c.equal('ec: SIGTERM', s.end(), 0)
 after = directory_digest(data)
 c.equal('ec: the shards are untouched', [f for f in before if before[f] != after.get(f)], [])
+for shard in (0, 1, 7, 11):
+    os.remove(os.path.join(data, f'cold_3.ec{shard:02}'))
+s = Server(o.dfs, directory=folder, options=['-volume.max=100'], name='degraded')
+s.wait('the shards', lambda: ask(s.volume, first_path)[0] != 503)
+check('ec without four shards', s, ['ec'])
+c.equal('ec without four shards: SIGTERM', s.end(), 0)
 c.done()

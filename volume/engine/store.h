@@ -136,7 +136,7 @@ struct taken_id {
 };
 /* One entry for each id and folder, in no order; *out is malloc'd.  DFS_ENOMEM.  Any thread. */
 int store_taken_ids(struct store *s, struct taken_id **out, uint32_t *count);
-/* Whether shards of that volume are here: it was erasure-coded, so its files come from no server of this kind.  Any thread. */
+/* Whether SeaweedFS's shards of that volume are here, and no adoption has moved them aside.  Any thread. */
 bool store_has_shards(struct store *s, uint32_t id);
 /* The greatest id in any folder, served or not; 0 = none.  Any thread. */
 uint32_t store_max_volume_id(struct store *s);

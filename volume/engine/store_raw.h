@@ -68,6 +68,7 @@ struct arrival {
     const char *disk_type; /* canonical; NULL = any */
     uint64_t expected_bytes;
     uint32_t other_replicas; /* number of replicas on other servers; 0 = unknown */
+    bool from_shards;        /* SeaweedFS's shards may have the id; they must be held before arrival_mount() */
     bool (*cancelled)(void *arg);
     void *arg;
 

@@ -25,7 +25,7 @@ static const char *const texts[] = {
     [REMOTE] = "a volume whose data is on a remote tier",
     [NOT_OPEN] = "a volume that is not mounted, or whose file name is not in canonical form",
     [SECOND] = "a second volume with this id: the other one is served",
-    [SHARDS] = "shards of an erasure-coded volume",
+    [SHARDS] = "shards of a volume that SeaweedFS has erasure-coded, which is read-only until `dfs ec adopt`",
 };
 
 struct look {
@@ -132,7 +132,7 @@ static void remember(struct store *s, struct look *l)
         if (!is_about(l, &s->taken[i]))
             all[n++] = s->taken[i];
     for (uint32_t i = 0; all != NULL && i < l->count; i++) {
-        if (!was_known_locked(s, &l->found[i]) && logged++ < LOGGED_MAX)
+        if (l->found[i].what != texts[SHARDS] && !was_known_locked(s, &l->found[i]) && logged++ < LOGGED_MAX)
             log_warning("volume id %" PRIu32 " is taken by '%s/%s': %s; ignored", l->found[i].id, l->loc->dir, l->found[i].name,
                         l->found[i].what);
         all[n++] = l->found[i];

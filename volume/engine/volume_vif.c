@@ -66,6 +66,16 @@ static int get_replication(const json_t *o, char out[8])
     return 0;
 }
 
+static int get_shards(const json_t *config, struct volume_vif_shards *out)
+{
+    int rc;
+
+    if ((rc = get_u64(config, "dataShards", &out->data)) != 0 || (rc = get_u64(config, "parityShards", &out->parity)) != 0 ||
+        (rc = get_u64(config, "encodeTsNs", &out->encoded_ns)) != 0)
+        return rc;
+    return get_u64(config, "blockSize", &out->block_bytes);
+}
+
 static int vif_of_object(const json_t *o, struct volume_vif *vif)
 {
     uint64_t version, width;
@@ -85,7 +95,7 @@ static int vif_of_object(const json_t *o, struct volume_vif *vif)
     vif->remote = json_array_size(json_object_get(o, "files")) > 0;
     vif->erasure_coded = json_is_object(json_object_get(o, "ecShardConfig"));
     vif->present = true;
-    return 0;
+    return vif->erasure_coded ? get_shards(json_object_get(o, "ecShardConfig"), &vif->shards) : 0;
 }
 
 int volume_vif_parse(struct bytes text, struct volume_vif *out)

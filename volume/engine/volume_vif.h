@@ -26,6 +26,9 @@ struct volume_vif {
     bool read_only_can_delete;
     bool remote;              /* the data lie with a cloud provider */
     bool erasure_coded;
+    struct volume_vif_shards { /* its ecShardConfig, which is never written; 0 = not said */
+        uint64_t data, parity, encoded_ns, block_bytes;
+    } shards;
 };
 
 /* No file: nothing is said. */

@@ -19,6 +19,7 @@ struct call_deps {
     struct scrub *scrub;
     struct auto_vacuum *auto_vacuum;
     struct heartbeat *heartbeat;
+    struct legacy_shards *legacy_shards;
 };
 
 static inline const struct call_deps *deps_of(const struct rpc *c)

@@ -6,6 +6,7 @@
 #include "volume/base/budget.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
+#include "volume/legacy_shards/legacy_shards.h"
 
 #define ANY_REVISION UINT32_MAX
 
@@ -114,9 +115,7 @@ static int copy_file(struct rpc *c)
         return rpc_fail(c, DFS_EINVAL, "invalid collection '%.64s'", q->collection);
     if (!q->is_ec_volume)
         return access_read(c, q->volume_id, send_file, NULL);
-    if (q->ignore_source_file_not_found && !store_has_shards(deps_of(c)->store, q->volume_id))
-        return 0;
-    return rpc_fail(c, DFS_ENOTFOUND, "not found ec volume id %u: dfs does not serve erasure-coded shards", q->volume_id);
+    return legacy_shards_copy_file(deps_of(c)->legacy_shards, c);
 }
 
 /* ---- ReceiveFile ---- */

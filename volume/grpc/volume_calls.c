@@ -4,6 +4,7 @@
 #include "net/sys/log.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
+#include "volume/legacy_shards/legacy_shards.h"
 #include "volume/sets/sets.h"
 
 static int allocate(struct rpc *c)
@@ -47,6 +48,8 @@ static int delete_collection(struct rpc *c)
         return rpc_fail(c, DFS_EINVAL, COLLECTION_NOT_DELETABLE, q->collection);
     if (rc == DFS_ENOTFOUND)
         rc = 0; /* this server has no volume of the collection */
+    if (rc == 0)
+        rc = legacy_shards_delete_collection(deps_of(c)->legacy_shards, bytes_str(q->collection));
     log_info("deleted collection '%s': %u volumes", q->collection, n);
     return rc != 0 ? rc : rpc_send(c, NULL);
 }

@@ -42,6 +42,7 @@ struct heartbeat_deps {
     struct cluster_key *cluster_key;
     struct collection_limits *limits;
     struct volume_lookup_asker *asker;
+    struct legacy_shards *legacy_shards;
     struct auto_vacuum *auto_vacuum;
     struct metric_counter *disconnections;
     /* The leader has named the peers that this server is to probe.  Called on the control loop; the urls are borrowed. */

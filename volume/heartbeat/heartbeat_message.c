@@ -97,6 +97,9 @@ int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, s
         rc = drop_unknown(r);
     if (rc == 0)
         rc = add_digests(r);
+    if (rc == 0) /* after the list, so that a decoded replica is never reported beside shards that are still in place */
+        rc = legacy_shards_report(deps->legacy_shards, &r->legacy_shards);
+    r->loading |= r->legacy_shards.loading;
     if (rc != 0) {
         heartbeat_report_free(r);
         return rc;
@@ -112,6 +115,7 @@ void heartbeat_report_free(struct heartbeat_report *r)
     if (r == NULL)
         return;
     heartbeat_unnamed_release(&r->unnamed);
+    legacy_report_release(&r->legacy_shards);
     free(r->digests);
     free(r->v);
     free(r);
@@ -246,7 +250,10 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     size_t new_dirs = 0;
     find_newest_writes(now, newest_ns);
     fill_node(&m, deps);
-    m.has_no_ec_shards = true;
+    m.ec_shards = now->legacy_shards.v;
+    m.n_ec_shards = now->legacy_shards.count;
+    m.has_no_ec_shards = m.n_ec_shards == 0 && !now->legacy_shards.loading;
+    m.adopts_shards = now->legacy_shards.complete;
     m.keeps_sets = true;
     m.vacuums_itself = true;
     m.supports_journals = true;
@@ -365,7 +372,8 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
     uint64_t limit = now->limit_bytes;
     uint32_t i = 0, j = 0;
     bool told = false;
-    if (before == NULL || before->loading != now->loading || strcmp(before->no_room, now->no_room) != 0)
+    if (before == NULL || before->loading != now->loading || strcmp(before->no_room, now->no_room) != 0 ||
+        before->legacy_shards.count != now->legacy_shards.count)
         goto out;
     if (!rows_new(&came, now->n, sizeof(MasterPb__VolumeShortInformationMessage)) ||
         !rows_new(&went, before->n, sizeof(MasterPb__VolumeShortInformationMessage)))

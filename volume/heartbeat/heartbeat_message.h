@@ -11,6 +11,7 @@
 #include "volume/engine/store.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/heartbeat/heartbeat_capacity.h"
+#include "volume/legacy_shards/legacy_shards.h"
 
 /* The cluster, term and leader that the server follows. */
 struct heartbeat_leadership {
@@ -37,6 +38,7 @@ struct heartbeat_report {
     bool loading;     /* some volumes are still being opened */
     struct heartbeat_unnamed unnamed;
     struct heartbeat_disks disks;
+    struct legacy_report legacy_shards;
     char no_room[HEARTBEAT_NO_ROOM_MAX];
 };
 

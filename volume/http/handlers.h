@@ -79,6 +79,7 @@ struct data_path {
     struct stamps *stamps;
     struct cluster_key *cluster_key;
     struct collection_limits *limits;
+    struct legacy_source *legacy_source;
     const struct vs_port *main_port;
 
     struct vs_loop *loops; /* o.loops of them, then as many low-priority ones for clients over their connection quota */

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "volume/http/legacy_source.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
 #include "volume/read/coded_read.h"
@@ -48,6 +49,8 @@ void read_op_release(struct read_op *op)
         image_read_free(op->image);
     if (op->started)
         needle_read_release(&op->nr);
+    if (op->legacy != NULL)
+        l->data->legacy_source->release(op->legacy);
     if (op->params != NULL)
         http_params_release(op->params);
     if (op->counted_bytes != 0)
@@ -318,10 +321,49 @@ static void reply_missing(struct read_op *op, const char *reason)
     http_reply_bytes(r, BYTES_NONE);
 }
 
+static void finish_legacy(struct read_op *op, int rc)
+{
+    struct http_req *r = op->r;
+    uint32_t volume_id = op->nr.fid.volume_id;
+    op->after_read = NULL;
+    if (rc == DFS_ENOTFOUND) {
+        reply_missing(op, "needle");
+    } else if (rc == DFS_EUNAVAILABLE || rc == DFS_ELOADING) {
+        read_op_release(op);
+        vs_reply_refused(r, 503, "unavailable",
+                         "the erasure-coded volume %" PRIu32 " cannot be read now: too few shards, or no master, can be reached",
+                         volume_id);
+    } else {
+        finish(op, rc);
+    }
+}
+
+/* Returns false, and leaves op as it is, unless the volume is served from SeaweedFS's shards. */
+static bool reads_legacy_shards(struct read_op *op)
+{
+    struct legacy_source *source = op->l->data->legacy_source;
+    if (op->legacy != NULL || !source->serves(source, op->nr.fid.volume_id))
+        return false;
+    op->nr.loop = op->l->loop;
+    op->nr.done = on_read;
+    int rc = source->start(source, &op->nr, &op->legacy);
+    if (rc == DFS_ENOVOLUME)
+        return false;
+    op->after_read = finish_legacy;
+    op->pending = rc == DFS_EAGAIN;
+    if (op->pending)
+        read_op_hold(op);
+    else
+        finish_legacy(op, rc);
+    return true;
+}
+
 static void not_here(struct read_op *op)
 {
     struct data_path *s = op->l->data;
     struct fid fid = op->nr.fid;
+    if (reads_legacy_shards(op))
+        return;
     if (s->node->o.read_mode == VOLUME_READ_LOCAL || op->relayed) {
         reply_missing(op, "volume");
         return;
@@ -336,6 +378,8 @@ static void broken(struct read_op *op, int rc)
 {
     struct http_req *r = op->r;
     uint32_t volume_id = op->nr.fid.volume_id;
+    if (reads_legacy_shards(op)) /* an interrupted ec.encode has left a .dat, which is not opened if the shards have deletes */
+        return;
     server_metrics_event(&op->l->data->metrics, rc == DFS_ECORRUPT ? EVENT_CRC : EVENT_GET_INTERNAL);
     if (proxy_to_replica(op, PROXY_BROKEN))
         return;

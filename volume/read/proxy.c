@@ -72,7 +72,7 @@ static void reply_nowhere(struct proxy *p)
         vs_reply_error(r, 414, "volume %" PRIu32 " is not here, and this URL is too long to be forwarded", p->fid.volume_id);
         return;
     }
-    if (p->in_doubt > 0 || ((p->unknown || p->may_exist) && !store_has_shards(p->l->data->store, p->fid.volume_id))) {
+    if (p->in_doubt > 0 || p->unknown || p->may_exist || store_has_shards(p->l->data->store, p->fid.volume_id)) {
         vs_reply_refused(r, 503, "unavailable", "volume %" PRIu32 " is not here, and %s: try again", p->fid.volume_id,
                          p->unknown ? "the lookup on the masters failed" : "no server that has it responds");
         return;

@@ -71,6 +71,7 @@ struct read_op {
     struct gunzip *gz;
     struct manifest_read *mf;
     struct image_read *image; /* the request asked for another size: image_response.h */
+    struct legacy_read *legacy; /* the record comes from SeaweedFS's shards, not from the engine */
     uint64_t counted_bytes;  /* in the server's downloads */
 
     struct read_op *next_spare;

@@ -96,6 +96,11 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
         reply_size(r, 202, op->was_manifest ? op->manifest_bytes : body_bytes, last_ns, op->all.stored_on);
         return;
     }
+    if (rc == DFS_ENOVOLUME && store_has_shards(s->store, op->fid.volume_id)) {
+        vs_reply_refused(r, 500, "readonly", "Deletion Failed: volume %" PRIu32 " is read only until `dfs ec adopt` takes it over",
+                         op->fid.volume_id);
+        return;
+    }
     if (rc == DFS_ENOVOLUME && op->replicate) { /* other first servers, SeaweedFS too, take any 404 for done */
         vs_reply_write_failed(r, op->fid.volume_id, rc, last_ns);
         return;

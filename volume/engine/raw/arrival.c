@@ -66,7 +66,7 @@ int arrival_begin(struct arrival *a)
 {
     for (int i = 0; i < ARRIVAL_FILES; i++)
         a->fd[i] = -1;
-    int rc = store_check_untaken(a->store, a->volume_id, a->why);
+    int rc = a->from_shards ? 0 : store_check_untaken(a->store, a->volume_id, a->why);
     if (rc != 0)
         return rc;
     struct disk_location *loc = choose_location(a);

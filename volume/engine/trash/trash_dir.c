@@ -11,8 +11,6 @@
 #include "volume/engine/epoch.h"
 #include "volume/engine/location/location_names.h"
 
-#define NAME "dfs.attic"
-#define TIME_DIGITS 20
 #define STOP 1
 #define S3_SPAN_NS (86400 * NS_PER_S)
 /* Headroom above -minFreeSpace for what is written between two checks: this fraction of the disk, but at most HEADROOM_BYTES. */
@@ -28,14 +26,14 @@ static struct disk_location *attached;
 
 static const char *trash_dir_of(const struct disk_location *loc, char out[TRASH_PATH_MAX])
 {
-    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME, loc->dir);
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" TRASH_DIR_NAME, loc->dir);
     return out;
 }
 
 const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
                               char out[TRASH_PATH_MAX])
 {
-    (void)snprintf(out, TRASH_PATH_MAX, "%s/" NAME "/%0*" PRIu64 "-%.255s%s", loc->dir, TIME_DIGITS, time_ns, base, suffix);
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" TRASH_DIR_NAME "/%0*" PRIu64 "-%.255s%s", loc->dir, TRASH_TIME_DIGITS, time_ns, base, suffix);
     return out;
 }
 
@@ -89,13 +87,13 @@ static int visit(const char *name, void *arg)
     char path[TRASH_PATH_MAX];
     struct trash_file f = {.loc = w->loc, .suffix = strrchr(name, '.'), .path = path};
 
-    if (strspn(name, "0123456789") != TIME_DIGITS || name[TIME_DIGITS] != '-' || f.suffix == NULL)
+    if (strspn(name, "0123456789") != TRASH_TIME_DIGITS || name[TRASH_TIME_DIGITS] != '-' || f.suffix == NULL)
         return 0;
     f.time_ns = strtoull(name, NULL, 10);
-    f.base = bytes_of(name + TIME_DIGITS + 1, (size_t)(f.suffix - name) - TIME_DIGITS - 1);
+    f.base = bytes_of(name + TRASH_TIME_DIGITS + 1, (size_t)(f.suffix - name) - TRASH_TIME_DIGITS - 1);
     if (volume_base_parse(f.base, &f.collection, &f.volume_id) != 0 || (w->volume_id != 0 && f.volume_id != w->volume_id))
         return 0;
-    (void)snprintf(path, sizeof path, "%s/" NAME "/%s", w->loc->dir, name);
+    (void)snprintf(path, sizeof path, "%s/" TRASH_DIR_NAME "/%s", w->loc->dir, name);
     return w->fn(w->arg, &f);
 }
 
@@ -162,7 +160,7 @@ static bool remove_oldest_locked(struct disk_location *first)
     atomic_fetch_add(&o.loc->trash_losses, 1);
     log_warning("'%s' is removed from the trash before -undoDays has passed: its disk is low on space", o.path);
     if (!trash_guard_allow_removal(&first->trash_guard, after))
-        log_warning("removing files from '%s/" NAME "' frees no space (a snapshot?): the rest are kept for now", o.loc->dir);
+        log_warning("removing files from '%s/" TRASH_DIR_NAME "' frees no space (a snapshot?): the rest are kept for now", o.loc->dir);
     return true;
 }
 

@@ -9,6 +9,8 @@
 
 #include "volume/engine/location/disk_location.h"
 
+#define TRASH_DIR_NAME        "dfs.attic"
+#define TRASH_TIME_DIGITS     20
 #define TRASH_PATH_MAX        (2 * VOLUME_PATH_MAX)
 #define TRASH_SEGMENT_SUFFIX  ".box"
 #define TRASH_TEMP_SUFFIX     ".new"

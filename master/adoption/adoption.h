@@ -1,0 +1,41 @@
+/* Turns volumes that SeaweedFS has erasure-coded into ordinary ones (DESIGN.md).  Runs on the master's loop. */
+#ifndef DFS_MASTER_ADOPTION_ADOPTION_H
+#define DFS_MASTER_ADOPTION_ADOPTION_H
+
+#include "net/cluster/id_table.h"
+#include "net/health/findings.h"
+
+struct data_node;
+struct master_server;
+
+/* Zeroed, it is idle. */
+struct adoption {
+    struct id_table tasks; /* of struct adoption_task */
+    bool is_due;           /* something is under way, or a server's shards have changed */
+    uint64_t leader_epoch; /* of the tasks */
+    uint32_t decoding;     /* calls in flight that read a whole volume */
+};
+
+/* Takes the next steps.  Call it about every MASTER_SWEEP_MS, on any master. */
+void adoption_sweep(struct master_server *m);
+/* After all calls and proposals have ended. */
+void adoption_release(struct adoption *a);
+
+struct adoption_request {
+    const char *collection;  /* as text */
+    const char *replication; /* valid, or "" */
+    bool apply;              /* else it is a dry run */
+};
+struct adoption_progress {
+    uint32_t volumes; /* that still have shards on a server that is up, or have not been adopted */
+    uint32_t blocked; /* of those: they need an operator */
+};
+/* Starts the adoption of the collection's volumes, unless it is running, and says in sentences how far it is.  Only on the leader,
+ * and with `apply` only at FEATURE_SHARDS while controller_is_active().  DFS_ENOMEM. */
+int adoption_request(struct master_server *m, const struct adoption_request *q, struct reporter *story,
+                     struct adoption_progress *out);
+/* The collection (fsm_collection_hash()) is being deleted, and this server cannot be told.  It loses its shards of that
+ * collection when it returns. */
+void adoption_drop_collection(struct master_server *m, const struct data_node *n, uint64_t collection);
+
+#endif

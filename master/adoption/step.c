@@ -1,0 +1,260 @@
+/* The rules of adoption.  Invariants:
+ * - A volume is decoded only when every holder runs dfs and no server is missing, so no delete is overlooked or still to come.
+ * - The replica accepts writes only when the log calls the shards superseded and no holder serves them any more.
+ * - Shards go to the trash only when the replica set is complete, or the volume was deleted. */
+#include "master/adoption/step.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "master/lookup.h"
+#include "master/sets/controller.h"
+
+#define STEP(name)           DFS_PB__ADOPTION_STEP__ADOPTION_##name
+#define FOREACH_HOLDER(h, v) for (const struct adoption_holder *(h) = (v)->holders; (h) < (v)->holders + (v)->count; (h)++)
+
+__attribute__((format(printf, 2, 3))) static void say(char why[ADOPTION_WHY_MAX], const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    (void)vsnprintf(why, ADOPTION_WHY_MAX, fmt, ap);
+    va_end(ap);
+}
+
+static void wait_for(struct adoption_step *s, const char *why)
+{
+    s->kind = ADOPTION_WAITS;
+    say(s->why, "%s", why);
+}
+
+static void call(struct adoption_step *s, DfsPb__AdoptionStep step, struct data_node *n)
+{
+    s->kind = ADOPTION_CALLS;
+    s->call = step;
+    if (s->server_count < ADOPTION_SERVERS_MAX)
+        s->servers[s->server_count++] = n;
+}
+
+void adoption_check_servers(struct master_server *m, char why[ADOPTION_WHY_MAX])
+{
+    const struct fsm *a = raft_cluster_fsm(m->raft);
+
+    why[0] = '\0';
+    for (const struct fsm_location *l = a->locations; l < a->locations + a->location_count; l++) {
+        if (l->use != LOCATION_IN_USE)
+            continue;
+        if (locations_server(&m->grower.plans.locations, l->number) == NULL)
+            say(why, "%s is offline and may have recorded deletes: start it, or give it up with `dfs volume drain`", l->server);
+        else if (locations_is_lost(&m->grower.plans.locations, l))
+            say(why, "%s lacks a data directory that may have recorded deletes: bring it back, or run `dfs disk remove`", l->server);
+    }
+    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        if (why[0] == '\0' && n->up && n->keeps_sets && !n->adopts_shards)
+            say(why, "%s has not listed its shards: it is starting, cannot read a disk, or needs a newer dfs", n->url);
+    if (why[0] == '\0' && lookup_may_miss(m))
+        say(why, "not all servers have listed their volumes yet");
+}
+
+void adoption_check_holders(const struct adoption_volume *v, char why[ADOPTION_WHY_MAX])
+{
+    const struct adoption_holder *first = NULL;
+
+    why[0] = '\0';
+    FOREACH_HOLDER (h, v) {
+        if (!h->node->up)
+            continue;
+        first = first != NULL ? first : h;
+        if (!h->node->adopts_shards)
+            say(why, "its holder %s does not run this version of dfs", h->node->url);
+        else if (h->has.collection != first->has.collection ||
+                 (h->has.encoded_ns != first->has.encoded_ns && h->has.encoded_ns != 0 && first->has.encoded_ns != 0))
+            say(why, "%s and %s have shards of different encodings: remove the stale ones", first->node->url, h->node->url);
+    }
+    if (first == NULL)
+        say(why, "none of its holders is up");
+    else if (v->count > ADOPTION_SERVERS_MAX)
+        say(why, "it has more than %u holders", ADOPTION_SERVERS_MAX);
+}
+
+/* ---- before the commit ---- */
+
+/* Takes turns after each failure.  A holder whose attempt was interrupted serves nothing until the end, so it comes first. */
+static struct data_node *choose_decoder(const struct adoption_volume *v, const struct adoption_task *task)
+{
+    struct data_node *candidates[ADOPTION_SERVERS_MAX];
+    uint32_t count = 0;
+
+    FOREACH_HOLDER (h, v) {
+        if (h->node->up && h->has.held && task->failures == 0)
+            return h->node;
+        if (data_node_takes_data(h->node) && !h->node->draining)
+            candidates[count++] = h->node;
+    }
+    return count > 0 ? candidates[(v->id + task->failures) % count] : NULL;
+}
+
+/* An interrupted `ec.encode` leaves replicas beside the shards.  They lack the deletes, and would be taken for members. */
+static void decide_decoding(const struct adoption_volume *v, const struct adoption_task *task, struct topo_volume *leftover,
+                            struct adoption_step *s)
+{
+    s->kind = ADOPTION_IS_BLOCKED;
+    adoption_check_holders(v, s->why);
+    for (uint32_t i = 0; leftover != NULL && i < leftover->replica_count; i++)
+        if (!leftover->replicas[i].node->adopts_shards)
+            say(s->why, "%s still has its .dat, and does not run this version of dfs", leftover->replicas[i].node->url);
+    if (s->why[0] != '\0')
+        return;
+    struct data_node *decoder = choose_decoder(v, task);
+    if (decoder == NULL)
+        say(s->why, "none of its holders accepts new data");
+    else if (leftover == NULL || !task->checked)
+        call(s, leftover == NULL ? STEP(DECODE) : STEP(CHECK), decoder);
+    else
+        for (uint32_t i = 0; i < leftover->replica_count; i++)
+            call(s, STEP(SET_ASIDE), leftover->replicas[i].node);
+}
+
+/* The members of a set whose replicas were set aside would keep the new replica out of it. */
+static bool ends_old_set(struct master_server *m, uint32_t volume_id, const struct adoption_task *task, struct adoption_step *s)
+{
+    struct set_view view;
+
+    if (!set_view_get(m->controller, volume_id, &view))
+        return false;
+    FOREACH_REPLICA (c, &view) {
+        if (c->role == ROLE_FULL && !c->missing && !c->draining && !c->dir_gone) {
+            s->kind = ADOPTION_IS_BLOCKED;
+            say(s->why, "%s may still have a replica of it", c->url);
+            return true;
+        }
+    }
+    wait_for(s, "its former replica set is being deleted");
+    if (task->wanted)
+        (void)controller_write_off(m->controller, volume_id);
+    return true;
+}
+
+static void commit(const struct adoption_volume *v, struct adoption_step *s)
+{
+    s->kind = ADOPTION_COMMITS;
+    FOREACH_HOLDER (h, v)
+        s->encoded_ns = max_u64(s->encoded_ns, h->has.encoded_ns);
+}
+
+static void decide_before_commit(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+                                 const char *absent, struct adoption_step *s)
+{
+    struct topo_volume *replicas = topology_find(&m->topology, v->id);
+    struct set_view view;
+    bool is_decoded = false;
+
+    if (replicas != NULL && replicas->replica_count == 0)
+        replicas = NULL;
+    FOREACH_HOLDER (h, v)
+        is_decoded |= h->has.held && replicas != NULL;
+    if (task->dropped || (is_decoded && set_view_get(m->controller, v->id, &view) && topo_volume_named(replicas) > 0)) {
+        commit(v, s);
+    } else if (is_decoded) {
+        wait_for(s, "its first replica is joining a replica set");
+    } else if (task->wanted && absent[0] != '\0') {
+        s->kind = ADOPTION_IS_BLOCKED;
+        say(s->why, "%s", absent);
+    } else if (task->wanted && (replicas != NULL || !ends_old_set(m, v->id, task, s))) {
+        decide_decoding(v, task, replicas, s);
+    }
+}
+
+/* ---- after the commit ---- */
+
+static bool is_same(struct replica_placement a, struct replica_placement b)
+{
+    return replica_placement_to_byte(a) == replica_placement_to_byte(b);
+}
+
+/* The planner may have moved or converted the closed replica, so all replicas are opened, wherever they are. */
+static void decide_opening(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+                           const struct set_view *view, struct adoption_step *s)
+{
+    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, view->collection);
+    bool is_open = task->opened;
+
+    if (view->changing || set_record_count(&view->set, ROLE_BACKFILLING) > 0) {
+        wait_for(s, "its replica set is changing");
+        return;
+    }
+    FOREACH_REPLICA (c, view) {
+        if (c->role != ROLE_FULL)
+            continue;
+        if (c->replica == NULL) {
+            s->kind = ADOPTION_IS_BLOCKED;
+            say(s->why, "its replica on %s is offline", c->url);
+            return;
+        }
+        is_open &= is_same(c->replica->placement, s->replication) ||
+                   (policy_sets(policy, POLICY_REPLICATION) && is_same(c->replica->placement, policy->replication));
+    }
+    FOREACH_REPLICA (c, view)
+        if (!is_open && c->role == ROLE_FULL)
+            call(s, STEP(OPEN), c->node);
+    FOREACH_HOLDER (h, v)
+        if (is_open && h->node->up && h->has.closed)
+            call(s, STEP(OPENED), h->node);
+}
+
+static bool is_complete(const struct set_view *view)
+{
+    uint32_t in_sync = 0;
+
+    FOREACH_REPLICA (c, view)
+        in_sync += c->role == ROLE_FULL && c->heard && c->replica != NULL && c->report->corrupt == 0;
+    return in_sync >= view->wanted && !(view->set.flags & SET_IS_UNCONFIRMED);
+}
+
+static void decide_after_commit(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+                                const char *absent, struct adoption_step *s)
+{
+    struct set_view view;
+    bool exists = set_view_get(m->controller, v->id, &view), is_closed = false, any_up = false;
+
+    FOREACH_HOLDER (h, v) {
+        if (!h->node->up)
+            continue;
+        any_up = true;
+        if (h->has.closed)
+            s->replication = h->has.replication;
+        is_closed |= h->has.closed;
+        if (!h->node->adopts_shards)
+            say(s->why, "its holder %s does not run this version of dfs", h->node->url);
+        else if (!h->has.held || !exists)
+            call(s, exists ? STEP(HOLD) : STEP(RETIRE), h->node);
+    }
+    if (s->kind == ADOPTION_CALLS || !any_up)
+        return;
+    if (s->why[0] == '\0')
+        say(s->why, "%s", absent);
+    if (s->why[0] != '\0')
+        s->kind = ADOPTION_IS_BLOCKED;
+    else if (is_closed)
+        decide_opening(m, v, task, &view, s);
+    else if (!is_complete(&view))
+        wait_for(s, "its replica set is being completed");
+    else
+        FOREACH_HOLDER (h, v)
+            if (h->node->up)
+                call(s, STEP(RETIRE), h->node);
+}
+
+void adoption_decide(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task, const char *absent,
+                     struct adoption_step *out)
+{
+    bool is_committed = true;
+
+    *out = (struct adoption_step){.kind = ADOPTION_IS_IDLE};
+    FOREACH_HOLDER (h, v)
+        is_committed &= fsm_supersedes(raft_cluster_fsm(m->raft), v->id, h->has.encoded_ns);
+    if (is_committed)
+        decide_after_commit(m, v, task, absent, out);
+    else
+        decide_before_commit(m, v, task, absent, out);
+}

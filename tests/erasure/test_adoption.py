@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Adoption turns SeaweedFS's erasure-coded volumes into ordinary ones.  No file is lost and no deleted file returns, although
+servers are away, the leader changes, or an interrupted ec.encode has left its .dat.
+timers: 10
+it waits"""
+import json
+import os
+import pathlib
+import random
+import shutil
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask, json_of
+from kit.cluster import ReplicaCluster
+from kit.erasure.legacy import Source, file_of, shard_files, wait_served, wrong_files
+from kit.system import run
+from kit.wait import eventually
+
+o = arguments(__doc__)
+rng = random.Random(seed_of('adoption'))
+source = Source(o.dfs, rng)
+
+
+def adopt(s, query='replication=001&apply=1'):
+    return json_of(ask(s.leader().master, '/ec/adopt?collection=cold&' + query, 'POST')[2])
+
+
+def finish(s, query='replication=001&apply=1'):
+    s.wait('the adoption', lambda: adopt(s, query).get('Done'), explain=lambda: str(adopt(s, '')))
+
+
+def is_blocked(s, words, query='replication=001&apply=1'):
+    return eventually(lambda: (r := adopt(s, query)).get('Blocked') and words in ' '.join(r['Story']))
+
+
+def drain(s, server):
+    s.wait('the drain', lambda: run([o.dfs, 'volume', 'drain', '-master=' + s.masters, '-wait=false', server.volume])[0] == 0)
+
+
+def with_deletes(holders, volume_id, **how):
+    """Spreads a volume, with another delete at each holder.  Returns what each file is to give."""
+    source.spread(holders, volume_id, **how)
+    deleted = source.fids(volume_id)[:len(holders)]
+    for v, fid in zip(holders, deleted, strict=True):
+        source.record_delete(v, volume_id, fid)
+    return source.files(volume_id) | dict.fromkeys(deleted, 404)
+
+
+def check_adopted(c, s, volume_id, files, copies=2):
+    s.converge()
+    c.equal(f'volume {volume_id} has its replicas', len(s.full(volume_id)), copies)
+    for v in s.servers():
+        c.ok(f'{v.name} gives every file of it', eventually(lambda v=v: not wrong_files(v, files)))
+    fid = source.fids(volume_id)[-1]
+    c.ok('it accepts a delete', eventually(lambda: s.full(volume_id)[0].delete(fid) in (202, 404)))
+    c.ok('which every server honours', eventually(lambda: all(v.read(fid) == 404 for v in s.servers())))
+
+
+def both_layouts_are_adopted(c):
+    with ReplicaCluster(o.dfs, servers=4) as s:
+        holders = s.volume_nodes
+        files = {7: with_deletes(holders, 7), 8: with_deletes(holders, 8, classic=True)}
+        rotten = file_of(holders[1], 7, '.ec01')
+        rotten.write_bytes(bytes(rotten.stat().st_size))
+        file_of(holders[0], 8, '.ec00').unlink()
+        s.up()
+        wait_served(s, 8, source.fids(8)[-1], holders)
+        command = [o.dfs, 'ec', 'adopt', '-master=' + s.masters, '-collection=cold']
+        status, text = run([*command, '-dryRun'])
+        c.ok('a dry run counts the volumes', status == 0 and '2 volumes would be' in text, text)
+        c.ok('and changes nothing', s.holds(lambda: not any(v.dats() for v in holders), 1))
+        status, text = run(command)
+        c.ok('a single copy is refused', status != 0 and '-replication' in text, text)
+        c.equal('a wrong replication too', ask(s.leader().master, '/ec/adopt?collection=cold&replication=9x&apply=1', 'POST')[0], 400)
+        status, text = run([*command, '-replication=002'])
+        c.ok('the command waits for the end', status == 0, text)
+        c.equal('no shard is left', [x for v in holders for where in ('.', 'dfs.adopted') for x in shard_files(v, where)], [])
+        c.ok('they are in the trash', all(shard_files(v, 'dfs.attic') for v in holders))
+        for volume_id in files:
+            check_adopted(c, s, volume_id, files[volume_id], 3)
+        c.equal('SIGTERM', s.end(), {})
+
+
+def a_drained_holder_does_not_bring_a_deleted_volume_back(c):
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        *others, away = s.volume_nodes
+        source.spread([others[0]], 7)
+        source.spread([away], 7)
+        fid = source.fids(7)[0]
+        s.up()
+        wait_served(s, 7, fid, [others[0], away])
+        away.kill()
+        s.wait('the master to notice', lambda: away not in s.listed(7))
+        c.ok('an offline server blocks the adoption', is_blocked(s, away.volume))
+        c.ok('nothing is decoded', s.holds(lambda: not any(v.dats() for v in others), 1))
+        drain(s, away)
+        finish(s)
+        check_adopted(c, s, 7, source.files(7))
+        s.wait('the delete', lambda: ask(s.leader().master, '/col/delete?collection=cold', 'POST')[0] in (200, 204))
+        s[0].kill()
+        away.start().wait('its port', lambda: away.read(fid) != 0)
+        c.ok('without a master it serves nothing', s.holds(lambda: away.read(fid) == 503, 1))
+        s[0].start()
+        seen = set()
+        s.wait('its shards to go', lambda: seen.add(away.read(fid)) or shard_files(away, 'dfs.attic') and not shard_files(away))
+        c.equal('nor with one', seen - {404, 503}, set())
+        c.ok('the volume stays deleted', eventually(lambda: away.read(fid) == 404))
+
+
+def a_leftover_dat_is_set_aside(c):
+    with ReplicaCluster(o.dfs, servers=4) as s:
+        *holders, other = s.volume_nodes
+        files = with_deletes(holders, 7)
+        for v in (holders[0], other):
+            file_of(v, 7, '.dat').write_bytes(source.dat[:1] + b'\1' + source.dat[2:])
+            shutil.copy(source.path.with_suffix('.idx'), file_of(v, 7, '.idx'))
+        s.up()
+        c.ok('its holder serves the shards', eventually(lambda: not wrong_files(holders[0], files)))
+        finish(s)
+        check_adopted(c, s, 7, files)
+
+
+def a_dat_that_is_newer_than_the_shards_stays(c):
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        *holders, other = s.volume_nodes
+        source.spread(holders, 7)
+        for suffix in ('.dat', '.idx'):
+            shutil.copy(source.path.with_suffix(suffix), file_of(other, 7, suffix))
+        s.up()
+        s.wait('a write', lambda: other.write('7,ffff12345678', b'newer') == 201)
+        c.ok('the adoption is refused', is_blocked(s, 'has changed'))
+        c.equal('the file is there', other.read('7,ffff12345678'), b'newer')
+
+
+def a_record_that_cannot_be_reconstructed_stops_it(c):
+    with ReplicaCluster(o.dfs, servers=2) as s:
+        holders = s.volume_nodes
+        source.spread(holders, 7)
+        for shard in range(1, 6):
+            path = file_of(holders[shard % 2], 7, f'.ec{shard:02}')
+            path.write_bytes(path.read_bytes()[:1000].ljust(path.stat().st_size, b'x'))
+        before = [shard_files(v) for v in holders]
+        s.up()
+        c.ok('the record is named', is_blocked(s, 'is corrupt'))
+        c.equal('the shards stay, and there is no replica', [(shard_files(v), v.dats()) for v in holders], [(x, {}) for x in before])
+
+
+def crashes_do_not_stop_it(c):
+    """The leader, and then a holder, is killed as soon as the disks show a step."""
+    with ReplicaCluster(o.dfs, masters=3, servers=4) as s:
+        holders = s.volume_nodes
+        files = {volume_id: with_deletes(holders, volume_id) for volume_id in (7, 8, 9)}
+        interrupted = holders[0]  # as if it had crashed between moving the shards aside and mounting the replica
+        os.mkdir(held := pathlib.Path(interrupted.data, 'dfs.adopted'))
+        for path in pathlib.Path(interrupted.data).glob('cold_9.*'):
+            path.rename(held / path.name)
+        (held / 'cold_9.ecclosed').write_text('001')
+        s.up()
+        steps = {'a replica': lambda: any(v.dats() for v in holders),
+                 'held shards': lambda: sum(bool(shard_files(v, 'dfs.adopted')) for v in holders) > 2,
+                 'a second replica': lambda: sum(len(v.dats()) for v in holders) > 3}
+        for step, is_reached in steps.items():
+            s.wait(step, lambda is_reached=is_reached: adopt(s).get('Done') or is_reached())
+            s.leader().restart()
+            rng.choice(holders).restart()
+            for volume_id in files:
+                fid = source.fids(volume_id)[0]
+                c.equal(f'after {step}, a deleted file is not served', {v.read(fid) for v in holders} - {0, 404, 500, 503}, set())
+        finish(s)
+        for volume_id in files:
+            check_adopted(c, s, volume_id, files[volume_id])
+        c.equal('nothing is left over', [p.name for v in holders for p in pathlib.Path(v.data).rglob('*') if 'dfs.attic' not in str(p) and
+                                         ('.ec' in p.name or 'arriving' in p.name)], [])
+        c.ok('the replicas are writable', not any(json.loads(p.read_text())['readOnly'] for v in holders
+                                                  for p in pathlib.Path(v.data).glob('*.vif')))
+
+
+checks = Checks()
+run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back, a_leftover_dat_is_set_aside,
+                   a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it, crashes_do_not_stop_it],
+          at_once=3)
+checks.done()
