@@ -49,6 +49,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_EC_POLICY] = tool_ec_policy,
     [CMD_EC_ENCODE] = tool_ec_encode,
     [CMD_EC_DISCARD] = tool_ec_discard,
+    [CMD_EC_ADOPT] = tool_ec_adopt,
     [CMD_JOURNAL_CHECK] = tool_journal_check,
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,

@@ -619,7 +619,7 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(VOLUME_LS));
     if (cmd == CMD_LS)
         c->tool.names_collection = config_given(c, "collection", IN(LS));
-    if (cmd == CMD_EC_POLICY || cmd == CMD_EC_STATUS)
+    if (cmd == CMD_EC_POLICY || cmd == CMD_EC_STATUS || cmd == CMD_EC_ADOPT)
         c->tool.names_collection = config_given(c, "collection", IN(EC_POLICY));
     if (check_not_empty(c, cmd) != 0)
         return -1;

@@ -90,6 +90,7 @@ enum command_id {
     CMD_EC_ENCODE,
     CMD_EC_DISCARD,
     CMD_EC_JOIN,
+    CMD_EC_ADOPT,
     CMD_SCRUB,
     CMD_VACUUM,
     CMD_DISK_REPLACE,
@@ -122,7 +123,7 @@ typedef __uint128_t option_scope;
 #define IN_PROCESS (IN_DAEMONS | IN_GATEWAYS) /* an option of the process, which the gateways have too */
 #define IN_TOOLS (IN(LS) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE))
 #define IN_LISTS (IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS) | IN(COLLECTION_LS))
-#define IN_EC (IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE) | IN(EC_DISCARD))
+#define IN_EC (IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE) | IN(EC_DISCARD) | IN(EC_ADOPT))
 #define IN_CODE (IN(COLLECTION_SET) | IN(EC_POLICY))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
 /* The administration commands that have -dryRun, and all of them. */
@@ -134,7 +135,8 @@ typedef __uint128_t option_scope;
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_JOURNALS (IN_DISKS | IN_S3_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
-#define IN_DRY_RUN (IN_CHANGES | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX))
+#define IN_DRY_RUN \
+    (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

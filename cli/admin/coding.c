@@ -1,4 +1,4 @@
-/* dfs ec status, dfs ec encode and dfs ec discard: requests about coded volumes, which the leader carries out and describes. */
+/* dfs ec status, encode, discard and adopt: requests about coded volumes, which the leader carries out and describes. */
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
 
@@ -59,4 +59,32 @@ int tool_ec_discard(const struct tool_options *o, int argc, char **argv)
     admin_target_text(&request, "server", argv[0]);
     admin_target_flag(&request, "apply", o->apply);
     return ask_leader("ec discard", o, &request, NULL);
+}
+
+static enum admin_progress judge_adopt(const json_t *response)
+{
+    json_int_t left = json_integer_value(json_object_get(response, "VolumesLeft"));
+
+    return left > 0 && json_integer_value(json_object_get(response, "Blocked")) == left ? ADMIN_FAILED : admin_judge_done(response);
+}
+
+/* The request itself is repeated, because a new leader does not know of it. */
+int tool_ec_adopt(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target request = admin_target("/ec/adopt");
+    struct admin a;
+
+    (void)argv;
+    if (argc != 0 || !o->names_collection)
+        return tool_usage("ec adopt", "name the collection with -collection; \"\" is the default collection");
+    admin_target_text(&request, "collection", o->collection);
+    admin_target_text(&request, "replication", o->replication);
+    admin_target_flag(&request, "apply", !o->dry_run);
+    int status = admin_open(&a, "ec adopt", o);
+    if (status != 0)
+        return status;
+    status = o->wait && !o->dry_run ? admin_follow(&a, &(struct admin_request){.method = HTTP_POST, .target = &request}, judge_adopt)
+                                    : admin_print(&a, admin_post(&a, &request));
+    admin_close(&a);
+    return status;
 }

@@ -38,6 +38,7 @@ int tool_collection_set(const struct tool_options *o, int argc, char **argv);
 int tool_ec_policy(const struct tool_options *o, int argc, char **argv);
 int tool_ec_status(const struct tool_options *o, int argc, char **argv);
 int tool_ec_encode(const struct tool_options *o, int argc, char **argv);
+int tool_ec_adopt(const struct tool_options *o, int argc, char **argv);
 int tool_ec_discard(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
 /* argv: a server and a directory; a volume, an optional source, and a target. */

@@ -23,6 +23,8 @@
 /* After a decoding, the heartbeat that shows its result is awaited for so many intervals. */
 #define REPORT_PULSES 3u
 #define STORY_VOLUMES 10u
+/* After so many failures in a row a step needs an operator, and a decoding is not tried again until it is asked for. */
+#define FAILURES_MAX 3u
 
 /* ---- the holders of all volumes ---- */
 
@@ -107,6 +109,7 @@ static void end_step(struct master_server *m, struct adoption_task *task)
         log_warning("the adoption of volume %u is delayed: %s", task->volume_id, task->why);
     if (task->failed) {
         task->not_before_ms = now_ms + RETRY_MS * min_u64(task->failures, 60);
+        task->wanted &= !reads_volume(task->step) || task->failures < FAILURES_MAX;
         return;
     }
     task->failures = 0;
@@ -320,8 +323,10 @@ static int want(struct master_server *m, const struct adoption_request *q, uint3
     (void)snprintf(replication, sizeof replication, "%s", q->replication);
     if (replication[0] == '\0' && policy_sets(policy, POLICY_REPLICATION))
         replica_placement_format(policy->replication, replication);
-    if (strcmp(replication, task->replication) != 0 && task->failed && task->pending == 0) /* that may be the remedy */
-        *task = (struct adoption_task){.volume_id = volume_id};
+    if (strcmp(replication, task->replication) != 0 && task->failures > 0) { /* that may be the remedy */
+        task->failures = 0;
+        task->not_before_ms = 0;
+    }
     memcpy(task->replication, replication, sizeof replication);
     task->wanted = m->adoption.is_due = true;
     return 0;
@@ -344,7 +349,7 @@ static bool describe(const struct round *r, const struct adoption_volume *v, cha
 
     if (controller_is_active(r->master->controller))
         decide(r, v, &s);
-    if (s.kind == ADOPTION_IS_IDLE) {
+    if (s.kind == ADOPTION_IS_IDLE) { /* a dry run */
         adoption_check_holders(v, why);
         if (r->absent[0] != '\0')
             memcpy(why, r->absent, ADOPTION_WHY_MAX);
@@ -352,7 +357,7 @@ static bool describe(const struct round *r, const struct adoption_volume *v, cha
     }
     bool is_busy = task != NULL && task->pending > 0, fails = task != NULL && task->failures > 0 && s.call == task->step;
     (void)snprintf(why, ADOPTION_WHY_MAX, "%s", fails ? task->why : is_busy ? doing(task->step) : s.why);
-    return fails || s.kind == ADOPTION_IS_BLOCKED;
+    return (fails && task->failures >= FAILURES_MAX) || s.kind == ADOPTION_IS_BLOCKED;
 }
 
 static bool is_finished(struct master_server *m, const struct adoption_volume *v)

@@ -67,6 +67,8 @@ void adoption_check_holders(const struct adoption_volume *v, char why[ADOPTION_W
         first = first != NULL ? first : h;
         if (!h->node->adopts_shards)
             say(why, "its holder %s does not run this version of dfs", h->node->url);
+        else if (h->has.held && !h->has.closed) /* the log that had the commit is lost, and deletes may have followed it */
+            say(why, "it was adopted before, according to dfs.adopted on %s, but has no replica now", h->node->url);
         else if (h->has.collection != first->has.collection ||
                  (h->has.encoded_ns != first->has.encoded_ns && h->has.encoded_ns != 0 && first->has.encoded_ns != 0))
             say(why, "%s and %s have shards of different encodings: remove the stale ones", first->node->url, h->node->url);
@@ -86,7 +88,7 @@ static struct data_node *choose_decoder(const struct adoption_volume *v, const s
     uint32_t count = 0;
 
     FOREACH_HOLDER (h, v) {
-        if (h->node->up && h->has.held && task->failures == 0)
+        if (h->node->up && h->has.closed && task->failures == 0)
             return h->node;
         if (data_node_takes_data(h->node) && !h->node->draining)
             candidates[count++] = h->node;

@@ -48,6 +48,13 @@ def with_deletes(holders, volume_id, **how):
     return source.files(volume_id) | dict.fromkeys(deleted, 404)
 
 
+def hold(server, volume_id):
+    os.mkdir(held := pathlib.Path(server.data, 'dfs.adopted'))
+    for path in pathlib.Path(server.data).glob(f'cold_{volume_id}.*'):
+        path.rename(held / path.name)
+    return held
+
+
 def check_adopted(c, s, volume_id, files, copies=2):
     s.converge()
     c.equal(f'volume {volume_id} has its replicas', len(s.full(volume_id)), copies)
@@ -117,7 +124,7 @@ def a_leftover_dat_is_set_aside(c):
             file_of(v, 7, '.dat').write_bytes(source.dat[:1] + b'\1' + source.dat[2:])
             shutil.copy(source.path.with_suffix('.idx'), file_of(v, 7, '.idx'))
         s.up()
-        c.ok('its holder serves the shards', eventually(lambda: not wrong_files(holders[0], files)))
+        c.ok('its holder serves the shards', eventually(lambda: not wrong_files(holders[0], files)), wrong_files(holders[0], files))
         finish(s)
         check_adopted(c, s, 7, files)
 
@@ -147,16 +154,20 @@ def a_record_that_cannot_be_reconstructed_stops_it(c):
         c.equal('the shards stay, and there is no replica', [(shard_files(v), v.dats()) for v in holders], [(x, {}) for x in before])
 
 
+def held_shards_that_the_log_does_not_know_are_not_adopted_again(c):
+    with ReplicaCluster(o.dfs, servers=2) as s:
+        source.spread(s.volume_nodes, 7)
+        hold(s.volume_nodes[0], 7)
+        s.up()
+        c.ok('the adoption is refused', is_blocked(s, 'adopted before'))
+
+
 def crashes_do_not_stop_it(c):
     """The leader, and then a holder, is killed as soon as the disks show a step."""
     with ReplicaCluster(o.dfs, masters=3, servers=4) as s:
         holders = s.volume_nodes
         files = {volume_id: with_deletes(holders, volume_id) for volume_id in (7, 8, 9)}
-        interrupted = holders[0]  # as if it had crashed between moving the shards aside and mounting the replica
-        os.mkdir(held := pathlib.Path(interrupted.data, 'dfs.adopted'))
-        for path in pathlib.Path(interrupted.data).glob('cold_9.*'):
-            path.rename(held / path.name)
-        (held / 'cold_9.ecclosed').write_text('001')
+        (hold(holders[0], 9) / 'cold_9.ecclosed').write_text('001')  # as after a crash just before the replica is mounted
         s.up()
         steps = {'a replica': lambda: any(v.dats() for v in holders),
                  'held shards': lambda: sum(bool(shard_files(v, 'dfs.adopted')) for v in holders) > 2,
@@ -179,6 +190,6 @@ def crashes_do_not_stop_it(c):
 
 checks = Checks()
 run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back, a_leftover_dat_is_set_aside,
-                   a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it, crashes_do_not_stop_it],
-          at_once=3)
+                   a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,
+                   held_shards_that_the_log_does_not_know_are_not_adopted_again, crashes_do_not_stop_it], at_once=3)
 checks.done()

@@ -37,18 +37,17 @@ static int choose_replication(struct legacy_decoding *d, struct replica_placemen
     return DFS_EDENIED;
 }
 
-static int write_closed_mark(const struct legacy_volume *v, uint32_t dir, struct replica_placement replication)
+static int write_closed_mark(const struct legacy_volume *v, struct replica_placement replication)
 {
-    char path[LEGACY_PATH_MAX], text[sizeof v->closed_replication];
-    struct legacy_place at = v->closed ? v->closed_at : (struct legacy_place){(uint8_t)dir, true};
-    int rc = store_legacy_path(v->store, at, v->base, LEGACY_CLOSED_SUFFIX, path);
+    char text[sizeof v->closed_replication];
 
     replica_placement_format(replication, text);
-    return rc != 0 ? rc : disk_replace_file(path, text, strlen(text));
+    return store_legacy_write_held(v->store, (v->closed ? v->closed_at : v->index_at).dir, v->base, LEGACY_CLOSED_SUFFIX,
+                                   bytes_str(text));
 }
 
-/* The mark precedes the replica, so a replica without it has been opened.  The masters must not see the replica beside shards that
- * are in place, which is how the source of an encoding looks. */
+/* The mark comes first, so held shards without it show that the log has superseded them.  The masters must not see the replica
+ * beside shards that are in place, which is how the source of an encoding looks. */
 static int install_locked(struct legacy_decoding *d, struct arrival *a, struct replica_placement replication)
 {
     struct legacy_shards *t = d->table;
@@ -60,9 +59,9 @@ static int install_locked(struct legacy_decoding *d, struct arrival *a, struct r
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&v->sync_lock); /* no journal is created meanwhile */
-    rc = store_legacy_hold(v->store, v->id);
+    rc = write_closed_mark(v, replication);
     if (rc == 0)
-        rc = write_closed_mark(v, v->index_at.dir, replication);
+        rc = store_legacy_hold(v->store, v->id);
     atomic_store(&v->superseded, true);
     pthread_mutex_unlock(&v->sync_lock);
     rc = reload_locked(t, v->id, rc);

@@ -37,20 +37,47 @@ static uint64_t end_of(const struct legacy_decoding *d, const struct idx_row *ro
     return start_of(row) + needle_record_bytes(d->volume->version, row->size);
 }
 
-/* A superblock has no checksum, and a wrong ttl would delete the volume.  So it is compared with its reconstruction. */
+/* A superblock has no checksum, and a wrong ttl would delete the volume.  So it is read from different shards until two results
+ * agree, unless there is only one way to read it. */
+static int agree_on_superblock(const struct legacy_decoding *d, uint8_t out[SUPERBLOCK_BYTES])
+{
+    struct {
+        uint8_t bytes[SUPERBLOCK_BYTES];
+        uint32_t sources;
+    } seen[2 * ERASURE_SHARDS_MAX + 1];
+    struct legacy_fetch f = fetch_of(d);
+    int rc = legacy_fetch_range(&f, 0, SUPERBLOCK_BYTES, seen[0].bytes);
+    uint32_t lowest = f.used & (~f.used + 1), count = 1;
+
+    if (rc != 0)
+        return rc;
+    seen[0].sources = f.used;
+    for (unsigned i = 0; i < 2 * erasure_code_shards(d->volume->layout.code); i++) {
+        f = fetch_of(d);
+        f.excluded = 1u << i / 2 | (i % 2 == 0 ? lowest : 0);
+        bool is_new = legacy_fetch_range(&f, 0, SUPERBLOCK_BYTES, out) == 0;
+
+        for (uint32_t k = 0; is_new && k < count; k++)
+            is_new = seen[k].sources != f.used;
+        for (uint32_t k = 0; is_new && k < count; k++)
+            if (memcmp(seen[k].bytes, out, SUPERBLOCK_BYTES) == 0)
+                return 0;
+        memcpy(seen[count].bytes, out, SUPERBLOCK_BYTES);
+        seen[count].sources = f.used;
+        count += is_new;
+    }
+    memcpy(out, seen[0].bytes, SUPERBLOCK_BYTES);
+    return count == 1 ? 0 : DFS_ECORRUPT;
+}
+
 static int read_superblock(struct legacy_decoding *d)
 {
-    uint8_t stored[SUPERBLOCK_BYTES], computed[SUPERBLOCK_BYTES];
-    struct legacy_fetch first = fetch_of(d), second = first;
-    int rc = legacy_fetch_range(&first, 0, sizeof stored, stored);
+    uint8_t bytes[SUPERBLOCK_BYTES] = {0};
+    int rc = agree_on_superblock(d, bytes);
 
-    second.excluded = first.used & (~first.used + 1); /* the lowest shard that has gone into it */
-    if (rc == 0 && legacy_fetch_range(&second, 0, sizeof computed, computed) == 0 && memcmp(stored, computed, sizeof stored) != 0)
-        return fail(d, DFS_ECORRUPT, "its shards disagree on the superblock: remove the damaged one");
-    if (rc == 0 && (superblock_decode(bytes_of(stored, sizeof stored), &d->superblock) != 0 ||
-                    d->superblock.version != d->volume->version))
+    if (rc == 0 && (superblock_decode(bytes_of(bytes, sizeof bytes), &d->superblock) != 0 || bytes[0] != d->volume->version))
         rc = DFS_ECORRUPT;
-    return fail(d, rc, "its superblock cannot be read");
+    return fail(d, rc, "its superblock is corrupt, and cannot be reconstructed");
 }
 
 static int take_row(void *arg, const uint8_t *bytes)

@@ -19,6 +19,7 @@
 static void on_read(struct needle_read *nr, int rc);
 static void finish(struct read_op *op, int rc);
 static void not_here(struct read_op *op);
+static bool reads_legacy_shards(struct read_op *op);
 
 /* ---- lifecycle ---- */
 static struct read_op *op_new(struct vs_loop *l)
@@ -262,12 +263,13 @@ void vs_read_request(struct http_req *r, struct bytes path)
     struct read_op *op = op_of_request(r, path);
     if (op == NULL)
         return;
+    struct volume_facts v;
     if (read_eligible_at_once(s->sets, op->nr.fid.volume_id))
         start(op);
-    else if (store_volume_facts(s->store, op->nr.fid.volume_id, NULL))
-        ask_for_right(op);
-    else
+    else if (!store_volume_facts(s->store, op->nr.fid.volume_id, &v))
         not_here(op);
+    else if ((v.no_write & VOLUME_BROKEN) == 0 || !reads_legacy_shards(op))
+        ask_for_right(op);
 }
 
 static void serve_after_peers(struct read_op *op)

@@ -108,17 +108,32 @@ static int rename_durably(const char *from_dir, const char *to_dir, const struct
     return rc != 0 ? rc : disk_sync_folder(from_dir);
 }
 
+static int make_held_dir(struct store *s, uint8_t index, char dir[LEGACY_PATH_MAX], char held[LEGACY_PATH_MAX])
+{
+    int rc = dir_path(s, (struct legacy_place){index, false}, dir);
+
+    if (rc == 0)
+        rc = dir_path(s, (struct legacy_place){index, true}, held);
+    if (rc == 0)
+        rc = disk_mkdir(held);
+    return rc != 0 ? rc : disk_sync_folder(dir);
+}
+
+int store_legacy_write_held(struct store *s, uint8_t dir, const char *base, const char *suffix, struct bytes content)
+{
+    char parent[LEGACY_PATH_MAX], path[LEGACY_PATH_MAX];
+    int rc = make_held_dir(s, dir, parent, path);
+
+    if (rc == 0)
+        rc = store_legacy_path(s, (struct legacy_place){dir, true}, base, suffix, path);
+    return rc != 0 ? rc : disk_replace_file(path, content.p, content.n);
+}
+
 static int hold_file(const struct moving *m, const struct legacy_file *f)
 {
     char dir[LEGACY_PATH_MAX], held[LEGACY_PATH_MAX];
-    int rc = dir_path(m->store, f->place, dir);
+    int rc = make_held_dir(m->store, f->place.dir, dir, held);
 
-    if (rc == 0)
-        rc = dir_path(m->store, (struct legacy_place){f->place.dir, true}, held);
-    if (rc == 0)
-        rc = disk_mkdir(held);
-    if (rc == 0)
-        rc = disk_sync_folder(dir);
     return rc != 0 ? rc : rename_durably(dir, held, f, "");
 }
 

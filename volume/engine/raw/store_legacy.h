@@ -28,6 +28,8 @@ int store_legacy_each(struct store *s, int (*fn)(void *arg, const struct legacy_
 /* Formats a path.  DFS_EUNAVAILABLE: the directory is not in use, or its disk hangs.  Does not block. */
 int store_legacy_path(struct store *s, struct legacy_place place, const char *base, const char *suffix, char out[LEGACY_PATH_MAX]);
 
+/* Creates or replaces a small held file, durably. */
+int store_legacy_write_held(struct store *s, uint8_t dir, const char *base, const char *suffix, struct bytes content);
 /* Holds all files of the volume, durably.  The store must not have a replica of it, unless they are all held already. */
 int store_legacy_hold(struct store *s, uint32_t volume_id);
 /* Moves the held files of the volume to the trash.  Those in -dir.idx, which has no trash, stay there under the trash's names. */
