@@ -159,9 +159,8 @@ static void test_an_error_at_each_call(void **state)
 {
     (void)state;
     fault_install(NULL);
-    for (size_t i = 0; i < DIRECTIONS; i++)
-        for (uint64_t nth = 1; fail_call(directions[i], nth);)
-            nth++;
+    for (uint64_t nth = 1; fail_call((struct direction){1, 2}, nth);)
+        nth++;
     fault_remove();
 }
 

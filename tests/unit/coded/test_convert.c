@@ -31,6 +31,9 @@ static void expect_unchanged(uint64_t shard_set)
 
 static void go_round(void)
 {
+    struct replica_placement placement;
+
+    assert_int_equal(replica_placement_parse(bytes_str("002"), &placement), 0);
     assert_int_equal(crig_put(&c, 2, LARGE_BYTES), 0);
     encode_and_convert(1);
     struct volume_info coded = crig_info(&c);
@@ -39,6 +42,7 @@ static void go_round(void)
     assert_true(coded.dat_bytes < 1000);
     assert_false(crig_is_stub(&c, TINY));
     expect_model();
+    assert_int_equal(store_configure(c.r.e.store, RRIG_VOLUME, placement), 0);
     reopen();
     assert_int_equal(crig_info(&c).logical_bytes, coded.logical_bytes);
     encode_and_convert(2);
@@ -47,6 +51,7 @@ static void go_round(void)
     assert_int_equal(crig_info(&c).dat_bytes, coded.logical_bytes - (SUPERBLOCK_CODED_BYTES - SUPERBLOCK_BYTES));
     reopen();
     expect_unchanged(0);
+    assert_int_equal(replica_placement_copies(crig_info(&c).placement), 3);
 }
 
 static void test_encode_again_and_decode(void **state)
@@ -247,7 +252,6 @@ static void test_the_size_limit_counts_the_records_of_stubs(void **state)
 {
     (void)state;
     encode_and_convert(1);
-    store_set_size_limit(c.r.e.store, crig_info(&c).logical_bytes / 2);
     reopen();
     store_set_size_limit(c.r.e.store, crig_info(&c).logical_bytes / 2);
     assert_int_equal(crig_put(&c, 1, 300), DFS_EFULL);
