@@ -8,6 +8,7 @@
 #include "net/sys/clock.h"
 
 #define POLL_MS      250u
+#define REMIND_MS    15000u
 /* The wait ends if the leader reports the same for this long. */
 #define UNCHANGED_MS (10u * 60 * 1000)
 
@@ -87,23 +88,46 @@ static bool request_encoding(struct trash_client *a, uint32_t volume_id)
     return accepted;
 }
 
+/* The indented lines list the shards. */
+static void print_story(const struct coding *c)
+{
+    size_t i;
+    json_t *line;
+
+    json_array_foreach(json_object_get(c->response, "Story"), i, line)
+    {
+        if (json_is_string(line) && json_string_value(line)[0] != ' ')
+            puts(json_string_value(line));
+    }
+    (void)fflush(stdout);
+}
+
 /* The request is repeated, because a new leader does not know of it, and an encoding that was under way does not satisfy it. */
 static bool await_retirement(struct trash_client *a, uint32_t volume_id, struct coding *c)
 {
     const struct shard_set_ids former = c->sets;
-    uint64_t changed_ms = clock_mono_ms();
+    uint64_t changed_ms = clock_mono_ms(), printed_ms = changed_ms, next_request_ms = 0;
 
     while (!has_none_of(c, &former)) {
-        if (c->is_at_rest && contains(&former, c->current) && !request_encoding(a, volume_id))
-            return false;
-        if (clock_mono_ms() - changed_ms > UNCHANGED_MS) {
+        uint64_t now_ms = clock_mono_ms();
+
+        if (c->is_at_rest && contains(&former, c->current) && now_ms >= next_request_ms) {
+            next_request_ms = now_ms + REMIND_MS;
+            if (!request_encoding(a, volume_id))
+                return false;
+        }
+        if (now_ms - printed_ms >= REMIND_MS) {
+            printed_ms = now_ms;
+            print_story(c);
+        }
+        if (now_ms - changed_ms > UNCHANGED_MS) {
             TRASH_FAIL(a, "volume %u is not purged, because its former shards are still needed: see `dfs ec status`", volume_id);
             return false;
         }
         clock_sleep_ms(POLL_MS);
         struct coding next = ask_leader(a, volume_id);
         if (next.response != NULL && !json_equal(next.response, c->response))
-            changed_ms = clock_mono_ms();
+            changed_ms = now_ms;
         json_decref(c->response);
         *c = next;
     }
@@ -116,11 +140,14 @@ bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard
     bool done = true;
 
     *out = (struct shard_renewal){.had_shards = c.sets.count > 0};
-    if (out->had_shards) {
-        printf("Volume %u has shards, and %s encoded again.\n", volume_id, a->o->dry_run ? "would be" : "is being");
+    if (out->had_shards && a->o->dry_run) {
+        printf("Volume %u has shards, and would be encoded again.\n", volume_id);
+    } else if (out->had_shards && a->misses_servers) { /* the next run would have to encode it once more */
+        TRASH_FAIL(a, "volume %u has shards, and is left unchanged until all servers and directories are back", volume_id);
+        done = false;
+    } else if (out->had_shards) {
+        printf("Volume %u has shards, and is being encoded again.\n", volume_id);
         (void)fflush(stdout);
-    }
-    if (out->had_shards && !a->o->dry_run) {
         done = await_retirement(a, volume_id, &c);
         out->fresh = c.sets;
     }

@@ -365,6 +365,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
     }
     if (a->servers == NULL)
         TRASH_FAIL(a, "no volume server is online");
+    a->misses_servers = a->status != 0;
     return a->servers != NULL;
 }
 

@@ -50,6 +50,7 @@ struct trash_client {
     struct sync_client *client;
     struct found_master master;
     struct trash_server *servers; /* the online ones */
+    bool misses_servers;          /* trash_client_open() has reported a server or a directory as missing */
 
     /* private */
     struct grpc_caller *caller;
