@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/ip_quota.h"
 #include "volume/holder/request.h"
 
 typedef void handler_fn(struct holder_request *parsed);
@@ -59,6 +60,8 @@ void holder_request(struct holder *h, struct http_req *r, struct bytes path)
         vs_reply_error(r, 400, "%s", error);
         return;
     }
+    if (!ip_quota_is_exempt(http_req_peer_addr(r))) /* a replica brings the reads of all its clients, and may be no peer of ours */
+        ip_quota_exempt(http_req_peer_addr(r));
     http_req_allow_mux(r);
     handler(&q);
 }
