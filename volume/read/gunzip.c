@@ -170,6 +170,10 @@ static void fail(struct read_op *op, int rc)
     struct http_req *r = op->r;
     uint64_t limit = op->gz->limit;
     end_count(op->gz, 0, rc);
+    if (rc == DFS_EUNAVAILABLE && op->coded != NULL) {
+        read_lacks_shards(op);
+        return;
+    }
     read_op_release(op);
     if (rc == DFS_ETOOBIG)
         vs_reply_refused(r, 413, "inflated",

@@ -395,7 +395,7 @@ static void broken(struct read_op *op, int rc)
 }
 
 /* A peer may reach holders that this server does not, or may still have the whole record. */
-static void lacks_shards(struct read_op *op)
+void read_lacks_shards(struct read_op *op)
 {
     struct http_req *r = op->r;
     uint32_t volume_id = op->nr.fid.volume_id;
@@ -469,7 +469,7 @@ static void finish(struct read_op *op, int rc)
         return;
     default:
         if (rc == DFS_EUNAVAILABLE && op->coded != NULL)
-            lacks_shards(op);
+            read_lacks_shards(op);
         else
             broken(op, rc);
         return;

@@ -89,6 +89,9 @@ void read_op_hold(struct read_op *op);
 /* No full member has answered in its place: the request is answered from this copy, as stale. */
 void read_stale(struct http_req *r);
 
+/* Too few shards can be reached: a peer replica responds, or else the status is 503.  Takes op. */
+void read_lacks_shards(struct read_op *op);
+
 /* ---- read_wants.c ---- */
 
 /* What the head says of the answer that it wants; w is zeroed. */
