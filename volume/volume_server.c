@@ -312,7 +312,8 @@ static int new_background_work(struct volume_server *s)
                                fetch_from_peers, s,        holder_scrub_disk, s->holder};
     s->encoding = (struct encoding_deps){s->store, s->sets, s->fence, s->budget, s->shard_client};
     encoding_tasks_register(&s->encoding);
-    s->converter = (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, keep_key, s};
+    s->converter =
+        (struct converter_deps){&s->node, s->store, s->sets, s->budget, &s->shard_content, fetch_from_peers, keep_key, s};
     converter_register(&s->converter);
     int rc = auto_vacuum_new(&vacuum, &s->auto_vacuum);
     if (rc == 0)

@@ -20,14 +20,14 @@
 #include "volume/engine/shards/store_shards.h"
 #include "volume/engine/trash/trash.h"
 
-#define CLUSTER "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90"
+#define CLUSTER       "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90"
 #define OTHER_CLUSTER "1b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90"
-#define SET 0x4d2u
-#define VOLUME 7u
-#define BLOCKS 2u
-#define SHARD_BYTES (BLOCKS * SHARD_BLOCK_BYTES)
-#define FILE_BYTES (SHARD_BYTES + 3 * BLOCKS * 4 + SHARD_FOOTER_BYTES)
-#define NAME SHARD_DIRECTORY "/00000000000004d2.01"
+#define SET           0x4d2u
+#define VOLUME        7u
+#define BLOCKS        2u
+#define SHARD_BYTES   (BLOCKS * SHARD_BLOCK_BYTES)
+#define FILE_BYTES    (SHARD_BYTES + 3 * BLOCKS * 4 + SHARD_FOOTER_BYTES)
+#define NAME          SHARD_DIRECTORY "/00000000000004d2.01"
 
 static const struct shard_place place = {SET, 1, 0};
 static char *root;

@@ -129,8 +129,7 @@ static int check_contents(struct disk_request *q)
     if (slot_examine(q->disks, (uint32_t)q->number, q->force, &has) != 0)
         return dir_fail(q->error, 503, "out of memory");
     if (has.replicas + has.stake.shards > 0 && !has.has_failed && !q->force)
-        return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path,
-                        slot_phrase_held(&has).text,
+        return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path, slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
     if (has.needed > 0 && !q->force)
         return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",

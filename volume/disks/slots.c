@@ -129,7 +129,8 @@ int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_conte
 
 struct phrase slot_phrase_held(const struct slot_contents *has)
 {
-    return has->replicas > 0 ? phrase_count(has->replicas, "replica", "replicas") : phrase_count(has->stake.shards, "shard", "shards");
+    return has->replicas > 0 ? phrase_count(has->replicas, "replica", "replicas")
+                             : phrase_count(has->stake.shards, "shard", "shards");
 }
 
 const char *slot_state_dir(const struct disks *d, const struct location_info *dir)

@@ -46,6 +46,7 @@ struct slot_contents {
     uint32_t needed;    /* those that may be the only current replica of their volume */
     uint32_t needed_id; /* one of these */
     uint32_t unserved;  /* volumes that are unmounted, erasure-coded or on a remote tier */
+
     struct holder_stake stake; /* its shards */
 };
 /* The holders of other shards are asked only if the disk has failed, or with `forced`.  DFS_ENOMEM. */

@@ -12,7 +12,7 @@
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
 
-#define CALL_BYTES (8 * SHARD_BLOCK_BYTES)
+#define CALL_BYTES  (8 * SHARD_BLOCK_BYTES)
 #define BATCH_CALLS 4u
 #define BATCH_BYTES ((size_t)BATCH_CALLS * CALL_BYTES)
 

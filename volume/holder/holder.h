@@ -51,8 +51,8 @@ void holder_scrub_follow(struct holder *h, const struct shard_file_info *shard, 
 
 /* ---- giving up a directory ---- */
 struct holder_stake {
-    uint32_t shards;        /* of this cluster */
-    bool needed;            /* the rest of some shard set is not confirmed to be enough without them */
+    uint32_t shards; /* of this cluster */
+    bool needed;     /* the rest of some shard set is not confirmed to be enough without them */
     char needed_name[SHARD_NAME_MAX];
 };
 /* Finds what would be lost with a directory.  Only with `ask` does it call the other holders and set `needed`.  Blocks.

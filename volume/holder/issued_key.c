@@ -14,8 +14,8 @@
 #include "volume/engine/store_health.h"
 #include "volume/holder/state.h"
 
-#define FILE_NAME "dfs.issued-key"
-#define LINE_BYTES (UUID_BYTES + 1 + CLUSTER_KEY_BYTES + 1)
+#define FILE_NAME    "dfs.issued-key"
+#define LINE_BYTES   (UUID_BYTES + 1 + CLUSTER_KEY_BYTES + 1)
 #define LOG_EVERY_MS 600000u
 
 struct key_file {

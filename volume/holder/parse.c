@@ -45,7 +45,8 @@ void holder_request(struct holder *h, struct http_req *r, struct bytes path)
 {
     struct holder_request q = {.holder = h, .r = r, .place.dir_index = SHARD_ANY_DIR};
     handler_fn *handler = parse_path(&q, path);
-    const char *error = handler == NULL ? "the path must be " HOLDER_PATH "ID.NN, or for GET also ID.NN/manifest or ID.NN/confirm" : NULL;
+    const char *error =
+        handler == NULL ? "the path must be " HOLDER_PATH "ID.NN, or for GET also ID.NN/manifest or ID.NN/confirm" : NULL;
     struct http_params *params;
 
     if (vs_params(r, &params) != 0)

@@ -18,8 +18,8 @@
 #include "volume/maintenance/scrub.h"
 #include "volume/maintenance/scrub_state.h"
 
-#define STATE_NAME "dfs.shard-scrub"
-#define RETRY_FIRST_MS clock_interval_ms(2000u)
+#define STATE_NAME      "dfs.shard-scrub"
+#define RETRY_FIRST_MS  clock_interval_ms(2000u)
 #define RETRY_DOUBLINGS 7u
 
 /* One visit to a directory. */

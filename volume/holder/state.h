@@ -12,7 +12,7 @@
 
 /* The scrub of the shards in one slot of the store. */
 struct dir_scrub {
-    atomic_bool busy;            /* two threads may overlap when another disk takes the slot; the one that sets this owns the rest */
+    atomic_bool busy; /* two threads may overlap when another disk takes the slot; the one that sets this owns the rest */
     _Atomic uint64_t active_set; /* the shard set that is being scrubbed or repaired, or 0 */
     char uuid[STORE_UUID_MAX];   /* of the directory that the rest describes */
     uint64_t saved_version;      /* store_shards_version() when the state file was last compared */

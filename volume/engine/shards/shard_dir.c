@@ -14,7 +14,6 @@
 
 /* A retired shard is served until it has not been asked for during this time. */
 #define LINGER_MS (15 * 60000u)
-#define CLOSE_POLL_MS 20u
 
 /* ---- the directory ---- */
 
@@ -61,6 +60,15 @@ void shard_dir_changed(struct shard_dir *d)
 }
 
 /* ---- the table ---- */
+
+void stored_shard_free(struct stored_shard *f)
+{
+    if (f == NULL)
+        return;
+    disk_close(&f->fd);
+    free(f->bad);
+    free(f);
+}
 
 static bool has_name(const struct stored_shard *f, uint64_t set_id, uint32_t index)
 {
@@ -202,8 +210,8 @@ static struct stored_shard *find_locked(struct shard_dir *d, struct shard_place 
     if (f != NULL || !also_retired)
         return f;
     LIST_FOREACH(f, &d->retired, link)
-        if (f->lingers && has_name(f, place.set_id, place.index))
-            break;
+    if (f->lingers && has_name(f, place.set_id, place.index))
+        break;
     return f;
 }
 
@@ -400,61 +408,4 @@ void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_
         f->wanted_ms = clock_wall_ns() / 1000000;
     pthread_mutex_unlock(&f->dir->lock);
     stored_shard_unref(f);
-}
-
-/* ---- lifecycle ---- */
-
-void stored_shard_free(struct stored_shard *f)
-{
-    if (f == NULL)
-        return;
-    disk_close(&f->fd);
-    free(f->bad);
-    free(f);
-}
-
-struct shard_dir *shard_dir_new(struct disk_location *loc)
-{
-    struct shard_dir *d = calloc(1, sizeof *d);
-
-    if (d == NULL)
-        return NULL;
-    d->loc = loc;
-    pthread_mutex_init(&d->names_lock, NULL);
-    pthread_mutex_init(&d->lock, NULL);
-    return d;
-}
-
-static bool close_unused(struct shard_dir *d)
-{
-    pthread_mutex_lock(&d->names_lock);
-    while (d->count > 0)
-        shard_dir_remove(d, d->table[d->count - 1], false);
-    shard_dir_sweep(d);
-    bool closed = shard_intakes_close(d, true) && LIST_EMPTY(&d->retired);
-    pthread_mutex_unlock(&d->names_lock);
-    return closed;
-}
-
-void shard_dir_close(struct shard_dir *d)
-{
-    while (!close_unused(d) && !atomic_load(&d->loc->shared->stopping))
-        clock_sleep_ms(CLOSE_POLL_MS);
-}
-
-void shard_dir_free(struct shard_dir *d)
-{
-    if (d == NULL)
-        return;
-    for (uint32_t i = 0; i < d->count; i++)
-        stored_shard_free(d->table[i]);
-    for (struct stored_shard *f = LIST_FIRST(&d->retired), *next; f != NULL; f = next) {
-        next = LIST_NEXT(f, link);
-        stored_shard_free(f);
-    }
-    (void)shard_intakes_close(d, true);
-    free(d->table);
-    pthread_mutex_destroy(&d->lock);
-    pthread_mutex_destroy(&d->names_lock);
-    free(d);
 }

@@ -13,14 +13,14 @@
 #include "volume/engine/shards/store_shards.h"
 
 #define SHARD_TEMP_SUFFIX ".tmp"
-#define SHARD_CRC_BYTES 4u
-#define SHARD_PATH_MAX (VOLUME_PATH_MAX + 64)
+#define SHARD_CRC_BYTES   4u
+#define SHARD_PATH_MAX    (VOLUME_PATH_MAX + 64)
 
 struct stored_shard {
     struct shard_dir *dir;
     uint64_t set_id; /* these two are its name, which the manifest of a damaged file may contradict */
     uint32_t index;
-    int fd;          /* -1 if the file could not be opened */
+    int fd; /* -1 if the file could not be opened */
     ino_t ino;
     uint64_t file_bytes;
     bool has_manifest;
@@ -36,11 +36,11 @@ struct stored_shard {
     uint64_t changed_ns;  /* st_ctim, as of this server's last change or scan */
     uint64_t verified_ms; /* a scrub is due while this is below wanted_ms */
     uint64_t wanted_ms;
-    uint64_t *bad;        /* a bit for each block; NULL until one is bad */
+    uint64_t *bad; /* a bit for each block; NULL until one is bad */
     uint32_t bad_count;
-    bool listed;          /* it is in the table; otherwise in `retired` */
-    atomic_bool lingers;  /* it is retired, and is still served */
-    bool in_trash;        /* under names_lock */
+    bool listed;         /* it is in the table; otherwise in `retired` */
+    atomic_bool lingers; /* it is retired, and is still served */
+    bool in_trash;       /* under names_lock */
     LIST_ENTRY(stored_shard) link;
 };
 
@@ -56,12 +56,6 @@ struct shard_dir {
 };
 
 /* ---- shard_dir.c ---- */
-/* Returns NULL if memory is exhausted. */
-struct shard_dir *shard_dir_new(struct disk_location *loc);
-/* Closes the files of a released directory.  It waits for their readers, unless the store stops. */
-void shard_dir_close(struct shard_dir *d);
-void shard_dir_free(struct shard_dir *d);
-
 /* Returns NULL for an index that names no directory, or a released one. */
 struct shard_dir *shard_dir_at(struct store *s, uint32_t dir_index);
 /* Both return `out`. */
@@ -89,14 +83,17 @@ void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state,
 /* ---- shard_open.c ---- */
 /* Opens the file with that name and suffix, and judges it by its footer.  DFS_ENOTFOUND, DFS_ENOMEM.  Blocks. */
 int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
-/* Whether the manifest is of the directory's cluster or of a predecessor. */
-bool stored_shard_is_ours(const struct stored_shard *f);
 /* Records a change of the file that this server has made.  Blocks. */
 void stored_shard_note_change(struct stored_shard *f);
 /* Makes the table agree with the file of that name.  The caller holds names_lock.  DFS_ENOMEM. */
 int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
 
 /* ---- shard_scan.c ---- */
+/* Returns NULL if memory is exhausted. */
+struct shard_dir *shard_dir_new(struct disk_location *loc);
+/* Closes the files of a released directory.  It waits for their readers, unless the store stops. */
+void shard_dir_close(struct shard_dir *d);
+void shard_dir_free(struct shard_dir *d);
 /* Reviews all files, and removes what crashes and abandoned transfers have left.  Loader and maintenance; blocks. */
 void shard_dir_scan(struct shard_dir *d);
 

@@ -15,7 +15,8 @@ static uint64_t changed_ns_of(const struct stat *st)
     return (uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec;
 }
 
-bool stored_shard_is_ours(const struct stored_shard *f)
+/* A recovered cluster keeps the shards of its predecessors. */
+static bool is_ours(const struct stored_shard *f)
 {
     struct disk_location *loc = f->dir->loc;
 
@@ -55,7 +56,7 @@ static int read_footer(struct stored_shard *f, const char *path)
 /* Returns what is wrong with the file, or NULL.  rc is the result of read_footer(). */
 static const char *judge(struct stored_shard *f, int rc)
 {
-    f->state = rc == DFS_EVERSION || (rc == 0 && !stored_shard_is_ours(f)) ? SHARD_FILE_FOREIGN : SHARD_FILE_DAMAGED;
+    f->state = rc == DFS_EVERSION || (rc == 0 && !is_ours(f)) ? SHARD_FILE_FOREIGN : SHARD_FILE_DAMAGED;
     if (f->state == SHARD_FILE_FOREIGN)
         return rc == 0 ? FOREIGN_FAULT : "was written by a later release";
     if (rc == DFS_ESHORT || rc == DFS_ECORRUPT)
@@ -147,7 +148,7 @@ int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index)
         return 0; /* the disk's monitor deals with errors */
     if (!is_unchanged(f, &st))
         return reopen(d, set_id, index, f);
-    if (f->has_manifest && !stored_shard_is_ours(f)) /* the directory has joined a cluster since the file was opened */
+    if (f->has_manifest && !is_ours(f)) /* the directory has joined a cluster since the file was opened */
         stored_shard_set_fault(f, SHARD_FILE_FOREIGN, FOREIGN_FAULT);
     return 0;
 }

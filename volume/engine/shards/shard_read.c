@@ -49,7 +49,8 @@ static int read_verified(struct stored_shard *f, uint64_t offset, uint8_t *buf, 
         if (i % BLOCKS_AT_ONCE == 0)
             rc = read_at(f, crcs, min_u64(blocks - i, BLOCKS_AT_ONCE) * SHARD_CRC_BYTES,
                          shard_block_crc_pos(g, f->index, offset / SHARD_BLOCK_BYTES + i));
-        if (rc == 0 && crc32c(0, buf + i * SHARD_BLOCK_BYTES, SHARD_BLOCK_BYTES) != be32_get(crcs + i % BLOCKS_AT_ONCE * SHARD_CRC_BYTES))
+        if (rc == 0 &&
+            crc32c(0, buf + i * SHARD_BLOCK_BYTES, SHARD_BLOCK_BYTES) != be32_get(crcs + i % BLOCKS_AT_ONCE * SHARD_CRC_BYTES))
             rc = DFS_ECORRUPT;
     }
     return rc == 0 ? check_identity(f, read_at) : rc;

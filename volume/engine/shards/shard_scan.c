@@ -1,12 +1,16 @@
-/* Compares dfs.shards with the table: at the start, and then in each round of maintenance. */
+/* Opens and closes the shards of a data directory, and compares dfs.shards with the table in each round of maintenance. */
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/shards/shard_dir.h"
 
-#define LOG_EVERY_MS 60000u
+#define LOG_EVERY_MS  60000u
+#define CLOSE_POLL_MS 20u
+
+/* ---- the scan ---- */
 
 static int review(struct shard_dir *d, uint64_t set_id, uint32_t index)
 {
@@ -70,4 +74,52 @@ void shard_dir_scan(struct shard_dir *d)
     /* After an error the shards count as missing: one bad disk must not hold back the reports about the others. */
     if (!atomic_exchange(&d->loaded, true))
         shard_dir_changed(d);
+}
+
+/* ---- lifecycle ---- */
+
+struct shard_dir *shard_dir_new(struct disk_location *loc)
+{
+    struct shard_dir *d = calloc(1, sizeof *d);
+
+    if (d == NULL)
+        return NULL;
+    d->loc = loc;
+    pthread_mutex_init(&d->names_lock, NULL);
+    pthread_mutex_init(&d->lock, NULL);
+    return d;
+}
+
+static bool close_unused(struct shard_dir *d)
+{
+    pthread_mutex_lock(&d->names_lock);
+    while (d->count > 0)
+        shard_dir_remove(d, d->table[d->count - 1], false);
+    shard_dir_sweep(d);
+    bool closed = shard_intakes_close(d, true) && LIST_EMPTY(&d->retired);
+    pthread_mutex_unlock(&d->names_lock);
+    return closed;
+}
+
+void shard_dir_close(struct shard_dir *d)
+{
+    while (!close_unused(d) && !atomic_load(&d->loc->shared->stopping))
+        clock_sleep_ms(CLOSE_POLL_MS);
+}
+
+void shard_dir_free(struct shard_dir *d)
+{
+    if (d == NULL)
+        return;
+    for (uint32_t i = 0; i < d->count; i++)
+        stored_shard_free(d->table[i]);
+    for (struct stored_shard *f = LIST_FIRST(&d->retired), *next; f != NULL; f = next) {
+        next = LIST_NEXT(f, link);
+        stored_shard_free(f);
+    }
+    (void)shard_intakes_close(d, true);
+    free(d->table);
+    pthread_mutex_destroy(&d->lock);
+    pthread_mutex_destroy(&d->names_lock);
+    free(d);
 }

@@ -127,8 +127,8 @@ static int check_manifest(struct check *c)
     int rc = 0;
 
     for (unsigned shard = 0; rc == 0 && shard < erasure_code_shards(g->code); shard++)
-        rc = sum_range(c, shard_block_crc_pos(g, shard, 0), shard_block_count(g) * SHARD_CRC_BYTES, shard == f->index ? c->crcs : NULL,
-                       &crc, &lost);
+        rc = sum_range(c, shard_block_crc_pos(g, shard, 0), shard_block_count(g) * SHARD_CRC_BYTES,
+                       shard == f->index ? c->crcs : NULL, &crc, &lost);
     if (rc == 0)
         rc = direct_reader_read(&c->reader, f->file_bytes - SHARD_FOOTER_BYTES, SHARD_FOOTER_BYTES, &footer, &lost);
     if (rc != 0)

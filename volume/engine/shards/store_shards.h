@@ -33,9 +33,9 @@ enum shard_file_state {
 struct shard_file_info {
     struct shard_place place;
     enum shard_file_state state;
-    const char *fault;    /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
+    const char *fault; /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
     uint64_t file_bytes;
-    uint32_t volume_id;   /* from the manifest, like the next three; 0 if that is unreadable */
+    uint32_t volume_id; /* from the manifest, like the next three; 0 if that is unreadable */
     uint32_t data_shards, parity_shards;
     uint64_t shard_bytes;
     uint32_t bad_blocks;  /* known to be corrupt or unreadable */
