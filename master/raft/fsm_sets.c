@@ -201,8 +201,12 @@ static void code_member(struct codec *c, struct set_member *m)
 
 void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set)
 {
-    uint8_t count = c->reads ? 0 : (uint8_t)(set->count | (has_coding(set) ? HAS_CODING : 0));
+    uint8_t count = 0;
 
+    if (c->reads)
+        set->coding = (struct set_coding){0};
+    else
+        count = (uint8_t)(set->count | (has_coding(set) ? HAS_CODING : 0));
     codec_u32(c, replaces);
     codec_u32(c, &set->volume_id);
     codec_u32(c, &set->generation);
@@ -216,8 +220,6 @@ void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set
         code_member(c, &set->members[i]);
     if (count & HAS_CODING)
         code_coding(c, &set->coding);
-    else if (c->reads)
-        set->coding = (struct set_coding){0};
     codec_require(c, has_coding(set) == ((count & HAS_CODING) != 0));
     if (c->reads && c->rc == 0)
         codec_require(c, set_record_is_valid(set) && (set->generation != 0 ? set->generation > *replaces : *replaces != 0));
@@ -262,7 +264,8 @@ static uint32_t bytes_of_set(const struct set_record *set)
 static uint32_t digest_of(const struct set_record *set)
 {
     uint64_t fields[] = {set->volume_id, set->generation, set->collection, set->replication, set->flags};
-    uint64_t coding[] = {set->coding.ids[0], set->coding.ids[1], set->coding.states[0], set->coding.states[1], set->coding.replicas};
+    uint64_t coding[] = {set->coding.ids[0], set->coding.ids[1], set->coding.states[0], set->coding.states[1],
+                         set->coding.replicas};
     uint32_t crc = crc32c(crc32c(0, fields, sizeof fields), set->members, set->count * sizeof *set->members);
 
     if (set->generation == 0)
@@ -342,7 +345,8 @@ static int store(struct fsm_sets *s, const struct set_record *set)
         return DFS_ENOMEM;
     }
     release_row(row);
-    *row = (struct row){set->volume_id, set->generation, set->collection, {.many = many}, set->replication, set->flags, set->count, has_coding(set)};
+    *row = (struct row){set->volume_id,   set->generation, set->collection, {.many = many},
+                        set->replication, set->flags,      set->count,      has_coding(set)};
     memcpy(many != NULL ? many : row->few, set->members, bytes);
     if (set->generation == 0)
         id_table_remove(&s->rows, set->volume_id);

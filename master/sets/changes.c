@@ -167,8 +167,7 @@ static int make_room(struct controller *k, enum entry_op op)
     size_t most = op == ENTRY_SETS ? SET_CHANGE_BYTES(FSM_MEMBERS_MAX) + SET_CODING_BYTES : SHARD_CHANGE_BYTES(FSM_HOLDERS_MAX);
     struct batch *b = *open_batch(k, op);
 
-    if (b != NULL && b->changes.n + most <= SET_CHANGES_BYTES_MAX &&
-        b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
+    if (b != NULL && b->changes.n + most <= SET_CHANGES_BYTES_MAX && b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
         return 0;
     close_batch(open_batch(k, op));
     if (k->batch_count >= CHANGES_BATCHES_MAX)

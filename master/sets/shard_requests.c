@@ -109,6 +109,8 @@ int shard_sets_encode(struct controller *k, uint32_t volume_id, uint32_t data_sh
     while (r.id == 0) /* a counter could repeat after a lost log */
         r.id = rand_u64();
     r.encoder = shard_rules_worker(&s, r.id, 0);
+    if (soft_state_location(k, r.encoder)->owner->acked_heartbeat == 0) /* it would take the record for an old one */
+        return DFS_EBUSY;
     struct shard_volume *note = shard_notes_volume(k, volume_id);
 
     rc = note != NULL ? commit(k, &r) : DFS_ENOMEM;
@@ -202,7 +204,7 @@ static int discard(struct controller *k, uint32_t volume_id, uint64_t id)
         return note->discarded == id ? 0 : DFS_EBUSY;
     note->discarded = id;
     FOREACH_HOLDER(h, &v)
-        shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
+    shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
     shard_rules_delete(&v.record, 0);
     return commit(k, &v.record);
 }

@@ -60,7 +60,8 @@ static void order_removals(struct controller *k, const struct shard_case *c)
 {
     const struct shard_record *r = &c->shards->record;
 
-    FOREACH_HOLDER(h, c->shards) {
+    FOREACH_HOLDER(h, c->shards)
+    {
         if (!shard_rules_remove(c, h))
             continue;
         for (struct shard_note *n = shard_notes_first(k, r->volume_id); n != NULL; n = n->next) {
@@ -76,14 +77,15 @@ static void order_removals(struct controller *k, const struct shard_case *c)
 static void log_state(const struct shard_case *c, const struct shard_decision *d)
 {
     static const char *const texts[] = {
-        [SHARD_SET_UNLISTED] = "is retired", [SHARD_SET_NEXT] = "is being encoded", [SHARD_SET_CURRENT] = "is current",
+        [SHARD_SET_UNLISTED] = "is retired", [SHARD_SET_NEXT] = "is being encoded",    [SHARD_SET_CURRENT] = "is current",
         [SHARD_SET_OLD] = "is in use again", [SHARD_SET_CLOSED] = "is no longer used",
     };
 
     if (d->failure[0] != '\0')
         log_warning("volume %u: shard set %016" PRIx64 " is dropped, because %s", d->record.volume_id, d->record.id, d->failure);
     else if (c->shards->state == SHARD_SET_UNLISTED && !c->begun)
-        log_warning("volume %u: shard set %016" PRIx64 " is listed again, because a replica uses it", d->record.volume_id, d->record.id);
+        log_warning("volume %u: shard set %016" PRIx64 " is listed again, because a replica uses it", d->record.volume_id,
+                    d->record.id);
     else
         log_info("volume %u: shard set %016" PRIx64 " %s", d->record.volume_id, d->record.id,
                  texts[set_coding_state(&d->coding, d->record.id)]);

@@ -113,8 +113,8 @@ static void drop_if_failed(const struct shard_case *c, struct shard_decision *d)
     else if (!(worker->heard && worker->supports_shards) && has_waited(c, worker->away_ms, d))
         drop(d, worker->url, "is offline", NULL);
     FOREACH_HOLDER(h, c->shards)
-        if (!d->recodes && h->role == HOLDER_ADMITTED && !h->heard && has_waited(c, h->away_ms, d))
-            drop(d, h->url, "is offline", NULL);
+    if (!d->recodes && h->role == HOLDER_ADMITTED && !h->heard && has_waited(c, h->away_ms, d))
+        drop(d, h->url, "is offline", NULL);
 }
 
 static void judge_next(const struct shard_case *c, struct shard_decision *d)
@@ -161,8 +161,8 @@ static const struct holder_view *find_substitute(const struct shard_set_view *v,
     const struct holder_view *best = NULL;
 
     FOREACH_HOLDER(h, v)
-        if (h->shard == shard && h->role > HOLDER_INCOMING && holder_view_is_usable(h) && (best == NULL || h->state == SHARD(INTACT)))
-            best = h;
+    if (h->shard == shard && h->role > HOLDER_INCOMING && holder_view_is_usable(h) && (best == NULL || h->state == SHARD(INTACT)))
+        best = h;
     return best;
 }
 
@@ -182,7 +182,8 @@ static void judge_shard(const struct shard_case *c, uint32_t shard, struct shard
     if (successor != NULL && !shard_record_put(&d->record, shard, successor->location, HOLDER_ADMITTED))
         return;
     d->changes |= successor != NULL;
-    FOREACH_HOLDER(h, c->shards) {
+    FOREACH_HOLDER(h, c->shards)
+    {
         if (h->shard != shard || h == keeper || h->role == HOLDER_INCOMING)
             continue;
         if (h->role != HOLDER_OUTSIDE && h->heard && h->state == SHARD(GONE))
@@ -198,8 +199,8 @@ static void judge_shard(const struct shard_case *c, uint32_t shard, struct shard
 static void forget_released(const struct shard_case *c, struct shard_decision *d)
 {
     FOREACH_HOLDER(h, c->shards)
-        if (h->role == HOLDER_RELEASED && (h->heard ? h->state == SHARD(GONE) : h->dir_gone || (h->draining && h->node == NULL)))
-            put_holder(d, h, HOLDER_OUTSIDE);
+    if (h->role == HOLDER_RELEASED && (h->heard ? h->state == SHARD(GONE) : h->dir_gone || (h->draining && h->node == NULL)))
+        put_holder(d, h, HOLDER_OUTSIDE);
 }
 
 /* For a shard set that the volume lists.  If its record was lost or deleted, the holders' reports make a new one. */
@@ -212,8 +213,8 @@ static void judge_holders(const struct shard_case *c, struct shard_decision *d)
             return;
         d->record.flags = 0;
         FOREACH_HOLDER(h, c->shards)
-            if (h->shard >= shards)
-                put_holder(d, h, HOLDER_OUTSIDE);
+        if (h->shard >= shards)
+            put_holder(d, h, HOLDER_OUTSIDE);
     }
     d->changes |= (d->record.encoder | d->record.verifier) != 0;
     d->record.encoder = d->record.verifier = 0;
@@ -284,7 +285,7 @@ static void judge_deleted(const struct shard_case *c, struct shard_decision *d)
 {
     if (d->record.flags & SHARD_SET_IS_UNUSED) {
         FOREACH_HOLDER(h, c->shards)
-            put_holder(d, h, HOLDER_RELEASED);
+        put_holder(d, h, HOLDER_RELEASED);
         if (d->changes || !has_waited(c, c->changed_ms, d))
             return;
     }

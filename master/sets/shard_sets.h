@@ -23,12 +23,12 @@ struct shard_task_report {
 
 struct holder_view {
     uint32_t location, shard;
-    enum holder_role role;  /* HOLDER_OUTSIDE: it reports a file that the log does not list */
-    const char *url;        /* of its server, current or last known */
-    struct data_node *node; /* that has the directory and is up; or NULL */
-    uint32_t dir;           /* with a node: the directory, as an index into its uuids */
-    uint64_t away_ms;       /* as in replica_view */
-    bool heard;             /* its server is live, has reported all its shards, and the disk responds */
+    enum holder_role role;                  /* HOLDER_OUTSIDE: it reports a file that the log does not list */
+    const char *url;                        /* of its server, current or last known */
+    struct data_node *node;                 /* that has the directory and is up; or NULL */
+    uint32_t dir;                           /* with a node: the directory, as an index into its uuids */
+    uint64_t away_ms;                       /* as in replica_view */
+    bool heard;                             /* its server is live, has reported all its shards, and the disk responds */
     bool dir_gone, draining, disk_draining; /* as in replica_view */
     DfsPb__ShardState state;                /* GONE also while it is not heard */
     uint32_t corrupt_blocks;

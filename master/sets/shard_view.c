@@ -108,8 +108,8 @@ bool shard_set_view_get(struct controller *k, uint32_t volume_id, uint64_t id, s
 const struct holder_view *shard_set_view_holder(const struct shard_set_view *v, uint32_t shard, enum holder_role role)
 {
     FOREACH_HOLDER(h, v)
-        if (h->shard == shard && h->role == role)
-            return h;
+    if (h->shard == shard && h->role == role)
+        return h;
     return NULL;
 }
 
@@ -156,6 +156,6 @@ void shard_sets_each_unknown(struct controller *k, void (*fn)(void *arg, const s
     for (const uint32_t *id = id_table_next(&k->unknown_shards, 0); id != NULL; id = id_table_next(&k->unknown_shards, *id))
         for (const struct shard_note *n = shard_notes_first(k, *id); n != NULL; n = n->next)
             if (shard_note_is_unknown(k, n))
-                fn(arg,
-                   &(struct unknown_shard){n->id, n->file.bytes, *id != SHARD_NO_VOLUME ? *id : 0, n->shard, shard_note_location(n)});
+                fn(arg, &(struct unknown_shard){n->id, n->file.bytes, *id != SHARD_NO_VOLUME ? *id : 0, n->shard,
+                                                shard_note_location(n)});
 }

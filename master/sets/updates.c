@@ -109,7 +109,8 @@ static bool is_holder(const struct session *a, const struct shard_record *r)
 
 static void add_shard_set(struct controller *k, struct update *l, const struct shard_record *r)
 {
-    DfsPb__ShardSet *m = ARRAY_RESERVE(l->message.shard_sets, l->shard_set_cap, (uint32_t)l->message.n_shard_sets + 1) ? malloc(sizeof *m) : NULL;
+    DfsPb__ShardSet *m =
+        ARRAY_RESERVE(l->message.shard_sets, l->shard_set_cap, (uint32_t)l->message.n_shard_sets + 1) ? malloc(sizeof *m) : NULL;
 
     l->failed |= m == NULL;
     if (m == NULL)
@@ -310,7 +311,7 @@ void updates_add_restore(struct controller *k, uint32_t volume_id, uint64_t id)
 
     m.shard_set_id = id;
     m.volume_id = volume_id;
-    TOPOLOGY_FOREACH_NODE(n, k->topology) {
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
 
         if (!shard_sets_supported(n) || !ARRAY_RESERVE(a->restores, a->restore_cap, a->restore_count + 1)) /* it is repeated */

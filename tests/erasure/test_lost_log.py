@@ -99,7 +99,8 @@ def unknown_shards_stay_until_they_are_discarded(c):
         wait_current(s, volume_id, in_use)
         s.wait('a finding', lambda: 'dfs ec discard' in s.tool('status')[1], explain=s.describe_coding)
         c.ok('the files stay', stray.path.exists() and junk.exists())
-        s.wait('their removal', lambda: s.tool('ec', 'discard', stray.server.volume, '-apply') and not stray.path.exists() and not junk.exists())
+        s.wait('their removal',
+               lambda: s.tool('ec', 'discard', stray.server.volume, '-apply') and not stray.path.exists() and not junk.exists())
         c.equal('the shards in use stay', list(s.wait_shards('2+1')), [in_use])
         c.equal('wrong files', s.wrong_files(files), {})
 

@@ -196,8 +196,9 @@ bool members_equal(const struct members *a, const struct members *b)
     for (uint32_t i = 0; i < ARRAY_LEN(a->shard_sets); i++)
         if (a->shard_sets[i].id != b->shard_sets[i].id || a->shard_sets[i].state != b->shard_sets[i].state)
             return false;
-    return a->generation == b->generation && a->replicas == b->replicas && a->unmanaged == b->unmanaged && a->may_degrade == b->may_degrade &&
-           a->full == b->full && a->count == b->count && memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
+    return a->generation == b->generation && a->replicas == b->replicas && a->unmanaged == b->unmanaged &&
+           a->may_degrade == b->may_degrade && a->full == b->full && a->count == b->count &&
+           memcmp(a->v, b->v, a->count * sizeof a->v[0]) == 0;
 }
 
 uint32_t members_ours(const struct members *m)

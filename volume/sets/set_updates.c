@@ -130,6 +130,10 @@ static int stage_shard_sets(struct set_updates *in, const struct set_update *n, 
             rc = stage_shard_set_locked(in, n->m->shard_sets[i], r, n);
         pthread_mutex_unlock(&in->table->lock);
     }
+    pthread_mutex_lock(&in->table->lock);
+    if (n->source == UPDATE_FROM_LEADER && n->m->acked_heartbeat != 0) /* the next update may be in the same batch */
+        in->table->shards.briefed_stream = n->stream;
+    pthread_mutex_unlock(&in->table->lock);
     return rc;
 }
 

@@ -26,14 +26,14 @@ struct shard_set_info {
     uint64_t shard_bytes; /* of one shard without its manifest; 0 until it is encoded */
     uint32_t volume_id, generation;
     uint32_t data_shards, parity_shards;
-    bool deleted;                                /* the holders are its last ones, and their files go to the retention area */
+    bool deleted;                                 /* the holders are its last ones, and their files go to the retention area */
     struct shard_holder holders[SET_SHARDS_MAX];  /* the admitted ones, by shard */
     struct shard_holder formers[SET_SHARDS_MAX];  /* they may have blocks that are corrupt at the admitted holder */
     struct shard_holder incoming[SET_SHARDS_MAX]; /* they are rebuilding the shard */
 };
 
-/* Returns false if no leader has told this server of the shard set.  Holders and replicas learn of a new one at about the same time,
- * in any order.  Takes a read lock briefly, and allocates nothing. */
+/* Returns false if no leader has told this server of the shard set.  Holders and replicas learn of a new one at about the same
+ * time, in any order.  Takes a read lock briefly, and allocates nothing. */
 bool sets_find_shard_set(struct sets *s, uint64_t id, struct shard_set_info *out);
 /* The same, but waits up to timeout_ms for it.  Not on a loop. */
 bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, struct shard_set_info *out);
@@ -41,8 +41,8 @@ bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, stru
 DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, uint64_t id);
 
 /* ---- tasks ----
- * A task exists for as long as the sets ask for it, so it survives a change of leader.  Each kind has one thread, on which its tasks
- * run in turn.  A failed task is repeated with backoff, except for an encode or a verification.  DFS_EBUSY, DFS_EAGAIN and
+ * A task exists for as long as the sets ask for it, so it survives a change of leader.  Each kind has one thread, on which its
+ * tasks run in turn.  A failed task is repeated with backoff, except for an encode or a verification.  DFS_EBUSY, DFS_EAGAIN and
  * DFS_ELOADING only postpone a task, but an encode never runs twice for one id.
  *
  *   KIND     THIS SERVER IS             THE WORKER RETURNS 0 WHEN

@@ -15,7 +15,8 @@ static bool is_valid(const DfsPb__ShardSet *m, size_t location_count)
         return false;
     for (size_t i = 0; i < m->n_holders; i++) {
         const DfsPb__Holder *h = m->holders[i];
-        if (h->location >= location_count || h->shard >= (m->deleted ? SET_SHARDS_MAX : shards) || (unsigned)h->role > ROLE(RELEASED))
+        if (h->location >= location_count || h->shard >= (m->deleted ? SET_SHARDS_MAX : shards) ||
+            (unsigned)h->role > ROLE(RELEASED))
             return false;
     }
     return m->deleted || (m->data_shards >= 2 && m->parity_shards >= 1);
@@ -38,7 +39,8 @@ int known_shard_set_from_message(const DfsPb__ShardSet *m, struct member_locatio
                                   .deleted = m->deleted != 0,
                                   .count = (uint32_t)m->n_holders};
     for (uint32_t i = 0; i < r->count; i++)
-        r->holders[i] = (struct known_holder){known[m->holders[i]->location], (uint8_t)m->holders[i]->shard, (uint8_t)m->holders[i]->role};
+        r->holders[i] =
+            (struct known_holder){known[m->holders[i]->location], (uint8_t)m->holders[i]->shard, (uint8_t)m->holders[i]->role};
     *out = r;
     return 0;
 }
@@ -94,9 +96,9 @@ static void describe(const struct known_shard_set *r, struct shard_set_info *out
         out->holders[i].dir_index = out->formers[i].dir_index = out->incoming[i].dir_index = SHARD_NOT_LOCAL;
     for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
         struct shard_holder *by_shard = h->role == ROLE(ADMITTED) || r->deleted ? out->holders
-                                           : h->role == ROLE(FORMER)               ? out->formers
-                                           : h->role == ROLE(INCOMING)             ? out->incoming
-                                                                                   : NULL;
+                                        : h->role == ROLE(FORMER)               ? out->formers
+                                        : h->role == ROLE(INCOMING)             ? out->incoming
+                                                                                : NULL;
         if (by_shard != NULL)
             by_shard[h->shard] =
                 (struct shard_holder){&atomic_load(&h->at->contact)->peer, h->at->uuid, h->at->dir_index, h->at->stopped};

@@ -281,7 +281,11 @@ static void start(struct shard_tasks *h, struct task_entry *e)
         fail(h, e, why);
         return;
     }
-    lane->task = (struct shard_task){.kind = e->key.kind, .volume_id = e->key.volume_id, .set.id = e->key.id, .shard = e->key.shard, .dir_index = e->key.dir_index};
+    lane->task = (struct shard_task){.kind = e->key.kind,
+                                     .volume_id = e->key.volume_id,
+                                     .set.id = e->key.id,
+                                     .shard = e->key.shard,
+                                     .dir_index = e->key.dir_index};
     (void)shard_table_look_up(&h->table->shards, e->key.id, &lane->task.set);
     lane->running = e;
     lane->retains = e->retain;

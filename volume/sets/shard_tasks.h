@@ -1,5 +1,6 @@
 /* Derives the tasks of erasure coding (shard_sets.h) from the replica table, runs them, and reports their states.  Only removals
- * and restores are ordered by the leader.  Internal to volume/sets; control loop.  The tasks are guarded by the replica table's lock. */
+ * and restores are ordered by the leader.  Internal to volume/sets; control loop.  The tasks are guarded by the replica table's
+ * lock. */
 #ifndef DFS_VOLUME_SETS_SHARD_TASKS_H
 #define DFS_VOLUME_SETS_SHARD_TASKS_H
 

@@ -24,7 +24,7 @@
 #define FSM_HOLDERS_MAX             72u
 #define SHARD_CHANGE_BYTES(holders) (40u + 4u * (holders))
 /* The limit for all shard sets in a snapshot: 699,000 at 10+4. */
-#define FSM_SHARDS_BYTES_MAX (64u << 20)
+#define FSM_SHARDS_BYTES_MAX        (64u << 20)
 
 /* The values are those of HolderRole in net/pb/sets.proto.  A shard has at most one admitted and one incoming holder. */
 enum holder_role {

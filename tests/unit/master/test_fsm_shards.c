@@ -37,7 +37,8 @@ static struct shard_record record_of(uint32_t volume_id, uint64_t id, uint32_t g
 
 static struct set_record set_of(uint32_t volume_id, uint32_t generation, struct set_coding coding)
 {
-    return (struct set_record){.volume_id = volume_id, .generation = generation, .count = 1, .coding = coding, .members = {{.location = 1}}};
+    return (struct set_record){
+        .volume_id = volume_id, .generation = generation, .count = 1, .coding = coding, .members = {{.location = 1}}};
 }
 
 static int change(uint32_t replaces, struct shard_record r)
@@ -108,7 +109,8 @@ static void invalid_records_are_rejected(void **state)
     wrong[6].holders[0].location = 0;
     for (size_t i = 0; i < 7; i++)
         assert_int_equal(change(0, wrong[i]), DFS_ECORRUPT);
-    assert_int_equal(change_set(0, set_of(7, 1, (struct set_coding){{5, 6}, {SHARD_SET_CURRENT, SHARD_SET_CURRENT}, 0})), DFS_ECORRUPT);
+    assert_int_equal(change_set(0, set_of(7, 1, (struct set_coding){{5, 6}, {SHARD_SET_CURRENT, SHARD_SET_CURRENT}, 0})),
+                     DFS_ECORRUPT);
     assert_int_equal(change_set(0, set_of(7, 1, (struct set_coding){{5, 5}, {SHARD_SET_CURRENT, SHARD_SET_OLD}, 0})), DFS_ECORRUPT);
     assert_int_equal(change_set(0, set_of(7, 1, (struct set_coding){.ids = {5}})), DFS_ECORRUPT);
 }
@@ -154,10 +156,27 @@ static void a_snapshot_has_every_shard_set(void **state)
 
 static void the_bytes_stay(void **state)
 {
-    static const char set_bytes[] = "\0\0\0\0" "\0\0\0\7" "\0\0\0\1" "\0\0\0\0\0\0\0\0" "\0\0\x81" "\0\0\0\1"
-                                    "\3" "\0\0\0\0\0\0\0\5\2" "\0\0\0\0\0\0\0\6\4";
-    static const char record_bytes[] = "\0\0\0\0" "\0\0\0\7" "\0\0\0\0\0\0\0\5" "\0\0\0\1" "\0\0\0\0\0\1\0\0" "\0\0\0\1" "\0\0\0\2"
-                                       "\2\1\0\4" "\0\0\0\1" "\1\0\0\2" "\2\0\0\3" "\x62\0\0\4";
+    static const char set_bytes[] = "\0\0\0\0"
+                                    "\0\0\0\7"
+                                    "\0\0\0\1"
+                                    "\0\0\0\0\0\0\0\0"
+                                    "\0\0\x81"
+                                    "\0\0\0\1"
+                                    "\3"
+                                    "\0\0\0\0\0\0\0\5\2"
+                                    "\0\0\0\0\0\0\0\6\4";
+    static const char record_bytes[] = "\0\0\0\0"
+                                       "\0\0\0\7"
+                                       "\0\0\0\0\0\0\0\5"
+                                       "\0\0\0\1"
+                                       "\0\0\0\0\0\1\0\0"
+                                       "\0\0\0\1"
+                                       "\0\0\0\2"
+                                       "\2\1\0\4"
+                                       "\0\0\0\1"
+                                       "\1\0\0\2"
+                                       "\2\0\0\3"
+                                       "\x62\0\0\4";
     struct set_record set = set_of(7, 1, (struct set_coding){{5, 6}, {SHARD_SET_CURRENT, SHARD_SET_CLOSED}, 3});
     struct shard_record r = record_of(7, 5, 1);
     struct codec c = {0};

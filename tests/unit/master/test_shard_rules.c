@@ -43,8 +43,14 @@ static void add_replica(enum replica_role role)
     static const struct replica replica;
     uint32_t i = s.count++;
 
-    s.replicas[i] = (struct replica_view){.location = i + 1, .role = role, .url = "replica", .replica = &replica, .report = &reports[i],
-                                          .heard = true, .reported = true, .supports_shards = true};
+    s.replicas[i] = (struct replica_view){.location = i + 1,
+                                          .role = role,
+                                          .url = "replica",
+                                          .replica = &replica,
+                                          .report = &reports[i],
+                                          .heard = true,
+                                          .reported = true,
+                                          .supports_shards = true};
     set_record_put(&s.set, i + 1, role);
 }
 
@@ -53,7 +59,8 @@ static struct holder_view *add_holder(uint32_t shard, enum holder_role role, Dfs
     uint32_t location = 10 + v.count;
 
     shard_record_put(&v.record, shard, location, role);
-    v.holders[v.count] = (struct holder_view){.location = location, .shard = shard, .role = role, .url = "holder", .heard = true, .state = state};
+    v.holders[v.count] =
+        (struct holder_view){.location = location, .shard = shard, .role = role, .url = "holder", .heard = true, .state = state};
     return &v.holders[v.count++];
 }
 
@@ -66,7 +73,8 @@ static void go_away(struct holder_view *h, uint64_t since_ms)
 
 static void begin(enum shard_set_state state)
 {
-    s = (struct set_view){.set = {.volume_id = 7, .replication = 1, .flags = SET_IS_PUBLISHED | SET_WAS_MANAGED}, .replication = 1, .wanted = 2};
+    s = (struct set_view){
+        .set = {.volume_id = 7, .replication = 1, .flags = SET_IS_PUBLISHED | SET_WAS_MANAGED}, .replication = 1, .wanted = 2};
     v = (struct shard_set_view){.record = {.id = ID, .volume_id = 7, .generation = 1, .data_shards = 2, .parity_shards = 1}};
     c = (struct shard_case){.volume = &s, .shards = &v, .now_ms = NOW_MS, .changed_ms = NOW_MS};
     task = (struct shard_task_report){.state = TASK(DONE)};
@@ -83,7 +91,8 @@ static bool judge(void)
 {
     v.state = set_coding_state(&s.set.coding, ID);
     v.found = v.usable = v.intact = 0;
-    FOREACH_HOLDER(h, &v) {
+    FOREACH_HOLDER(h, &v)
+    {
         v.found |= (uint32_t)holder_view_is_usable(h) << h->shard;
         v.usable |= (uint32_t)(h->role == HOLDER_ADMITTED && holder_view_is_usable(h)) << h->shard;
         v.intact |= (uint32_t)(h->role == HOLDER_ADMITTED && h->state == SHARD(INTACT)) << h->shard;
