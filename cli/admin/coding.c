@@ -8,7 +8,8 @@ static enum admin_progress judge_encode(const json_t *response)
     enum admin_progress progress = admin_judge_done(response);
 
     return progress == ADMIN_DONE && json_integer_value(json_object_get(json_object_get(response, "Coding"), "Volumes")) == 0
-               ? ADMIN_FAILED : progress;
+               ? ADMIN_FAILED
+               : progress;
 }
 
 /* Posts `change`, and then repeats `progress` until the work is done.  Either may be NULL.  Returns the exit status. */
@@ -23,7 +24,8 @@ static int ask_leader(const char *tool, const struct tool_options *o, const stru
     if (change != NULL)
         status = admin_print(&a, admin_post(&a, change));
     if (status == 0 && progress != NULL)
-        status = admin_follow(&a, &(struct admin_request){.method = HTTP_GET, .target = progress}, change != NULL ? judge_encode : admin_judge_done);
+        status = admin_follow(&a, &(struct admin_request){.method = HTTP_GET, .target = progress},
+                              change != NULL ? judge_encode : admin_judge_done);
     admin_close(&a);
     return status;
 }
@@ -83,8 +85,9 @@ int tool_ec_adopt(const struct tool_options *o, int argc, char **argv)
     int status = admin_open(&a, "ec adopt", o);
     if (status != 0)
         return status;
-    status = o->wait && !o->dry_run ? admin_follow(&a, &(struct admin_request){.method = HTTP_POST, .target = &request}, judge_adopt)
-                                    : admin_print(&a, admin_post(&a, &request));
+    status = o->wait && !o->dry_run
+                 ? admin_follow(&a, &(struct admin_request){.method = HTTP_POST, .target = &request}, judge_adopt)
+                 : admin_print(&a, admin_post(&a, &request));
     admin_close(&a);
     return status;
 }

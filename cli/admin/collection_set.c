@@ -62,7 +62,8 @@ static int set_policy(const char *tool, const struct tool_options *o, const char
         return status;
     json_t *response = admin_post(&a, &change);
     bool converts = (is_set(o->replication) || is_set(o->disk)) && json_is_false(json_object_get(response, "Done"));
-    bool ignores_code = response != NULL && o->code[0] != '\0' && json_object_get(json_object_get(response, "Effect"), "Coding") == NULL;
+    bool ignores_code =
+        response != NULL && o->code[0] != '\0' && json_object_get(json_object_get(response, "Effect"), "Coding") == NULL;
 
     status = admin_print(&a, response);
     if (ignores_code)

@@ -93,6 +93,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} files are under-replicated."}
+      - alert: DfsMissingShards
+        expr: max by (job) (dfs_cluster_findings{kind="few_shards"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Erasure-coded volumes have missing shards."}
       - alert: DfsDegradedWrites
         expr: max by (job) (dfs_cluster_findings{kind="degraded"}) > 0
         for: 10m

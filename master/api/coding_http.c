@@ -166,8 +166,11 @@ static uint32_t discard_unknown(const struct unknown_list *list, bool applies, c
 
         kept += rc != 0;
         if (i < UNKNOWN_SHOWN_MAX)
-            reportf(s, "%s of volume %u (%s)%s%s", shard_name_format(u->id, u->shard, name), u->volume_id, phrase_bytes(u->bytes).text,
-                    rc == 0 ? "" : " is kept: ", rc == 0 ? "" : rc == DFS_EDENIED ? "a replica may still use it" : dfs_err_text(rc));
+            reportf(s, "%s of volume %u (%s)%s%s", shard_name_format(u->id, u->shard, name), u->volume_id,
+                    phrase_bytes(u->bytes).text, rc == 0 ? "" : " is kept: ",
+                    rc == 0             ? ""
+                    : rc == DFS_EDENIED ? "a replica may still use it"
+                                        : dfs_err_text(rc));
     }
     return kept;
 }
@@ -193,7 +196,8 @@ void master_coding_discard(struct master_req *q)
     if (list.count == 0)
         reportf(&s, "%s has no unknown shards.", list.server->url);
     else if (applies)
-        reportf(&s, "%s to the trash, with the other shards of their sets.", phrase_count(list.count - kept, "shard goes", "shards go").text);
+        reportf(&s, "%s to the trash, with the other shards of their sets.",
+                phrase_count(list.count - kept, "shard goes", "shards go").text);
     else
         reportf(&s, "This was a dry run: -apply moves %s to the trash, with the other shards of their sets.",
                 phrase_count(list.count, "shard", "shards").text);

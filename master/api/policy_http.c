@@ -94,7 +94,8 @@ static bool parse_code(struct master_req *q, struct policy_change *change)
     struct code_policy *code = &change->to.code;
 
     if (text.p != NULL && !code_policy_parse(text, code)) {
-        master_reply_rejected(q, 400, "parameter", "invalid code '%.*s': use " CODE_POLICY_SYNTAX ", or none", BYTES_SHOWN(text, 40));
+        master_reply_rejected(q, 400, "parameter", "invalid code '%.*s': use " CODE_POLICY_SYNTAX ", or none",
+                              BYTES_SHOWN(text, 40));
         return false;
     }
     uint64_t domains = code->survive, quiet_s = code->quiet_s;

@@ -156,7 +156,9 @@ static void begin_balance(struct master_req *q, const struct balance_plan *plan,
         shard_balance_set(q->master->coding, true);
     }
     if (plan->count + shard_moves > 0)
-        reportf(s, "%s", asks(q, "apply") ? "Started: `dfs cluster status` shows the progress." : "This was a dry run: -apply makes these moves.");
+        reportf(s, "%s",
+                asks(q, "apply") ? "Started: `dfs cluster status` shows the progress."
+                                 : "This was a dry run: -apply makes these moves.");
 }
 
 void master_balance(struct master_req *q)

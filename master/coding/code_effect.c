@@ -86,7 +86,7 @@ void code_effect_of(struct master_server *m, const struct collection_policy *aft
     *out = (struct code_effect){.policy = *after, .replicas = after->code.k != 0 ? code_policy_replicas(&after->code) : 0};
     for (uint32_t cursor = 0; w.totals != NULL && topology_scan(&m->topology, &cursor, count_volume, &w);)
         continue;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
         out->free_bytes += data_node_takes_data(n) ? n->disk_free_bytes : 0;
 }
 
@@ -96,7 +96,7 @@ static bool servers_are_registering(const struct master_server *m)
 {
     uint32_t modern = 0;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         if (!n->up || !n->keeps_sets)
             continue;
         if (controller_is_active(m->controller) &&
@@ -111,7 +111,7 @@ static uint32_t count_capable_servers(const struct topology *t)
 {
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE(n, t)
+    TOPOLOGY_FOREACH_NODE (n, t)
         count += data_node_takes_data(n) && shard_sets_supported(n);
     return count;
 }
@@ -124,7 +124,8 @@ static bool can_place(struct master_server *m, const struct code_effect *e, char
         snprintf(missing, cap, "erasure coding needs at least two volume servers");
         return false;
     }
-    if (policy_sets(&e->policy, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(e->policy.disk), &p.disk_type)) {
+    if (policy_sets(&e->policy, POLICY_DISK) &&
+        !disk_types_find(&m->topology.disk_types, bytes_str(e->policy.disk), &p.disk_type)) {
         snprintf(missing, cap, "no volume server has a disk of type '%.100s'", e->policy.disk);
         return false;
     }
@@ -169,7 +170,8 @@ static void describe_tolerance(const struct code_effect *e, const struct reporte
 {
     const struct code_policy *code = &e->policy.code;
 
-    reportf(s, "A coded volume survives the loss of any %u %s: it has %u shards, at most %u in each %s, and %u replicas of its index.",
+    reportf(s,
+            "A coded volume survives the loss of any %u %s: it has %u shards, at most %u in each %s, and %u replicas of its index.",
             code->survive, failure_domain_noun(code->domain, code->survive), code->k + code->m, code_policy_shards_per_domain(code),
             failure_domain_noun(code->domain, 1), e->replicas);
     if (e->widest.other_data_centers != 0 && code->domain != DOMAIN_DATA_CENTER)
@@ -204,8 +206,8 @@ void code_effect_describe(const struct code_effect *e, bool is_applied, const st
         reportf(s, "%s not full yet; `dfs ec encode ID` encodes a volume at once.",
                 phrase_count(e->small_volumes, "volume is", "volumes are").text);
     if (e->skipped_volumes > 0)
-        reportf(s, "%s %s stay replicated,%s because %s.", phrase_count(e->skipped_volumes, "full volume", "full volumes").text, will,
-                e->skipped_volumes > 1 ? " one of them" : "", e->why_skipped);
+        reportf(s, "%s %s stay replicated,%s because %s.", phrase_count(e->skipped_volumes, "full volume", "full volumes").text,
+                will, e->skipped_volumes > 1 ? " one of them" : "", e->why_skipped);
 }
 
 void code_effect_json(const struct code_effect *e, struct jsonw *w)

@@ -1,5 +1,5 @@
-/* What a change of a policy's code would do to a collection's space, memory and fault tolerance, and whether the cluster can carry it
- * out.  Runs on the leader's loop, and walks all volumes. */
+/* What a change of a policy's code would do to a collection's space, memory and fault tolerance, and whether the cluster can carry
+ * it out.  Runs on the leader's loop, and walks all volumes. */
 #ifndef DFS_MASTER_CODING_CODE_EFFECT_H
 #define DFS_MASTER_CODING_CODE_EFFECT_H
 
@@ -11,13 +11,13 @@ struct code_effect {
     struct collection_policy policy; /* after the change */
     uint64_t encode_volumes;         /* that are full, or have another code */
     uint64_t decode_volumes;
-    uint64_t small_volumes;   /* that are not full yet */
-    uint64_t skipped_volumes; /* that are full, but would stay replicated */
-    const char *why_skipped;  /* about one of those; static */
+    uint64_t small_volumes;             /* that are not full yet */
+    uint64_t skipped_volumes;           /* that are full, but would stay replicated */
+    const char *why_skipped;            /* about one of those; static */
     uint64_t before_bytes, after_bytes; /* on all disks, of the volumes that change */
     int64_t memory_bytes;               /* that their indexes need in addition, on all servers */
     uint64_t free_bytes;
-    uint32_t replicas; /* of a coded volume */
+    uint32_t replicas;               /* of a coded volume */
     struct replica_placement widest; /* the most data centers and racks that the replication of one of them spans */
 };
 
@@ -25,8 +25,8 @@ struct code_effect {
 bool code_effect_has_shards(const struct master_server *m, uint64_t collection);
 /* `after` is the policy after the change. */
 void code_effect_of(struct master_server *m, const struct collection_policy *after, struct code_effect *out);
-/* Returns 0, or writes the cause and returns DFS_EINVAL (the collection cannot have a code), DFS_ENOSPC (the cluster cannot meet it)
- * or DFS_EAGAIN (it cannot now, but servers are still registering). */
+/* Returns 0, or writes the cause and returns DFS_EINVAL (the collection cannot have a code), DFS_ENOSPC (the cluster cannot meet
+ * it) or DFS_EAGAIN (it cannot now, but servers are still registering). */
 int code_effect_check(struct master_server *m, const struct code_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Whether decoding needs more space than is free.  If so, it writes how much. */
 bool code_effect_needs_force(const struct code_effect *e, char why[POLICY_REJECTION_MAX]);

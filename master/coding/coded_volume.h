@@ -1,5 +1,5 @@
-/* Everything that the coding planner knows about one volume at one moment: its replicas, its shard sets and its policy.  Runs on the
- * leader's loop, and the pointers in it are valid for the current step of that loop. */
+/* Everything that the coding planner knows about one volume at one moment: its replicas, its shard sets and its policy.  Runs on
+ * the leader's loop, and the pointers in it are valid for the current step of that loop. */
 #ifndef DFS_MASTER_CODING_CODED_VOLUME_H
 #define DFS_MASTER_CODING_CODED_VOLUME_H
 

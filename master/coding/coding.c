@@ -19,10 +19,10 @@
 #define SLICE_NS          1000000u
 #define BETWEEN_SLICES_MS 1u
 /* The pause after a round is this time plus a multiple of the round's work. */
-#define BUSY_MS     50u
-#define BUSY_FACTOR 3u
-#define IDLE_MS     250u
-#define IDLE_FACTOR 20u
+#define BUSY_MS           50u
+#define BUSY_FACTOR       3u
+#define IDLE_MS           250u
+#define IDLE_FACTOR       20u
 
 /* 0 if no policy has a code. */
 static uint32_t digest_codes(const struct master_server *m)
@@ -100,7 +100,8 @@ static void end_round(struct coding *c)
     c->last = done;
     c->counted = true;
     c->phase = CODING_IDLE;
-    loop_timer_set(&c->timer, is_busy ? BUSY_MS + BUSY_FACTOR * c->work_ns / 1000000 : IDLE_MS + IDLE_FACTOR * c->work_ns / 1000000);
+    loop_timer_set(&c->timer,
+                   is_busy ? BUSY_MS + BUSY_FACTOR * c->work_ns / 1000000 : IDLE_MS + IDLE_FACTOR * c->work_ns / 1000000);
 }
 
 static void act_on(struct coding *c, uint32_t volume_id)

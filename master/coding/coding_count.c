@@ -24,8 +24,9 @@ struct coding_counts coding_count_of(const struct coding *c, const struct coded_
     n.misplaced = need == SHARD_IS_MISPLACED;
     n.waiting = !is_running && transcode_due(c, v) != TRANSCODE_NOTHING;
     n.waiting_bytes = n.waiting && v->largest != NULL ? space_content(v->largest).bytes : 0;
-    n.unsettled = is_running || n.waiting || need != SHARD_NEEDS_NOTHING || n.moving_shards + n.rebuilding_shards + n.unreadable > 0 ||
-                  !transcode_has_its_replicas(c, v) || coding_note_of(c, v->id).has_begun;
+    n.unsettled = is_running || n.waiting || need != SHARD_NEEDS_NOTHING ||
+                  n.moving_shards + n.rebuilding_shards + n.unreadable > 0 || !transcode_has_its_replicas(c, v) ||
+                  coding_note_of(c, v->id).has_begun;
     return n;
 }
 
@@ -66,10 +67,10 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
 
 static void book(struct coding *c, const struct coded_volume *v, bool is_transcoding)
 {
-    FOREACH_SHARD_SET (s, v)
-        FOREACH_HOLDER (h, s)
-            if (h->role != HOLDER_RELEASED && h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
-                book_holder(c, v, s, h);
+    FOREACH_SHARD_SET(s, v)
+    FOREACH_HOLDER(h, s)
+    if (h->role != HOLDER_RELEASED && h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
+        book_holder(c, v, s, h);
     if (is_transcoding)
         coding_book_transcode(c, v);
     FOREACH_REPLICA (r, &v->replicas.set_view)
@@ -88,14 +89,15 @@ static const char *fate_of(const struct holder_view *h)
 
 static void say_missing(const struct coded_volume *v, const struct reporter *out)
 {
-    FOREACH_SHARD_SET (s, v) {
+    FOREACH_SHARD_SET(s, v)
+    {
         char shards[STATS_EXAMPLE_BYTES / 2] = "";
         size_t n = 0;
 
-        FOREACH_HOLDER (h, s)
-            if (h->role == HOLDER_ADMITTED && (s->usable >> h->shard & 1) == 0 && n < sizeof shards)
-                n += (size_t)snprintf(shards + n, sizeof shards - n, "%s shard %u on %s is %s", n == 0 ? ":" : ",", h->shard, h->url,
-                                      fate_of(h));
+        FOREACH_HOLDER(h, s)
+        if (h->role == HOLDER_ADMITTED && (s->usable >> h->shard & 1) == 0 && n < sizeof shards)
+            n += (size_t)snprintf(shards + n, sizeof shards - n, "%s shard %u on %s is %s", n == 0 ? ":" : ",", h->shard, h->url,
+                                  fate_of(h));
         if (coded_volume_needs(v, s) && s->record.data_shards == 0)
             reportf(out, "No server has reported a shard of volume %u.", v->id);
         else if (coded_volume_needs(v, s) && (uint32_t)__builtin_popcount(s->usable) < shard_set_size(s))
@@ -112,9 +114,9 @@ static int32_t urgency_of(const struct coding *c, const struct coded_volume *v, 
         urgency = URGENCY_OF_REQUESTS;
     if (n->unsettled && shard_repair_need(c, v) != SHARD_NEEDS_NOTHING)
         urgency = URGENCY_OF_MOVES;
-    FOREACH_SHARD_SET (s, v)
-        if (n->missing_shards > 0 && coded_volume_needs(v, s) && shard_set_view_spare(s) < urgency)
-            urgency = shard_set_view_spare(s);
+    FOREACH_SHARD_SET(s, v)
+    if (n->missing_shards > 0 && coded_volume_needs(v, s) && shard_set_view_spare(s) < urgency)
+        urgency = shard_set_view_spare(s);
     return urgency;
 }
 
@@ -127,7 +129,8 @@ static bool is_of_interest(const struct coding *c, uint32_t volume_id)
 
     if (id_table_find(&state->sets.codings, volume_id) != NULL || id_table_find(&c->notes, volume_id) != NULL)
         return true;
-    if (!fsm_sets_find(&state->sets, volume_id, &set) || !policy_sets(fsm_policies_find(&state->policies, set.collection), POLICY_CODE))
+    if (!fsm_sets_find(&state->sets, volume_id, &set) ||
+        !policy_sets(fsm_policies_find(&state->policies, set.collection), POLICY_CODE))
         return false;
     volume = topology_find(&c->master->topology, volume_id);
     return volume != NULL && transcode_is_full(volume);

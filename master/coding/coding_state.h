@@ -12,16 +12,16 @@
 /* What the planner remembers of a volume between rounds.  Most volumes have none. */
 struct coding_note {
     uint32_t volume_id;
-    uint32_t round;        /* the last one that needed it */
-    bool is_requested;     /* by an operator */
-    bool is_repeated;      /* the request came after the running encode had begun, and needs another */
-    bool has_begun;        /* an encode was started, and its outcome has not been seen yet */
-    uint8_t failures;      /* consecutive ones, of encodes or of rebuilds */
+    uint32_t round;           /* the last one that needed it */
+    bool is_requested;        /* by an operator */
+    bool is_repeated;         /* the request came after the running encode had begun, and needs another */
+    bool has_begun;           /* an encode was started, and its outcome has not been seen yet */
+    uint8_t failures;         /* consecutive ones, of encodes or of rebuilds */
     uint32_t failed_location; /* where the last rebuild failed, or 0 */
-    uint64_t replaces;     /* the shard set that was current when it began, or 0 */
+    uint64_t replaces;        /* the shard set that was current when it began, or 0 */
     uint64_t retry_ms;
-    uint64_t last_put_s;   /* the latest time at which that can have been; 0 = not tracked */
-    uint64_t file_count;   /* when last_put_s was last compared */
+    uint64_t last_put_s; /* the latest time at which that can have been; 0 = not tracked */
+    uint64_t file_count; /* when last_put_s was last compared */
 };
 
 /* The work on one server, as counted in this round or started since. */
@@ -63,11 +63,11 @@ struct coding {
     uint64_t leader_epoch;
     enum { CODING_IDLE, CODING_COUNTING, CODING_ACTING } phase;
     uint32_t round;
-    uint32_t cursor; /* a volume id while counting, and an index into `tasks` while acting */
+    uint32_t cursor;   /* a volume id while counting, and an index into `tasks` while acting */
     uint32_t searches; /* for directories, in this round */
     uint64_t work_ns;
-    bool counted; /* `last` is valid */
-    bool balances; /* shards are moved to even out the servers */
+    bool counted;           /* `last` is valid */
+    bool balances;          /* shards are moved to even out the servers */
     uint32_t balance_moves; /* that this round has found */
     struct coding_tally now, last;
     struct coding_task *tasks;

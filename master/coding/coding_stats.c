@@ -51,8 +51,8 @@ static struct phrase phrase_tolerance(const struct coding_counts *n)
     uint32_t spare = (uint32_t)n->spare_domains;
 
     if (n->spare_domains >= 0)
-        snprintf(out.text, sizeof out.text, "; %.10s more %s may fail", spare < ARRAY_LEN(words) ? words[spare] : phrase_number(spare).text,
-                 failure_domain_noun(n->domain, max_u64(spare, 1)));
+        snprintf(out.text, sizeof out.text, "; %.10s more %s may fail",
+                 spare < ARRAY_LEN(words) ? words[spare] : phrase_number(spare).text, failure_domain_noun(n->domain, spare));
     return out;
 }
 

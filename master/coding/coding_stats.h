@@ -40,6 +40,7 @@ struct coding_stats {
     struct stats_examples waits;               /* why a volume is not being encoded or decoded */
 };
 
+/* The sum takes the fault tolerance of the worse one. */
 void coding_counts_add(struct coding_counts *sum, const struct coding_counts *more);
 /* Reports one sentence such as "41 volumes are coded 4+2, which saves 1.8 TiB; two more hosts may fail.", or none. */
 void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s);

@@ -23,7 +23,8 @@ static bool is_as_safe(const struct shard_placement *p, const struct data_node *
     const enum failure_domain domains[] = {p->rules.domain, DOMAIN_HOST};
 
     for (size_t i = 0; i < ARRAY_LEN(domains); i++)
-        if (placement_count_in_domain(domains[i], p->nodes, p->count, to) > placement_count_in_domain(domains[i], p->nodes, p->count, from))
+        if (placement_count_in_domain(domains[i], p->nodes, p->count, to) >
+            placement_count_in_domain(domains[i], p->nodes, p->count, from))
             return false;
     return true;
 }
@@ -36,7 +37,8 @@ static struct shard_move find_move(const struct coding *c, const struct coded_vo
 
     if (v->stage != STAGE_CODED || s->intact != (1u << shard_set_size(s)) - 1)
         return (struct shard_move){0};
-    FOREACH_HOLDER (h, s) {
+    FOREACH_HOLDER(h, s)
+    {
         if (h->role == HOLDER_INCOMING)
             return (struct shard_move){0};
         if (h->role == HOLDER_ADMITTED && h->node != NULL && shard_site_fullness(c, h->node, h->dir) > from) {
@@ -86,7 +88,8 @@ bool shard_balance_step(struct coding *c, const struct coded_volume *v)
 
 void shard_balance_end_round(struct coding *c)
 {
-    if (c->now.wakes == c->wakes && c->balance_moves + c->now.stats.all.moving_shards == 0 && !c->master->repair->repair_stats.locked)
+    if (c->now.wakes == c->wakes && c->balance_moves + c->now.stats.all.moving_shards == 0 &&
+        !c->master->repair->repair_stats.locked)
         c->balances = false;
 }
 
@@ -131,6 +134,7 @@ uint32_t shard_balance_describe(const struct coding *c, const struct reporter *s
     }
     free(trial.loads);
     if (moves > 0)
-        reportf(s, "At least %s (%s) to emptier disks.", phrase_count(moves, "shard moves", "shards move").text, phrase_bytes(bytes).text);
+        reportf(s, "At least %s (%s) to emptier disks.", phrase_count(moves, "shard moves", "shards move").text,
+                phrase_bytes(bytes).text);
     return moves;
 }

@@ -66,7 +66,8 @@ double shard_site_capacity(const struct coding *c, const struct data_node *n, ui
 {
     const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);
 
-    return (double)n->uuids[dir].stored_bytes + (double)coding_load_of(c, n)->shard_bytes[dir] + (disk != NULL ? (double)disk->free_bytes : 0) + 1;
+    return (double)n->uuids[dir].stored_bytes + (double)coding_load_of(c, n)->shard_bytes[dir] +
+           (disk != NULL ? (double)disk->free_bytes : 0) + 1;
 }
 
 double shard_site_fullness(const struct coding *c, const struct data_node *n, uint32_t dir)
@@ -155,7 +156,7 @@ struct shard_site shard_placement_next(const struct coding *c, const struct shar
     struct shard_site best = {0};
     struct rank best_rank = {0};
 
-    TOPOLOGY_FOREACH_NODE(n, &c->master->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
         if (server_refusal(n) != REFUSAL_NONE)
             continue;
         struct rank rank = rank_server(c, p, n);
@@ -216,7 +217,7 @@ static void list_refusals(const struct coding *c, const struct shard_placement *
     uint32_t servers[REFUSAL_NONE + 1] = {0};
     size_t n = 0;
 
-    TOPOLOGY_FOREACH_NODE(node, &c->master->topology)
+    TOPOLOGY_FOREACH_NODE (node, &c->master->topology)
         servers[refusal_of(c, p, node)]++;
     out[0] = '\0';
     for (unsigned r = 0; r < REFUSAL_TAKEN && n < cap; r++)
@@ -232,7 +233,8 @@ void shard_placement_explain(const struct coding *c, const struct shard_placemen
     char refusals[256];
 
     list_refusals(c, p, refusals, sizeof refusals);
-    snprintf(out, cap, "to survive the loss of %u %s, %s needs %u directories in at least %u %s, with at most %u in each, but has "
+    snprintf(out, cap,
+             "to survive the loss of %u %s, %s needs %u directories in at least %u %s, with at most %u in each, but has "
              "only %u in %u %s%s",
              rules->survive, failure_domain_noun(rules->domain, rules->survive), code_name(rules->k, rules->m).text,
              rules->k + rules->m, needed, failure_domain_noun(rules->domain, needed), each, p->count, domains,

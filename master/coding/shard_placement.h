@@ -16,18 +16,19 @@ struct shard_placement {
     struct code_policy rules;
     uint8_t disk_type;
     uint64_t shard_bytes;
-    uint32_t shuffle;                 /* not 0: replaces the order by fullness, so that a retry uses other directories */
-    const struct shard_set_view *set; /* whose holders' directories are taken; or NULL */
-    uint32_t avoided_location;        /* or 0 */
+    uint32_t shuffle;                       /* not 0: replaces the order by fullness, so that a retry uses other directories */
+    const struct shard_set_view *set;       /* whose holders' directories are taken; or NULL */
+    uint32_t avoided_location;              /* or 0 */
     const struct data_node *avoided_server; /* or NULL */
-    bool prefers_idle_server;         /* one that has fewer than NODE_BACKFILLS_MAX incoming transfers */
+    bool prefers_idle_server;               /* one that has fewer than NODE_BACKFILLS_MAX incoming transfers */
 
     uint32_t count;
     struct data_node *nodes[FSM_HOLDERS_MAX];
-    uint32_t dirs[FSM_HOLDERS_MAX];      /* DIR_NONE if the server is down */
+    uint32_t dirs[FSM_HOLDERS_MAX]; /* DIR_NONE if the server is down */
     uint32_t locations[FSM_HOLDERS_MAX];
 };
 
+/* Records the directory of one more shard, whether or not the rules admit it. */
 void shard_placement_add(struct shard_placement *p, struct shard_site site);
 /* Whether the domain of that server may hold one more shard. */
 bool shard_placement_admits(const struct shard_placement *p, const struct data_node *n);

@@ -8,7 +8,7 @@
 /* Searches for a directory in one round. */
 #define SEARCHES_MAX 2000u
 /* A live server gets at least this long to list its shards, whatever the repair delay. */
-#define LISTING_MS 60000u
+#define LISTING_MS   60000u
 
 static bool is_usable(const struct shard_set_view *s, uint32_t shard)
 {
@@ -52,10 +52,10 @@ static bool is_misplaced(const struct coding *c, const struct coded_volume *v, c
         return false;
     if (policy_sets(v->policy, POLICY_DISK) && h->node->uuids[h->dir].disk_type != coded_volume_disk_type(c->master, v))
         return true;
-    FOREACH_HOLDER (other, s)
-        before += other->role == HOLDER_ADMITTED && other->shard < h->shard && other->node != NULL &&
-                  placement_same_domain(rules.domain, other->node, h->node) &&
-                  shard_set_view_holder(s, other->shard, HOLDER_INCOMING) == NULL;
+    FOREACH_HOLDER(other, s)
+    before += other->role == HOLDER_ADMITTED && other->shard < h->shard && other->node != NULL &&
+              placement_same_domain(rules.domain, other->node, h->node) &&
+              shard_set_view_holder(s, other->shard, HOLDER_INCOMING) == NULL;
     return before >= code_policy_shards_per_domain(&rules);
 }
 
@@ -74,7 +74,8 @@ enum shard_need shard_repair_need(const struct coding *c, const struct coded_vol
 {
     enum shard_need most = SHARD_NEEDS_NOTHING;
 
-    FOREACH_SHARD_SET (s, v) {
+    FOREACH_SHARD_SET(s, v)
+    {
         for (uint32_t shard = 0; shard < shard_set_size(s) && coded_volume_needs(v, s); shard++) {
             enum shard_need need = need_of(c, v, s, shard);
 
@@ -95,7 +96,8 @@ static uint64_t expected_until_ms(const struct coding *c, const struct shard_set
     if (h == NULL || h->heard || h->dir_gone || h->draining)
         return 0;
     if (h->away_ms == 0)
-        until_ms = max_u64(h->node != NULL ? h->node->up_ms : 0, r->leader_epoch_ms) + max_u64(c->master->options.repair_delay_ms, LISTING_MS);
+        until_ms = max_u64(h->node != NULL ? h->node->up_ms : 0, r->leader_epoch_ms) +
+                   max_u64(c->master->options.repair_delay_ms, LISTING_MS);
     else if (h->away_ms > r->hurry_ms)
         until_ms = h->away_ms + c->master->options.repair_delay_ms;
     if (r->mass_failure_ms > r->hurry_ms && shard_set_view_spare(s) > 0)
@@ -127,7 +129,8 @@ bool shard_repair_begin(struct coding *c, const struct shard_set_view *s, uint32
 }
 
 /* A missing shard returns to its directory if that still works, and otherwise takes any directory rather than none. */
-static struct shard_site find_target(const struct coding *c, struct shard_placement *p, const struct holder_view *h, enum shard_need need)
+static struct shard_site find_target(const struct coding *c, struct shard_placement *p, const struct holder_view *h,
+                                     enum shard_need need)
 {
     struct shard_site site;
 
@@ -218,8 +221,8 @@ static bool fall_back(struct coding *c, const struct coded_volume *v, const stru
     struct controller *k = c->master->controller;
     int spare = shard_set_view_spare(s);
 
-    FOREACH_HOLDER (h, s)
-        spare += h->role == HOLDER_ADMITTED && expected_until_ms(c, s, h) != 0;
+    FOREACH_HOLDER(h, s)
+    spare += h->role == HOLDER_ADMITTED && expected_until_ms(c, s, h) != 0;
     if (spare >= 0 || s != v->current)
         return false;
     FOREACH_REPLICA (r, &v->replicas.set_view)
@@ -250,7 +253,8 @@ static bool step_shard(struct coding *c, const struct coded_volume *v, const str
 
 bool shard_repair_step(struct coding *c, const struct coded_volume *v)
 {
-    FOREACH_SHARD_SET (s, v) {
+    FOREACH_SHARD_SET(s, v)
+    {
         if (!coded_volume_needs(v, s))
             continue;
         if (s->changing || fall_back(c, v, s))

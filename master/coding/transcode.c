@@ -36,7 +36,8 @@ const char *transcode_why_never(const struct master_server *m, const struct topo
 {
     if (expires_soon(m, v, p))
         return "it expires within a week";
-    if (space_saved_share(space_content(&v->replicas[0]), &p->code, replica_placement_copies(v->layout->placement)) < SAVED_SHARE_MIN)
+    if (space_saved_share(space_content(&v->replicas[0]), &p->code, replica_placement_copies(v->layout->placement)) <
+        SAVED_SHARE_MIN)
         return "the code would save less than a tenth of its space";
     return NULL;
 }
@@ -185,7 +186,8 @@ static bool judge_conversions(const struct coding *c, const struct coded_volume 
             *share += (task != NULL ? share_done(task) : replica_uses(r, v->current != NULL ? v->current->record.id : 0)) /
                       v->replicas.full;
         if (!is_stuck && is_failing(task))
-            reportf(waits, "Volume %u repeatedly fails to convert on %s: %s.", v->id, r->url, task->why != NULL ? task->why : "see its log");
+            reportf(waits, "Volume %u repeatedly fails to convert on %s: %s.", v->id, r->url,
+                    task->why != NULL ? task->why : "see its log");
         else if (!is_stuck && replica_is_absent(r))
             reportf(waits, "Volume %u waits for its replica on %s.", v->id, r->url);
         is_stuck |= is_failing(task) || replica_is_absent(r);
@@ -200,9 +202,9 @@ bool transcode_progress(const struct coding *c, const struct coded_volume *v, st
     bool is_stuck = false;
     double share = 0;
 
-    FOREACH_SHARD_SET (s, v)
-        if (s->state == SHARD_SET_NEXT)
-            share = ((v->stage == STAGE_VERIFYING) + share_done(s->task)) / 3;
+    FOREACH_SHARD_SET(s, v)
+    if (s->state == SHARD_SET_NEXT)
+        share = ((v->stage == STAGE_VERIFYING) + share_done(s->task)) / 3;
     if (v->stage == STAGE_CONVERTING || v->stage == STAGE_DECODING)
         is_stuck = judge_conversions(c, v, &share, waits);
     if (v->stage == STAGE_CONVERTING)
@@ -265,7 +267,8 @@ static bool may_encode(struct coding *c, const struct coded_volume *v, const str
     }
     FOREACH_REPLICA (r, view) {
         if (replica_serves(r) && !r->supports_shards) {
-            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS or an older dfs. Upgrade that server.", v->id, r->url);
+            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS or an older dfs. Upgrade that server.", v->id,
+                    r->url);
             return false;
         }
     }
@@ -328,9 +331,9 @@ static void decode(struct coding *c, const struct coded_volume *v, const struct 
 
 static bool next_is_unwanted(const struct coded_volume *v)
 {
-    FOREACH_SHARD_SET (s, v)
-        if (s->state == SHARD_SET_NEXT)
-            return !coded_volume_wants_code(v) || s->record.data_shards != v->code->k || s->record.parity_shards != v->code->m;
+    FOREACH_SHARD_SET(s, v)
+    if (s->state == SHARD_SET_NEXT)
+        return !coded_volume_wants_code(v) || s->record.data_shards != v->code->k || s->record.parity_shards != v->code->m;
     return false;
 }
 

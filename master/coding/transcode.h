@@ -1,4 +1,5 @@
-/* Decides when a volume is encoded, encoded again or decoded, and how many replicas it has meanwhile.  Runs on the leader's loop. */
+/* Decides when a volume is encoded, encoded again or decoded, and how many replicas it has meanwhile.  Runs on the leader's loop.
+ */
 #ifndef DFS_MASTER_CODING_TRANSCODE_H
 #define DFS_MASTER_CODING_TRANSCODE_H
 
@@ -17,7 +18,8 @@ enum transcode transcode_due(const struct coding *c, const struct coded_volume *
 /* Whether the volume has the number of replicas that its stage asks for, in the log and in fact. */
 bool transcode_has_its_replicas(const struct coding *c, const struct coded_volume *v);
 /* Adds the progress of a running encode or decode to n, and reports it to `waits` if it is stuck.  Returns whether it is. */
-bool transcode_progress(const struct coding *c, const struct coded_volume *v, struct coding_counts *n, const struct reporter *waits);
+bool transcode_progress(const struct coding *c, const struct coded_volume *v, struct coding_counts *n,
+                        const struct reporter *waits);
 /* Takes the next step, if one is possible, or reports to `waits` why none is. */
 void transcode_step(struct coding *c, const struct coded_volume *v, const struct reporter *waits);
 

@@ -63,7 +63,8 @@ static void check_unreadable(const struct cluster_check *e, const struct coding_
     finding_say(f.what, "%s too few shards, so some files cannot be read.",
                 phrase_count(stats->all.unreadable, "coded volume has", "coded volumes have").text);
     say_examples(f.what, &stats->unreadable);
-    finding_say(f.advice, "Start the servers of the offline shards, or return their disks. `dfs ec status ID` lists the shards of a volume.");
+    finding_say(f.advice,
+                "Start the servers of the offline shards, or return their disks. `dfs ec status ID` lists the shards of a volume.");
     findings_add(e->out, &f);
 }
 
@@ -75,7 +76,8 @@ static void check_degraded(const struct cluster_check *e, const struct coding_st
     if (stats->all.degraded == 0)
         return;
     finding_say(f.what, "%s missing shards, and %s read from the others.",
-                phrase_count(stats->all.degraded, "coded volume has", "coded volumes have").text, stats->all.degraded == 1 ? "is" : "are");
+                phrase_count(stats->all.degraded, "coded volume has", "coded volumes have").text,
+                stats->all.degraded == 1 ? "is" : "are");
     say_examples(f.what, &stats->missing);
     coding_counts_say_rebuilds(&stats->all, &doing);
     if (stats->delayed_shards > 0)
@@ -91,7 +93,8 @@ static void check_degraded(const struct cluster_check *e, const struct coding_st
 static void check_placement(const struct cluster_check *e, const struct coding_stats *stats)
 {
     const struct coding_counts *n = &stats->all;
-    struct finding f = finding_of(FINDING_PLACEMENT, n->misplaced + stats->blocked_shards > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+    struct finding f =
+        finding_of(FINDING_PLACEMENT, n->misplaced + stats->blocked_shards > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     struct reporter what = finding_reporter(f.what, e->now_s);
 
     if (n->degraded > 0 || n->misplaced + n->moving_shards + stats->blocked_shards == 0)
@@ -207,9 +210,11 @@ void coding_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("state", "blocked"), stats->blocked_shards);
     metric_put(f, LABELS("state", "unknown"), count_unknown(m).count);
     metric_put_gauge(out, "dfs_master_shard_bytes", "Bytes of all shards that the log lists.", n->shard_bytes);
-    f = metric_family(out, METRIC_GAUGE, "dfs_master_coding_saved_bytes", "Space that coded volumes save, compared with their replication.");
+    f = metric_family(out, METRIC_GAUGE, "dfs_master_coding_saved_bytes",
+                      "Space that coded volumes save, compared with their replication.");
     metric_put_double(f, NULL, (double)n->saved_bytes);
-    f = metric_family(out, METRIC_GAUGE, "dfs_master_coding_spare_domains", "Failure domains that may still fail; -1 if a coded volume is unreadable.");
+    f = metric_family(out, METRIC_GAUGE, "dfs_master_coding_spare_domains",
+                      "Failure domains that may still fail; -1 if a coded volume is unreadable.");
     if (n->volumes > 0)
         metric_put_double(f, NULL, n->spare_domains);
 }

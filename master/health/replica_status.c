@@ -44,8 +44,8 @@ static bool is_settled(const struct master_server *m)
 
 static bool has_loss(const struct findings *all)
 {
-    return all->verdict == SEVERITY_UNREADABLE &&
-           (all->list->kind == FINDING_DIRECTORY_MISSING || all->list->kind == FINDING_BROKEN || all->list->kind == FINDING_UNREADABLE);
+    return all->verdict == SEVERITY_UNREADABLE && (all->list->kind == FINDING_DIRECTORY_MISSING ||
+                                                   all->list->kind == FINDING_BROKEN || all->list->kind == FINDING_UNREADABLE);
 }
 
 static void say_summary(const struct master_server *m, const struct reporter *s)

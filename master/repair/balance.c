@@ -61,7 +61,9 @@ static bool plan_between(struct planning *p, struct repair_node *from, struct re
     for (uint32_t i = 0; i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX; i++, p->looks++) {
         struct topo_volume *v = n->volumes[from->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
-        struct balance_move m = {v->id, copy->coded_kib != 0 ? replica_disk_bytes(copy) : copy->size_bytes, from->node, to->node, copy->disk_id, DIR_NONE};
+        struct balance_move m = {v->id,         copy->coded_kib != 0 ? replica_disk_bytes(copy) : copy->size_bytes,
+                                 from->node,    to->node,
+                                 copy->disk_id, DIR_NONE};
 
         if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
             m.from_dir < n->uuid_count && repair_node_has_room(to, type, m.bytes) && may_move(p, &m))

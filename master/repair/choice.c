@@ -252,7 +252,8 @@ static void describe_rule(const struct condition *v, char *out, size_t cap)
         snprintf(out, cap, "its erasure code needs %u servers in at least %u %s", v->spread.count, v->spread.domains,
                  failure_domain_noun(v->spread.domain, v->spread.domains));
     else
-        snprintf(out, cap, "replication %s needs %s%s%s", rp, phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
+        snprintf(out, cap, "replication %s needs %s%s%s", rp,
+                 phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
                  phrase_more(v->rp.other_racks, " more in other racks").text,
                  phrase_more(v->rp.other_data_centers, " more in other data centers").text);
 }

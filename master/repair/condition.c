@@ -1,6 +1,7 @@
 /* Derives a volume's traits, and whether a replica may be retired, from its set_view. */
 #include "master/repair/condition.h"
 
+#include "master/master.h"
 #include "master/repair/repair_stats.h"
 #include "master/topology/volume_layout.h"
 
@@ -99,7 +100,8 @@ static unsigned traits_of_replica(const struct condition *v, const struct replic
 
 struct placement condition_place(const struct condition *v, struct data_node *const *nodes, uint32_t count, uint32_t members)
 {
-    return v->spread.count != 0 ? placement_best_spread(v->spread, nodes, count, members) : placement_best(v->rp, nodes, count, members);
+    return v->spread.count != 0 ? placement_best_spread(v->spread, nodes, count, members)
+                                : placement_best(v->rp, nodes, count, members);
 }
 
 /* A replication cannot say "any three hosts", so the replicas that a code asks for follow the code's failure domain. */

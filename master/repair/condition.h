@@ -2,9 +2,10 @@
 #ifndef DFS_MASTER_REPAIR_CONDITION_H
 #define DFS_MASTER_REPAIR_CONDITION_H
 
-#include "master/raft/fsm_policies.h"
 #include "master/sets/set_view.h"
 #include "master/topology/placement.h"
+
+struct collection_policy;
 
 /* The stages in which a volume is converted to its collection's policy (conversion.h). */
 enum converting {

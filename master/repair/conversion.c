@@ -76,7 +76,8 @@ void conversion_aim(const struct collection_policy *p, const struct disk_types *
     out->policy = p;
     if (policy_sets(p, POLICY_REPLICATION)) {
         s->set.replication = s->replication = replica_placement_to_byte(p->replication);
-        s->wanted = (uint32_t)max_u64(replica_placement_copies(p->replication), set_coding_replicas(&s->set.coding, s->replication));
+        s->wanted =
+            (uint32_t)max_u64(replica_placement_copies(p->replication), set_coding_replicas(&s->set.coding, s->replication));
     }
     for (struct replica_view *c = s->replicas; stage == CONVERTING_DISK_TYPE && c < s->replicas + s->count; c++)
         c->draining |= replica_serves(c) && c->replica->disk_type != type;

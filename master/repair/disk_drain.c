@@ -89,7 +89,8 @@ struct stats_server disk_drain_left(const struct repair *r, const struct repair_
 {
     const struct disk_report *disk = data_node_disk_by_uuid(d->node, d->node->uuids[dir].text);
     const struct dir_tally *t = &d->dirs[dir].last;
-    struct stats_server left = {.volumes = t->volumes, .bytes = t->bytes, .shards = d->dirs[dir].shards, .is_disk = true, .disk = dir};
+    struct stats_server left = {
+        .volumes = t->volumes, .bytes = t->bytes, .shards = d->dirs[dir].shards, .is_disk = true, .disk = dir};
 
     memcpy(left.url, d->url, sizeof left.url);
     if (disk != NULL)

@@ -35,8 +35,8 @@ void repair_stats_say_drain(const struct stats_server *server, const struct repo
     if (server->is_unconfirmed)
         reportf(s, "%s%s gets no new data, and its replicas are being moved.", disk, server->url);
     else if (server->shards > 0)
-        reportf(s, "%s%s is being drained: %s and %s are left.", disk, server->url, phrase_count(server->volumes, "replica", "replicas").text,
-                phrase_count(server->shards, "shard", "shards").text);
+        reportf(s, "%s%s is being drained: %s and %s are left.", disk, server->url,
+                phrase_count(server->volumes, "replica", "replicas").text, phrase_count(server->shards, "shard", "shards").text);
     else if (server->volumes == 0 && server->holds_master)
         reportf(s, "%s%s is drained, but also holds the master's state: it may be removed only after you have moved -master.dir.",
                 disk, server->url);

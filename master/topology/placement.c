@@ -44,7 +44,8 @@ bool placement_same_domain(enum failure_domain domain, const struct data_node *a
     return same_domain[domain](a, b);
 }
 
-uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count, const struct data_node *n)
+uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count,
+                                   const struct data_node *n)
 {
     return count_alike(nodes, count, n, same_domain[domain]);
 }

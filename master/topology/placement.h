@@ -37,7 +37,8 @@ bool placement_same_data_center(const struct data_node *a, const struct data_nod
 bool placement_same_rack(const struct data_node *a, const struct data_node *b);
 bool placement_same_domain(enum failure_domain domain, const struct data_node *a, const struct data_node *b);
 /* How many of the servers are in the domain of n, and how many different domains they are in. */
-uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count, const struct data_node *n);
+uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count,
+                                   const struct data_node *n);
 uint32_t placement_domains(enum failure_domain domain, struct data_node *const *nodes, uint32_t count);
 /* Whether n is one of the servers; whether it runs on the host of one of them. */
 bool placement_has(struct data_node *const *nodes, uint32_t count, const struct data_node *n);

@@ -44,7 +44,7 @@ def shards_follow_the_failure_domain(c):
         for server in s.servers():
             if server.rack == 'r1':
                 server.kill()
-        wait_status(s, 1, 'no more rack may fail', 'has 2 of 4 shards')
+        wait_status(s, 1, 'no more racks may fail', 'has 2 of 4 shards')
         c.equal('files without a whole rack', s.wrong_files(files), {})
 
 
@@ -69,6 +69,34 @@ def a_rebuild_waits_for_the_repair_delay(c):
         for server in [x.server for x in s.shards() if x.server is new] + [next(iter(s.replicas(volume_id)))]:
             server.kill()
         wait_status(s, 2, 'too few shards')
+
+
+def lost_shards_are_replaced_by_an_old_replica(c):
+    rng = random.Random(seed_of('old replica'))
+    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=0s']).up() as s:
+        volume_id, files = s.fill(rng)
+        old = s.converge().full(volume_id)[0].kill()
+        s.wait('another replica', lambda: old not in s.full(volume_id) and len(s.full(volume_id)) == 2)
+        s.set_code('2+1')
+        s.encode(volume_id)
+        s.wait_coded(volume_id)
+        deleted = next(iter(files))
+        s.delete(deleted)
+        files[deleted] = 404
+        lost = s.shards()[:2]
+        for shard in lost:
+            shard.server.freeze()
+        for shard in lost:
+            shard.server.kill()
+            shard.path.unlink()
+        s.wait('the leader to miss both', lambda: s.ask_leader('/ec/status').get('Coding', {}).get('MissingShards', 0) >= 2)
+        for shard in lost:
+            shard.server.start()
+        wait_status(s, 2, 'too few shards', 'is missing')
+        old.start()
+        s.wait_decoded(volume_id)
+        s.wait_no_shards()
+        c.equal('files', s.wrong_files(files), {})
 
 
 def a_drain_waits_for_the_shards(c):
@@ -126,6 +154,6 @@ def unknown_shards_are_reported_and_can_be_discarded(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [shards_follow_the_failure_domain, a_rebuild_waits_for_the_repair_delay, a_drain_waits_for_the_shards,
-                   a_balance_moves_shards, unknown_shards_are_reported_and_can_be_discarded])
+run_cases(checks, [shards_follow_the_failure_domain, a_rebuild_waits_for_the_repair_delay, lost_shards_are_replaced_by_an_old_replica,
+                   a_drain_waits_for_the_shards, a_balance_moves_shards, unknown_shards_are_reported_and_can_be_discarded])
 checks.done()

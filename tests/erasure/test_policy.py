@@ -12,6 +12,7 @@ from kit.client import ask, metric
 from kit.dat import volume_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
+from kit.manual import commands
 
 SMALL_VOLUMES = ['-volumeSizeLimitMB=2']
 FULL = (65_000,) * 30  # 93 % of such a volume
@@ -155,6 +156,16 @@ def the_replicas_follow_the_code(c):
         c.equal('files after decoding', s.wrong_files(files), {})
 
 
+def the_manual_works(c):
+    with CodedCluster(o.dfs).up() as s:
+        volume_id, files = s.fill(random.Random(1), collection='photos')
+        for line in commands('docs/erasure-coding.md', 'Turn it on').splitlines():
+            said = s.must(*line.replace(' 7', f' {volume_id}').split()[1:])
+            c.ok(line, said.strip())
+        c.equal('the volume is replicated again', {is_coded(p) for p in s.replicas(volume_id).values()}, {False})
+        c.equal('files', s.wrong_files(files), {})
+
+
 def a_coded_replica_takes_no_slot(c):
     with CodedCluster(o.dfs, server_options=['-max=1']).up() as s:
         volume_id, _ = s.fill(random.Random(1), replication='002')
@@ -167,5 +178,5 @@ def a_coded_replica_takes_no_slot(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [what_cannot_be_met_is_refused, only_full_and_quiet_volumes_that_gain_are_encoded, garbage_is_reclaimed,
-                   the_replicas_follow_the_code, a_coded_replica_takes_no_slot])
+                   the_replicas_follow_the_code, the_manual_works, a_coded_replica_takes_no_slot])
 checks.done()

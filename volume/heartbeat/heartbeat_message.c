@@ -391,7 +391,8 @@ bool heartbeat_send_changes(struct grpc_call *call, const struct heartbeat_repor
             j++;
         } else {
             if (a->no_write != b->no_write || a->location_index != b->location_index || strcmp(a->collection, b->collection) != 0 ||
-                a->shard_set != b->shard_set || store_fill_step(limit, a->logical_bytes) != store_fill_step(limit, b->logical_bytes))
+                a->shard_set != b->shard_set ||
+                store_fill_step(limit, a->logical_bytes) != store_fill_step(limit, b->logical_bytes))
                 goto out;
             i++;
             j++;

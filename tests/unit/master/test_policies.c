@@ -47,7 +47,8 @@ static int teardown(void **state)
 static void assert_is_stored_policy(const struct collection_policy *p)
 {
     assert_non_null(p);
-    assert_true(p->fields == (POLICY_FIELDS & ~POLICY_CODE) && replica_placement_to_byte(p->replication) == 12 && strcmp(p->disk, "ssd") == 0);
+    assert_true(p->fields == (POLICY_FIELDS & ~POLICY_CODE) && replica_placement_to_byte(p->replication) == 12 &&
+                strcmp(p->disk, "ssd") == 0);
     assert_true(ttl_minutes(p->ttl) == 3 * 1440 && p->quota_bytes == 1ull << 40 && p->usage_bytes == 5);
 }
 

@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""The code of a policy together with S3, backups, disk types and an earlier release.
+timers: 5"""
+import os
+import random
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.erasure.cluster import COLLECTION, CodedCluster
+from kit.erasure.files import is_coded
+from kit.node import Server
+from kit.released import released_program
+from kit.s3.servers import S3Cluster
+from kit.system import run, temp_dir
+
+BEFORE_CODES = '184e384'
+
+
+class S3Hosts(S3Cluster):
+    def add(self, host=None, kind=None):
+        return super().add(f'127.0.0.{11 + self.made}', kind)
+
+
+def s3_objects_are_coded_but_not_their_names(c):
+    rng = random.Random(seed_of('s3'))
+    objects = {f'k{i}': rng.randbytes(100_000 << i) for i in range(5)}
+    with S3Hosts(o.dfs).up() as s, s[0].client() as s3:
+        def tool(*words):
+            return run([o.dfs, 'ec', *words, '-master=' + s.masters])
+        s3.create_bucket('photos')
+        for key, data in objects.items():
+            s3.put('photos', key, data).must()
+        for collection in ('dfs-log', 'dfs-data'):
+            status, said = tool('policy', f'-collection={collection}', '-code=2+1', '-apply')
+            c.ok(f'{collection} cannot have a code', status == 1 and 'stay replicated' in said, said)
+        s.wait('the policy', lambda: tool('policy', '-collection=s3', '-code=2+1', '-apply')[0] == 0)
+        volumes = s.wait('the volumes', lambda: s.ask_leader('/vol/ls?collection=s3').get('Volumes'))
+        for volume_id in (v['Id'] for v in volumes):
+            s.wait('the encode', lambda v=volume_id: tool('encode', str(v))[0] == 0)
+
+        def coded():
+            return {path.name for node in s.nodes for path in node.dats().values() if is_coded(path)}
+        s.wait('coded volumes', lambda: s.ask_leader('/ec/status').get('Done') and coded(), explain=lambda: tool('status')[1])
+        c.ok('only the objects are coded', all(name.startswith('s3_') for name in coded()), coded())
+        objects['later'] = rng.randbytes(200_000)
+        s3.put('photos', 'later', objects['later']).must()
+        c.equal('wrong objects', [key for key, data in objects.items() if s3.get('photos', key).must().body != data], [])
+
+
+def a_backup_carries_the_code(c):
+    with CodedCluster(o.dfs).up() as s:
+        s.fill(random.Random(1), (1000,), '000')
+        s.set_code('2+1', '-quiet=90m')
+        backup = temp_dir()
+        s.must('backup', backup)
+    server = Server(o.dfs, wait=False).abort()
+    server.data = temp_dir()
+    status, said = run([o.dfs, 'restore', '-dir=' + server.data, backup])
+    c.ok('the restore', status == 0, said)
+    try:
+        for start in ('first', 'second'):
+            listed = server.start().wait('the policies', lambda: server.get('/col/policy').get('Policies'))
+            c.equal(f'the policy at the {start} start', listed,
+                    [{'Collection': COLLECTION, 'Policy': {'Code': '2+1', 'Survive': 1, 'Domain': 'host', 'QuietSeconds': 5400}}])
+            server.abort()
+    finally:
+        server.abort()
+
+
+def shards_follow_the_disk_type(c):
+    with CodedCluster(o.dfs) as s:
+        for server in s.volume_nodes:
+            server.use_disks({server.data: 'ssd', temp_dir(): 'hdd'})
+        s.up().must('collection', 'set', COLLECTION, '-disk=ssd')
+        volume_id, files = s.coded_volume(random.Random(1), '2+1')
+
+        def types():
+            return [x.server.disks[str(x.path.parent.parent)] for x in s.shards()]
+        c.equal('the shards are on the type of the policy', types(), ['ssd'] * 3)
+        s.must('collection', 'set', COLLECTION, '-disk=hdd')
+        s.wait('the shards to move', lambda: types() == ['hdd'] * 3, explain=s.describe_coding)
+        s.wait_coded(volume_id, replicas=2)
+        c.equal('files', s.wrong_files(files), {})
+
+
+def an_earlier_release_is_named(c):
+    with CodedCluster(o.dfs, masters=3) as s:
+        old_master, old_server = s[2], s.volume_nodes[2]
+        old_master.dfs = old_server.dfs = released_program(BEFORE_CODES)
+        s.up()
+
+        def wait_refused(phrase):
+            def test():
+                if old_master.dfs != o.dfs and s.leader() is old_master:
+                    s.command('transfer', s[0].master)
+                    return False
+                status, said = s.tool('ec', 'policy', f'-collection={COLLECTION}', '-code=2+1', '-apply')
+                return status == 1 and phrase in said
+            s.wait(f'a refusal with {phrase}', test, explain=lambda: s.tool('ec', 'policy', '-collection=x', '-code=2+1')[1])
+        wait_refused('without erasure coding: upgrade all masters')
+        old_master.dfs = o.dfs
+        old_master.restart()
+        wait_refused('1 server runs SeaweedFS or an older dfs')
+        c.ok('the feature version stays', s.leader().group()['Level'] < 5)
+
+        volume_id, files = s.fill(random.Random(1), replication='002')
+        s.add_server().start()
+        s.set_code('2+1')
+        s.encode(volume_id)
+        s.wait('the reason', lambda: f'a replica on {old_server.volume}, which runs' in s.tool('ec', 'status', volume_id)[1])
+        old_server.dfs = o.dfs
+        old_server.restart()
+        s.encode(volume_id)
+        s.wait_coded(volume_id)
+        c.equal('files', s.wrong_files(files), {})
+
+
+o = arguments(__doc__)
+checks = Checks()
+run_cases(checks, [s3_objects_are_coded_but_not_their_names, a_backup_carries_the_code, shards_follow_the_disk_type,
+                   an_earlier_release_is_named])
+checks.done()
