@@ -10,7 +10,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
 from kit.node import Server
-from kit.released import released_program
+from kit.release import released_program
 from kit.s3.servers import S3Cluster
 from kit.system import run, temp_dir
 
@@ -63,6 +63,7 @@ def a_backup_carries_the_code(c):
             listed = server.start().wait('the policies', lambda: server.get('/col/policy').get('Policies'))
             c.equal(f'the policy at the {start} start', listed,
                     [{'Collection': COLLECTION, 'Policy': {'Code': '2+1', 'Survive': 1, 'Domain': 'host', 'QuietSeconds': 5400}}])
+            server.wait('a write, which needs the log on disk', lambda: server.put(b'x'))
             server.abort()
     finally:
         server.abort()
