@@ -210,8 +210,8 @@ static struct stored_shard *find_locked(struct shard_dir *d, struct shard_place 
     if (f != NULL || !also_retired)
         return f;
     LIST_FOREACH(f, &d->retired, link)
-    if (f->lingers && has_name(f, place.set_id, place.index))
-        break;
+        if (f->lingers && has_name(f, place.set_id, place.index))
+            break;
     return f;
 }
 

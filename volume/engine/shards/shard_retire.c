@@ -130,8 +130,8 @@ void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volu
 
     pthread_mutex_lock(&d->lock);
     LIST_FOREACH(f, &d->retired, link)
-    if (f->set_id == set_id || f->manifest.volume_id == volume_id)
-        f->lingers = false;
+        if (f->set_id == set_id || f->manifest.volume_id == volume_id)
+            f->lingers = false;
     pthread_mutex_unlock(&d->lock);
 }
 
