@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -37,13 +38,14 @@ static const char *new_path(char out[PATH_MAX])
     return out;
 }
 
-static bool has_file(const char *dir, const char *suffix)
+static bool has_file(const char *dir, const char *name)
 {
-    char path[2 * PATH_MAX];
+    char *path = tmpdir_path(dir, name);
     struct stat st;
+    bool exists = disk_stat(path, &st) == 0;
 
-    (void)snprintf(path, sizeof path, "%s/%u%s", dir, RRIG_VOLUME, suffix);
-    return disk_stat(path, &st) == 0;
+    free(path);
+    return exists;
 }
 
 /* The target lacks one live version, and has one that is dead. */
@@ -63,14 +65,14 @@ static void make_history(struct crig *c, const char *dir, struct direction d)
 /* Opens the directory, and returns the shard set that it uses. A conversion that was stopped in its swap is then repeated. */
 static uint64_t expect_whole(struct crig *c, const char *dir, struct direction d)
 {
-    bool was_swapping = has_file(dir, ".cpc");
+    bool was_swapping = has_file(dir, "3.cpc");
 
     crig_open(c, dir);
     struct volume_info info = crig_info(c);
 
     assert_int_equal(info.no_write, 0);
     assert_true(info.shard_set == d.from || info.shard_set == d.to);
-    assert_false(has_file(dir, ".cpd") || has_file(dir, ".cpx") || has_file(dir, ".cpc"));
+    assert_false(has_file(dir, "3.cpd") || has_file(dir, "3.cpx") || has_file(dir, "3.cpc"));
     assert_int_equal(crig_wrong_key(c), 0);
     assert_true(crig_digest_is_right(c));
     if (was_swapping && info.shard_set != d.to) {
@@ -104,9 +106,9 @@ static bool cut_power_at(struct direction d, uint64_t step, unsigned *marked)
     crig_close(&c);
     simdisk_free(sim);
     for (size_t i = 0; i < MODES; i++) {
-        bool has_old_dat = has_file(into[i], ".cpd");
+        bool has_old_dat = has_file(into[i], "3.cpd");
 
-        *marked += has_old_dat && has_file(into[i], ".cpc");
+        *marked += has_old_dat && has_file(into[i], "3.cpc");
         uint64_t found = expect_whole(&c, into[i], d);
 
         assert_true(rc != 0 || found == d.to);
@@ -138,7 +140,8 @@ static bool fail_call(struct direction d, uint64_t nth)
 
     assert_int_equal(disk_mkdir(new_path(dir)), 0);
     make_history(&c, dir, d);
-    int rule = fault_add(&(struct fault_rule){.calls = FAULT_MUTATING | FAULT(FAULT_OPEN) | FAULT(FAULT_READ), .path_has = dir, .first = nth, .err = EIO});
+    int rule = fault_add(&(struct fault_rule){
+        .calls = FAULT_MUTATING | FAULT(FAULT_OPEN) | FAULT(FAULT_READ), .path_has = dir, .first = nth, .err = EIO});
     int rc = crig_convert(&c, d.to);
     bool failed = fault_hits(rule) > 0;
 

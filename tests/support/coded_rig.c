@@ -100,7 +100,8 @@ void crig_close(struct crig *c)
 
 static int write_version(struct crig *c, struct rrig_version v)
 {
-    v.time_ns = rrig_now_ns += RRIG_SECOND_NS;
+    rrig_now_ns += RRIG_SECOND_NS;
+    v.time_ns = rrig_now_ns;
     int rc = rrig_write(&c->r, v, NULL);
 
     if (rc == 0)
@@ -179,7 +180,8 @@ static bool serves(struct crig *c, uint64_t key)
 
     CHECK(got != NULL);
     bool same = right.n == stub_record_bytes(&read.stub) &&
-                store_read_stub_record(c->r.e.store, read.shard_set, &read.stub, got) == 0 && bytes_eq(right, bytes_of(got, right.n));
+                store_read_stub_record(c->r.e.store, read.shard_set, &read.stub, got) == 0 &&
+                bytes_eq(right, bytes_of(got, right.n));
     free(got);
     free((void *)right.p);
     return same;

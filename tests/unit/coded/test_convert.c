@@ -262,7 +262,8 @@ static void test_expired_records_leave_in_any_form(void **state)
 {
     (void)state;
     for (uint64_t shard_set = 0; shard_set <= 2; shard_set += 2) {
-        c.model[1] = (struct rrig_version){1, rrig_now_ns += RRIG_SECOND_NS, true, 500, .mortal = true};
+        rrig_now_ns += RRIG_SECOND_NS;
+        c.model[1] = (struct rrig_version){1, rrig_now_ns, true, 500, .mortal = true};
         assert_int_equal(rrig_write(&c.r, c.model[1], NULL), 0);
         encode_and_convert(1);
         crig_encode(&c, 2);
@@ -308,8 +309,8 @@ static int read_dead(struct rrig_version v)
     char buf[2000];
     int rc = DFS_ENOTFOUND;
 
-    assert_int_equal(trash_each(c.r.e.store, &(struct trash_query){.volume_id = RRIG_VOLUME, .keys = &keys}, version_list_add, &all),
-                     0);
+    assert_int_equal(
+        trash_each(c.r.e.store, &(struct trash_query){.volume_id = RRIG_VOLUME, .keys = &keys}, version_list_add, &all), 0);
     for (size_t i = 0; i < all.count; i++)
         if (all.v[i].kind == VERSION_DEAD && all.v[i].written_ns == v.time_ns)
             rc = trash_read(c.r.e.store, RRIG_VOLUME, &(struct trash_span){&all.v[i], 1, 0, right.n}, buf);

@@ -90,8 +90,8 @@ static int read_catalog_page(struct vacuum *r, struct offer *o)
 
     page->count = (uint32_t)min_u64(o->catalog.stub_count - first, STUB_PAGE_MAX);
     page->position = first + page->count < o->catalog.stub_count ? first + page->count : 0;
-    return content_read(r->volume->shared, page->shard_set, o->catalog.offset + first * STUB_BYTES, (size_t)page->count * STUB_BYTES,
-                        page->stubs);
+    return content_read(r->volume->shared, page->shard_set, o->catalog.offset + first * STUB_BYTES,
+                        (size_t)page->count * STUB_BYTES, page->stubs);
 }
 
 static int take_page(struct vacuum *r, struct offer *o)
@@ -107,7 +107,8 @@ static int take_page(struct vacuum *r, struct offer *o)
             return DFS_ECORRUPT;
         o->last_key = stub.key;
         if (!vacuum_seeds(r))
-            rc = stub.content_offset + stub_record_bytes(&stub) > o->catalog.offset ? DFS_ECORRUPT : replica_has(r, &stub, &is_wanted);
+            rc = stub.content_offset + stub_record_bytes(&stub) > o->catalog.offset ? DFS_ECORRUPT
+                                                                                    : replica_has(r, &stub, &is_wanted);
         if (rc == 0 && is_wanted)
             rc = put_stub(r, &stub, encoded);
     }

@@ -289,12 +289,21 @@ static void set_state(struct load *l)
         volume_remark(v, l->reason);
 }
 
+static bool is_same_superblock(const struct superblock *a, const struct superblock *b)
+{
+    uint8_t x[SUPERBLOCK_BYTES], y[SUPERBLOCK_BYTES];
+
+    superblock_encode(a, x);
+    superblock_encode(b, y);
+    return memcmp(x, y, sizeof x) == 0 && a->shard_set_id == b->shard_set_id && a->table_bytes == b->table_bytes;
+}
+
 /* Loops look at some of these: what has not changed is not written. */
 static void set_fixed(struct load *l)
 {
     struct volume *v = l->v;
 
-    if (!l->again || memcmp(&v->sb, &l->sb, sizeof v->sb) != 0) {
+    if (!l->again || !is_same_superblock(&v->sb, &l->sb)) {
         pthread_mutex_lock(&v->lock);
         v->sb = l->sb;
         pthread_mutex_unlock(&v->lock);
