@@ -10,7 +10,7 @@ struct encoding_deps {
     struct shard_client *shard_client;
 };
 
-/* Registers both workers.  Call it before the loops run.  *deps is borrowed until sets_stop_shard_tasks() has returned. */
+/* Registers both workers.  Call it before the loops run.  *deps is borrowed until sets_stop() has returned. */
 void encoding_tasks_register(struct encoding_deps *deps);
 
 #endif

@@ -20,7 +20,7 @@ struct converter_deps {
     void *arg;
 };
 
-/* Registers the worker. Call it before the loops run. *deps is borrowed until sets_stop_shard_tasks() has returned. */
+/* Registers the worker. Call it before the loops run. *deps is borrowed until sets_stop() has returned. */
 void converter_register(struct converter_deps *deps);
 
 #endif

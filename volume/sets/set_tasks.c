@@ -146,7 +146,8 @@ static bool has_to_wait(const struct local_replica *c)
     /* The task cancels a move. One that hangs on its source is not waited for. */
     bool moving = c->move.running && c->present && c->dir_index == c->move.from_dir && !c->disk_failed;
     bool has_failed = c->set_task != SET_TASK_CREATE && clock_mono_ms() < c->retry_ms;
-    return loading || moving || has_failed || (c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS);
+    bool lingers = c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS;
+    return loading || moving || has_failed || lingers;
 }
 
 /* Creating a volume comes first, because writes wait for it. */

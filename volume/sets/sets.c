@@ -154,34 +154,9 @@ bool sets_find_shard_set(struct sets *s, uint64_t id, struct shard_set_info *out
     return shard_table_look_up(&s->table.shards, id, out);
 }
 
-bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, struct shard_set_info *out)
-{
-    uint64_t until_ms = clock_mono_ms() + timeout_ms;
-    while (!sets_find_shard_set(s, id, out)) {
-        if (s->stopped || clock_mono_ms() >= until_ms)
-            return false;
-        clock_sleep_ms(AWAIT_POLL_MS);
-    }
-    return true;
-}
-
-DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, uint64_t id)
-{
-    const struct local_replica *c = lock_replica(s, volume_id);
-    DfsPb__ShardSetState state = members_shard_set_state(c != NULL ? c->set : NULL, id);
-    unlock(s);
-    return state;
-}
-
 void sets_on_shard_task(struct sets *s, DfsPb__ShardTaskKind kind, shard_worker_fn *fn, void *arg)
 {
     shard_tasks_set_worker(&s->shard_tasks, kind, fn, arg);
-}
-
-void sets_stop_shard_tasks(struct sets *s)
-{
-    if (s != NULL)
-        shard_tasks_stop(&s->shard_tasks);
 }
 
 /* ---- waits ---- */

@@ -35,10 +35,6 @@ struct shard_set_info {
 /* Returns false if no leader has told this server of the shard set.  Holders and replicas learn of a new one at about the same
  * time, in any order.  Takes a read lock briefly, and allocates nothing. */
 bool sets_find_shard_set(struct sets *s, uint64_t id, struct shard_set_info *out);
-/* The same, but waits up to timeout_ms for it.  Not on a loop. */
-bool sets_await_shard_set(struct sets *s, uint64_t id, uint32_t timeout_ms, struct shard_set_info *out);
-/* The state of the shard set in this server's replica set of the volume; NONE if that does not list it. */
-DfsPb__ShardSetState sets_shard_set_state(struct sets *s, uint32_t volume_id, uint64_t id);
 
 /* ---- tasks ----
  * A task exists for as long as the sets ask for it, so it survives a change of leader.  Each kind has one thread, on which its
@@ -62,11 +58,8 @@ struct shard_task {
 
 /* Blocks, and returns 0 or an error. */
 typedef int shard_worker_fn(void *arg, struct shard_task *task);
-/* Registers the worker of a kind, before the loops run.  sets_stop_shard_tasks() ends its last call. */
+/* Registers the worker of a kind, before the loops run.  sets_stop() cancels its task, and waits for it. */
 void sets_on_shard_task(struct sets *s, DfsPb__ShardTaskKind kind, shard_worker_fn *fn, void *arg);
-/* Cancels all tasks, waits for the workers, and starts no others.  sets_stop() does it too; call it earlier if what a worker uses
- * stops before that.  After the loops have ended.  NULL is allowed. */
-void sets_stop_shard_tasks(struct sets *s);
 
 /* These two are for the task that a worker was given, until it returns; any thread. */
 void shard_task_progress(struct shard_task *task, uint64_t done_bytes, uint64_t total_bytes);

@@ -445,8 +445,6 @@ void shard_tasks_init(struct shard_tasks *h, struct replica_table *table, struct
 
 void shard_tasks_stop(struct shard_tasks *h)
 {
-    if (h->stopped)
-        return;
     h->stopped = true;
     loop_timer_release(&h->retry);
     for (uint32_t kind = 0; kind < SHARD_TASK_KINDS; kind++)

@@ -41,7 +41,7 @@ void shard_tasks_init(struct shard_tasks *h, struct replica_table *table, struct
 void shard_tasks_set_worker(struct shard_tasks *h, DfsPb__ShardTaskKind kind, shard_worker_fn *fn, void *arg);
 /* Adds the tasks that the table asks for, cancels the others, and starts those whose turn it is. */
 void shard_tasks_wake(struct shard_tasks *h);
-/* As sets_stop_shard_tasks(); it may be called again. */
+/* Cancels all tasks, waits for the workers, and starts no others.  After the loop has ended. */
 void shard_tasks_stop(struct shard_tasks *h);
 /* After the loop's last messages have been run. */
 void shard_tasks_release(struct shard_tasks *h);
