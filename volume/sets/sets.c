@@ -18,7 +18,6 @@
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
-#define AWAIT_POLL_MS       10u
 /* How long the leader is asked to take stopped members OUT.  A write that waits renews its request; a local change makes only
  * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
 #define NEEDS_OUT_WRITE_MS  2500u
