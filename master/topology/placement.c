@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "master/topology/injected_bugs.h"
 #include "needle/check.h"
 
 bool placement_same_data_center(const struct data_node *a, const struct data_node *b)
@@ -39,15 +40,20 @@ static uint32_t count_alike(struct data_node *const *nodes, uint32_t count, cons
 static bool (*const same_domain[FAILURE_DOMAINS])(const struct data_node *a, const struct data_node *b) = {
     [DOMAIN_HOST] = same_host, [DOMAIN_RACK] = placement_same_rack, [DOMAIN_DATA_CENTER] = placement_same_data_center};
 
+static enum failure_domain heeded(enum failure_domain domain)
+{
+    return master_bug == MASTER_BUG_DOMAIN_IGNORED ? DOMAIN_HOST : domain;
+}
+
 bool placement_same_domain(enum failure_domain domain, const struct data_node *a, const struct data_node *b)
 {
-    return same_domain[domain](a, b);
+    return same_domain[heeded(domain)](a, b);
 }
 
 uint32_t placement_count_in_domain(enum failure_domain domain, struct data_node *const *nodes, uint32_t count,
                                    const struct data_node *n)
 {
-    return count_alike(nodes, count, n, same_domain[domain]);
+    return count_alike(nodes, count, n, same_domain[heeded(domain)]);
 }
 
 uint32_t placement_domains(enum failure_domain domain, struct data_node *const *nodes, uint32_t count)

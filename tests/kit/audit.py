@@ -30,7 +30,7 @@ def replicas_of(s, server):
     return {volume_id: path for volume_id, path in server.dats().items() if volume_id in mounted}
 
 
-def look_at_disks(s, h):
+def look_at_disks(s, h, content=dat.content):
     """Reads every replica into the history.  A lookup must name exactly the servers that hold one."""
     h.unrest, h.volumes = s.not_converged(), []
     h.leftovers = [x for v in s.servers() if v.dfs == s.dfs for x in leftovers(v)]
@@ -39,7 +39,7 @@ def look_at_disks(s, h):
         holders, replicas = [v for v in dats if volume_id in dats[v]], []
         for v in holders:
             digest = said[v].get(volume_id, {}).get('Digest')
-            replicas.append(Replica(v.name, v.center, v.rack, dat.content(dats[v][volume_id]), int(digest, 16) if digest else None))
+            replicas.append(Replica(v.name, v.center, v.rack, content(dats[v][volume_id]), int(digest, 16) if digest else None))
         replication = dat.replication(dats[holders[0]][volume_id]) if holders else sets[volume_id]['Replication']
         h.volumes.append(Volume(volume_id, replication, replicas, any(v.dfs != s.dfs for v in holders)))
         if set(listed := s.listed(volume_id)) != set(holders):
@@ -60,19 +60,20 @@ def read_everything(caller):
                 h.last_reads += [served, stored]
 
 
-def audit(caller, seconds=checker.SETTLE_S):
-    """Call it with the clients stopped.  Gives the cluster that long to converge, then reads every file.  Returns the violations."""
+def audit(caller, seconds=checker.SETTLE_S, look=look_at_disks, more_rules=()):
+    """Call it with the clients stopped.  Gives the cluster that long to converge, then reads every file.  Returns the violations.
+    `more_rules` are about the end, and `look` collects what they need."""
     h, began = caller.history, time.monotonic()
-    rules = [rule for rule in checker.END_RULES if rule is not checker.wrong_at_the_end]
+    rules = [rule for rule in (*checker.END_RULES, *more_rules) if rule is not checker.wrong_at_the_end]
     while True:
         late = time.monotonic() > began + seconds * h.stretch
         with contextlib.suppress(FileNotFoundError):  # a replica was quarantined just now
-            look_at_disks(caller.s, h)
+            look(caller.s, h)
             if late or not checker.violations(h, rules):
                 break
         time.sleep(1)
     read_everything(caller)
-    return checker.violations(h, checker.REPLICA_RULES)
+    return checker.violations(h, (*checker.REPLICA_RULES, *more_rules))
 
 
 def explain(s, h, finding):
@@ -91,9 +92,9 @@ def explain(s, h, finding):
     return '\n      '.join(lines)
 
 
-def judge(c, caller, found):
+def judge(c, caller, found, more_rules=()):
     """A check for each rule."""
-    for rule in checker.REPLICA_RULES:
+    for rule in (*checker.REPLICA_RULES, *more_rules):
         findings = found.get(rule, [])
         told = [explain(caller.s, caller.history, x) for x in findings[:1]] + [x.text for x in findings[1:][-FINDINGS_TOLD:]]
         c.ok(rule.__doc__, not findings, '\n    '.join([f'({len(findings)} times)', *told]))

@@ -4,7 +4,8 @@ import pathlib
 import struct
 
 HEADER, TRAILER = struct.Struct('>IQI'), struct.Struct('>IQ')
-SUPERBLOCK_BYTES = 8
+SUPERBLOCK_BYTES, CODED_SUPERBLOCK_BYTES = 8, 32
+CODED_VERSION = 0x83
 MASK = (1 << 64) - 1
 EMPTY_FILE_PADDING = b'\xf1' * 4
 
@@ -32,9 +33,19 @@ def key_of(fid):
     return int(fid.split(',')[1][:-8], 16)
 
 
+def first_record(dat):
+    """The offset at which the records begin in a .dat with these bytes.  In a coded one they follow the table of stubs."""
+    return CODED_SUPERBLOCK_BYTES + int.from_bytes(dat[16:24], 'big') if dat[:1] == bytes([CODED_VERSION]) else SUPERBLOCK_BYTES
+
+
 def records(path):
-    """In the order of the file, without dead bytes; up to the zeros or the half record at the end of one that is being written."""
-    dat, at = pathlib.Path(path).read_bytes(), SUPERBLOCK_BYTES
+    """In the order of the file, without dead bytes; up to the zeros or the half record at the end of one that is being written.
+    Stubs are left out; erasure/formats.py reads them."""
+    dat = pathlib.Path(path).read_bytes()
+    return records_in(dat, first_record(dat))
+
+
+def records_in(dat, at):
     while at + HEADER.size <= len(dat):
         cookie, key, size = HEADER.unpack_from(dat, at)
         trailer = at + HEADER.size + size

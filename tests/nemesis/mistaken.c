@@ -3,7 +3,19 @@
 #include <string.h>
 
 #include "gateway/journal/injected_bugs.h"
+#include "master/topology/injected_bugs.h"
 #include "volume/engine/injected_bugs.h"
+
+/* The index of MISTAKE among the names, or 0. */
+static size_t chosen(const char *const *names, size_t count)
+{
+    const char *name = getenv("MISTAKE");
+
+    for (size_t i = 0; name != NULL && i < count; i++)
+        if (strcmp(name, names[i]) == 0)
+            return i;
+    return 0;
+}
 
 __attribute__((constructor)) static void choose_mistake(void)
 {
@@ -18,6 +30,13 @@ __attribute__((constructor)) static void choose_mistake(void)
         [BUG_TOO_FEW_REPLICAS] = "too_few_replicas",
         [BUG_SILENT_PEER_COUNTS] = "silent_peer_counts",
         [BUG_MOVE_DROPS_LAST_WRITES] = "move_drops_last_writes",
+        [BUG_STUBS_OLD_VERSION] = "stubs_old_version",
+        [BUG_NO_VERIFICATION] = "no_verification",
+    };
+    static const char *const master_names[] = {
+        [MASTER_BUG_NONE] = "none",
+        [MASTER_BUG_DOMAIN_IGNORED] = "domain_ignored",
+        [MASTER_BUG_RETIRES_USED_SET] = "retires_used_set",
     };
     static const char *const journal_names[] = {
         [JOURNAL_BUG_NONE] = "none",
@@ -29,12 +48,8 @@ __attribute__((constructor)) static void choose_mistake(void)
         [JOURNAL_BUG_READS_UNACKNOWLEDGED] = "reads_unacknowledged",
         [JOURNAL_BUG_NO_CONDITIONS] = "no_conditions",
     };
-    const char *name = getenv("MISTAKE");
 
-    for (size_t i = 0; name != NULL && i < sizeof names / sizeof *names; i++)
-        if (strcmp(name, names[i]) == 0)
-            injected_bug = (enum injected_bug_kind)i;
-    for (size_t i = 0; name != NULL && i < sizeof journal_names / sizeof *journal_names; i++)
-        if (strcmp(name, journal_names[i]) == 0)
-            journal_bug = (enum journal_bug_kind)i;
+    injected_bug = (enum injected_bug_kind)chosen(names, sizeof names / sizeof *names);
+    master_bug = (enum master_bug_kind)chosen(master_names, sizeof master_names / sizeof *master_names);
+    journal_bug = (enum journal_bug_kind)chosen(journal_names, sizeof journal_names / sizeof *journal_names);
 }

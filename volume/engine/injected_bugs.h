@@ -1,5 +1,5 @@
-/* Known replication bugs that the tests inject, to show that their checker detects each one. Nothing in `dfs` enables one: only
- * a test build does, before main(). */
+/* Known bugs of the volume server that the tests inject, to show that their checker detects each one. Nothing in `dfs` enables
+ * one: only a test build does, before main(). */
 #ifndef DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 #define DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 
@@ -14,6 +14,8 @@ enum injected_bug_kind {
     BUG_TOO_FEW_REPLICAS,        /* the primary requires one replica, whatever -minReplicas says */
     BUG_SILENT_PEER_COUNTS,      /* the primary counts a peer that did not respond as having stored the write */
     BUG_MOVE_DROPS_LAST_WRITES,  /* a local move switches without its last round, and without comparing the two sides */
+    BUG_STUBS_OLD_VERSION,       /* a conversion takes the catalog's stub for any version of a key, and ignores the digest */
+    BUG_NO_VERIFICATION,         /* the verifier accepts a shard set without reading it */
 };
 
 extern enum injected_bug_kind injected_bug;

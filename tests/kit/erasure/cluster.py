@@ -103,10 +103,10 @@ class CodedCluster(ReplicaCluster):
         """The shards on these servers, by default on the running ones, ordered by shard set and number."""
         return sorted((x for v in servers or self.servers() for x in shards_of(v)), key=lambda x: (x.set_id, x.number))
 
-    def shard_sets(self):
-        """{id of a shard set: its shards on the running servers}."""
+    def shard_sets(self, servers=None):
+        """{id of a shard set: its shards on these servers, by default on the running ones}."""
         sets = collections.defaultdict(list)
-        for shard in self.shards():
+        for shard in self.shards(servers):
             sets[shard.set_id].append(shard)
         return dict(sets)
 

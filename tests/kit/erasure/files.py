@@ -4,7 +4,8 @@ import contextlib
 import pathlib
 import re
 
-CODED_VERSION = 0x83
+from kit.dat import CODED_VERSION
+
 BLOCK_BYTES = 64 << 10  # the unit that a shard's checksums cover
 SHARD_DIRECTORY = 'dfs.shards'
 
@@ -13,11 +14,15 @@ class Shard(collections.namedtuple('Shard', 'set_id number server path')):
     """The file of a shard.  `set_id` is spelled as in its name.  The data shards have the numbers from 0, and the parity shards follow."""
 
     def flip_bit(self, offset=0):
-        with open(self.path, 'r+b', buffering=0) as f:
-            f.seek(offset)
-            byte = f.read(1)[0]
-            f.seek(offset)
-            f.write(bytes([byte ^ 0x10]))
+        flip_bit(self.path, offset)
+
+
+def flip_bit(path, offset):
+    with open(path, 'r+b', buffering=0) as f:
+        f.seek(offset)
+        byte = f.read(1)[0]
+        f.seek(offset)
+        f.write(bytes([byte ^ 0x10]))
 
 
 def shard_files(server):

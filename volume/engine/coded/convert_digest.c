@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/replica/digest_state.h"
 
@@ -50,6 +51,8 @@ int convert_digest_verify(const struct vacuum *r)
     const struct digest_persistent *kept = &r->volume->digest_state->kept;
     uint32_t differing = 0;
 
+    if (injected_bug == BUG_STUBS_OLD_VERSION)
+        return 0;
     if (!kept->summed || kept->inherited_ns != r->inherited_ns)
         return DFS_EBUSY;
     for (uint32_t i = 0; i < DIGEST_BUCKETS && !vacuum_seeds(r); i++) {
