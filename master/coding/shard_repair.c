@@ -159,11 +159,23 @@ static void say_blocked(struct coding *c, const struct shard_placement *p, uint3
             need == SHARD_IS_MISSING ? "rebuilt" : "moved", missing);
 }
 
+/* The shard's admitted holder, or else a directory that has the remains of it.  An interrupted rebuild leaves those, and they stay
+ * until the shard is intact again, so no other shard can take that directory. */
+static const struct holder_view *find_home(const struct shard_set_view *s, uint32_t shard)
+{
+    const struct holder_view *admitted = shard_set_view_holder(s, shard, HOLDER_ADMITTED);
+
+    FOREACH_HOLDER (h, s)
+        if ((admitted == NULL || !admitted->heard) && h->shard == shard && h->heard && !h->draining)
+            return h;
+    return admitted;
+}
+
 static bool transfer(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s, uint32_t shard,
                      enum shard_need need)
 {
     struct coding_note note = coding_note_of(c, v->id);
-    const struct holder_view *h = shard_set_view_holder(s, shard, HOLDER_ADMITTED);
+    const struct holder_view *h = find_home(s, shard);
     struct shard_placement p = shard_repair_placement(c, v, s, 1u << shard);
     struct shard_site site;
 

@@ -221,9 +221,9 @@ static void judge_holders(const struct shard_case *c, struct shard_decision *d)
     }
     d->changes |= (d->record.encoder | d->record.verifier) != 0;
     d->record.encoder = d->record.verifier = 0;
-    forget_released(c, d);
     for (uint32_t shard = 0; shard < shards; shard++)
         judge_shard(c, shard, d);
+    forget_released(c, d); /* last, or judge_shard() would release the same holders again */
 }
 
 bool shard_rules_remove(const struct shard_case *c, const struct holder_view *h)
