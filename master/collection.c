@@ -115,22 +115,12 @@ int collection_find(struct master_server *m, struct bytes name, char text[COLLEC
 
 /* ---- deleting ---- */
 
-static bool has_legacy_shards(const struct master_server *m, const char *name)
-{
-    uint64_t hash = fsm_collection_hash(name);
-
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        if (legacy_shards_in_collection(n, hash))
-            return true;
-    return false;
-}
-
 static bool node_has_it(const struct data_node *n, const char *name)
 {
     for (uint32_t i = 0; i < n->volume_count; i++)
         if (strcmp(n->volumes[i]->layout->collection, name) == 0)
             return true;
-    return legacy_shards_in_collection(n, fsm_collection_hash(name));
+    return legacy_shards_in_collection(n, name);
 }
 
 static void forget_all(struct deletion *d, struct data_node *n)
@@ -168,7 +158,7 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
         forget_all(d, c->node);
     } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
         log_warning("%s does not respond: collection '%s' is deleted there when it does", c->node->url, d->name);
-        adoption_drop_collection(d->master, c->node, fsm_collection_hash(d->name));
+        adoption_drop_collection(d->master, c->node, d->name);
     } else {
         d->rc = DFS_EIO;
         snprintf(d->why, sizeof d->why, "collection '%.80s' could not be deleted at %.60s: %.*s", d->name, c->node->url,
@@ -214,7 +204,7 @@ static void call_servers(struct deletion *d)
 {
     for (struct data_node *n = d->master->topology.nodes; n != NULL; n = n->next) {
         if (!n->up)
-            adoption_drop_collection(d->master, n, fsm_collection_hash(d->name));
+            adoption_drop_collection(d->master, n, d->name);
         if (!n->up || (!n->loading && !node_has_it(n, d->name)) || reject_for_non_members(d, n) != 0)
             continue;
         int rc = delete_at(d, n);
@@ -252,7 +242,7 @@ int collection_may_delete(struct master_server *m, struct bytes name, char text[
     if (lookup_starting(m)) /* its volumes would come back with their servers */
         return DFS_EAGAIN;
     if (found != 0 && !fsm_sets_in_collection(&raft_cluster_fsm(m->raft)->sets, fsm_collection_hash(text)) &&
-        !has_legacy_shards(m, text))
+        !legacy_shards_anywhere(&m->topology, text))
         return found;
     return 0;
 }

@@ -65,14 +65,13 @@ static struct topo_volume *find_served(struct master_server *m, uint32_t volume_
 /* 0, or DFS_EUNAVAILABLE if none of the holders serves the shards now, or DFS_ENOTFOUND. */
 static int find_holders(struct master_server *m, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
 {
-    char name[COLLECTION_NAME_MAX + 1];
     int rc = DFS_ENOTFOUND;
 
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         const struct legacy_holding *h = n->legacy_shards != NULL ? legacy_shards_find(n, volume_id) : NULL;
 
         if (h == NULL || h->shards == 0 || fsm_supersedes(raft_cluster_fsm(m->raft), volume_id, h->encoded_ns) ||
-            (collection.n != 0 && (collection_name_text(collection, name) != 0 || fsm_collection_hash(name) != h->collection)))
+            (collection.n != 0 && !collection_name_is(collection, h->collection)))
             continue;
         rc = DFS_EUNAVAILABLE;
         if (n->up && !h->held && out->count < LOOKUP_SERVERS_MAX)

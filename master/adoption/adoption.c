@@ -383,7 +383,7 @@ int adoption_request(struct master_server *m, const struct adoption_request *q, 
     for (struct adoption_volume v = {0}; rc == 0 && next_volume(&r.holders, &v);) {
         char why[ADOPTION_WHY_MAX];
 
-        if (v.holders->has.collection != collection || is_finished(m, &v))
+        if (strcmp(v.holders->has.collection, q->collection) != 0 || is_finished(m, &v))
             continue;
         rc = q->apply ? want(m, q, v.id, collection) : 0;
         bool is_blocked = describe(&r, &v, why);
@@ -396,14 +396,14 @@ int adoption_request(struct master_server *m, const struct adoption_request *q, 
     return rc;
 }
 
-void adoption_drop_collection(struct master_server *m, const struct data_node *n, uint64_t collection)
+void adoption_drop_collection(struct master_server *m, const struct data_node *n, const char *collection)
 {
     const struct legacy_holdings *all = n->legacy_shards;
 
     follow_leadership(m);
     for (uint32_t i = 0; all != NULL && i < all->count; i++) {
         struct adoption_task *task =
-            all->v[i].collection == collection ? id_table_get(&m->adoption.tasks, all->v[i].volume_id, sizeof *task) : NULL;
+            strcmp(all->v[i].collection, collection) == 0 ? id_table_get(&m->adoption.tasks, all->v[i].volume_id, sizeof *task) : NULL;
 
         if (task != NULL)
             task->dropped = m->adoption.is_due = true;

@@ -34,8 +34,8 @@ struct adoption_progress {
  * and with `apply` only at FEATURE_SHARDS while controller_is_active().  DFS_ENOMEM. */
 int adoption_request(struct master_server *m, const struct adoption_request *q, struct reporter *story,
                      struct adoption_progress *out);
-/* The collection (fsm_collection_hash()) is being deleted, and this server cannot be told.  It loses its shards of that
+/* The collection is being deleted, and this server cannot be told.  It loses its shards of that
  * collection when it returns. */
-void adoption_drop_collection(struct master_server *m, const struct data_node *n, uint64_t collection);
+void adoption_drop_collection(struct master_server *m, const struct data_node *n, const char *collection);
 
 #endif

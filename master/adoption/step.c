@@ -69,7 +69,7 @@ void adoption_check_holders(const struct adoption_volume *v, char why[ADOPTION_W
             say(why, "its holder %s does not run this version of dfs", h->node->url);
         else if (h->has.held && !h->has.closed) /* the log that had the commit is lost, and deletes may have followed it */
             say(why, "it was adopted before, according to dfs.adopted on %s, but has no replica now", h->node->url);
-        else if (h->has.collection != first->has.collection ||
+        else if (strcmp(h->has.collection, first->has.collection) != 0 ||
                  (h->has.encoded_ns != first->has.encoded_ns && h->has.encoded_ns != 0 && first->has.encoded_ns != 0))
             say(why, "%s and %s have shards of different encodings: remove the stale ones", first->node->url, h->node->url);
     }

@@ -93,16 +93,6 @@ const struct grpc_call_ops lookup_ec_volume_ops = {.on_message = on_lookup, .on_
 
 /* ---- /ec/adopt ---- */
 
-static bool has_shards(struct master_server *m, const char *collection)
-{
-    uint64_t hash = fsm_collection_hash(collection);
-
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        if (legacy_shards_in_collection(n, hash))
-            return true;
-    return false;
-}
-
 /* Returns whether the log can record an adoption; else responds. */
 static bool log_is_ready(struct master_req *q)
 {
@@ -165,6 +155,6 @@ void master_adopt(struct master_req *q)
         replica_placement_format(placement, canonical);
     if (lookup_may_miss(q->master))
         master_reply_rejected(q, 503, "starting", "not all servers have listed their volumes yet: try again");
-    else if (!request.apply || !has_shards(q->master, collection) || log_is_ready(q))
+    else if (!request.apply || !legacy_shards_anywhere(&q->master->topology, collection) || log_is_ready(q))
         reply_progress(q, &request);
 }

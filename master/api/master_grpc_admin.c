@@ -6,6 +6,7 @@
 #include "master/api/master_grpc.h"
 #include "master/assign/assign_error.h"
 #include "master/lookup.h"
+#include "master/topology/legacy_shards.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -283,6 +284,25 @@ static void list_volumes(struct arena *a, MasterPb__DiskInfo *d, struct data_nod
     }
 }
 
+/* A backup learns from this list that it leaves these volumes out. */
+static void list_legacy_shards(struct arena *a, MasterPb__DiskInfo *d, const struct legacy_holdings *all)
+{
+    d->ec_shard_infos = arena_new(a, all->count * sizeof *d->ec_shard_infos);
+    for (const struct legacy_holding *h = all->v; !a->failed && h < all->v + all->count; h++) {
+        MasterPb__VolumeEcShardInformationMessage *m = h->held ? NULL : arena_new(a, sizeof *m);
+
+        if (m == NULL)
+            continue;
+        master_pb__volume_ec_shard_information_message__init(m);
+        m->id = h->volume_id;
+        m->collection = pb_text(h->collection);
+        m->ec_index_bits = h->shards;
+        m->disk_type = d->type;
+        m->encode_ts_ns = (int64_t)h->encoded_ns;
+        d->ec_shard_infos[d->n_ec_shard_infos++] = m;
+    }
+}
+
 /* One entry for each disk type that the place has, or an empty one for hdd.  Only those of a server (n) list volumes. */
 static MasterPb__DiskInfoEntry **describe_disks(struct arena *a, const struct topology *t, const struct place_disks *sums,
                                                 struct data_node *n, size_t *count)
@@ -328,6 +348,8 @@ static MasterPb__DataNodeInfo *describe_node(struct arena *a, const struct topol
     i->grpc_port = n->addr.grpc_port;
     add_node(&sums, n);
     i->disk_infos = describe_disks(a, t, &sums, n, &i->n_disk_infos);
+    if (n->legacy_shards != NULL && !a->failed && i->n_disk_infos > 0)
+        list_legacy_shards(a, i->disk_infos[0]->info, n->legacy_shards);
     return i;
 }
 

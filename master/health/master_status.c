@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "master/master.h"
+#include "master/topology/legacy_shards.h"
 #include "needle/check.h"
 #include "needle/order.h"
 #include "needle/superblock.h"
@@ -40,7 +41,7 @@ static void put_node(struct jsonw *w, const struct data_node *n)
     jsonw_put_str(w, "Url", n->url);
     jsonw_put_str(w, "PublicUrl", n->public_url);
     jsonw_put_u64(w, "Volumes", n->volume_count);
-    jsonw_put_u64(w, "EcShards", 0);
+    jsonw_put_u64(w, "EcShards", legacy_shards_count(n));
     jsonw_put_u64(w, "Max", n->max_volumes);
     jsonw_put_u64(w, "Free", data_node_free_slots(n));
     put_volume_ids(w, n);

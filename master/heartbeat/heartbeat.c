@@ -411,7 +411,7 @@ static void help_to_leader(struct master_server *m, struct data_node *n, const M
 
 static void take_legacy_shards(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    bool was_ready = n->adopts_shards, changed = legacy_shards_take(n, hb, fsm_collection_hash);
+    bool was_ready = n->adopts_shards, changed = legacy_shards_take(n, hb);
 
     if (n->legacy_shards != NULL && (changed || !was_ready))
         membership_saw_volume(m, n, n->legacy_shards->v[n->legacy_shards->count - 1].volume_id);

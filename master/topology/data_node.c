@@ -1,6 +1,7 @@
 /* One volume server's slots, volumes, gRPC channel and allocation backoff. */
 #include "master/topology/data_node.h"
 
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +47,7 @@ void data_node_free(struct data_node *n)
     free(n->uuids);
     free(n->disks);
     free(n->legacy_shards);
+    tdestroy(n->legacy_names, free);
     free(n->volumes);
     free(n);
 }

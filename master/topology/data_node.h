@@ -117,6 +117,7 @@ struct data_node {
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
     struct node_health *health;    /* what master/health notes of it, freed with it; or NULL */
     struct legacy_holdings *legacy_shards; /* legacy_shards.h; or NULL */
+    void *legacy_names;            /* a search tree of the collections that those name */
     bool adopts_shards;            /* it has listed all of those, and serves dfs_pb.Adoption */
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */

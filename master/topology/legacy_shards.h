@@ -10,7 +10,7 @@
 struct legacy_holding {
     uint32_t volume_id;
     uint32_t shards;     /* a bit for each; 0 if it has only the index */
-    uint64_t collection; /* fsm_collection_hash() */
+    const char *collection; /* as text; valid as long as the server has any shards */
     uint64_t encoded_ns; /* 0 = unknown */
     bool held, closed;   /* see VolumeEcShardInformationMessage */
     struct replica_placement replication; /* closed: the one that the replica is to get */
@@ -21,12 +21,16 @@ struct legacy_holdings {
     struct legacy_holding v[]; /* by volume id */
 };
 
-/* Applies the heartbeat's lists, if it has any.  `hash` is fsm_collection_hash().  Returns whether anything has changed.  Without
- * memory nothing does, until the next list. */
-bool legacy_shards_take(struct data_node *n, const MasterPb__Heartbeat *hb, uint64_t (*hash)(const char *collection));
+/* Applies the heartbeat's lists, if it has any.  Returns whether anything has changed.  Without memory the server counts as not
+ * having listed its shards, until its next list. */
+bool legacy_shards_take(struct data_node *n, const MasterPb__Heartbeat *hb);
 /* NULL if the server has nothing of that volume.  Valid until its next heartbeat. */
 const struct legacy_holding *legacy_shards_find(const struct data_node *n, uint32_t volume_id);
 /* Whether it has shards of a volume of the collection. */
-bool legacy_shards_in_collection(const struct data_node *n, uint64_t collection);
+bool legacy_shards_in_collection(const struct data_node *n, const char *collection);
+/* Whether any server has, even one that is down. */
+bool legacy_shards_anywhere(const struct topology *t, const char *collection);
+/* The number of its shards. */
+uint64_t legacy_shards_count(const struct data_node *n);
 
 #endif

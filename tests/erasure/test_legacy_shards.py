@@ -13,6 +13,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import key_of
 from kit.erasure.legacy import Source, file_of, shard_files, wait_served, wrong_files
 from kit.grpc_client import VOLUME, Code, Peer, message
+from kit.system import run, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -39,6 +40,9 @@ def both_layouts_are_served_with_the_deletes_of_all_holders(c):
                 (206, files[large][1000000:3000001]))
         c.equal('HEAD', ask(holders[1].volume, '/' + large, 'HEAD')[1].get('content-length'), str(len(files[large])))
         c.equal('a delete is refused', [v.delete(kept) for v in (holders[0], other)], [500, 500])
+        c.ok('the status advises an adoption', eventually(lambda: 'dfs ec adopt' in run([o.dfs, 'status', '-master=' + s.masters])[1]))
+        status, text = run([o.dfs, 'backup', '-master=' + s.masters, '-dir=' + temp_dir()])
+        c.ok('a backup says that it leaves them out', status != 0 and 'not backed up' in text, text)
         c.ok('new volumes get other ids', int(s.put(b'new').split(',')[0]) > 8)
 
         s.wait('the journals', lambda: all(file_of(v, x, '.ecj').exists() for v in holders[:3] for x in (7, 8)))

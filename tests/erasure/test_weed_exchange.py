@@ -13,10 +13,10 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import ask
-from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, ReplicaCluster
+from kit.cluster import SERVER_OPTIONS, ReplicaCluster
 from kit.dat import volume_of
 from kit.erasure.legacy import shard_files, wrong_files
-from kit.grpc_client import MASTER, Code, Peer, message
+from kit.grpc_client import MASTER, Code, Peer, fields_of, message
 from kit.system import run, weed_binary
 from kit.wait import PATIENCE_S, eventually
 
@@ -29,7 +29,7 @@ WEED = weed_binary()
 def shards_known(s, volume_id):
     with Peer(f'{s[0].host}:{s[0].grpc}') as peer:
         call = MASTER + 'LookupEcVolume', message({1: volume_id})
-        return len(peer.unary(*call).get(2, [])) if peer.code(*call) == Code.OK else 0
+        return sum(2 in fields_of(x) for x in peer.unary(*call).get(2, [])) if peer.code(*call) == Code.OK else 0
 
 
 def check_all(what, s, files):
@@ -94,7 +94,7 @@ with ReplicaCluster(o.dfs, servers=4) as s:
         if v is servers[2]:
             master.end()
             master.wipe()
-            master.dfs, master.options = o.dfs, MASTER_OPTIONS
+            master.dfs, master.options = o.dfs, ['-volumeSizeLimitMB=64']  # SeaweedFS needs the default heartbeat interval
             master.start()
             s.wait('the shards at the new master', lambda: shards_known(s, volume_id) == 14)
             check_all('the master runs dfs', s, files)

@@ -33,7 +33,7 @@ LISTED, STRANGER, OTHER_KEY, MASTER_KEY = '127.0.0.2', '127.0.0.1', '5a' * 32, '
 OPEN = {'/healthz', '/readyz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/'}
 PROBED = {'/cluster/status', '/status'}  # 200 without content, for a caller that shows no key
 FOR_CLIENTS = {'KeepConnected', 'Assign', 'StreamAssign', 'LookupVolume', 'GetMasterConfiguration', 'ListClusterNodes', 'Statistics',
-               'CollectionList', 'CollectionStatistics', 'VolumeList'}
+               'CollectionList', 'CollectionStatistics', 'VolumeList', 'LookupEcVolume'}
 ADMIN = ('/vol/grow?count=1', '/vol/vacuum', '/col/delete?collection=none', '/journal?op=list')
 shown, tokens = [], []
 

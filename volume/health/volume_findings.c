@@ -188,6 +188,25 @@ static void check_leftovers(const struct health_sources *s, struct findings *out
         findings_add(out, &f);
 }
 
+static void check_legacy_shards(const struct health_sources *s, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_CONVERSION, SEVERITY_FINE, s->node->self_url);
+    struct taken_id *taken;
+    uint32_t count, first = 0;
+
+    if (store_taken_ids(s->store, &taken, &count) != 0)
+        return;
+    while (first < count && !store_has_shards(s->store, taken[first].id))
+        first++;
+    if (first < count) {
+        finding_say(f.what, "%s has shards that SeaweedFS has made, such as those of volume %u. They are not scrubbed or rebuilt.",
+                    s->node->self_url, taken[first].id);
+        finding_say(f.advice, "When all servers run dfs, take over each collection with `dfs ec adopt`.");
+        findings_add(out, &f);
+    }
+    free(taken);
+}
+
 static void note_dirs(const struct health_sources *s, struct dir_health *dirs)
 {
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
@@ -233,6 +252,7 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
             report_problem(s, t, first[t], with[t], out);
     free(all);
     check_leftovers(s, out);
+    check_legacy_shards(s, out);
     check_records(s, out);
     return 0;
 }

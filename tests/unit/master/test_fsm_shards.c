@@ -194,6 +194,30 @@ static void the_bytes_stay(void **state)
     codec_release(&c);
 }
 
+static void supersede(uint32_t volume_id, uint64_t encoded_ns)
+{
+    assert_int_equal(fsm_apply(&a, &(struct entry){ENTRY_SUPERSEDE, .superseded = {volume_id, encoded_ns}}), 0);
+}
+
+static void superseded_shards_stay_so_in_a_snapshot(void **state)
+{
+    struct fsm copy = {0};
+    struct codec c = {0};
+    uint32_t digest = fsm_digest(&a);
+
+    (void)state;
+    supersede(7, 100);
+    supersede(7, 50);
+    supersede(9, 0);
+    assert_int_not_equal(fsm_digest(&a), digest);
+    fsm_encode(&a, &c);
+    assert_int_equal(fsm_apply_bytes(&copy, codec_written(&c)), 0);
+    assert_true(fsm_supersedes(&copy, 7, 100) && fsm_supersedes(&copy, 7, 0) && fsm_supersedes(&copy, 9, 0));
+    assert_false(fsm_supersedes(&copy, 7, 101) || fsm_supersedes(&copy, 8, 0));
+    codec_release(&c);
+    fsm_release(&copy);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +226,7 @@ int main(void)
         cmocka_unit_test(a_full_record_forgets_only_released_holders),
         cmocka_unit_test_setup_teardown(a_snapshot_has_every_shard_set, setup, teardown),
         cmocka_unit_test(the_bytes_stay),
+        cmocka_unit_test_setup_teardown(superseded_shards_stay_so_in_a_snapshot, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -156,7 +156,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     if (k->starting)
         console_error(c, "servers are still starting: volumes may be missing from the backup");
     if (k->has_shards)
-        console_error(c, "erasure-coded volumes are not backed up");
+        console_error(c, "volumes that SeaweedFS has erasure-coded are not backed up: run `dfs ec adopt` first");
     for (size_t i = 0; i < k->count; i++)
         c->total_bytes += due_bytes(b, &k->volumes[i]);
     for (size_t i = 0; i < k->count; i++)
