@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/location/location_names.h"
@@ -39,52 +40,80 @@ int store_legacy_path(struct store *s, struct legacy_place place, const char *ba
 
 /* ---- listing ---- */
 
-struct walk {
+/* The names of one place.  It is filled by a disk job, so that a disk that hangs delays neither the others nor a shutdown. */
+struct listing {
+    struct store *store;
     struct legacy_place place;
-    int (*fn)(void *arg, const struct legacy_file *f);
-    void *arg;
-    int rc; /* of fn */
+    char *names; /* each with its NUL */
+    size_t bytes, cap;
+    int rc;
 };
 
-static int visit(const char *name, void *arg)
+static int add_name(const char *name, void *arg)
 {
-    struct walk *w = arg;
-    struct legacy_file f = {.place = w->place, .suffix = strrchr(name, '.')};
+    struct listing *l = arg;
+    const char *suffix = strrchr(name, '.');
+    size_t bytes = strlen(name) + 1;
 
-    if (f.suffix == NULL || (strncmp(f.suffix, ".ec", 3) != 0 && strcmp(f.suffix, ".vif") != 0))
+    if (suffix == NULL || (strncmp(suffix, ".ec", 3) != 0 && strcmp(suffix, ".vif") != 0))
         return 0;
-    f.base = bytes_of(name, (size_t)(f.suffix - name));
-    if (volume_base_parse(f.base, &f.collection, &f.volume_id) == 0)
-        w->rc = w->fn(w->arg, &f);
-    return w->rc;
+    if (!ARRAY_RESERVE(l->names, l->cap, l->bytes + bytes))
+        return DFS_ENOMEM;
+    memcpy(l->names + l->bytes, name, bytes);
+    l->bytes += bytes;
+    return 0;
 }
 
-static int walk_place(struct store *s, struct walk *w)
+static void list_place(void *arg)
 {
+    struct listing *l = arg;
     char dir[LEGACY_PATH_MAX];
     struct stat st;
-    int rc = dir_path(s, w->place, dir);
 
-    if (rc == 0 && w->place.held && disk_stat(dir, &st) == DFS_ENOTFOUND)
-        return 0;
-    return rc != 0 ? rc : disk_list(dir, visit, w);
+    l->rc = dir_path(l->store, l->place, dir);
+    if (l->rc == 0 && !(l->place.held && disk_stat(dir, &st) == DFS_ENOTFOUND))
+        l->rc = disk_list(dir, add_name, l);
+}
+
+static void release_listing(void *arg)
+{
+    free(((struct listing *)arg)->names);
+}
+
+static int walk_place(struct listing l, int (*fn)(void *arg, const struct legacy_file *f), void *arg, bool *complete)
+{
+    static const struct disk_job job = {.run = list_place, .release = release_listing, .arg_bytes = sizeof l};
+    int rc = 0;
+
+    if (l.place.dir == LEGACY_DIR_IDX)
+        list_place(&l);
+    else if (!disk_location_run(l.store->locations[l.place.dir], &job, &l))
+        l.rc = DFS_EUNAVAILABLE;
+    *complete &= l.rc == 0;
+    for (size_t pos = 0; pos < l.bytes && rc == 0; pos += strlen(l.names + pos) + 1) {
+        struct legacy_file f = {.place = l.place, .suffix = strrchr(l.names + pos, '.')};
+
+        f.base = bytes_of(l.names + pos, (size_t)(f.suffix - (l.names + pos)));
+        if (volume_base_parse(f.base, &f.collection, &f.volume_id) == 0)
+            rc = fn(arg, &f);
+    }
+    free(l.names);
+    return rc;
 }
 
 int store_legacy_each(struct store *s, int (*fn)(void *arg, const struct legacy_file *f), void *arg, bool *complete)
 {
-    struct walk w = {.fn = fn, .arg = arg};
+    int rc = 0;
 
     *complete = true;
-    for (uint32_t dir = 0; dir <= LEGACY_DIR_IDX && w.rc == 0; dir++) {
+    for (uint32_t dir = 0; dir <= LEGACY_DIR_IDX && rc == 0; dir++) {
         bool in_use = dir == LEGACY_DIR_IDX ? s->shared.options.dir_idx != NULL
                                             : dir < s->location_count && s->locations[dir]->state == DIR_IN_USE;
 
-        for (int held = 0; in_use && held <= 1 && w.rc == 0; held++) {
-            w.place = (struct legacy_place){(uint8_t)dir, held};
-            *complete &= walk_place(s, &w) == 0;
-        }
+        for (int held = 0; in_use && held <= 1 && rc == 0; held++)
+            rc = walk_place((struct listing){.store = s, .place = {(uint8_t)dir, held}}, fn, arg, complete);
     }
-    return w.rc;
+    return rc;
 }
 
 /* ---- moving ---- */
