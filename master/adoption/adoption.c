@@ -15,16 +15,16 @@
 
 #define STEP(name) DFS_PB__ADOPTION_STEP__ADOPTION_##name
 
-#define DECODING_MAX 2u
+#define DECODING_MAX     2u
 /* No further volume is decoded while so many have a replica and wait for the rest.  Each takes space twice. */
 #define UNFINISHED_MAX   8u
 #define CALL_DEADLINE_MS 60000u
 #define RETRY_MS         clock_interval_ms(5000u)
 /* After a decoding, the heartbeat that shows its result is awaited for so many intervals. */
-#define REPORT_PULSES 3u
-#define STORY_VOLUMES 10u
+#define REPORT_PULSES    3u
+#define STORY_VOLUMES    10u
 /* After so many failures in a row a step needs an operator, and a decoding is not tried again until it is asked for. */
-#define FAILURES_MAX 3u
+#define FAILURES_MAX     3u
 
 /* ---- the holders of all volumes ---- */
 
@@ -37,13 +37,14 @@ static int by_volume(const void *a, const void *b)
 {
     int order = order_by_u32(a, b);
 
-    return order != 0 ? order : strcmp(((const struct adoption_holder *)a)->node->url, ((const struct adoption_holder *)b)->node->url);
+    return order != 0 ? order
+                      : strcmp(((const struct adoption_holder *)a)->node->url, ((const struct adoption_holder *)b)->node->url);
 }
 
 static int list_holders(struct master_server *m, struct holders *out)
 {
     *out = (struct holders){0};
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         const struct legacy_holdings *all = n->legacy_shards;
 
         if (all != NULL && !ARRAY_RESERVE(out->v, out->cap, out->count + all->count)) {
@@ -402,8 +403,9 @@ void adoption_drop_collection(struct master_server *m, const struct data_node *n
 
     follow_leadership(m);
     for (uint32_t i = 0; all != NULL && i < all->count; i++) {
-        struct adoption_task *task =
-            strcmp(all->v[i].collection, collection) == 0 ? id_table_get(&m->adoption.tasks, all->v[i].volume_id, sizeof *task) : NULL;
+        struct adoption_task *task = strcmp(all->v[i].collection, collection) == 0
+                                         ? id_table_get(&m->adoption.tasks, all->v[i].volume_id, sizeof *task)
+                                         : NULL;
 
         if (task != NULL)
             task->dropped = m->adoption.is_due = true;

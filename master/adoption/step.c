@@ -47,9 +47,10 @@ void adoption_check_servers(struct master_server *m, char why[ADOPTION_WHY_MAX])
         if (locations_server(&m->grower.plans.locations, l->number) == NULL)
             say(why, "%s is offline and may have recorded deletes: start it, or give it up with `dfs volume drain`", l->server);
         else if (locations_is_lost(&m->grower.plans.locations, l))
-            say(why, "%s lacks a data directory that may have recorded deletes: bring it back, or run `dfs disk remove`", l->server);
+            say(why, "%s lacks a data directory that may have recorded deletes: bring it back, or run `dfs disk remove`",
+                l->server);
     }
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
         if (why[0] == '\0' && n->up && n->keeps_sets && !n->adopts_shards)
             say(why, "%s has not listed its shards: it is starting, cannot read a disk, or needs a newer dfs", n->url);
     if (why[0] == '\0' && lookup_may_miss(m))

@@ -42,11 +42,11 @@ struct adoption_volume {
 
 struct adoption_step {
     enum {
-        ADOPTION_IS_IDLE,   /* nobody has asked for it, or all that can be reached is done */
-        ADOPTION_WAITS,     /* for a change that needs no operator */
+        ADOPTION_IS_IDLE, /* nobody has asked for it, or all that can be reached is done */
+        ADOPTION_WAITS,   /* for a change that needs no operator */
         ADOPTION_IS_BLOCKED,
-        ADOPTION_CALLS,     /* makes `call` to `servers` */
-        ADOPTION_COMMITS,   /* records in the log that the shards are superseded */
+        ADOPTION_CALLS,   /* makes `call` to `servers` */
+        ADOPTION_COMMITS, /* records in the log that the shards are superseded */
     } kind;
     DfsPb__AdoptionStep call;
     struct data_node *servers[ADOPTION_SERVERS_MAX];

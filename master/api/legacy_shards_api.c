@@ -40,7 +40,7 @@ static void list_shards(struct master_server *m, struct shard_locations *at, Mas
         at->shards[shard].shard_id = shard;
         at->shards[shard].locations = at->of_shard[shard];
     }
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         const struct legacy_holding *h = n->up && count < LOOKUP_SERVERS_MAX ? legacy_shards_find(n, r->volume_id) : NULL;
 
         if (h == NULL || fsm_supersedes(raft_cluster_fsm(m->raft), r->volume_id, h->encoded_ns))

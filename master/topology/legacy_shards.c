@@ -33,7 +33,7 @@ bool legacy_shards_in_collection(const struct data_node *n, const char *collecti
 
 bool legacy_shards_anywhere(const struct topology *t, const char *collection)
 {
-    TOPOLOGY_FOREACH_NODE(n, t)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (legacy_shards_in_collection(n, collection))
             return true;
     return false;
@@ -76,7 +76,8 @@ static bool append(struct data_node *n, struct legacy_holdings *all, MasterPb__V
         *h = (struct legacy_holding){m->id, m->ec_index_bits, keep_name(n, name), (uint64_t)m->encode_ts_ns, m->held, false, {0}};
         if (h->collection == NULL)
             return false;
-        h->closed = m->closed_replication[0] != '\0' && replica_placement_parse(bytes_str(m->closed_replication), &h->replication) == 0;
+        h->closed =
+            m->closed_replication[0] != '\0' && replica_placement_parse(bytes_str(m->closed_replication), &h->replication) == 0;
         all->count++;
     }
     return true;

@@ -41,7 +41,7 @@ def both_layouts_are_served_with_the_deletes_of_all_holders(c):
         c.equal('HEAD', ask(holders[1].volume, '/' + large, 'HEAD')[1].get('content-length'), str(len(files[large])))
         c.equal('a delete is refused', [v.delete(kept) for v in (holders[0], other)], [500, 500])
         c.ok('the status advises an adoption', eventually(lambda: 'dfs ec adopt' in run([o.dfs, 'status', '-master=' + s.masters])[1]))
-        status, text = run([o.dfs, 'backup', '-master=' + s.masters, '-dir=' + temp_dir()])
+        status, text = run([o.dfs, 'backup', '-master=' + s.masters, temp_dir()])
         c.ok('a backup says that it leaves them out', status != 0 and 'not backed up' in text, text)
         c.ok('new volumes get other ids', int(s.put(b'new').split(',')[0]) > 8)
 

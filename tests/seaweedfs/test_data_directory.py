@@ -78,16 +78,16 @@ s.end()
 
 # A master that knows of nothing numbers from 1: an id in the directory is rejected, and it goes on.
 os.mkdir(directory + '/few')
-with open(directory + '/few/1.ec00', 'wb') as f:
-    f.write(b'shard')
+with open(directory + '/few/1.idx', 'wb') as f:
+    f.write(bytes(17))
 os.mkdir(directory + '/m')
 m = weed_server('master', f'-mdir={directory}/m')
 p, g = free_port(), free_port()
 v = Process([o.dfs, 'volume', '-dir', directory + '/few', '-ip', '127.0.0.1', '-ip.bind', '127.0.0.1', '-port', str(p), '-port.grpc', str(g),
              '-max', '50', '-master', m.full], directory, 'volume')
 wait_for('a file under the master of weed', lambda: upload(m.addr, 'my photos', b'x')[0] == 201)
-c.ok('the reason is said', v.says("volume id 1 is taken by '1.ec00'"))
-c.equal('nothing is made of that id', [x for x in os.listdir(directory + '/few') if x.split('_')[-1].startswith('1.')], ['1.ec00'])
+c.ok('the reason is said', v.says("volume id 1 is taken by '1.idx'"))
+c.equal('nothing is made of that id', [x for x in os.listdir(directory + '/few') if x.split('_')[-1].startswith('1.')], ['1.idx'])
 v.end()
 m.end()
 c.done()

@@ -188,8 +188,9 @@ static int copy_run(struct legacy_decoding *d, const struct idx_row *rows, size_
 /* Offsets change as in a vacuum, so the revision does too. */
 static int write_heads(const struct legacy_decoding *d, struct arrival *to)
 {
-    struct superblock sb = {
-        .version = d->superblock.version, .ttl = d->superblock.ttl, .compact_revision = (uint16_t)(d->superblock.compact_revision + 1)};
+    struct superblock sb = {.version = d->superblock.version,
+                            .ttl = d->superblock.ttl,
+                            .compact_revision = (uint16_t)(d->superblock.compact_revision + 1)};
     uint8_t head[SUPERBLOCK_BYTES];
     char vif[128];
     int n = snprintf(vif, sizeof vif, "{\"version\": %u, \"bytesOffset\": %u, \"readOnly\": true}\n", sb.version,

@@ -24,6 +24,7 @@ int legacy_fetch_range(struct legacy_fetch *f, uint64_t pos, uint64_t bytes, uin
 int legacy_record_check(uint8_t version, const struct idx_row *row, struct bytes record, struct needle *n, struct bytes *data);
 /* Reads the row's record, which takes needle_record_bytes(), and verifies it.  If that fails, it tries without each of the shards
  * that were used, so one corrupt shard does no harm.  Errors as above, and DFS_ECORRUPT. */
-int legacy_fetch_record(const struct legacy_fetch *f, const struct idx_row *row, uint8_t *out, struct needle *n, struct bytes *data);
+int legacy_fetch_record(const struct legacy_fetch *f, const struct idx_row *row, uint8_t *out, struct needle *n,
+                        struct bytes *data);
 
 #endif

@@ -13,11 +13,11 @@
 #include "volume/legacy_shards/holders.h"
 #include "volume/legacy_shards/serve.h"
 
-#define ROUND_MS clock_interval_ms(5000u)
+#define ROUND_MS   clock_interval_ms(5000u)
 /* While all holders are up and run dfs, no delete is added anywhere, and the master is asked only this often. */
 #define SETTLED_MS clock_interval_ms(300000u)
 /* A directory that could not be listed is tried again after this time. */
-#define RELIST_MS clock_interval_ms(60000u)
+#define RELIST_MS  clock_interval_ms(60000u)
 
 int legacy_shards_new(const struct legacy_shards_deps *deps, struct legacy_shards **out)
 {

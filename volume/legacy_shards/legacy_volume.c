@@ -11,10 +11,10 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 
-#define PIECE_BYTES (256u << 10)
-#define KEY_BYTES   8u
+#define PIECE_BYTES    (256u << 10)
+#define KEY_BYTES      8u
 /* The width of the index is judged by this much of it, which is whole rows in both widths. */
-#define SAMPLE_BYTES (16u * IDX_ROW_BYTES_4 * IDX_ROW_BYTES_5)
+#define SAMPLE_BYTES   (16u * IDX_ROW_BYTES_4 * IDX_ROW_BYTES_5)
 /* Journals may name so many keys that the index does not have. */
 #define STRAY_KEYS_MAX (1u << 24)
 

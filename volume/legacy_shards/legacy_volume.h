@@ -13,9 +13,9 @@
 #include "volume/engine/raw/store_legacy.h"
 #include "volume/legacy_shards/layout.h"
 
-#define LEGACY_HOLDERS_MAX 64u
-#define LEGACY_BASE_MAX    256u
-#define LEGACY_WHY_MAX     384u
+#define LEGACY_HOLDERS_MAX   64u
+#define LEGACY_BASE_MAX      256u
+#define LEGACY_WHY_MAX       384u
 /* A held file with this suffix says that the local replica is closed.  It contains the replication that it is to get. */
 #define LEGACY_CLOSED_SUFFIX ".ecclosed"
 

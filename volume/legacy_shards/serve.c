@@ -15,7 +15,7 @@
 
 #define MEMORY_WAIT_MS 5000u
 /* A read that cannot do without the master asks it again after this time. */
-#define ASK_AGAIN_MS 200u
+#define ASK_AGAIN_MS   200u
 
 struct legacy_read {
     struct work work;

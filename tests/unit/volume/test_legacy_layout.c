@@ -65,8 +65,9 @@ static void a_block_size_makes_it_contiguous(void **state)
 
 static void impossible_numbers_are_refused(void **state)
 {
-    const struct volume_vif bad[] = {{.shards = {0, 4, 0, MIB}},         {.shards = {10, 0, 0, MIB}},    {.shards = {266, 4, 0, MIB}},
-                                     {.shards = {10, 4, 0, UINT64_MAX}}, {.dat_file_bytes = UINT64_MAX}, {0}};
+    const struct volume_vif bad[] = {{.shards = {0, 4, 0, MIB}},     {.shards = {10, 0, 0, MIB}},
+                                     {.shards = {266, 4, 0, MIB}},   {.shards = {10, 4, 0, UINT64_MAX}},
+                                     {.dat_file_bytes = UINT64_MAX}, {0}};
     struct legacy_layout l;
 
     (void)state;
