@@ -366,7 +366,7 @@ int fsm_sets_change(struct fsm_sets *s, struct bytes changes, uint32_t location_
     struct codec c = codec_reader(changes);
 
     while (c.in.n != 0) {
-        struct set_record before, after;
+        struct set_record before, after = {0};
         uint32_t replaces;
 
         set_change_code(&c, &replaces, &after);
