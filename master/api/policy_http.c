@@ -16,8 +16,8 @@ struct policy_request {
     struct master_req *req;
     struct policy_commit commit;
     struct policy_effect effect;
-    bool names_code;                /* the request does */
-    struct code_effect code_effect; /* if so */
+    bool names_code;                        /* the request does */
+    struct code_effect code_effect;         /* if so */
     char needs_force[POLICY_REJECTION_MAX]; /* why, or "" */
 };
 

@@ -58,9 +58,9 @@ static enum coding_stage stage_of(struct master_server *m, const struct coded_vo
 {
     const struct set_record *set = &v->replicas.set_view.set;
 
-    FOREACH_SHARD_SET(s, v)
-    if (s->state == SHARD_SET_NEXT)
-        return s->record.shard_bytes == 0 ? STAGE_ENCODING : STAGE_VERIFYING;
+    FOREACH_SHARD_SET (s, v)
+        if (s->state == SHARD_SET_NEXT)
+            return s->record.shard_bytes == 0 ? STAGE_ENCODING : STAGE_VERIFYING;
     if (v->current != NULL)
         return v->set_count == 1 && is_converted(m, v) ? STAGE_CODED : STAGE_CONVERTING;
     if (set_record_is_coded(set))
@@ -156,9 +156,9 @@ int32_t coded_volume_spare_domains(const struct coded_volume *v, const struct sh
 
     if (spare_shards < 0)
         return -1;
-    FOREACH_HOLDER(h, s)
-    if (h->role == HOLDER_ADMITTED && h->node != NULL && (s->usable >> h->shard & 1) != 0)
-        nodes[count++] = h->node;
+    FOREACH_HOLDER (h, s)
+        if (h->role == HOLDER_ADMITTED && h->node != NULL && (s->usable >> h->shard & 1) != 0)
+            nodes[count++] = h->node;
     domains = count_by_domain(domain, nodes, count, sizes);
     while (by_shards < domains && (spare_shards -= (int)sizes[by_shards]) >= 0)
         by_shards++;
@@ -173,8 +173,7 @@ int32_t coded_volume_spare_domains(const struct coded_volume *v, const struct sh
 
 static void count_holders(const struct shard_set_view *s, struct coding_counts *n)
 {
-    FOREACH_HOLDER(h, s)
-    {
+    FOREACH_HOLDER (h, s) {
         if (h->role != HOLDER_INCOMING)
             continue;
         *((s->usable >> h->shard & 1) != 0 ? &n->moving_shards : &n->rebuilding_shards) += 1;
@@ -211,8 +210,7 @@ struct coding_counts coded_volume_count(const struct coded_volume *v)
     struct coding_counts n = {.decoding = v->stage == STAGE_DECODING};
 
     n.encoding = v->stage != STAGE_REPLICATED && v->stage != STAGE_CODED && v->stage != STAGE_DECODING;
-    FOREACH_SHARD_SET(s, v)
-    {
+    FOREACH_SHARD_SET (s, v) {
         n.shard_bytes += s->record.shard_bytes * shard_set_size(s);
         if (!coded_volume_needs(v, s))
             continue;

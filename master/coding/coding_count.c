@@ -67,10 +67,10 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
 
 static void book(struct coding *c, const struct coded_volume *v, bool is_transcoding)
 {
-    FOREACH_SHARD_SET(s, v)
-    FOREACH_HOLDER(h, s)
-    if (h->role != HOLDER_RELEASED && h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
-        book_holder(c, v, s, h);
+    FOREACH_SHARD_SET (s, v)
+        FOREACH_HOLDER (h, s)
+            if (h->role != HOLDER_RELEASED && h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
+                book_holder(c, v, s, h);
     if (is_transcoding)
         coding_book_transcode(c, v);
     FOREACH_REPLICA (r, &v->replicas.set_view)
@@ -89,15 +89,14 @@ static const char *fate_of(const struct holder_view *h)
 
 static void say_missing(const struct coded_volume *v, const struct reporter *out)
 {
-    FOREACH_SHARD_SET(s, v)
-    {
+    FOREACH_SHARD_SET (s, v) {
         char shards[STATS_EXAMPLE_BYTES / 2] = "";
         size_t n = 0;
 
-        FOREACH_HOLDER(h, s)
-        if (h->role == HOLDER_ADMITTED && (s->usable >> h->shard & 1) == 0 && n < sizeof shards)
-            n += (size_t)snprintf(shards + n, sizeof shards - n, "%s shard %u on %s is %s", n == 0 ? ":" : ",", h->shard, h->url,
-                                  fate_of(h));
+        FOREACH_HOLDER (h, s)
+            if (h->role == HOLDER_ADMITTED && (s->usable >> h->shard & 1) == 0 && n < sizeof shards)
+                n += (size_t)snprintf(shards + n, sizeof shards - n, "%s shard %u on %s is %s", n == 0 ? ":" : ",", h->shard,
+                                      h->url, fate_of(h));
         if (coded_volume_needs(v, s) && s->record.data_shards == 0)
             reportf(out, "No server has reported a shard of volume %u.", v->id);
         else if (coded_volume_needs(v, s) && (uint32_t)__builtin_popcount(s->usable) < shard_set_size(s))
@@ -114,9 +113,9 @@ static int32_t urgency_of(const struct coding *c, const struct coded_volume *v, 
         urgency = URGENCY_OF_REQUESTS;
     if (n->unsettled && shard_repair_need(c, v) != SHARD_NEEDS_NOTHING)
         urgency = URGENCY_OF_MOVES;
-    FOREACH_SHARD_SET(s, v)
-    if (n->missing_shards > 0 && coded_volume_needs(v, s) && shard_set_view_spare(s) < urgency)
-        urgency = shard_set_view_spare(s);
+    FOREACH_SHARD_SET (s, v)
+        if (n->missing_shards > 0 && coded_volume_needs(v, s) && shard_set_view_spare(s) < urgency)
+            urgency = shard_set_view_spare(s);
     return urgency;
 }
 

@@ -8,7 +8,7 @@
 struct server_load *coding_load(struct coding *c, const struct data_node *n)
 {
     if (n->number > c->load_count) {
-        if (!ARRAY_RESERVE(c->loads, c->load_cap, n->number))
+        if (!ARRAY_RESERVE(c->loads, c->load_cap, n->number) || c->loads == NULL)
             return NULL;
         memset(c->loads + c->load_count, 0, (n->number - c->load_count) * sizeof *c->loads);
         c->load_count = n->number;

@@ -37,8 +37,7 @@ static struct shard_move find_move(const struct coding *c, const struct coded_vo
 
     if (v->stage != STAGE_CODED || s->intact != (1u << shard_set_size(s)) - 1)
         return (struct shard_move){0};
-    FOREACH_HOLDER(h, s)
-    {
+    FOREACH_HOLDER (h, s) {
         if (h->role == HOLDER_INCOMING)
             return (struct shard_move){0};
         if (h->role == HOLDER_ADMITTED && h->node != NULL && shard_site_fullness(c, h->node, h->dir) > from) {

@@ -20,8 +20,8 @@ static bool shards_can_leave(const struct coding *c, const struct coded_volume *
     char missing[CODING_WHY_MAX];
     uint32_t leaving = 0;
 
-    FOREACH_HOLDER(h, s)
-    leaving |= (uint32_t)is_drained(h, n, dir) << h->shard;
+    FOREACH_HOLDER (h, s)
+        leaving |= (uint32_t)is_drained(h, n, dir) << h->shard;
     p = shard_repair_placement(c, v, s, leaving);
     p.avoided_server = dir == DIR_NONE ? n : NULL;
     for (int left = __builtin_popcount(leaving); left > 0; left--) {

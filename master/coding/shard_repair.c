@@ -52,10 +52,10 @@ static bool is_misplaced(const struct coding *c, const struct coded_volume *v, c
         return false;
     if (policy_sets(v->policy, POLICY_DISK) && h->node->uuids[h->dir].disk_type != coded_volume_disk_type(c->master, v))
         return true;
-    FOREACH_HOLDER(other, s)
-    before += other->role == HOLDER_ADMITTED && other->shard < h->shard && other->node != NULL &&
-              placement_same_domain(rules.domain, other->node, h->node) &&
-              shard_set_view_holder(s, other->shard, HOLDER_INCOMING) == NULL;
+    FOREACH_HOLDER (other, s)
+        before += other->role == HOLDER_ADMITTED && other->shard < h->shard && other->node != NULL &&
+                  placement_same_domain(rules.domain, other->node, h->node) &&
+                  shard_set_view_holder(s, other->shard, HOLDER_INCOMING) == NULL;
     return before >= code_policy_shards_per_domain(&rules);
 }
 
@@ -74,8 +74,7 @@ enum shard_need shard_repair_need(const struct coding *c, const struct coded_vol
 {
     enum shard_need most = SHARD_NEEDS_NOTHING;
 
-    FOREACH_SHARD_SET(s, v)
-    {
+    FOREACH_SHARD_SET (s, v) {
         for (uint32_t shard = 0; shard < shard_set_size(s) && coded_volume_needs(v, s); shard++) {
             enum shard_need need = need_of(c, v, s, shard);
 
@@ -132,14 +131,14 @@ bool shard_repair_begin(struct coding *c, const struct shard_set_view *s, uint32
 static struct shard_site find_target(const struct coding *c, struct shard_placement *p, const struct holder_view *h,
                                      enum shard_need need)
 {
-    struct shard_site site;
+    struct shard_site site = shard_placement_next(c, p);
+    bool is_admitted = site.node != NULL && shard_placement_admits(p, site.node);
 
-    if (need == SHARD_IS_MISSING && h != NULL && h->heard && !h->draining && h->location != p->avoided_location &&
-        shard_placement_admits(p, h->node) && shard_site_has_room(c, h->node, h->dir, p->shard_bytes))
-        return (struct shard_site){h->node, h->dir, h->location};
-    site = shard_placement_next(c, p);
     if (need != SHARD_IS_MISSING)
-        return site.node != NULL && shard_placement_admits(p, site.node) ? site : (struct shard_site){0};
+        return is_admitted ? site : (struct shard_site){0};
+    if (h != NULL && h->heard && !h->draining && h->location != p->avoided_location &&
+        shard_site_has_room(c, h->node, h->dir, p->shard_bytes) && (!is_admitted || shard_placement_admits(p, h->node)))
+        return (struct shard_site){h->node, h->dir, h->location};
     if (site.node != NULL || p->disk_type == DISK_TYPE_ANY)
         return site;
     p->disk_type = DISK_TYPE_ANY;
@@ -233,8 +232,8 @@ static bool fall_back(struct coding *c, const struct coded_volume *v, const stru
     struct controller *k = c->master->controller;
     int spare = shard_set_view_spare(s);
 
-    FOREACH_HOLDER(h, s)
-    spare += h->role == HOLDER_ADMITTED && expected_until_ms(c, s, h) != 0;
+    FOREACH_HOLDER (h, s)
+        spare += h->role == HOLDER_ADMITTED && expected_until_ms(c, s, h) != 0;
     if (spare >= 0 || s != v->current)
         return false;
     FOREACH_REPLICA (r, &v->replicas.set_view)
@@ -265,8 +264,7 @@ static bool step_shard(struct coding *c, const struct coded_volume *v, const str
 
 bool shard_repair_step(struct coding *c, const struct coded_volume *v)
 {
-    FOREACH_SHARD_SET(s, v)
-    {
+    FOREACH_SHARD_SET (s, v) {
         if (!coded_volume_needs(v, s))
             continue;
         if (s->changing || fall_back(c, v, s))

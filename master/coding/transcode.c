@@ -202,9 +202,9 @@ bool transcode_progress(const struct coding *c, const struct coded_volume *v, st
     bool is_stuck = false;
     double share = 0;
 
-    FOREACH_SHARD_SET(s, v)
-    if (s->state == SHARD_SET_NEXT)
-        share = ((v->stage == STAGE_VERIFYING) + share_done(s->task)) / 3;
+    FOREACH_SHARD_SET (s, v)
+        if (s->state == SHARD_SET_NEXT)
+            share = ((v->stage == STAGE_VERIFYING) + share_done(s->task)) / 3;
     if (v->stage == STAGE_CONVERTING || v->stage == STAGE_DECODING)
         is_stuck = judge_conversions(c, v, &share, waits);
     if (v->stage == STAGE_CONVERTING)
@@ -331,9 +331,9 @@ static void decode(struct coding *c, const struct coded_volume *v, const struct 
 
 static bool next_is_unwanted(const struct coded_volume *v)
 {
-    FOREACH_SHARD_SET(s, v)
-    if (s->state == SHARD_SET_NEXT)
-        return !coded_volume_wants_code(v) || s->record.data_shards != v->code->k || s->record.parity_shards != v->code->m;
+    FOREACH_SHARD_SET (s, v)
+        if (s->state == SHARD_SET_NEXT)
+            return !coded_volume_wants_code(v) || s->record.data_shards != v->code->k || s->record.parity_shards != v->code->m;
     return false;
 }
 

@@ -54,8 +54,7 @@ static void describe_shard_set(const struct shard_set_view *s, const struct repo
     reportf(out, "Shard set %s (%s, %s, %s each):", shard_set_id_format(s->record.id, id), set_states[s->state],
             code_name(s->record.data_shards, s->record.parity_shards).text, phrase_bytes(s->record.shard_bytes).text);
     for (uint32_t shard = 0; shard < shard_set_size(s); shard++) {
-        FOREACH_HOLDER(h, s)
-        {
+        FOREACH_HOLDER (h, s) {
             char disk[32] = "";
 
             if (h->node != NULL)
@@ -94,8 +93,8 @@ struct coding_counts volume_report_describe(const struct coding *c, const struct
     coding_counts_say_rebuilds(&n, s);
     repeat_examples(is_stuck ? &stuck : &c->last.stats.waits, v->id, s);
     repeat_examples(&c->last.stats.blocked, v->id, s);
-    FOREACH_SHARD_SET(set, v)
-    describe_shard_set(set, s);
+    FOREACH_SHARD_SET (set, v)
+        describe_shard_set(set, s);
     return n;
 }
 
@@ -109,8 +108,7 @@ static void put_shard_set(const struct shard_set_view *s, struct jsonw *w)
     jsonw_put_str(w, "Code", code_name(s->record.data_shards, s->record.parity_shards).text);
     jsonw_put_u64(w, "ShardBytes", s->record.shard_bytes);
     jsonw_put_array(w, "Shards");
-    FOREACH_HOLDER(h, s)
-    {
+    FOREACH_HOLDER (h, s) {
         if (!is_shown(h))
             continue;
         jsonw_object(w);
@@ -133,8 +131,8 @@ void volume_report_json(const struct coded_volume *v, bool is_done, struct jsonw
     jsonw_put_bool(w, "Done", is_done);
     jsonw_put_u64(w, "WantedReplicas", v->replicas.set_view.wanted);
     jsonw_put_array(w, "ShardSets");
-    FOREACH_SHARD_SET(s, v)
-    put_shard_set(s, w);
+    FOREACH_SHARD_SET (s, v)
+        put_shard_set(s, w);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }

@@ -159,6 +159,11 @@ void check_coding(const struct cluster_check *e)
 
 /* ---- status ---- */
 
+bool coding_needs_operator(const struct master_server *m)
+{
+    return stats_of(m) != NULL && stats_of(m)->all.unreadable + stats_of(m)->blocked_shards > 0;
+}
+
 void coding_say_summary(const struct master_server *m, const struct reporter *s)
 {
     if (stats_of(m) != NULL)

@@ -6,6 +6,8 @@
 
 /* Reports unreadable and degraded coded volumes, misplaced and unknown shards, and the encodes and decodes that are left. */
 void check_coding(const struct cluster_check *e);
+/* Whether a coded volume is unreadable, or a shard can be neither rebuilt nor moved. */
+bool coding_needs_operator(const struct master_server *m);
 /* Reports the sentence on all coded volumes, if there are any. */
 void coding_say_summary(const struct master_server *m, const struct reporter *s);
 /* Each writes nothing unless this master is the leader and the cluster has used erasure coding. */

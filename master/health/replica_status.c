@@ -63,7 +63,7 @@ static void put_counts(const struct master_server *m, struct jsonw *w, const str
     const struct repair_stats *c = &m->repair->repair_stats;
 
     jsonw_put_bool(w, "Settled", is_settled(m));
-    jsonw_put_bool(w, "NeedsOperator", repair_stats_needs_operator(c));
+    jsonw_put_bool(w, "NeedsOperator", repair_stats_needs_operator(c) || coding_needs_operator(m));
     jsonw_put_u64(w, "Volumes", planner_ready(m->repair) ? c->volumes : m->topology.volume_count);
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         jsonw_put_u64(w, shown[i].key, c->with[shown[i].trait]);
@@ -119,7 +119,7 @@ void replica_status_metrics(const struct master_server *m, struct text_buffer *o
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         metric_put(f, LABELS("state", shown[i].label), c->with[shown[i].trait]);
     metric_put_gauge(out, "dfs_master_copies_need_operator", "1 if a problem with replicas cannot be repaired automatically.",
-                     repair_stats_needs_operator(c));
+                     repair_stats_needs_operator(c) || coding_needs_operator(m));
     metric_put_gauge(out, "dfs_master_corrupt_records", "Corrupt records that no replica could replace yet.", c->corrupt_records);
     metric_put_counter(out, "dfs_master_mended_records_total", "Corrupt records that were repaired.", c->repaired_records);
     metric_put_gauge(out, "dfs_master_copy_left_bytes", "Bytes left in running and pending backfills.", c->left_bytes);

@@ -58,6 +58,7 @@ def a_rebuild_waits_for_the_repair_delay(c):
         s.must('cluster', 'repair', '-now')
         wait_status(s, 1, 'cannot be rebuilt', '1 server is down')
         c.equal('the metric of spare domains', metric(s.leader().master, 'dfs_master_coding_spare_domains'), 0)
+        c.ok('an operator is asked for', s.replica_status()['NeedsOperator'])
         new = add_started(s)
         s.wait_shards('2+1')
         c.equal('the new server has the shard', [x.number for x in s.shards([new])], [lost.number])
@@ -69,6 +70,21 @@ def a_rebuild_waits_for_the_repair_delay(c):
         for server in [x.server for x in s.shards() if x.server is new] + [next(iter(s.replicas(volume_id)))]:
             server.kill()
         wait_status(s, 2, 'too few shards')
+
+
+def a_rebuild_exceeds_the_limit_of_a_host_only_until_another_comes(c):
+    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=0s']).up() as s:
+        volume_id, files = s.coded_volume(random.Random(1), '2+2')
+        s.wait_coded(volume_id, replicas=3)
+        [lost] = [v for v in s.servers() if v not in s.replicas(volume_id)]
+        neighbour = s.add_server(host=s.full(volume_id)[0].host).start()
+        lost.kill()
+        s.wait('the rebuild', lambda: s.shards([neighbour]), explain=s.describe_coding)
+        wait_status(s, 1, 'a failure domain that has too many', 'one more host may fail')
+        add_started(s)
+        wait_status(s, 0, 'two more hosts may fail')
+        s.wait('one shard on each host', lambda: len({x.server.host for x in s.shards()}) == len(s.shards()) == 4)
+        c.equal('files', s.wrong_files(files), {})
 
 
 def lost_shards_are_replaced_by_an_old_replica(c):
@@ -154,6 +170,7 @@ def unknown_shards_are_reported_and_can_be_discarded(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [shards_follow_the_failure_domain, a_rebuild_waits_for_the_repair_delay, lost_shards_are_replaced_by_an_old_replica,
+run_cases(checks, [shards_follow_the_failure_domain, a_rebuild_waits_for_the_repair_delay,
+                   a_rebuild_exceeds_the_limit_of_a_host_only_until_another_comes, lost_shards_are_replaced_by_an_old_replica,
                    a_drain_waits_for_the_shards, a_balance_moves_shards, unknown_shards_are_reported_and_can_be_discarded])
 checks.done()

@@ -224,12 +224,9 @@ static void the_summary_names_the_worst_volume(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_code_survives_what_it_promises),
-        cmocka_unit_test(only_a_policy_with_a_code_needs_the_new_field),
-        cmocka_unit_test(a_spread_is_as_large_as_any_subset),
-        cmocka_unit_test(the_spare_domains_hold_for_every_choice_of_racks),
-        cmocka_unit_test(the_space_is_that_of_the_manual),
-        cmocka_unit_test(garbage_without_a_stub_is_seen_and_padding_is_not),
+        cmocka_unit_test(a_code_survives_what_it_promises),   cmocka_unit_test(only_a_policy_with_a_code_needs_the_new_field),
+        cmocka_unit_test(a_spread_is_as_large_as_any_subset), cmocka_unit_test(the_spare_domains_hold_for_every_choice_of_racks),
+        cmocka_unit_test(the_space_is_that_of_the_manual),    cmocka_unit_test(garbage_without_a_stub_is_seen_and_padding_is_not),
         cmocka_unit_test(the_summary_names_the_worst_volume),
     };
 
