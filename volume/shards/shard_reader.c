@@ -337,7 +337,8 @@ static int reconstruct(struct shard_job *j)
     return 0;
 }
 
-/* The part is corrupt only if the shards that could not be reached would not help either. */
+/* The part is corrupt only if the shards that could not be reached would not help either.  A rebuild cannot wait for those, which
+ * may be lost as well, so for it k responses are enough. */
 static int part_error(const struct shard_job *j)
 {
     const struct job_part *p = &j->part;
@@ -346,6 +347,8 @@ static int part_error(const struct shard_job *j)
         return DFS_ENOMEM;
     if ((j->read->flags & SHARD_STORED) != 0)
         return p->wanted_rc == DFS_ECORRUPT || p->wanted_rc == DFS_ENOTFOUND ? p->wanted_rc : DFS_EUNAVAILABLE;
+    if ((j->read->flags & SHARD_RECONSTRUCTED) != 0 && count_of((p->received | p->corrupt) & ~bit(p->range.shard)) >= j->code.data)
+        return DFS_ECORRUPT;
     return (p->corrupt & bit(p->range.shard)) != 0 && count_of(p->corrupt) > j->code.parity ? DFS_ECORRUPT : DFS_EUNAVAILABLE;
 }
 

@@ -298,6 +298,22 @@ static void every_combination_of_faults_has_its_result(void **state)
     close_reader();
 }
 
+static void a_rebuild_does_not_wait_for_a_second_lost_shard(void **state)
+{
+    const struct shard_range range = {0, 0, 100};
+
+    (void)state;
+    encode(4, 2);
+    open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
+    layout.holders[0] = layout.holders[1] = NULL;
+    behaviors[2] = CORRUPT;
+    assert_int_equal(read_range(range, SHARD_RECONSTRUCTED), DFS_ECORRUPT);
+    assert_int_equal(read_range(range, 0), DFS_EUNAVAILABLE);
+    behaviors[3] = BUSY;
+    assert_int_equal(read_range(range, SHARD_RECONSTRUCTED), DFS_EUNAVAILABLE);
+    close_reader();
+}
+
 static void bad_responses_are_not_used(void **state)
 {
     (void)state;
@@ -394,6 +410,7 @@ int main(void)
         cmocka_unit_test(intact_shards_are_asked_once),
         cmocka_unit_test(ranges_outside_the_shards_are_corrupt),
         cmocka_unit_test(every_combination_of_faults_has_its_result),
+        cmocka_unit_test(a_rebuild_does_not_wait_for_a_second_lost_shard),
         cmocka_unit_test(bad_responses_are_not_used),
         cmocka_unit_test(silent_holders_are_not_waited_for),
         cmocka_unit_test(too_many_silent_holders_fail_a_read),
