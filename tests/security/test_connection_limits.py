@@ -11,6 +11,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask
+from kit.keys import Keys, proof
 from kit.node import Master, Server, VolumeServer
 from kit.strace import thread_names
 from kit.system import temp_dir
@@ -109,6 +110,18 @@ c.equal('the server ends in good order beside a heavy client', s.end(), 0)
 s = Server(o.dfs, temp_dir(), ['-clientConnections=0'])
 c.equal('without a per-IP limit there are no such threads', (overflow_threads(s), len(let_in(s.volume, HEAVY_CLIENT, 140))), ([], 140))
 c.equal('and the server ends', s.end(), 0)
+
+keys = Keys(o.dfs)
+pathlib.Path(keys.toml).write_text(f'[cluster]\nkey_file = "{keys.file}"\n')
+s = Server(o.dfs, temp_dir(), [keys.option, f'-clientConnections={PER_IP_LIMIT}', '-idleTimeout=600'])
+path, shard = s.put(LARGE), f'/shards/{1:016x}.00/confirm'
+for who, headers, apart in (('a stranger', {}, True), ('a server', proof(keys.key, s.volume, 'GET', shard), False)):
+    heavy = [client(s.volume, HEAVY_CLIENT)]
+    exchange(heavy[0], shard, 'GET', None, headers)
+    heavy += let_in(s.volume, HEAVY_CLIENT, PER_IP_LIMIT + 1)
+    c.equal(f'{who} that has asked for a shard is served apart: {apart}', read_by_overflow_threads(s, heavy[-1], path), apart)
+    close(heavy)
+c.equal('the holder ends', s.end(), 0)
 
 m = Master(o.dfs)
 peers = [VolumeServer(o.dfs, m.full, options=[f'-clientConnections={PER_IP_LIMIT}', '-idleTimeout=600'], name=name) for name in 'ab']
