@@ -76,6 +76,9 @@ def every_kind_of_damage_is_repaired(c):
             c.equal(f'wrong files after {what}', s.wrong_files(files), {})
             wait_intact(s, f'the repair of {what}', originals)
         c.ok('single blocks were repaired in place', metric(shards[2].server.volume, 'dfs_volume_shard_repaired_blocks_total') >= 2)
+        shards[2].flip_bit(0)
+        wait_intact(s, 'the repair of one more block', originals)
+        s.wait('a scrub to count it', lambda: json_of(ask(shards[2].server.volume, '/scrub/run?since=1', 'POST')[2]).get('Repaired'))
         c.equal('a clean stop', s.end(), {})
 
 
@@ -98,6 +101,21 @@ def a_lost_shard_is_rebuilt_around_a_lost_block(c):
         shards[0].server.start()
         wait_intact(s, 'the repair from the holder that has returned', originals)
         c.equal('wrong files', s.wrong_files(files), {})
+
+
+def two_lost_shards_are_rebuilt_around_a_corrupt_block(c):
+    with CodedCluster(o.dfs, servers=6, master_options=['-repairDelay=1h']).up() as s:
+        s.coded_volume(random.Random(SEED), '2+2')
+        [shards] = s.wait_shards('2+2').values()
+        originals = [content(x.path) for x in shards]
+        shards[0].server.kill()
+        shards[1].server.kill()
+        shards[2].flip_bit(BLOCK_BYTES)
+        s.wait('both rebuilds', lambda: s.tool('cluster', 'repair', '-now') and len(s.shards()) == 4, explain=s.describe_coding)
+        c.equal('the other blocks have their redundancy again',
+                [content(x.path)[2 * BLOCK_BYTES:] == originals[x.number][2 * BLOCK_BYTES:] for x in s.shards()], [True] * 4)
+        shards[0].server.start()
+        wait_intact(s, 'the repair from the holder that has returned', originals)
 
 
 def shards_are_served_without_a_master(c):
@@ -155,5 +173,6 @@ def a_failed_disk_needs_the_other_shards(c):
 
 checks = Checks()
 run_cases(checks, [every_kind_of_damage_is_repaired, a_lost_shard_is_rebuilt_around_a_lost_block, shards_are_served_without_a_master,
-                   a_drain_moves_shards, a_failed_disk_needs_the_other_shards], at_once=3)
+                   a_drain_moves_shards, a_failed_disk_needs_the_other_shards, two_lost_shards_are_rebuilt_around_a_corrupt_block],
+          at_once=3)
 checks.done()

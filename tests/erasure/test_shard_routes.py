@@ -5,6 +5,7 @@ it waits"""
 import os
 import pathlib
 import random
+import socket
 import struct
 import sys
 
@@ -16,11 +17,12 @@ from kit.keys import Keys, proof
 from kit.legacy_volumes import crc32c
 from kit.node import Server
 from kit.system import preload
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 rng = random.Random(seed_of('shard routes'))
 BLOCKS, STUB_BYTES, VOLUME = 13, 56, 900
+SMALL_POOL, MORE_THAN_ITS_CHUNKS = '-poolMB=4', 48
 KINDS = [(block, crc32c(block)) for block in (rng.randbytes(BLOCK_BYTES) for _ in range(3))]  # a CRC in Python is slow
 DATA = b''.join(KINDS[i % len(KINDS)][0] for i in range(BLOCKS))
 
@@ -34,13 +36,13 @@ def manifest(cluster_id, set_id):
 
 
 class Holder:
-    def __init__(self, **env):
+    def __init__(self, *options, **env):
         self.keys = Keys(o.dfs)
         self.control = pathlib.Path(self.keys.directory, 'disk-fault')
         data = os.path.join(os.path.realpath(self.keys.directory), 'data')
         env |= {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': data}
-        self.node = Server(o.dfs, options=[self.keys.option, f'-dir={data}'], env=env)
-        self.data = pathlib.Path(data)
+        self.node = Server(o.dfs, options=[self.keys.option, f'-dir={data}', *options], env=env)
+        self.data, self.sockets = pathlib.Path(data), []
         self.node.wait('a volume', lambda: self.node.assign().get('fid'))  # the cluster gets its id with the first one
         self.node.wait('the cluster id', (self.data / 'dfs.cluster').exists)
         self.cluster_id = (self.data / 'dfs.cluster').read_text().split()[0]
@@ -51,12 +53,25 @@ class Holder:
 
     def __exit__(self, *_):
         self.control.unlink(missing_ok=True)
+        for s in self.sockets:
+            s.close()
         self.node.end()
 
     def call(self, method, set_id, rest='', body=None):
         """(status, body)."""
         target = f'/shards/{set_id:016x}.00{rest}'
         return ask(self.node.volume, target, method, body, proof(self.keys.key, self.node.volume, method, target, body=body or b''))[::2]
+
+    def begin(self, method, set_id, rest, length=0):
+        """Sends the head of a request and the first byte of its body, and returns the socket."""
+        target = f'/shards/{set_id:016x}.00{rest}'
+        headers = {'Host': self.node.volume, 'Content-Length': length,
+                   **proof(self.keys.key, self.node.volume, method, target, body=bytes(length))}
+        head = ''.join(f'{name}: {value}\r\n' for name, value in headers.items())
+        s = socket.create_connection(self.node.volume.split(':'), PATIENCE_S)
+        s.sendall(f'{method} {target} HTTP/1.1\r\n{head}\r\n'.encode() + bytes(min(length, 1)))
+        self.sockets.append(s)
+        return s
 
     def put(self, set_id, offset, body):
         return self.call('PUT', set_id, f'?dir={self.uuid}&offset={offset}', body)[0]
@@ -154,7 +169,53 @@ def a_disk_that_hangs_blocks_no_request(c):
         c.ok('the shard returns with the disk', eventually(lambda: h.call('GET', 1, '/confirm')[0] == 200))
 
 
+def queued_reads_take_no_memory(c):
+    with Holder(SMALL_POOL) as h:
+        h.store(1)
+        h.control.write_text('hang read .00')
+        reads = [h.begin('GET', 1, '?length=100') for _ in range(MORE_THAN_ITS_CHUNKS)]
+        c.ok('a write is not held up', h.put(2, 0, b'x') in (204, 503))  # the disk may count as failed by now
+        h.control.unlink()
+        c.ok('the reads end with the hang', all(s.recv(12)[9:] in (b'200', b'503') for s in reads))
+
+
+def a_stop_ends_requests_that_wait_for_memory(c):
+    with Holder(SMALL_POOL, '-preStopSeconds=0') as h:
+        h.store(1)
+        for set_id in range(2, 2 + MORE_THAN_ITS_CHUNKS):
+            h.begin('PUT', set_id, f'?dir={h.uuid}', length=2)
+        h.begin('GET', 1, '?length=100')
+        ask(h.node.volume, '/status')
+        c.equal('a clean stop', h.node.end(), 0)
+
+
+def a_stop_waits_for_a_read(c):
+    with Holder('-preStopSeconds=0') as h:
+        h.store(1)
+        h.control.write_text('slow read .00')
+        h.begin('GET', 1, '?length=100&verify=0')
+        ask(h.node.volume, '/status')
+        c.equal('a clean stop', h.node.end(), 0)
+
+
+def errors_of_the_disk(c):
+    with Holder() as h:
+        h.store(1)
+        h.control.write_text('EIO page .00')
+        c.equal('an unreadable page', h.read(1, 5000, 100, '&verify=0')[0], 500)
+        c.equal('is noted for repair', metric(h.node.volume, 'dfs_volume_shard_bad_blocks'), 1)
+        for set_id, call in ((2, 'flush'), (3, 'write')):
+            h.control.unlink()
+            h.node.wait('a new file', lambda set_id=set_id: h.put(set_id, 0, b'x') == 204)
+            h.control.write_text(f'ENOSPC {call} .tmp')
+            c.ok(f'a full disk at a {call}', h.put(set_id, 0, b'x') == 507 or h.commit(set_id, 1) == 507)
+            c.equal('leaves no file', h.files(), [h.shard(1).path.name])
+        h.control.unlink()
+        c.ok('a shard is accepted when there is room again', eventually(lambda: h.store(3) == [204] * 3))
+
+
 checks = Checks()
 run_cases(checks, [a_disk_that_hangs_blocks_no_request, a_shard_is_stored_and_read, bad_requests_store_nothing,
-                   an_abandoned_file_is_removed, a_corrupt_block_fails_only_its_own_range], at_once=2)
+                   an_abandoned_file_is_removed, a_corrupt_block_fails_only_its_own_range, queued_reads_take_no_memory,
+                   a_stop_ends_requests_that_wait_for_memory, a_stop_waits_for_a_read, errors_of_the_disk], at_once=2)
 checks.done()

@@ -52,6 +52,8 @@ int holder_new(const struct holder_deps *deps, struct holder **out)
     if (h == NULL)
         return DFS_ENOMEM;
     h->deps = *deps;
+    pthread_mutex_init(&h->requests_lock, NULL);
+    pthread_cond_init(&h->work_ended, NULL);
     pthread_mutex_init(&h->key_lock, NULL);
     int rc = work_pool_new("vs-holder", 1, &h->dispatcher);
     if (rc == 0)
@@ -73,6 +75,7 @@ void holder_stop(struct holder *h)
     work_pool_free(h->dispatcher);
     work_pool_free(h->workers);
     h->dispatcher = h->workers = NULL;
+    holder_end_requests(h);
 }
 
 void holder_free(struct holder *h)
@@ -81,5 +84,7 @@ void holder_free(struct holder *h)
         return;
     holder_stop(h);
     pthread_mutex_destroy(&h->key_lock);
+    pthread_cond_destroy(&h->work_ended);
+    pthread_mutex_destroy(&h->requests_lock);
     free(h);
 }

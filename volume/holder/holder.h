@@ -27,7 +27,8 @@ struct holder_deps {
 /* Registers the worker that rebuilds shards, and restores a saved issued key.  Before the loops run; blocks.  DFS_ENOMEM,
  * DFS_ENOTHREAD. */
 int holder_new(const struct holder_deps *deps, struct holder **out);
-/* Waits for the requests that are using a disk.  Call it after the loops have ended, and before store_stop().  NULL is allowed. */
+/* Waits for the requests that are using a disk, and ends all waits for memory.  Call it after the loops have ended, and before
+ * store_stop().  The requests then finish in loop_run_posted().  NULL is allowed. */
 void holder_stop(struct holder *h);
 /* NULL is allowed. */
 void holder_free(struct holder *h);

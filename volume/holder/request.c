@@ -9,13 +9,29 @@ static struct chunk_pool *chunks_of(const struct holder_request *q)
     return store_chunks(q->holder->deps.store);
 }
 
+/* Clients of other servers wait for these requests, so they use the share that uploads cannot take. */
+int holder_request_try_chunk(struct holder_request *q)
+{
+    void *chunk = q->chunk;
+    int rc = chunk != NULL ? 0 : chunk_get(chunks_of(q), true, &chunk);
+
+    if (rc == 0)
+        q->chunk = chunk;
+    return rc;
+}
+
+void holder_request_put_chunk(struct holder_request *q)
+{
+    chunk_put(chunks_of(q), q->chunk);
+    q->chunk = NULL;
+}
+
 static void on_close(struct http_req *r)
 {
     struct holder_request *q = r->user;
 
     stored_shard_unref(q->shard);
-    if (q->chunk != NULL)
-        chunk_put(chunks_of(q), q->chunk);
+    holder_request_put_chunk(q);
 }
 
 struct holder_request *holder_request_keep(const struct holder_request *parsed)
@@ -44,37 +60,49 @@ static void wake(struct holder_request *q)
 
 static void on_chunk(struct loop_msg *msg)
 {
-    wake(CONTAINER_OF(msg, struct holder_request, waiter.msg));
+    struct holder_request *q = CONTAINER_OF(msg, struct holder_request, waiter.msg);
+
+    pthread_mutex_lock(&q->holder->requests_lock);
+    LIST_REMOVE(q, link);
+    pthread_mutex_unlock(&q->holder->requests_lock);
+    wake(q);
 }
 
-/* Clients of other servers wait for these requests, so they use the share that uploads cannot take. */
 int holder_request_get_chunk(struct holder_request *q)
 {
-    void *chunk = q->chunk;
-    int rc = chunk != NULL ? 0 : chunk_get(chunks_of(q), true, &chunk);
+    struct holder *h = q->holder;
+    int rc = holder_request_try_chunk(q);
 
-    if (rc == 0)
-        q->chunk = chunk;
     if (rc != DFS_EAGAIN)
         return rc;
-    if (q->holder->workers == NULL)
+    if (h->workers == NULL)
         return DFS_EUNAVAILABLE;
     q->waiter = (struct chunk_waiter){.msg.run = on_chunk, .loop = q->r->loop, .privileged = true};
     http_req_hold(q->r);
+    pthread_mutex_lock(&h->requests_lock);
+    LIST_INSERT_HEAD(&h->waiting, q, link);
+    pthread_mutex_unlock(&h->requests_lock);
     chunk_pool_wait(chunks_of(q), &q->waiter);
     return rc;
 }
 
+static void on_work_ended(struct loop_msg *msg)
+{
+    wake(CONTAINER_OF(msg, struct holder_request, ended));
+}
+
+/* The request counts as working until it is posted, because the readers of a disk are joined only after the ports are freed. */
 static void run_work(struct work *w)
 {
     struct holder_request *q = CONTAINER_OF(w, struct holder_request, work);
+    struct holder *h = q->holder;
 
     q->rc = q->run(q);
-}
-
-static void done_work(struct work *w)
-{
-    wake(CONTAINER_OF(w, struct holder_request, work));
+    loop_post(q->r->loop, &q->ended);
+    pthread_mutex_lock(&h->requests_lock);
+    if (--h->working == 0)
+        pthread_cond_signal(&h->work_ended);
+    pthread_mutex_unlock(&h->requests_lock);
 }
 
 static void run_dispatch(struct work *w)
@@ -86,14 +114,33 @@ static void run_dispatch(struct work *w)
 
 int holder_request_work(struct holder_request *q, struct work_pool *pool, int (*run)(struct holder_request *q))
 {
-    if (q->holder->workers == NULL)
+    struct holder *h = q->holder;
+
+    if (h->workers == NULL)
         return DFS_EUNAVAILABLE;
     q->run = run;
-    q->work = (struct work){.loop = q->r->loop, .run = run_work, .done = done_work};
+    q->work = (struct work){.run = run_work};
     q->dispatch = (struct work){.run = run_dispatch};
+    q->ended = (struct loop_msg){.run = on_work_ended};
     http_req_hold(q->r);
-    work_submit(pool != NULL ? pool : q->holder->dispatcher, pool != NULL ? &q->work : &q->dispatch);
+    pthread_mutex_lock(&h->requests_lock);
+    h->working++;
+    pthread_mutex_unlock(&h->requests_lock);
+    work_submit(pool != NULL ? pool : h->dispatcher, pool != NULL ? &q->work : &q->dispatch);
     return DFS_EAGAIN;
+}
+
+void holder_end_requests(struct holder *h)
+{
+    struct holder_request *q;
+
+    pthread_mutex_lock(&h->requests_lock);
+    while (h->working > 0)
+        pthread_cond_wait(&h->work_ended, &h->requests_lock);
+    LIST_FOREACH(q, &h->waiting, link)
+        if (chunk_pool_unwait(chunks_of(q), &q->waiter))
+            loop_post(q->r->loop, &q->waiter.msg);
+    pthread_mutex_unlock(&h->requests_lock);
 }
 
 void holder_request_fail(const struct holder_request *q, int rc)

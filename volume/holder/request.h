@@ -17,6 +17,7 @@ struct holder_request {
     struct stored_shard *shard; /* these two are released with the request */
     uint8_t *chunk;             /* a request never has more than one, so requests cannot wait for each other */
     size_t filled;              /* bytes in the chunk */
+    bool keeps_chunk;           /* while it is queued for a disk, because the pool was empty when its turn came */
     struct http_source source;
 
     /* The request is held while it waits for a chunk or a thread.  Afterwards `resume` is called, unless the client is gone. */
@@ -24,7 +25,9 @@ struct holder_request {
     int (*run)(struct holder_request *q);
     int rc; /* of `run` */
     struct chunk_waiter waiter;
+    LIST_ENTRY(holder_request) link; /* in holder->waiting */
     struct work dispatch, work;
+    struct loop_msg ended;
 };
 
 /* ---- request.c ---- */
@@ -32,6 +35,10 @@ struct holder_request {
 struct holder_request *holder_request_keep(const struct holder_request *parsed);
 /* Makes sure that q->chunk is set.  DFS_EAGAIN: `resume` is called when it is worth trying again.  DFS_ENOMEM. */
 int holder_request_get_chunk(struct holder_request *q);
+/* The same without a wait, so it is also allowed in `run`.  `resume` is not called for it. */
+int holder_request_try_chunk(struct holder_request *q);
+/* Gives q->chunk back, if it is set. */
+void holder_request_put_chunk(struct holder_request *q);
 /* Calls `run` on a thread of `pool`, or on one of the holder's if that is NULL.  Returns DFS_EAGAIN, or DFS_EUNAVAILABLE if the
  * server stops. */
 int holder_request_work(struct holder_request *q, struct work_pool *pool, int (*run)(struct holder_request *q));

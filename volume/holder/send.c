@@ -29,12 +29,17 @@ static size_t piece_bytes(const struct holder_request *q)
     return q->verify ? (n + SHARD_BLOCK_BYTES - 1) / SHARD_BLOCK_BYTES * SHARD_BLOCK_BYTES : n;
 }
 
+/* If there is no chunk, q->filled stays 0, and the loop starts over. */
 static int read_piece(struct holder_request *q)
 {
+    q->keeps_chunk = holder_request_try_chunk(q) != 0;
+    if (q->keeps_chunk)
+        return 0;
     q->filled = piece_bytes(q);
     return stored_shard_read(q->shard, q->offset - lead_bytes(q), q->chunk, q->filled, q->verify);
 }
 
+/* A request gives its chunk back while it is queued, or a slow or hanging disk would take the memory of all others. */
 static int fill_chunk(struct holder_request *q)
 {
     int rc = holder_request_get_chunk(q);
@@ -44,7 +49,11 @@ static int fill_chunk(struct holder_request *q)
     rc = stored_shard_read_cached(q->shard, q->offset - lead_bytes(q), q->chunk, piece_bytes(q), q->verify);
     if (rc == 0)
         q->filled = piece_bytes(q);
-    return rc == DFS_EAGAIN ? holder_request_work(q, stored_shard_readers(q->shard), read_piece) : rc;
+    if (rc != DFS_EAGAIN)
+        return rc;
+    if (!q->keeps_chunk)
+        holder_request_put_chunk(q);
+    return holder_request_work(q, stored_shard_readers(q->shard), read_piece);
 }
 
 static int next_piece(struct http_source *source, struct http_piece *out)

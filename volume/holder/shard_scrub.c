@@ -128,10 +128,15 @@ static void repair_blocks(const struct block_sources *from, struct stored_shard 
                  shard_name_format(from->place.set_id, from->place.index, name));
 }
 
-/* A repair of blocks may find that the manifest is at fault. */
-static void repair(struct holder *h, struct shard_place place)
+static bool is_damaged(struct holder *h, struct shard_place place)
 {
     struct shard_file_info now;
+
+    return store_shard_info(h->deps.store, place, &now) && now.state == SHARD_FILE_DAMAGED;
+}
+
+static void repair(struct holder *h, struct shard_place place)
+{
     struct block_sources from;
     struct stored_shard *shard;
 
@@ -139,11 +144,13 @@ static void repair(struct holder *h, struct shard_place place)
         return;
     void *buf = malloc(SHARD_BLOCK_BYTES);
     if (buf != NULL && store_shard_get(h->deps.store, place, &shard) == 0) {
-        repair_blocks(&from, shard, buf);
+        (void)stored_shard_confirm(shard); /* a block also looks bad if its CRC in the manifest is corrupt */
+        if (!is_damaged(h, place))
+            repair_blocks(&from, shard, buf);
         stored_shard_unref(shard);
     }
     free(buf);
-    if (store_shard_info(h->deps.store, place, &now) && now.state == SHARD_FILE_DAMAGED)
+    if (is_damaged(h, place))
         (void)holder_fill(&from, NULL);
 }
 
@@ -292,6 +299,7 @@ void holder_scrub_follow(struct holder *h, const struct shard_file_info *shard, 
 
     p->volumes++;
     p->bytes += now.file_bytes;
+    p->repaired += now.repairs;
     if (left) {
         p->volumes_left++;
         p->bytes_left += now.file_bytes;

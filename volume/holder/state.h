@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "net/http/cluster_key.h"
 #include "net/metrics.h"
@@ -31,6 +32,10 @@ struct holder {
     struct holder_deps deps;
     /* A loop must not start a thread, so its work reaches `workers` through the one thread of `dispatcher`. */
     struct work_pool *dispatcher, *workers;
+    pthread_mutex_t requests_lock;
+    pthread_cond_t work_ended;
+    uint32_t working;                    /* requests that were given to a thread, of any pool */
+    LIST_HEAD(, holder_request) waiting; /* requests that wait for a chunk */
     struct dir_scrub scrubs[STORE_LOCATIONS_MAX];
 
     atomic_bool keeps_key;
@@ -39,6 +44,10 @@ struct holder {
 
     struct metric_counter sent_bytes, received_bytes, scrubbed_bytes, repaired_blocks, rebuilt_shards;
 };
+
+/* ---- request.c ---- */
+/* Returns when every held request has been posted to its loop.  After the loops have ended. */
+void holder_end_requests(struct holder *h);
 
 /* ---- issued_key.c ---- */
 void holder_load_key(struct holder *h);

@@ -324,6 +324,7 @@ static struct shard_file_info describe_locked(const struct stored_shard *f)
         .parity_shards = f->manifest.geometry.code.parity,
         .shard_bytes = f->manifest.geometry.shard_bytes,
         .bad_blocks = f->bad_count,
+        .repairs = f->repairs,
         .verified_ms = f->verified_ms,
         .scrub_due = f->verified_ms < f->wanted_ms,
         .available = is_available(f->dir),

@@ -37,7 +37,7 @@ struct stored_shard {
     uint64_t verified_ms; /* a scrub is due while this is below wanted_ms */
     uint64_t wanted_ms;
     uint64_t *bad; /* a bit for each block; NULL until one is bad */
-    uint32_t bad_count;
+    uint32_t bad_count, repairs;
     bool listed;         /* it is in the table; otherwise in `retired` */
     atomic_bool lingers; /* it is retired, and is still served */
     bool in_trash;       /* under names_lock */

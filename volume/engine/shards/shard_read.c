@@ -72,6 +72,17 @@ static int read_block_by_block(struct stored_shard *f, uint64_t offset, uint8_t 
     return result;
 }
 
+/* Small files are read this way, and their readers reconstruct after an error, so nobody else would find the block soon. */
+static int read_unverified(struct stored_shard *f, uint64_t offset, void *buf, size_t n)
+{
+    uint64_t end = min_u64(offset + n, f->manifest.geometry.shard_bytes);
+    int rc = read_waiting(f, buf, n, offset);
+
+    for (uint64_t block = offset / SHARD_BLOCK_BYTES; rc == DFS_EIO && block * SHARD_BLOCK_BYTES < end; block++)
+        stored_shard_mark_block(f, block, true);
+    return rc;
+}
+
 int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify)
 {
     int rc = shard_dir_check(f->dir);
@@ -79,7 +90,7 @@ int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t
     if (rc != 0)
         return rc;
     if (!verify)
-        return read_waiting(f, buf, n, offset);
+        return read_unverified(f, offset, buf, n);
     rc = read_verified(f, offset, buf, n, read_waiting);
     return rc == DFS_ECORRUPT || rc == DFS_EIO ? read_block_by_block(f, offset, buf, n) : rc;
 }

@@ -263,10 +263,8 @@ int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data
     int rc = stored_shard_read(f, shard_block_crc_pos(&f->manifest.geometry, f->index, block), stored, sizeof stored, false);
     if (rc == DFS_EUNAVAILABLE)
         return rc;
-    if (rc != 0 || be32_get(stored) != crc) {
-        (void)recheck_manifest(f); /* the fault may be in the CRC */
+    if (rc != 0 || be32_get(stored) != crc)
         return DFS_ECORRUPT;
-    }
     rc = write_block(f, block, data);
     if (rc != 0)
         return rc;
@@ -274,5 +272,10 @@ int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data
     if (rc == 0)
         rc = check_block(&c, block, crc, &bad);
     check_end(&c);
-    return rc == 0 && bad ? DFS_EIO : rc;
+    if (rc != 0 || bad)
+        return rc != 0 ? rc : DFS_EIO;
+    pthread_mutex_lock(&f->dir->lock);
+    f->repairs++;
+    pthread_mutex_unlock(&f->dir->lock);
+    return 0;
 }

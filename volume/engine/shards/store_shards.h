@@ -39,6 +39,7 @@ struct shard_file_info {
     uint32_t data_shards, parity_shards;
     uint64_t shard_bytes;
     uint32_t bad_blocks;  /* known to be corrupt or unreadable */
+    uint32_t repairs;     /* of blocks, since the file was opened */
     uint64_t verified_ms; /* Unix time at which the last complete check began; 0 = unknown */
     bool scrub_due;       /* a scrub was requested, or another process has changed the file */
     bool available;       /* its disk neither hangs nor has failed or vanished */
@@ -72,7 +73,8 @@ void stored_shard_unref(struct stored_shard *f);
 const struct shard_manifest *stored_shard_manifest(const struct stored_shard *f);
 
 /* Reads a range of the file.  With `verify`, the range must consist of whole blocks of the shard; they are checked against the
- * manifest, and a bad one is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).  Blocks. */
+ * manifest.  A corrupt or unreadable block is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).
+ * Blocks. */
 int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
 /* The same from the page cache, for a loop.  DFS_EAGAIN: call stored_shard_read() on stored_shard_readers(). */
 int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
@@ -123,7 +125,8 @@ void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_
 int stored_shard_scrub(struct stored_shard *f, struct shard_pace pace);
 /* Finds the first bad block from *block on.  Any thread; does not block. */
 bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
-/* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` is not what the manifest describes.  Blocks. */
+/* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
+ * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
 int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
 
 #endif
