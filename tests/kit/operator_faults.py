@@ -61,13 +61,11 @@ class PolicyCaller(Caller):
         return super().note_write(r, reason, done, listed)
 
 
-class Operator:
-    """administer() and change_disks() are steps for Workers.  A command may fail or be rejected: the operator knows nothing of the faults."""
+class Commands:
+    """Runs and counts an operator's commands.  One may fail or be rejected: the operator knows nothing of the faults."""
 
-    def __init__(self, caller, machines):
-        self.caller, self.s, self.m = caller, caller.s, machines
-        self.counts, self.seen, self.said = collections.Counter(), {}, {}
-        self.disk_work, self.retired = None, []  # the change of a disk that is in progress; every disk that was chosen for one
+    def __init__(self, s):
+        self.s, self.counts, self.said = s, collections.Counter(), {}
 
     def command(self, words, *more):
         status, text = run([self.s.dfs, *words.split(), '-master=' + self.s.masters, *map(str, more)])
@@ -78,6 +76,15 @@ class Operator:
             raise RuntimeError(f'dfs {words} {more} ended with {status}: {text}')
         self.counts[f'(accepted: {words})'] += status == 0
         return status == 0
+
+
+class Operator(Commands):
+    """administer() and change_disks() are steps for Workers."""
+
+    def __init__(self, caller, machines):
+        super().__init__(caller.s)
+        self.caller, self.m, self.seen = caller, machines, {}
+        self.disk_work, self.retired = None, []  # the change of a disk that is in progress; every disk that was chosen for one
 
     def list(self, path, field):
         """The entries of a list, or none if no master responds."""

@@ -146,7 +146,7 @@ class ReplicaNemesis(Nemesis):
         for x in self.s.sets().values():
             if x['Replication'] == '002' and running & set(x['Full']) and x['Id'] in node.dats():
                 self.counts['(replicas destroyed with another server down)'] += 1
-                for path in list(pathlib.Path(node.data).glob(f"{x['Id']}.*")):
+                for path in list(pathlib.Path(node.data).glob(node.dats()[x['Id']].stem + '.*')):
                     path.unlink()
         sh('sync', '--file-system', node.data)
 

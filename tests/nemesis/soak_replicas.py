@@ -14,6 +14,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, seed_of
+from kit.erasure import faults as erasure
 from kit.network import make_network
 from kit.operator_faults import OperatorNemesis, run_operator_nemesis
 from kit.release import BEFORE_SETS, released_program
@@ -24,14 +25,19 @@ from steps import ASAN_ENV, TSAN_ENV
 # The clusters of the rounds, in turn.  Their number has no common factor with that of the layouts.
 CLUSTERS = ('majority', 'upgraded-184e384', 'majority', 'mixed-184e384', 'all', 'majority', f'upgraded-{BEFORE_SETS}',
             'operator', 'operator')
+CODED_CLUSTERS = [f'coded-{code}' for code in erasure.LAYOUTS]
 
 
 def one_round(directory):
     weed = weed_binary() if o.weed else None
-    cluster = o.cluster or ('majority' if weed else CLUSTERS[SEED % len(CLUSTERS)])
-    kind, _, commit = cluster.partition('-')
+    clusters = o.cluster or (['majority'] if weed else CLUSTERS)
+    cluster = clusters[SEED % len(clusters)]
+    kind, _, variant = cluster.partition('-')
     print(f'# the cluster: {cluster}')
-    faults = (OperatorNemesis if kind == 'operator' else ReplicaNemesis).faults()
+    if kind == 'coded':
+        faults = erasure.ErasureNemesis.faults_for(erasure.LAYOUTS[variant])
+    else:
+        faults = (OperatorNemesis if kind == 'operator' else ReplicaNemesis).faults()
     faults = [f for f in faults if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a replica in a set with SeaweedFS responds before it is compared, and SeaweedFS is not kept away for long
         faults = [f for f in faults if f.__name__ not in ('restore_backup', 'stop_all_and_one_stays_away', 'lose_second_server')]
@@ -41,10 +47,12 @@ def one_round(directory):
         common = checks, o.dfs, network, SEED, min(o.seconds, o.round), faults
         if kind == 'operator':
             counts = run_operator_nemesis(*common, o.stretch, directory)
+        elif kind == 'coded':
+            counts = erasure.run_erasure_nemesis(*common, erasure.LAYOUTS[variant], o.stretch, directory)
         else:
             counts = run_replica_nemesis(*common, SEED % len(LAYOUTS), o.stretch, directory, weed=weed,
                                          min_replicas='all' if kind == 'all' else 'majority',
-                                         release=commit and released_program(commit), mixed=kind == 'mixed')
+                                         release=variant and released_program(variant), mixed=kind == 'mixed')
     (directory / 'counts').write_text(json.dumps({**counts, f'(rounds: {cluster})': 1}))
 
 
@@ -74,7 +82,7 @@ a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'), type=os.path.abspath)
 a.add_argument('--seconds', default=3600, type=int)
 a.add_argument('--round', default=280, type=int, help='seconds of faults in each')
 a.add_argument('--faults', default='', help='only those with one of these words in their names, as in kill,power')
-a.add_argument('--cluster', choices=sorted(set(CLUSTERS)), help='the same kind of cluster in every round')
+a.add_argument('--cluster', nargs='+', choices=sorted({*CLUSTERS, *CODED_CLUSTERS}), help='only these kinds of cluster, in turn')
 a.add_argument('--weed', action='store_true', help='SeaweedFS is one of the volume servers')
 a.add_argument('--stretch', action='store_true', help='time limits grow with the load of the machine')
 a.add_argument('--keep', default=os.path.join(ROOT, 'build', 'soak'), type=pathlib.Path, help='where a round leaves what it has found')
