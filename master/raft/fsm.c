@@ -389,7 +389,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = a->journals.all[i]}, out);
     for (uint32_t i = 0; i < a->policies.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = policy_as_change(&a->policies.all[i])}, out);
-    for (const struct fsm_superseded *s = id_table_next(&a->superseded, 0); s != NULL; s = id_table_next(&a->superseded, s->volume_id))
+    for (const struct fsm_superseded *s = id_table_next(&a->superseded, 0); s != NULL;
+         s = id_table_next(&a->superseded, s->volume_id))
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
 }
 

@@ -179,7 +179,7 @@ bool drain_say(struct repair *r, const char *url, const struct reporter *s)
     left = drain_left(r, d);
     const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
     if (stats_server_is_drained(&left) && n != NULL && n->up && n->legacy_shards != NULL) {
-        reportf(s, "%s still has shards of volumes that SeaweedFS has erasure-coded, which are not moved: run `dfs ec adopt`.", url);
+        reportf(s, "%s still has shards that SeaweedFS has made, which are not moved: run `dfs ec adopt`.", url);
         return false;
     }
     repair_stats_say_drain(&left, s);

@@ -33,7 +33,8 @@ static const char *trash_dir_of(const struct disk_location *loc, char out[TRASH_
 const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
                               char out[TRASH_PATH_MAX])
 {
-    (void)snprintf(out, TRASH_PATH_MAX, "%s/" TRASH_DIR_NAME "/%0*" PRIu64 "-%.255s%s", loc->dir, TRASH_TIME_DIGITS, time_ns, base, suffix);
+    (void)snprintf(out, TRASH_PATH_MAX, "%s/" TRASH_DIR_NAME "/%0*" PRIu64 "-%.255s%s", loc->dir, TRASH_TIME_DIGITS, time_ns, base,
+                   suffix);
     return out;
 }
 
@@ -160,7 +161,8 @@ static bool remove_oldest_locked(struct disk_location *first)
     atomic_fetch_add(&o.loc->trash_losses, 1);
     log_warning("'%s' is removed from the trash before -undoDays has passed: its disk is low on space", o.path);
     if (!trash_guard_allow_removal(&first->trash_guard, after))
-        log_warning("removing files from '%s/" TRASH_DIR_NAME "' frees no space (a snapshot?): the rest are kept for now", o.loc->dir);
+        log_warning("removing files from '%s/" TRASH_DIR_NAME "' frees no space (a snapshot?): the rest are kept for now",
+                    o.loc->dir);
     return true;
 }
 
