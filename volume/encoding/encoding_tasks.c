@@ -74,19 +74,31 @@ static int start_calls(void *arg, struct shard_call *calls, uint32_t count)
     return shard_batch_start(w->deps->shard_client, &w->layout, calls, count, &w->batch);
 }
 
+static int check_wanted(void *arg)
+{
+    return check_cancelled(arg);
+}
+
+/* The commit of a large shard may take an hour to time out, and the next task must not wait for that. */
+static int wait_for_batch(struct work_state *w)
+{
+    return shard_batch_wait_while(w->batch, check_wanted, w);
+}
+
 /* Every kind of call may be repeated. */
 static int wait_for_calls(void *arg)
 {
     struct work_state *w = arg;
     unsigned retries = 0;
 
-    if (shard_batch_wait(w->batch) == 0)
+    if (wait_for_batch(w) == 0)
         return 0;
     for (uint32_t i = 0; i < w->call_count; i++) {
         struct shard_call *call = &w->calls[i];
 
         while (should_retry(w, call->rc, &retries))
-            call->rc = shard_client_run(w->deps->shard_client, &w->layout, call, 1);
+            if (shard_batch_start(w->deps->shard_client, &w->layout, call, 1, &w->batch) == 0)
+                (void)wait_for_batch(w);
         if (call->rc != 0)
             return call->rc;
     }

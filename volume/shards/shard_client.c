@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/thread.h"
 #include "volume/shards/holder_request.h"
 
 /* Workers read much at a time, and from disks that they keep busy, so they wait longer than a download does. */
@@ -20,6 +21,7 @@
 /* A commit reads the whole file back. This allows for a busy disk. */
 #define COMMIT_BASE_MS       60000u
 #define COMMIT_BYTES_PER_MS  1000u
+#define CHECK_EVERY_MS       200u
 
 struct shard_client {
     struct cluster_key *cluster_key;
@@ -34,34 +36,41 @@ struct shard_client {
 struct running_call {
     struct shard_batch *batch;
     struct shard_call *call;
+    bool ended;
     struct shard_read read;
+    struct http_call *http; /* of the other kinds */
     uint64_t received_bytes;
     int status;
 };
 
 struct shard_batch {
-    struct loop_msg msg;
+    struct loop_msg start, cancel;
     struct shard_client *client;
     struct shard_layout layout;
     pthread_cond_t ended;
     uint32_t count;
-    uint32_t unfinished; /* under the client's lock */
+    uint32_t unfinished; /* calls, and a posted `cancel`; under the client's lock */
     struct running_call running[];
 };
 
 /* ---- on the loop ---- */
 
-/* The batch may be freed as soon as its last call has ended. */
-static void end_call(struct running_call *x, int rc)
+/* The batch may be freed as soon as nothing is unfinished. */
+static void count_finished(struct shard_batch *b)
 {
-    struct shard_batch *b = x->batch;
     struct shard_client *c = b->client;
 
-    x->call->rc = rc;
     pthread_mutex_lock(&c->lock);
     if (--b->unfinished == 0)
         pthread_cond_signal(&b->ended);
     pthread_mutex_unlock(&c->lock);
+}
+
+static void end_call(struct running_call *x, int rc)
+{
+    x->call->rc = rc;
+    x->ended = true;
+    count_finished(x->batch);
 }
 
 static void on_read(struct shard_read *r, int rc)
@@ -146,13 +155,13 @@ static int start_request(struct running_call *x)
         q.target = holder_target(target, layout->id, call->shard, call->kind == SHARD_CALL_MANIFEST ? "/manifest" : "/confirm");
         q.deadline_ms = call->kind == SHARD_CALL_CONFIRM ? STALL_MS : 0;
     }
-    int rc = http_call_start(shard_reader_http(c->reader), &q, NULL);
+    int rc = http_call_start(shard_reader_http(c->reader), &q, &x->http);
     return rc != 0 ? call_error(rc) : 0;
 }
 
 static void start_calls(struct loop_msg *msg)
 {
-    struct shard_batch *b = CONTAINER_OF(msg, struct shard_batch, msg);
+    struct shard_batch *b = CONTAINER_OF(msg, struct shard_batch, start);
     uint32_t count = b->count;
 
     for (uint32_t i = 0; i < count; i++) {
@@ -161,6 +170,21 @@ static void start_calls(struct loop_msg *msg)
         if (rc != 0)
             end_call(x, rc);
     }
+}
+
+static void cancel_calls(struct loop_msg *msg)
+{
+    struct shard_batch *b = CONTAINER_OF(msg, struct shard_batch, cancel);
+
+    for (struct running_call *x = b->running; x < b->running + b->count; x++) {
+        if (x->ended)
+            continue;
+        if (x->call->kind == SHARD_CALL_READ)
+            on_read(&x->read, DFS_ECANCELLED);
+        else
+            http_call_cancel(x->http);
+    }
+    count_finished(b);
 }
 
 /* ---- on a worker ---- */
@@ -198,7 +222,7 @@ static int post_batch(struct shard_batch *b)
     pthread_mutex_lock(&c->lock);
     int rc = c->stopped ? DFS_ECANCELLED : c->loop == NULL ? start_loop_locked(c) : 0;
     if (rc == 0 && b->count > 0)
-        loop_post(c->loop, &b->msg);
+        loop_post(c->loop, &b->start);
     pthread_mutex_unlock(&c->lock);
     return rc;
 }
@@ -210,7 +234,7 @@ int shard_batch_start(struct shard_client *c, const struct shard_layout *layout,
     int rc = DFS_ENOMEM;
 
     if (b != NULL) {
-        *b = (struct shard_batch){.msg.run = start_calls, .client = c, .layout = *layout, .count = count, .unfinished = count};
+        *b = (struct shard_batch){.start.run = start_calls, .client = c, .layout = *layout, .count = count, .unfinished = count};
         pthread_cond_init(&b->ended, NULL);
         for (uint32_t i = 0; i < count; i++)
             b->running[i] = (struct running_call){.batch = b, .call = &calls[i]};
@@ -240,6 +264,45 @@ int shard_batch_wait(struct shard_batch *b)
         rc = b->running[i].call->rc;
     batch_free(b);
     return rc;
+}
+
+/* Returns whether the calls have ended. */
+static bool wait_briefly(struct shard_batch *b)
+{
+    struct shard_client *c = b->client;
+    struct timespec deadline = thread_deadline(CHECK_EVERY_MS);
+
+    pthread_mutex_lock(&c->lock);
+    while (b->unfinished > 0 && thread_wait(&b->ended, &c->lock, &deadline) == 0)
+        continue;
+    bool ended = b->unfinished == 0;
+    pthread_mutex_unlock(&c->lock);
+    return ended;
+}
+
+/* A stop ends the calls by itself. */
+static void post_cancel(struct shard_batch *b)
+{
+    struct shard_client *c = b->client;
+
+    pthread_mutex_lock(&c->lock);
+    if (!c->stopped) {
+        b->unfinished++;
+        b->cancel.run = cancel_calls;
+        loop_post(c->loop, &b->cancel);
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+int shard_batch_wait_while(struct shard_batch *b, int (*check)(void *arg), void *arg)
+{
+    while (!wait_briefly(b)) {
+        if (check(arg) != 0) {
+            post_cancel(b);
+            break;
+        }
+    }
+    return shard_batch_wait(b);
 }
 
 int shard_client_run(struct shard_client *c, const struct shard_layout *layout, struct shard_call *calls, uint32_t count)

@@ -51,5 +51,8 @@ int shard_client_run(struct shard_client *c, const struct shard_layout *layout, 
 int shard_batch_start(struct shard_client *c, const struct shard_layout *layout, struct shard_call *calls, uint32_t count,
                       struct shard_batch **out);
 int shard_batch_wait(struct shard_batch *b);
+/* The same, but it calls check() a few times a second, and ends the calls with DFS_ECANCELLED once that returns an error. A holder
+ * may still carry out a cancelled call. */
+int shard_batch_wait_while(struct shard_batch *b, int (*check)(void *arg), void *arg);
 
 #endif

@@ -383,6 +383,35 @@ static void a_stop_ends_reads(void **state)
     close_reader();
 }
 
+static int is_unwanted(void *arg)
+{
+    (void)arg;
+    return DFS_ECANCELLED;
+}
+
+static void a_batch_can_be_cancelled(void **state)
+{
+    uint8_t byte;
+    struct shard_call calls[] = {
+        {.kind = SHARD_CALL_READ, .bytes = 1, .buf = &byte, .flags = SHARD_STORED},
+        {.kind = SHARD_CALL_COMMIT, .bytes = 1, .dir = "d&offset=0"}, /* the holders of this test need an offset */
+        {.kind = SHARD_CALL_CONFIRM, .shard = 1},
+    };
+    struct shard_client *client;
+    struct shard_batch *batch;
+
+    (void)state;
+    encode(2, 1);
+    behaviors[0] = SILENT;
+    layout.holders[1] = NULL;
+    assert_int_equal(shard_client_new(&key, &stats, &client), 0);
+    assert_int_equal(shard_batch_start(client, &layout, calls, ARRAY_LEN(calls), &batch), 0);
+    assert_int_equal(shard_batch_wait_while(batch, is_unwanted, NULL), DFS_ECANCELLED);
+    assert_int_equal(calls[1].rc, DFS_ECANCELLED);
+    assert_int_equal(calls[2].rc, DFS_EUNAVAILABLE);
+    shard_client_free(client);
+}
+
 static void the_blocking_client_reads_and_stops(void **state)
 {
     static uint8_t buf[4 * SHARD_BYTES];
@@ -416,6 +445,7 @@ int main(void)
         cmocka_unit_test(too_many_silent_holders_fail_a_read),
         cmocka_unit_test(a_stop_ends_reads),
         cmocka_unit_test(the_blocking_client_reads_and_stops),
+        cmocka_unit_test(a_batch_can_be_cancelled),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);
