@@ -85,8 +85,8 @@ def both_layouts_are_adopted(c):
         c.ok('the command waits for the end', status == 0, text)
         c.equal('no shard is left', [x for v in holders for where in ('.', 'dfs.adopted') for x in shard_files(v, where)], [])
         c.ok('they are in the trash', all(shard_files(v, 'dfs.attic') for v in holders))
-        for volume_id in files:
-            check_adopted(c, s, volume_id, files[volume_id], 3)
+        for volume_id, wanted in files.items():
+            check_adopted(c, s, volume_id, wanted, 3)
         c.equal('SIGTERM', s.end(), {})
 
 
@@ -180,8 +180,8 @@ def crashes_do_not_stop_it(c):
                 fid = source.fids(volume_id)[0]
                 c.equal(f'after {step}, a deleted file is not served', {v.read(fid) for v in holders} - {0, 404, 500, 503}, set())
         finish(s)
-        for volume_id in files:
-            check_adopted(c, s, volume_id, files[volume_id])
+        for volume_id, wanted in files.items():
+            check_adopted(c, s, volume_id, wanted)
         c.equal('nothing is left over', [p.name for v in holders for p in pathlib.Path(v.data).rglob('*') if 'dfs.attic' not in str(p) and
                                          ('.ec' in p.name or 'arriving' in p.name)], [])
         c.ok('the replicas are writable', not any(json.loads(p.read_text())['readOnly'] for v in holders
