@@ -48,19 +48,19 @@ static const struct holding *holding_on(struct holdings volume, const struct tra
     return NULL;
 }
 
-/* files: NULL for all.  While a volume was encoded again, any server may have received shards or a replica of it. */
+/* files: NULL for all.  Any server may have received shards or a replica since it was queried, or have an unfinished shard. */
 static bool purge_everywhere(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
-    struct shard_renewal shards;
-    bool done = true;
+    struct shard_set_ids fresh = {.count = 0};
+    bool may_have_shards = purge_may_find_shards(a), done = true;
 
-    if (!purge_renew_shards(a, volume.first->volume_id, &shards))
+    if (may_have_shards && !purge_renew_shards(a, volume.first->volume_id, &fresh))
         return false;
     for (const struct trash_server *s = a->servers; s != NULL; s = s->next) {
         const struct holding *h = holding_on(volume, s), none = {.server = s, .volume_id = volume.first->volume_id};
 
-        if (h != NULL || (shards.had_shards && s->has_trash))
-            done &= purge_on(a, h != NULL ? h : &none, files, shards.fresh);
+        if (h != NULL || (may_have_shards && s->has_trash))
+            done &= purge_on(a, h != NULL ? h : &none, files, fresh);
     }
     return done;
 }

@@ -7,6 +7,8 @@
 #include "needle/erasure/manifest.h"
 #include "net/sys/clock.h"
 
+/* The feature version of the Raft log from which there may be shard sets. */
+#define VERSION_OF_SHARDS 6
 #define POLL_MS      250u
 #define REMIND_MS    15000u
 /* The wait ends if the leader reports the same for this long. */
@@ -14,7 +16,7 @@
 
 /* What the leader says about one volume. */
 struct coding {
-    json_t *response; /* NULL if there was none, or if the master knows no erasure coding */
+    json_t *response; /* NULL if there is no such volume */
     struct shard_set_ids sets;
     uint64_t current; /* 0 = none */
     bool is_at_rest;  /* it is coded, and nothing is being encoded or converted */
@@ -27,14 +29,15 @@ static bool has_text(const json_t *object, const char *key, const char *text)
     return value != NULL && strcmp(value, text) == 0;
 }
 
-static struct coding ask_leader(struct trash_client *a, uint32_t volume_id)
+/* Returns false if the leader did not say; admin->error has the reason. */
+static bool ask_leader(struct admin *admin, uint32_t volume_id, struct coding *out)
 {
-    char target[64];
+    struct admin_target target = admin_target("/ec/status");
     size_t i;
     json_t *set;
 
-    (void)snprintf(target, sizeof target, "/ec/status?volume=%u", volume_id);
-    struct coding c = {.response = sync_get_json(a->client, &a->master.addr, target, NULL)};
+    admin_target_number(&target, "volume", volume_id);
+    struct coding c = {.response = admin_get(admin, &target)};
     const json_t *volume = json_object_get(c.response, "Volume");
     c.is_at_rest = has_text(volume, "Stage", "coded");
     json_array_foreach(json_object_get(volume, "ShardSets"), i, set)
@@ -49,7 +52,8 @@ static struct coding ask_leader(struct trash_client *a, uint32_t volume_id)
         if (has_text(set, "State", "current"))
             c.current = id;
     }
-    return c;
+    *out = c;
+    return c.response != NULL || (admin->http_status == 404 && !admin->is_too_old);
 }
 
 static bool contains(const struct shard_set_ids *ids, uint64_t id)
@@ -65,26 +69,18 @@ static bool has_none_of(const struct coding *c, const struct shard_set_ids *ids)
     for (size_t i = 0; i < ids->count; i++)
         if (contains(&c->sets, ids->v[i]))
             return false;
-    return c->response != NULL;
+    return true;
 }
 
-static bool request_encoding(struct trash_client *a, uint32_t volume_id)
+static bool request_encoding(struct admin *admin, uint32_t volume_id)
 {
     struct admin_target target = admin_target("/ec/encode");
-    struct admin admin;
 
-    if (admin_open(&admin, a->tool, a->o) != 0) {
-        a->status = 1;
-        return false;
-    }
-    admin.is_quiet = true;
     admin_target_number(&target, "volume", volume_id);
-    json_t *response = admin_post(&admin, &target);
+    json_t *response = admin_post(admin, &target);
     bool accepted = response != NULL;
-    if (!accepted)
-        TRASH_FAIL(a, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin.error);
+
     json_decref(response);
-    admin_close(&admin);
     return accepted;
 }
 
@@ -103,18 +99,21 @@ static void print_story(const struct coding *c)
 }
 
 /* The request is repeated, because a new leader does not know of it, and an encoding that was under way does not satisfy it. */
-static bool await_retirement(struct trash_client *a, uint32_t volume_id, struct coding *c)
+static bool await_retirement(struct trash_client *a, struct admin *admin, uint32_t volume_id, struct coding *c)
 {
     const struct shard_set_ids former = c->sets;
     uint64_t changed_ms = clock_mono_ms(), printed_ms = changed_ms, next_request_ms = 0;
 
     while (!has_none_of(c, &former)) {
         uint64_t now_ms = clock_mono_ms();
+        struct coding next;
 
         if (c->is_at_rest && contains(&former, c->current) && now_ms >= next_request_ms) {
             next_request_ms = now_ms + REMIND_MS;
-            if (!request_encoding(a, volume_id))
+            if (!request_encoding(admin, volume_id)) {
+                TRASH_FAIL(a, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin->error);
                 return false;
+            }
         }
         if (now_ms - printed_ms >= REMIND_MS) {
             printed_ms = now_ms;
@@ -125,8 +124,9 @@ static bool await_retirement(struct trash_client *a, uint32_t volume_id, struct 
             return false;
         }
         clock_sleep_ms(POLL_MS);
-        struct coding next = ask_leader(a, volume_id);
-        if (next.response != NULL && !json_equal(next.response, c->response))
+        if (!ask_leader(admin, volume_id, &next))
+            continue;
+        if (!json_equal(next.response, c->response))
             changed_ms = now_ms;
         json_decref(c->response);
         *c = next;
@@ -134,23 +134,43 @@ static bool await_retirement(struct trash_client *a, uint32_t volume_id, struct 
     return true;
 }
 
-bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_renewal *out)
+static bool renew(struct trash_client *a, struct admin *admin, uint32_t volume_id, struct shard_set_ids *fresh)
 {
-    struct coding c = ask_leader(a, volume_id);
-    bool done = true;
+    struct coding c;
+    bool done = ask_leader(admin, volume_id, &c);
 
-    *out = (struct shard_renewal){.had_shards = c.sets.count > 0};
-    if (out->had_shards && a->o->dry_run) {
+    if (!done) {
+        TRASH_FAIL(a, "volume %u is not purged, because the leader does not say whether it has shards: %s", volume_id, admin->error);
+    } else if (c.sets.count > 0 && a->o->dry_run) {
         printf("Volume %u has shards, and would be encoded again.\n", volume_id);
-    } else if (out->had_shards && a->misses_servers) { /* the next run would have to encode it once more */
+    } else if (c.sets.count > 0 && a->misses_servers) { /* the next run would have to encode it once more */
         TRASH_FAIL(a, "volume %u has shards, and is left unchanged until all servers and directories are back", volume_id);
         done = false;
-    } else if (out->had_shards) {
+    } else if (c.sets.count > 0) {
         printf("Volume %u has shards, and is being encoded again.\n", volume_id);
         (void)fflush(stdout);
-        done = await_retirement(a, volume_id, &c);
-        out->fresh = c.sets;
+        done = await_retirement(a, admin, volume_id, &c);
+        *fresh = c.sets;
     }
     json_decref(c.response);
+    return done;
+}
+
+bool purge_may_find_shards(const struct trash_client *a)
+{
+    return json_integer_value(json_object_get(json_object_get(a->master.status, "Group"), "Level")) >= VERSION_OF_SHARDS;
+}
+
+bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_set_ids *fresh)
+{
+    struct admin admin;
+
+    if (admin_open(&admin, a->tool, a->o) != 0) {
+        a->status = 1;
+        return false;
+    }
+    admin.is_quiet = true;
+    bool done = renew(a, &admin, volume_id, fresh);
+    admin_close(&admin);
     return done;
 }

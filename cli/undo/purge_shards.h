@@ -12,13 +12,11 @@ struct shard_set_ids {
     size_t count;
 };
 
-struct shard_renewal {
-    bool had_shards;
-    struct shard_set_ids fresh; /* begun since the call, so they hold nothing that was deleted before it */
-};
-
+/* Whether the cluster has ever had a code. */
+bool purge_may_find_shards(const struct trash_client *a);
 /* Waits until every shard set that the volume has now is retired, and asks for a new encoding where that takes one. A dry run only
- * says so. Returns false after an error message. */
-bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_renewal *out);
+ * says so. The sets that were begun meanwhile hold nothing that was deleted before the call, and are stored in *fresh. Returns
+ * false after an error message. */
+bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_set_ids *fresh);
 
 #endif

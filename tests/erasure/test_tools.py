@@ -107,14 +107,6 @@ def seaweedfs_calls_see_an_ordinary_volume(c):
             c.ok('all needles', {m[2][0]: m[5][0] for m in stream('ReadAllNeedles', {1: volume_id})} == by_key(files))
 
 
-def files_with(s, data):
-    found = []
-    for path in (p for v in s.servers() for d in v.directories() for p in pathlib.Path(d).rglob('*')):
-        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
-            found += [str(path)] * (data[:64] in path.read_bytes())
-    return found
-
-
 def ls_undo_and_purge(c):
     rng = random.Random(seed)
     with CodedCluster(o.dfs).up() as s:
@@ -134,7 +126,7 @@ def ls_undo_and_purge(c):
         s.must('undo', undone)
         c.equal('undo', s.wrong_files({undone: files[undone], secret: 404}), {})
 
-        c.ok('a shard has the deleted file', files_with(s, files[secret]))
+        c.ok('a shard has the deleted file', s.files_with(files[secret]))
         former = s.shard_sets()
         replica = s.full(volume_id)[0]
         with Peer(f'{replica.host}:{replica.grpc}') as peer:
@@ -145,7 +137,7 @@ def ls_undo_and_purge(c):
         c.equal('a purge without a holder fails', s.tool('purge', secret)[0], 1)
         holder.start()
         s.must('purge', secret)
-        c.equal('no file has it after a purge', files_with(s, files[secret]), [])
+        c.equal('no file has it after a purge', s.files_with(files[secret]), [])
         s.wait_shards('2+1', other_than=former)
         s.must('undo', kept)
         c.equal('other deleted files are kept', s.wrong_files(files | {secret: 404}), {})
@@ -155,7 +147,7 @@ def ls_undo_and_purge(c):
         s.wait_decoded(volume_id)
         s.wait_no_shards()
         s.must('purge', kept)
-        c.equal('a purge after decoding finds the retired shards', files_with(s, files[kept]), [])
+        c.equal('a purge after decoding finds the retired shards', s.files_with(files[kept]), [])
 
 
 def a_deleted_collection_returns_or_is_purged(c):
@@ -170,9 +162,9 @@ def a_deleted_collection_returns_or_is_purged(c):
         s.must('undo', f'-collection={COLLECTION}')
         c.equal('after an undo', s.wrong_files(files), {})
         drop()
-        c.ok('the shards are retained', files_with(s, max(files.values(), key=len)))
+        c.ok('the shards are retained', s.files_with(max(files.values(), key=len)))
         s.must('purge', f'-collection={COLLECTION}')
-        c.equal('after a purge', [path for data in files.values() if len(data) > 64 for path in files_with(s, data)], [])
+        c.equal('after a purge', [path for data in files.values() if len(data) > 64 for path in s.files_with(data)], [])
 
 
 def a_lost_block_costs_a_backup_only_its_files(c):

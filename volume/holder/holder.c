@@ -12,7 +12,6 @@
 #define WORKERS_MAX        128u
 /* An encoder may hear of a shard set this long before the holder does. */
 #define UNLISTED_MS        clock_interval_ms(60000u)
-#define UNFINISHED_AT_ONCE 64u
 
 struct unfinished {
     struct store *store;
@@ -29,8 +28,8 @@ static void abandon(void *arg)
 static void remove_abandoned(struct holder *h, uint32_t dir_index)
 {
     static const struct disk_job job = {.run = abandon, .arg_bytes = sizeof(struct unfinished)};
-    struct shard_place places[UNFINISHED_AT_ONCE];
-    uint32_t count = store_shards_unfinished(h->deps.store, dir_index, UNLISTED_MS, places, UNFINISHED_AT_ONCE);
+    struct shard_place places[SHARDS_UNFINISHED_MAX];
+    uint32_t count = store_shards_unfinished(h->deps.store, dir_index, UNLISTED_MS, places);
     struct shard_set_info set;
 
     for (uint32_t i = 0; i < count; i++)

@@ -18,6 +18,7 @@
 #include "volume/http/handlers.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets.h"
+#include "volume/sets/shard_sets.h"
 #include "volume/undelete/restore.h"
 
 #define PAGE_ROWS 256u
@@ -301,6 +302,27 @@ static bool is_fresh(const DfsPb__TrashRequest *q, uint64_t shard_set)
     return false;
 }
 
+/* An unfinished file has no manifest yet, so only its shard set tells whose bytes it holds.  That of a dropped set is removed. */
+static bool has_unfinished_shard(struct rpc *c, const DfsPb__TrashRequest *q)
+{
+    struct store *store = deps_of(c)->store;
+    struct shard_place places[SHARDS_UNFINISHED_MAX];
+    struct shard_set_info set;
+    bool found = false;
+
+    for (uint32_t dir = 0; dir < store_location_count(store); dir++) {
+        uint32_t count = store_shards_unfinished(store, dir, 0, places);
+
+        for (const struct shard_place *p = places; p < places + count; p++) {
+            if (!sets_find_shard_set(deps_of(c)->sets, p->set_id, &set) || set.deleted)
+                found |= store_shard_abandon(store, *p) != 0;
+            else
+                found |= set.volume_id == q->volume_id && !is_fresh(q, p->set_id);
+        }
+    }
+    return found;
+}
+
 /* DFS_EEXIST: a shard that may hold purged bytes is in place, or the directories have not been listed yet. */
 static int check_shards_are_fresh(struct store *store, const DfsPb__TrashRequest *q)
 {
@@ -320,7 +342,7 @@ static int await_retirement(struct rpc *c, const DfsPb__TrashRequest *q)
     int rc = DFS_EEXIST;
 
     for (int i = 0; i < RETIREMENT_TRIES && rc == DFS_EEXIST && (i == 0 || rpc_sleep(c, RETIREMENT_PAUSE_MS) == 0); i++)
-        rc = check_shards_are_fresh(deps_of(c)->store, q);
+        rc = has_unfinished_shard(c, q) ? DFS_EEXIST : check_shards_are_fresh(deps_of(c)->store, q);
     return rc == DFS_EEXIST ? rpc_fail(c, DFS_EBUSY, "volume %u still has earlier shards here: purge again", q->volume_id) : rc;
 }
 

@@ -8,6 +8,8 @@
 
 The waits look at the disks as well as at the leader, so they do not depend on what the status claims."""
 import collections
+import contextlib
+import pathlib
 
 from kit.client import ask, current
 from kit.cluster import ReplicaCluster
@@ -117,6 +119,14 @@ class CodedCluster(ReplicaCluster):
     def used_bytes(self):
         """The bytes of all .dat files and shards on the running servers.  The retention areas do not count."""
         return sum(bytes_in([*v.dats().values(), *shard_files(v)]) for v in self.servers())
+
+    def files_with(self, data):
+        """The paths of all files in the running servers' directories that contain the first 64 of these bytes."""
+        found = []
+        for path in (p for v in self.servers() for d in v.directories() for p in pathlib.Path(d).rglob('*')):
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+                found += [str(path)] * (data[:64] in path.read_bytes())
+        return found
 
     # ---- waiting ----
 

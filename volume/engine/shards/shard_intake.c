@@ -10,7 +10,6 @@
 #include "net/sys/log.h"
 #include "volume/engine/shards/shard_dir.h"
 
-#define INTAKES_MAX        64u
 /* A file that gets no write for this long has lost its sender. */
 #define IDLE_MS            (10 * 60000u)
 /* A write waits for the bytes this far before it to reach the disk, which bounds the dirty pages of a file. */
@@ -80,7 +79,7 @@ static int create(struct shard_dir *d, struct shard_place place)
 
     LIST_FOREACH(in, &d->intakes, link)
         count++;
-    if (count >= INTAKES_MAX)
+    if (count >= SHARDS_UNFINISHED_MAX)
         return DFS_EBUSY;
     in = malloc(sizeof *in);
     if (in == NULL)
@@ -182,7 +181,7 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
     return rc;
 }
 
-uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place *out, uint32_t cap)
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place out[SHARDS_UNFINISHED_MAX])
 {
     struct shard_dir *d = shard_dir_at(s, dir_index);
     const struct shard_intake *in;
@@ -192,7 +191,7 @@ uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t i
         return 0;
     pthread_mutex_lock(&d->lock);
     LIST_FOREACH(in, &d->intakes, link)
-        if (count < cap && in->users == 0 && clock_mono_ms() - in->used_ms >= idle_ms)
+        if (count < SHARDS_UNFINISHED_MAX && clock_mono_ms() - in->used_ms >= idle_ms)
             out[count++] = (struct shard_place){in->set_id, in->index, dir_index};
     pthread_mutex_unlock(&d->lock);
     return count;

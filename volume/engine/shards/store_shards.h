@@ -12,7 +12,8 @@
 #include "needle/erasure/manifest.h"
 #include "net/sys/work.h"
 
-#define SHARD_ANY_DIR UINT32_MAX
+#define SHARD_ANY_DIR         UINT32_MAX
+#define SHARDS_UNFINISHED_MAX 64u /* the new files of one directory */
 
 struct store;
 struct stored_shard;
@@ -99,8 +100,8 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
  * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
  * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
 int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
-/* Lists up to `cap` new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
-uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place *out, uint32_t cap);
+/* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place out[SHARDS_UNFINISHED_MAX]);
 /* Removes a new file that has not been committed.  DFS_EBUSY: it is in use. */
 int store_shard_abandon(struct store *s, struct shard_place place);
 

@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""A purge that meets an encode or a change of leader: when it succeeds, no file on any disk has the purged bytes."""
+import os
+import random
+import subprocess
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.erasure.cluster import CodedCluster
+from kit.wait import PATIENCE_S
+
+o = arguments(__doc__)
+checks = Checks()
+seed = seed_of('coded purge')
+
+
+def with_a_secret(s, sizes):
+    """Returns (volume id, files, the id of the first file, its data)."""
+    volume_id, files = s.fill(random.Random(seed), sizes)
+    s.set_code('2+1')
+    return volume_id, files, *next(iter(files.items()))
+
+
+def an_unfinished_shard_is_purged(c):
+    with CodedCluster(o.dfs, server_options=['-backgroundMBps=2']).up() as s:
+        volume_id, files, secret, data = with_a_secret(s, [5000] + [1_000_000] * 6)
+        s.encode(volume_id)
+        s.wait('a shard with the file', lambda: any('dfs.shards' in path for path in s.files_with(data)))
+        s.set_code('none')
+        s.delete(secret)
+        s.must('purge', secret)
+        c.equal('files with the purged bytes', s.files_with(data), [])
+        c.equal('wrong files', s.wrong_files(files | {secret: 404}), {})
+
+
+def a_purge_outlasts_its_leader(c):
+    with CodedCluster(o.dfs, masters=3).up() as s:
+        volume_id, files, secret, data = with_a_secret(s, [5000] + [100_000] * 6)
+        s.encode(volume_id)
+        s.wait_coded(volume_id)
+        s.delete(secret)
+        leader = s.leader()
+        with subprocess.Popen([o.dfs, 'purge', secret, f'-master={leader.full}'], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True) as purge:
+            try:
+                said = purge.stdout.readline()
+                leader.kill()
+                said += purge.communicate(timeout=2 * PATIENCE_S)[0]
+            finally:
+                purge.kill()
+        c.ok('it finds the other masters', 'no master responds' not in said, said)
+        if purge.returncode != 0:  # on a slow machine, the election may outlast the command's patience
+            s.must('purge', secret)
+        c.equal('files with the purged bytes', s.files_with(data), [])
+        c.equal('wrong files', s.wrong_files(files | {secret: 404}), {})
+
+
+run_cases(checks, [an_unfinished_shard_is_purged, a_purge_outlasts_its_leader], 2)
+checks.done()
