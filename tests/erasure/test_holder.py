@@ -82,6 +82,28 @@ def every_kind_of_damage_is_repaired(c):
         c.equal('a clean stop', s.end(), {})
 
 
+def a_shard_of_another_cluster_is_replaced(c):
+    with CodedCluster(o.dfs).up() as s:
+        foreign = coded(s)[3][0]
+    with CodedCluster(o.dfs).up() as s:
+        _, files, shards, originals = coded(s)
+        shards[0].path.write_bytes(foreign)
+        c.equal('wrong files', s.wrong_files(files), {})
+        wait_intact(s, 'the repair', originals)
+
+
+def swapped_shards_are_found_although_too_few_are_left(c):
+    with CodedCluster(o.dfs).up() as s:
+        _, files, shards, originals = coded(s)
+        for shard in shards[:2]:
+            shard.server.kill()
+            shard.path.write_bytes(originals[1 - shard.number])
+        s.start()
+        s.wait('a shard on each server', lambda: is_intact(s, originals) and len({x.server for x in s.shards()}) == 3,
+               explain=s.describe_coding)
+        c.equal('wrong files', s.wrong_files(files), {})
+
+
 def a_lost_shard_is_rebuilt_around_a_lost_block(c):
     with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=1h']).up() as s:
         volume_id, files, shards, originals = coded(s)
@@ -173,6 +195,6 @@ def a_failed_disk_needs_the_other_shards(c):
 
 checks = Checks()
 run_cases(checks, [every_kind_of_damage_is_repaired, a_lost_shard_is_rebuilt_around_a_lost_block, shards_are_served_without_a_master,
-                   a_drain_moves_shards, a_failed_disk_needs_the_other_shards, two_lost_shards_are_rebuilt_around_a_corrupt_block],
-          at_once=3)
+                   a_shard_of_another_cluster_is_replaced, swapped_shards_are_found_although_too_few_are_left, a_drain_moves_shards,
+                   a_failed_disk_needs_the_other_shards, two_lost_shards_are_rebuilt_around_a_corrupt_block], at_once=3)
 checks.done()

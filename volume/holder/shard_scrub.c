@@ -150,8 +150,9 @@ static void repair(struct holder *h, struct shard_place place)
         stored_shard_unref(shard);
     }
     free(buf);
-    if (is_damaged(h, place))
-        (void)holder_fill(&from, NULL);
+    /* Swapped shards may leave too few for a rebuild.  Under their true names, the leader admits them where they are. */
+    if (is_damaged(h, place) && holder_fill(&from, NULL) != 0)
+        (void)store_shard_correct_name(h->deps.store, place);
 }
 
 static uint64_t count_faults(const struct visit *v)

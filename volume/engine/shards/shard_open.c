@@ -15,15 +15,16 @@ static uint64_t changed_ns_of(const struct stat *st)
     return (uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec;
 }
 
-/* A recovered cluster keeps the shards of its predecessors. */
-static bool is_ours(const struct stored_shard *f)
+/* A recovered cluster keeps the shards of its predecessors.  Under the name of another shard set, a file is merely damaged. */
+static bool is_foreign(const struct stored_shard *f)
 {
     struct disk_location *loc = f->dir->loc;
 
     pthread_mutex_lock(&loc->lock);
     struct cluster_mark own = loc->cluster;
     pthread_mutex_unlock(&loc->lock);
-    return own.id[0] == '\0' || strcmp(own.id, f->manifest.cluster_id) == 0 || uuid_succeeds(own.id, f->manifest.cluster_id);
+    return f->manifest.set_id == f->set_id && own.id[0] != '\0' && strcmp(own.id, f->manifest.cluster_id) != 0 &&
+           !uuid_succeeds(own.id, f->manifest.cluster_id);
 }
 
 static int read_footer(struct stored_shard *f, const char *path)
@@ -56,7 +57,7 @@ static int read_footer(struct stored_shard *f, const char *path)
 /* Returns what is wrong with the file, or NULL.  rc is the result of read_footer(). */
 static const char *judge(struct stored_shard *f, int rc)
 {
-    f->state = rc == DFS_EVERSION || (rc == 0 && !is_ours(f)) ? SHARD_FILE_FOREIGN : SHARD_FILE_DAMAGED;
+    f->state = rc == DFS_EVERSION || (rc == 0 && is_foreign(f)) ? SHARD_FILE_FOREIGN : SHARD_FILE_DAMAGED;
     if (f->state == SHARD_FILE_FOREIGN)
         return rc == 0 ? FOREIGN_FAULT : "was written by a later release";
     if (rc == DFS_ESHORT || rc == DFS_ECORRUPT)
@@ -148,7 +149,44 @@ int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index)
         return 0; /* the disk's monitor deals with errors */
     if (!is_unchanged(f, &st))
         return reopen(d, set_id, index, f);
-    if (f->has_manifest && !is_ours(f)) /* the directory has joined a cluster since the file was opened */
+    if (f->has_manifest && is_foreign(f)) /* the directory has joined a cluster since the file was opened */
         stored_shard_set_fault(f, SHARD_FILE_FOREIGN, FOREIGN_FAULT);
     return 0;
+}
+
+static int correct_name(struct shard_dir *d, struct shard_place place)
+{
+    char from[SHARD_PATH_MAX], to[SHARD_PATH_MAX];
+    struct stat st;
+    int rc = shard_dir_review(d, place.set_id, place.index);
+    struct stored_shard *f = shard_dir_find(d, place.set_id, place.index);
+
+    if (rc != 0 || f == NULL || !f->has_manifest || f->manifest.set_id != place.set_id)
+        return rc != 0 ? rc : DFS_ENOTFOUND;
+    uint32_t index = f->manifest.shard;
+
+    if (disk_stat(shard_path(d, place.set_id, index, "", to), &st) != DFS_ENOTFOUND)
+        return DFS_EEXIST;
+    rc = disk_location_verify(d->loc);
+    if (rc == 0)
+        rc = disk_rename(shard_path(d, place.set_id, place.index, "", from), to);
+    if (rc != 0)
+        return rc;
+    log_warning("'%s' is renamed to '%s', which is the shard that it contains", from, to);
+    shard_dir_remove(d, f, false);
+    rc = disk_sync_folder(shard_dir_path(d, to));
+    return rc == 0 ? shard_dir_review(d, place.set_id, index) : rc;
+}
+
+int store_shard_correct_name(struct store *s, struct shard_place place)
+{
+    struct shard_dir *d = shard_dir_at(s, place.dir_index);
+    int rc = d != NULL ? shard_dir_check(d) : DFS_EUNAVAILABLE;
+
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&d->names_lock);
+    rc = correct_name(d, place);
+    pthread_mutex_unlock(&d->names_lock);
+    return rc;
 }

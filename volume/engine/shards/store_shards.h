@@ -129,5 +129,8 @@ bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
 /* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
  * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
 int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
+/* Gives a file that contains another shard of the same set the name of that shard.  DFS_ENOTFOUND: it contains no shard of the set.
+ * DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
+int store_shard_correct_name(struct store *s, struct shard_place place);
 
 #endif
