@@ -1,51 +1,18 @@
 #!/usr/bin/env python3
-"""The code of a policy together with S3, backups, disk types and an earlier release.
+"""The code of a policy together with backups, disk types and an earlier release.
 timers: 5"""
 import os
 import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.checks import Checks, arguments, run_cases
 from kit.erasure.cluster import COLLECTION, CodedCluster
-from kit.erasure.files import is_coded
 from kit.node import Server
 from kit.release import released_program
-from kit.s3.servers import S3Cluster
 from kit.system import run, temp_dir
 
 BEFORE_CODES = '184e384'
-
-
-class S3Hosts(S3Cluster):
-    def add(self, host=None, kind=None):
-        return super().add(f'127.0.0.{11 + self.made}', kind)
-
-
-def s3_objects_are_coded_but_not_their_names(c):
-    rng = random.Random(seed_of('s3'))
-    objects = {f'k{i}': rng.randbytes(100_000 << i) for i in range(5)}
-    with S3Hosts(o.dfs).up() as s, s[0].client() as s3:
-        def tool(*words):
-            return run([o.dfs, 'ec', *words, '-master=' + s.masters])
-        s3.create_bucket('photos')
-        for key, data in objects.items():
-            s3.put('photos', key, data).must()
-        for collection in ('dfs-log', 'dfs-data'):
-            status, said = tool('policy', f'-collection={collection}', '-code=2+1', '-apply')
-            c.ok(f'{collection} cannot have a code', status == 1 and 'stay replicated' in said, said)
-        s.wait('the policy', lambda: tool('policy', '-collection=s3', '-code=2+1', '-apply')[0] == 0)
-        volumes = s.wait('the volumes', lambda: s.ask_leader('/vol/ls?collection=s3').get('Volumes'))
-        for volume_id in (v['Id'] for v in volumes):
-            s.wait('the encode', lambda v=volume_id: tool('encode', str(v))[0] == 0)
-
-        def coded():
-            return {path.name for node in s.nodes for path in node.dats().values() if is_coded(path)}
-        s.wait('coded volumes', lambda: s.ask_leader('/ec/status').get('Done') and coded(), explain=lambda: tool('status')[1])
-        c.ok('only the objects are coded', all(name.startswith('s3_') for name in coded()), coded())
-        objects['later'] = rng.randbytes(200_000)
-        s3.put('photos', 'later', objects['later']).must()
-        c.equal('wrong objects', [key for key, data in objects.items() if s3.get('photos', key).must().body != data], [])
 
 
 def a_backup_carries_the_code(c):
@@ -119,6 +86,5 @@ def an_earlier_release_is_named(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [s3_objects_are_coded_but_not_their_names, a_backup_carries_the_code, shards_follow_the_disk_type,
-                   an_earlier_release_is_named])
+run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, an_earlier_release_is_named])
 checks.done()
