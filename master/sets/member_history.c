@@ -61,14 +61,17 @@ void member_history_note(struct replica_note *c)
     follow_watermarks(p, (struct watermark){r->agreed_ns, a->heartbeat_ms});
 }
 
-void member_history_mark_known_good(const struct set_view *s)
+void member_history_mark_known_good(struct set_view *s)
 {
     if (set_record_count(&s->set, ROLE_FULL) < s->set.count)
         return;
-    FOREACH_REPLICA (c, s)
+    FOREACH_REPLICA (c, s) {
         if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY &&
-            c->report->generation == s->set.generation)
+            c->report->generation == s->set.generation) {
             soft_state_find(c->node->session, s->set.volume_id)->known_good = true;
+            s->unverified = false;
+        }
+    }
 }
 
 bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c)

@@ -8,8 +8,8 @@
 /* Call with each report, and once more when its stream ends.  If out of memory, nothing is recorded. */
 void member_history_note(struct replica_note *c);
 /* Call with each review.  A known-good replica was intact while all members were full, and has been open and live ever since, so
- * it has every write that was acknowledged by the members that have left. */
-void member_history_mark_known_good(const struct set_view *s);
+ * it has every write that was acknowledged by the members that have left.  Brings s->unverified up to date. */
+void member_history_mark_known_good(struct set_view *s);
 /* Whether the replica has less than it once had on its disk, and has not been compared since. */
 bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c);
 /* The member's server has stopped, and its OUT is deferred.  The note lasts until the member reports another generation. */

@@ -1,14 +1,19 @@
 #!/usr/bin/env python3
-"""A holder that loses its disk, or dies while it rebuilds its shard, leaves no work stuck.  There is no spare server.
+"""No work stays stuck after a holder has lost its disk or has died in a rebuild, or after the leader has died.  There is no spare server.
 timers: 5
 it waits"""
 import os
 import random
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.erasure.audit import coded_audit
 from kit.erasure.cluster import CodedCluster
+from kit.erasure.scenario import scenario
+from kit.network import Preload
+from kit.wait import PATIENCE_S, eventually
 
 
 def states(s, volume_id):
@@ -45,8 +50,36 @@ def an_interrupted_rebuild_is_resumed_in_the_same_directory(c):
         c.equal('wrong files', s.wrong_files(files), {})
 
 
+def in_turns(*groups):
+    """For a few seconds only one of two groups runs at a time, so that what its nodes send arrives together."""
+    for group in groups * 12:
+        for node in group:
+            node.freeze()
+        time.sleep(0.25)
+        for node in group:
+            node.thaw()
+
+
+def a_new_leader_retires_a_shard_set_from_its_first_reports(c):
+    """The replicas convert while there is no leader.  The next one gets their reports in one step, and hears nothing new after that."""
+    with Preload() as network, scenario(o.dfs, network, SEED) as p:
+        p.fill()
+        p.encode()
+        leader, before = p.s.converge().leader(), p.used_sets()
+        with p.steps.trap('*; rename *.cpd *') as trap:
+            p.s.wait('the conversion', lambda: p.s.tool('ec', 'encode', p.volume)[0] == 0 and eventually(trap.has_sprung, 10))
+        leader.kill()
+        trap.node.thaw()
+        eventually(lambda: not set(p.used_sets()) & set(before), 10)
+        time.sleep(1)
+        in_turns([p.a, p.b], [leader.start()])
+        p.encode(before)
+        c.equal('violations', coded_audit(p.caller, PATIENCE_S), {})
+
+
 o = arguments(__doc__)
 checks = Checks()
-SEED = seed_of('lost holders')
-run_cases(checks, [a_shard_set_is_retired_after_a_holder_has_lost_its_disk, an_interrupted_rebuild_is_resumed_in_the_same_directory], at_once=2)
+SEED = seed_of('interruptions')
+run_cases(checks, [a_shard_set_is_retired_after_a_holder_has_lost_its_disk, an_interrupted_rebuild_is_resumed_in_the_same_directory,
+                   a_new_leader_retires_a_shard_set_from_its_first_reports], at_once=3)
 checks.done()
