@@ -271,9 +271,9 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-disks soak-s3 soak-s3-clients soak-deploy soak-container soak-array
+SOAKS += soak-erasure soak-disks soak-s3 soak-s3-clients soak-deploy soak-container soak-array
 SOAK_SECONDS ?= 3600
-soak: deps ## run all soak tests (seven hours); tests/README.md lists the target of each
+soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
 deps-soak:
@@ -308,6 +308,10 @@ soak-shell: dfs
 
 soak-copies: dfs
 	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS)
+
+soak-erasure: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/nemesis/test_erasure_crashes.py
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --cluster coded-2+1 coded-4+2
 
 soak-disks soak-s3: soak-%: dfs
 	@python3 tests/nemesis/soak_gateways.py $*

@@ -25,7 +25,7 @@ LAYOUTS = {'2+1': Layout(3, 1, ['2+1'], ('001',)), '4+2': Layout(6, 2, ['4+2', '
 CLIENTS, PAUSE_S, OPERATOR_PAUSE_S, POLL_S = 12, 0.3, 0.5, 0.5
 FILES_MIN = 20  # a volume with fewer is not encoded, because its successor would be another small one
 STEPS = ('*; send P* /shards/*', '*/dfs.shards/*', '*; send GET /shards/*/*', '*.cp[dxc]*', '*rename */dfs.shards/* */dfs.attic/*')
-STEP_WAIT_S = 5
+NTH_STEP_MAX = 20
 
 
 class Operator(Commands):
@@ -109,7 +109,7 @@ class ErasureNemesis(ReplicaNemesis):
         super().__init__(machines, operator.caller, workers, monitor, seed)
         self.operator, self.steps = operator, steps
         self.administration = Workers(operator.administer, 1, OPERATOR_PAUSE_S, f'operator {seed}')
-        self.has_restored = False
+        self.restored = set()  # the servers that have been restored from a backup
 
     @classmethod
     def faults_for(cls, layout):
@@ -188,28 +188,27 @@ class ErasureNemesis(ReplicaNemesis):
 
     @fault('all')
     def crash_in_a_step(self):
-        """A server loses its power just before one of the next steps of the operator's work."""
-        with self.steps.trap(self.rng.choice(STEPS), self.rng.randint(1, 20)) as trap:
-            eventually(trap.has_sprung, STEP_WAIT_S)
-        if trap.node:
-            say(f'{trap.node} has stopped before {trap.call}')
-            self.counts['(crashes in a step)'] += 1
-            self.caller.onset()
-        self.struck.append(trap.node or self.rng.choice(self.s.volume_nodes))
-        yield from self.without_power(self.struck[-1:])
+        """A server loses its power just before one of the steps of the next few encodes."""
+        with self.administration.suspended():
+            self.ensure_coded()
+            with self.steps.trap(self.rng.choice(STEPS), self.rng.randint(1, NTH_STEP_MAX)) as trap:
+                self.s.wait('the step', lambda: self.operator.encode_one(self.rng) or eventually(trap.has_sprung, POLL_S))
+        say(f'{trap.node} has stopped before {trap.call}')
+        self.caller.onset()
+        self.struck.append(trap.node)
+        yield from self.without_power([trap.node])
 
     @fault('replicas', 'all')
     def stop_all_and_one_stays_away(self):
-        with self.administration.suspended(), self.workers.suspended():
-            self.await_intact()
         with self.administration.suspended():
+            self.await_intact()
             yield from super().stop_all_and_one_stays_away()
 
     @fault('replicas', 'all')
     def restore_backup(self):
         """The backup has shards of sets that the log has forgotten since, and only an operator may remove those."""
         yield from super().restore_backup()
-        self.has_restored = True
+        self.restored.update(self.struck)
 
     def back_up(self):
         with self.administration.suspended():
@@ -218,9 +217,8 @@ class ErasureNemesis(ReplicaNemesis):
     # ---- rounds ----
 
     def why_not_intact(self):
-        if self.has_restored:
-            for v in self.s.volume_nodes:
-                self.s.tool('ec', 'discard', v.volume, '-apply')
+        for v in self.restored:
+            self.s.tool('ec', 'discard', v.volume, '-apply')
         if why := self.s.not_converged() or coding_unfinished(self.s):
             return why
         with contextlib.suppress(FileNotFoundError):
@@ -232,7 +230,9 @@ class ErasureNemesis(ReplicaNemesis):
         return 'a file has just been replaced'
 
     def await_intact(self):
-        self.s.wait('intact replicas and shards', lambda: time.sleep(POLL_S) or not self.why_not_intact(), explain=self.why_not_intact)
+        """The clients pause, because full volumes and garbage would keep the leader busy on a slow machine."""
+        with self.workers.suspended(), self.monitor.suspended():
+            self.s.wait('intact replicas and shards', lambda: time.sleep(POLL_S) or not self.why_not_intact(), explain=self.why_not_intact)
 
     def prepare(self, faults):
         """The operator pauses until a volume is coded and everything is intact, and then begins new work for the fault to meet."""
