@@ -47,14 +47,14 @@ static uint64_t promised_bytes(const struct coding *c, const struct data_node *n
     return bytes;
 }
 
-/* A shard takes no volume slot, so only the bytes count. */
+/* A shard takes no volume slot, so only the bytes count.  The trash gives way to it. */
 static uint64_t free_bytes(const struct data_node *n, uint32_t dir)
 {
     const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);
 
     if (disk == NULL || disk->state != DISK_REPORT_OK || disk->draining || n->uuids[dir].draining)
         return 0;
-    return disk->free_bytes;
+    return disk->free_bytes + disk->trash_bytes;
 }
 
 bool shard_site_has_room(const struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes)
@@ -67,7 +67,7 @@ double shard_site_capacity(const struct coding *c, const struct data_node *n, ui
     const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);
 
     return (double)n->uuids[dir].stored_bytes + (double)coding_load_of(c, n)->shard_bytes[dir] +
-           (disk != NULL ? (double)disk->free_bytes : 0) + 1;
+           (disk != NULL ? (double)(disk->free_bytes + disk->trash_bytes) : 0) + 1;
 }
 
 double shard_site_fullness(const struct coding *c, const struct data_node *n, uint32_t dir)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The code in a collection's policy: what is refused, which volumes are encoded, and when they are encoded again or decoded.
 timers: 5"""
+import contextlib
 import json
 import os
 import random
@@ -13,6 +14,7 @@ from kit.dat import volume_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
 from kit.manual import commands
+from kit.system import small_disk
 
 SMALL_VOLUMES = ['-volumeSizeLimitMB=2']
 FULL = (65_000,) * 30  # 93 % of such a volume
@@ -121,6 +123,7 @@ def garbage_is_reclaimed(c):
         delete(fids[:3])
         s.wait('the leader to see the deletes', lambda: s.ask_leader(f'/vol/ls?volumeId={volume_id}')['Volumes'][0]['Files'] == 27)
         wait_says(s, volume_id, 'is coded')
+        s.wait('a vacuum to name the remedy', lambda: 'dfs ec encode' in s.tool('vacuum', volume_id)[1])
         c.equal('a little garbage stays', set(s.shard_sets()), set(first))
         delete(fids[3:15])
         s.wait_shards('2+1', other_than=first)
@@ -130,6 +133,21 @@ def garbage_is_reclaimed(c):
         s.wait_decoded(volume_id)
         s.wait_no_shards()
         c.equal('files after the decode, since one file gains nothing', s.wrong_files(files), {})
+
+
+def the_trash_gives_way_to_shards(c):
+    """The shards that these encodes retire are more than the disks hold."""
+    with contextlib.ExitStack() as stack:
+        disks = [stack.enter_context(small_disk('16m')) for _ in range(3)]
+        s = stack.enter_context(CodedCluster(o.dfs))
+        for server, disk in zip(s.volume_nodes, disks, strict=True):
+            server.data = disk
+        volume_id, files = s.up().coded_volume(random.Random(seed_of('trash')), '2+1', sizes=[1_000_000] * 7)
+        for _ in range(5):
+            former = s.wait_shards('2+1')
+            s.encode(volume_id)
+            s.wait_shards('2+1', other_than=former)
+        c.equal('files', s.wrong_files(files), {})
 
 
 def the_replicas_follow_the_code(c):
@@ -178,5 +196,5 @@ def a_coded_replica_takes_no_slot(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [what_cannot_be_met_is_refused, only_full_and_quiet_volumes_that_gain_are_encoded, garbage_is_reclaimed,
-                   the_replicas_follow_the_code, the_manual_works, a_coded_replica_takes_no_slot])
+                   the_trash_gives_way_to_shards, the_replicas_follow_the_code, the_manual_works, a_coded_replica_takes_no_slot])
 checks.done()

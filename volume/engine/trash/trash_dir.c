@@ -1,6 +1,7 @@
 /* Names, lists, expires and evicts the files of the trash directory. */
 #include "volume/engine/trash/trash_dir.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -140,6 +141,21 @@ static uint64_t free_bytes_of(const struct disk_location *loc)
     return disk_space(loc->dir, &space) == 0 ? space.free_bytes : 0;
 }
 
+/* A retired shard stays open for the downloads in progress, so its blocks are freed only if it is also truncated. */
+static int remove_and_free(const char *path)
+{
+    struct stat st;
+    int fd = -1;
+
+    if (strncmp(strrchr(path, '.'), TRASH_SHARD_SUFFIX, strlen(TRASH_SHARD_SUFFIX)) == 0)
+        (void)disk_open(path, O_WRONLY | O_NONBLOCK, &fd);
+    int rc = disk_unlink(path);
+    if (rc == 0 && fd >= 0 && disk_fstat(fd, &st) == 0 && st.st_nlink == 0)
+        (void)disk_truncate(fd, 0);
+    disk_close(&fd);
+    return rc;
+}
+
 /* The guard of `first` serves all directories on its disk. */
 static bool remove_oldest_locked(struct disk_location *first)
 {
@@ -152,7 +168,7 @@ static bool remove_oldest_locked(struct disk_location *first)
     if (o.loc == NULL || disk_stat(o.path, &st) != 0)
         return false;
     uint64_t before = free_bytes_of(o.loc);
-    if (!trash_guard_allow_removal(&first->trash_guard, before) || disk_unlink(o.path) != 0)
+    if (!trash_guard_allow_removal(&first->trash_guard, before) || remove_and_free(o.path) != 0)
         return false;
     uint64_t after = free_bytes_of(o.loc);
     (void)trash_dir_sync(o.loc); /* some file systems free the blocks only then */
