@@ -148,6 +148,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     }
     if (old != NULL)
         remedy = old->node != NULL ? "continue with an older replica" : "start the server of an older replica, then";
+    else if (set_record_is_coded(&v->set_view.set))
+        remedy = "recover its files from the shards with `dfs ec join` (see `man dfs-check`), and only then write the volume off";
     if (replica_is_lost(last)) {
         fate = last->dir_gone ? "which has lost the directory" : "where its files are broken";
     } else if (last->away_ms != 0) {

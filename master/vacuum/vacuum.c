@@ -110,6 +110,14 @@ static bool is_dry_run(const struct vacuum_run *r)
     return r->scope.tally != NULL && r->scope.tally->is_dry_run;
 }
 
+static bool has_coded_garbage(const struct topo_volume *v)
+{
+    for (uint32_t i = 0; v != NULL && i < v->replica_count; i++)
+        if (v->replicas[i].coded_kib != 0 && v->replicas[i].deleted_bytes > 0)
+            return true;
+    return false;
+}
+
 static void add_to_tally(struct vacuum_tally *tally, const struct vacuum_try *t)
 {
     bool is_chosen = false, is_committed = false;
@@ -119,6 +127,7 @@ static void add_to_tally(struct vacuum_tally *tally, const struct vacuum_try *t)
         is_committed |= t->replicas[i].progress == COMMITTED;
     }
     tally->checked++;
+    tally->coded += has_coded_garbage(topology_find(&t->run->master->topology, t->volume_id));
     if (t->failed)
         vacuum_tally_failure(tally, t->volume_id, t->why);
     else if (is_committed || (is_chosen && tally->is_dry_run))

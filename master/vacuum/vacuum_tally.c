@@ -44,7 +44,7 @@ static void describe_result(const struct vacuum_tally *t, const struct reporter 
     else if (t->vacuumed > 0)
         reportf(s, "Vacuumed %s of %s, and removed %s of garbage from their replicas. Files that can still be undone stay in the "
                    "trash until they expire or are purged.", phrase_number(t->vacuumed).text, checked.text, garbage.text);
-    else if (t->skipped > 0) /* those may have garbage */
+    else if (t->skipped + t->coded > 0) /* those may have garbage */
         reportf(s, "%s no volume.", t->is_dry_run ? "Would vacuum" : "Vacuumed");
     else if (t->failed == 0 && t->threshold > 0)
         reportf(s, "Checked %s: none has %.3g%% of garbage or more; -garbageThreshold lowers that limit.", checked.text,
@@ -54,6 +54,9 @@ static void describe_result(const struct vacuum_tally *t, const struct reporter 
     if (t->skipped > 0)
         reportf(s, "Skipped %s under-replicated, stale or busy with another job.",
                 phrase_count(t->skipped, "volume that is", "volumes that are").text);
+    if (t->coded > 0)
+        reportf(s, "%s garbage that only `dfs ec encode ID` removes at once.",
+                phrase_count(t->coded, "erasure-coded volume has", "erasure-coded volumes have").text);
     if (t->failed > 0)
         reportf(s, "The vacuum failed for %s. Volume %u: %s.", phrase_count(t->failed, "volume", "volumes").text, t->failed_id,
                 t->why);

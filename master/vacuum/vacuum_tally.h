@@ -20,6 +20,7 @@ struct vacuum_tally {
     double threshold;
     bool is_dry_run, has_started, is_done;
     uint64_t volumes, checked, vacuumed, skipped, failed; /* of volumes */
+    uint64_t coded;                                       /* volumes with garbage that only an encode removes */
     uint64_t garbage_bytes;                               /* removed from all replicas, or to be removed in a dry run */
     uint32_t failed_id;                                   /* the first volume that failed, with `why` */
     char why[VACUUM_WHY_BYTES];
