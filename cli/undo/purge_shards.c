@@ -84,6 +84,12 @@ static bool request_encoding(struct admin *admin, uint32_t volume_id)
     return accepted;
 }
 
+/* An encode or a decode is due, and will replace the shard set without a request. */
+static bool is_waiting(const struct coding *c)
+{
+    return json_integer_value(json_object_get(json_object_get(c->response, "Coding"), "Waiting")) > 0;
+}
+
 /* The indented lines list the shards. */
 static void print_story(const struct coding *c)
 {
@@ -110,7 +116,7 @@ static bool await_retirement(struct trash_client *a, struct admin *admin, uint32
 
         if (c->is_at_rest && contains(&former, c->current) && now_ms >= next_request_ms) {
             next_request_ms = now_ms + REMIND_MS;
-            if (!request_encoding(admin, volume_id)) {
+            if (!request_encoding(admin, volume_id) && !is_waiting(c)) {
                 TRASH_FAIL(a, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin->error);
                 return false;
             }
