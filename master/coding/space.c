@@ -41,11 +41,21 @@ double space_saved_share(struct volume_content content, const struct code_policy
     return 1 - (double)space_coded_bytes(content, code, own_replicas) / replicated_bytes;
 }
 
-/* A file that was deleted between the encode and the conversion has no stub, so only the length of the shards shows it. */
+/* At most so much of the shards is still wanted: neither more than is live, nor more than the replica has stubs for. */
+static uint64_t wanted_shard_bytes(const struct replica *r)
+{
+    uint64_t whole_bytes = (uint64_t)(r->coded_kib - (r->coded_kib != 0)) * 1024;
+    struct volume_content live = space_content(r);
+    uint64_t saved_bytes = min_u64(r->size_bytes - min_u64(whole_bytes, r->size_bytes), SHARD_CONTENT_MAX);
+
+    return min_u64(content_with_catalog(live), saved_bytes + 2 * live.files * STUB_BYTES);
+}
+
+/* A version that died between the encode and the conversion has no stub, so only the length of the shards shows it. */
 double space_garbage_share(const struct replica *r, uint32_t k, uint64_t shard_bytes)
 {
     double stored_bytes = (double)k * (double)(shard_bytes - min_u64(shard_bytes, SHARD_BLOCK_BYTES));
-    double in_shards = 1 - (double)content_with_catalog(space_content(r)) / (stored_bytes + 1);
+    double in_shards = 1 - (double)wanted_shard_bytes(r) / (stored_bytes + 1);
     double in_replica = (double)r->deleted_bytes / ((double)r->size_bytes + 1);
 
     return in_shards > in_replica ? in_shards : in_replica;

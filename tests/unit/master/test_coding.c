@@ -192,6 +192,10 @@ static void garbage_without_a_stub_is_seen_and_padding_is_not(void **state)
     assert_true(space_garbage_share(&r, code.k, space_shard_bytes(space_content(&r), &code)) == 0);
     r.size_bytes = 50u << 20;
     assert_true(space_garbage_share(&r, code.k, 10u << 20) > 0.45);
+    r.coded_kib = 1;
+    assert_true(space_garbage_share(&r, code.k, space_shard_bytes(space_content(&r), &code)) == 0);
+    r.coded_kib = 25u << 10; /* half was overwritten before the conversion */
+    assert_true(space_garbage_share(&r, code.k, 5u << 20) > 0.45);
     r.deleted_bytes = 20u << 20;
     assert_true(space_garbage_share(&r, code.k, 1u << 20) > 0.39);
 }
