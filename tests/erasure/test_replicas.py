@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask
+from kit.client import ask, current
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.files import is_coded
 from kit.grpc_client import VOLUME, Peer, message
@@ -152,8 +152,30 @@ def damaged_files_are_found_offline_and_repaired(c):
         c.equal('the file', ask(server.volume, '/' + stubs[1])[2], files[stubs[1]])
 
 
+def a_lost_stub_is_not_a_missing_file(c):
+    with CodedCluster(o.dfs, servers=6).up() as s:
+        volume_id, files = s.coded_volume(random.Random(SEED), '4+2')
+        s.wait_coded(volume_id, replicas=3)
+        server, *_ = replicas = s.full(volume_id)
+        holders = set(s.servers()) - set(replicas)
+        stubs = [fid for fid, data in files.items() if len(data) >= 300]
+        path = server.dats()[volume_id]
+        server.end()
+        for number in range(len(stubs)):
+            flip_bit(path, TABLE_OFFSET + number * STUB_BYTES + 44)
+        path.with_suffix('.idx').unlink()
+        for holder in holders:
+            holder.kill()
+        server.start().wait_loaded()
+        c.ok('no file is said to be missing', s.holds(lambda: all(current(server.volume, fid) != 404 for fid in stubs), 5))
+        for holder in holders:
+            holder.start()
+        s.wait_coded(volume_id)
+        c.equal('wrong files', s.wrong_files(files), {})
+
+
 checks = Checks()
 run_cases(checks, [no_replica_converts_while_a_holder_is_down, writes_and_new_replicas_need_no_shards,
                    a_failed_write_is_rolled_back_from_the_shards, a_replica_moves_to_another_disk,
-                   damaged_files_are_found_offline_and_repaired], at_once=3)
+                   damaged_files_are_found_offline_and_repaired, a_lost_stub_is_not_a_missing_file], at_once=3)
 checks.done()

@@ -62,6 +62,7 @@ struct record_read {
     bool salvages;   /* return a record with an unreadable page as a corrupt record, not as ENTRY_UNREAD */
     char *buf;
     size_t room, used;
+    bool shards_offline; /* out: some records are ENTRY_UNREAD only because their shards cannot be reached now */
 };
 /* Reads the raw records of the first keys into buf, back to back, and sets page->count to the number of keys handled. Only an
  * ENTRY_LIVE has bytes; its time and checksum are not set, and its hash identifies its position. If the first record does not

@@ -59,6 +59,7 @@ static int read_response(struct fetch *f, const DfsPb__PeerResponse *response, u
     if (wire_rows_of_keys(&f->request, response, f->rows, count) != 0)
         return pair_bad_response(f->pair);
 
+    f->pair->shards_offline |= response->shards_offline;
     enum wire_records are = wire_records_are(f->pair->version, f->rows, *count, f->large_bytes, records->n);
     if (are == RECORDS_WRONG)
         return pair_bad_response(f->pair);
@@ -166,6 +167,7 @@ int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(v
             continue;
         pair_with(&other, i);
         int rc = fetch_records(&other, &wanted, 1, 0, offer, &search);
+        p->shards_offline |= other.shards_offline;
         if (rc != 0)
             outcome = pair_fail(p, rc, "%s", other.why);
     }

@@ -29,6 +29,7 @@ struct pair {
     bool walking;                     /* the peer has more pages to list */
     bool rejected;                    /* the peer did not accept the versions that it was offered */
     bool salvages;                    /* ask the peer for the remains of records that it cannot read */
+    bool shards_offline;              /* in this pass, a peer could not reach the shards of a record that it was asked for */
 
     uint64_t paced_bytes;
     uint64_t step_more_bytes;         /* fetch.c: what a step fetches beyond the minimum */

@@ -91,6 +91,7 @@ static int read_records(struct visit *v)
     read.buf = malloc(read.room);
     int rc = read.buf == NULL ? DFS_ENOMEM : store_entries_read(v->pair.store, &read, &v->page);
     v->response.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};
+    v->response.shards_offline = read.shards_offline;
     return rc;
 }
 

@@ -148,7 +148,7 @@ int reconcile_replicas(struct pair *p, bool equal)
 
         rules.watermark_ns = p->watermark_ns;
         follow_statuses(p, &rules);
-        p->rejected = false;
+        p->rejected = p->shards_offline = false;
         p->undecided_key = 0;
         int rc = reconcile_tail(p, &rules, since_ns);
         if (rc != 0 || (equal && repaired(p) == before))
@@ -163,6 +163,8 @@ int reconcile_replicas(struct pair *p, bool equal)
         if (rc != 0 || equal)
             return rc;
         idle = repaired(p) == before ? idle + 1 : 0;
+        if (idle > 0 && p->shards_offline) /* a replica that passed its check without those files would respond 404 */
+            return pair_fail(p, DFS_EAGAIN, "it lacks files whose shards are offline");
         if (idle > 0 && p->rejected)
             return DFS_EDENIED;
         if (idle > 0 && p->undecided_key != 0)

@@ -229,15 +229,16 @@ static void keep_record(uint8_t version, struct record_read *read, struct bytes 
 
 /* The record stays ENTRY_UNREAD if the shards cannot supply it. It is never salvaged, because they may be able to later. After
  * DFS_EUNAVAILABLE the page tries no more, so that the peer's call does not wait for one timeout after another. */
-static void read_from_shards(const struct volume_gen *g, struct record_read *read, struct replica_entry *row, struct extent at,
-                             int *rc)
+static void read_from_shards(const struct volume_gen *g, struct record_read *read, struct replica_entry *row, struct extent at)
 {
     char *to = read->buf + read->used;
 
-    if (*rc == DFS_EUNAVAILABLE)
+    if (read->shards_offline)
         return;
-    *rc = volume_gen_read_record(g, &(struct idx_row){row->key, at.stub, row->size}, read->offset, at.bytes, to);
-    if (*rc == 0)
+    int rc = volume_gen_read_record(g, &(struct idx_row){row->key, at.stub, row->size}, read->offset, at.bytes, to);
+
+    read->shards_offline = rc == DFS_EUNAVAILABLE;
+    if (rc == 0)
         keep_record(g->version, read, bytes_of(to, at.bytes), row);
 }
 
@@ -245,7 +246,6 @@ static void read_from_shards(const struct volume_gen *g, struct record_read *rea
 static void read_extents(const struct volume_gen *g, struct record_read *read, struct entry_page *page, const struct extent *at)
 {
     bool singly = false;
-    int shards_rc = 0;
 
     for (uint32_t i = 0; i < page->count;) {
         char *to = read->buf + read->used;
@@ -254,7 +254,7 @@ static void read_extents(const struct volume_gen *g, struct record_read *read, s
 
         if (at[i].stub.units8 != 0) {
             page->dat_bytes += bytes;
-            read_from_shards(g, read, &page->entries[i], at[i], &shards_rc);
+            read_from_shards(g, read, &page->entries[i], at[i]);
             i++;
             continue;
         }
@@ -281,6 +281,7 @@ int store_entries_read(struct store *s, struct record_read *read, struct entry_p
     int rc = at == NULL ? DFS_ENOMEM : replica_view_open(s, page->volume_id, &view);
 
     read->used = 0;
+    read->shards_offline = false;
     if (rc == 0) {
         rc = locate(&view, read, page, at);
         if (rc == 0 && !long_one_is_over(view.gen, read, page->entries, at[0]))
