@@ -8,6 +8,8 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
 
 #include <cmocka.h>
 
@@ -16,12 +18,14 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
+#include "volume/engine/store_internal.h"
 
 struct direction {
     uint64_t from, to;
+    bool seeds;
 };
 
-static const struct direction directions[] = {{0, 1}, {1, 2}, {1, 0}};
+static const struct direction directions[] = {{.to = 1}, {.from = 1, .to = 2}, {.from = 1}, {.to = 1, .seeds = true}};
 static const enum simdisk_mode modes[] = {SIMDISK_DROP_ALL, SIMDISK_KEEP_ALL, SIMDISK_RANDOM};
 
 #define DIRECTIONS (sizeof directions / sizeof *directions)
@@ -62,6 +66,29 @@ static void make_history(struct crig *c, const char *dir, struct direction d)
     assert_int_equal(crig_put(c, 2, 900), 0);
 }
 
+static int offer_catalog(void *arg, struct stub_page *page)
+{
+    const struct crig *c = arg;
+    const struct crig_set *set = &c->sets[page->shard_set];
+
+    page->count = (uint32_t)set->stub_count;
+    memcpy(page->stubs, set->content + set->records_bytes, set->stub_count * STUB_BYTES);
+    return 0;
+}
+
+static int convert(struct crig *c, struct direction d)
+{
+    struct conversion conversion = crig_conversion(c, d.to);
+    struct vacuum_outcome out;
+
+    if (d.seeds) {
+        rrig_guard(&c->r, (struct replica_guard){.generation = 1, .backfilling = true});
+        conversion.seed = offer_catalog;
+        conversion.generation = 1;
+    }
+    return store_convert(c->r.e.store, &conversion, &out);
+}
+
 /* Opens the directory, and returns the shard set that it uses. A conversion that was stopped in its swap is then repeated. */
 static uint64_t expect_whole(struct crig *c, const char *dir, struct direction d)
 {
@@ -76,7 +103,7 @@ static uint64_t expect_whole(struct crig *c, const char *dir, struct direction d
     assert_int_equal(crig_wrong_key(c), 0);
     assert_true(crig_digest_is_right(c));
     if (was_swapping && info.shard_set != d.to) {
-        assert_int_equal(crig_convert(c, d.to), 0);
+        assert_int_equal(convert(c, d), 0);
         assert_int_equal(crig_wrong_key(c), 0);
     }
     crig_close(c);
@@ -96,7 +123,7 @@ static bool cut_power_at(struct direction d, uint64_t step, unsigned *marked)
     simdisk_activate(sim);
     make_history(&c, dir, d);
     simdisk_crash_after(sim, step);
-    int rc = crig_convert(&c, d.to);
+    int rc = convert(&c, d);
     bool cut = simdisk_dead(sim);
 
     assert_true(cut || rc == 0);
@@ -137,12 +164,13 @@ static bool fail_call(struct direction d, uint64_t nth)
 {
     char dir[PATH_MAX];
     struct crig c;
+    int err = nth % 2 == 0 ? EIO : ENOSPC;
 
     assert_int_equal(disk_mkdir(new_path(dir)), 0);
     make_history(&c, dir, d);
     int rule = fault_add(&(struct fault_rule){
-        .calls = FAULT_MUTATING | FAULT(FAULT_OPEN) | FAULT(FAULT_READ), .path_has = dir, .first = nth, .err = EIO});
-    int rc = crig_convert(&c, d.to);
+        .calls = FAULT_MUTATING | FAULT(FAULT_OPEN) | FAULT(FAULT_READ), .path_has = dir, .first = nth, .err = err});
+    int rc = convert(&c, d);
     bool failed = fault_hits(rule) > 0;
 
     fault_clear();
@@ -162,9 +190,40 @@ static void test_an_error_at_each_call(void **state)
 {
     (void)state;
     fault_install(NULL);
-    for (uint64_t nth = 1; fail_call((struct direction){1, 2}, nth);)
+    for (uint64_t nth = 1; fail_call(directions[1], nth);)
         nth++;
     fault_remove();
+}
+
+static int report_no_space(const char *path, struct statvfs *out)
+{
+    int rc = disk_system_ops()->statvfs(path, out);
+
+    out->f_bavail = 0;
+    return rc;
+}
+
+/* The call that creates the new .dat fails, which shows what had been done before. */
+static void test_a_full_disk_gives_its_reserve_before_the_table_is_written(void **state)
+{
+    struct disk_ops ops = *disk_system_ops();
+    char dir[PATH_MAX];
+    struct crig c;
+
+    (void)state;
+    assert_int_equal(disk_mkdir(new_path(dir)), 0);
+    make_history(&c, dir, directions[0]);
+    struct disk_location *loc = c.r.e.store->locations[0];
+
+    ops.statvfs = report_no_space;
+    fault_install(&ops);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .path_has = "3.cpd", .err = ENOSPC});
+    assert_int_equal(convert(&c, directions[0]), DFS_ENOSPC);
+    assert_int_equal(location_ballast_bytes(loc), 0);
+    crig_close(&c);
+    fault_remove();
+    assert_int_equal(expect_whole(&c, dir, directions[0]), 0);
+    crig_free_sets(&c);
 }
 
 int main(void)
@@ -172,6 +231,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_power_cut_at_each_call),
         cmocka_unit_test(test_an_error_at_each_call),
+        cmocka_unit_test(test_a_full_disk_gives_its_reserve_before_the_table_is_written),
     };
 
     seed = rrig_init();

@@ -92,6 +92,7 @@ struct volume_gen {
     uint8_t version;
     uint64_t shard_set, table_bytes; /* of a coded .dat, else 0: coded/stub_table.h */
     uint64_t saved_bytes;            /* by how much its stubs are shorter than their records */
+    uint64_t outage_since_ms;        /* since when conversions cannot read its dead stubs, or 0; the running conversion's */
     _Atomic(uint64_t *) expanded_starts; /* malloc'd at the first use: raw/expanded_dat.c */
     struct known_records known;
     struct header_cache headers;

@@ -11,6 +11,9 @@
 #include "volume/sets/shard_sets.h"
 #include "volume/shards/shard_content.h"
 
+/* Enough for a holder to reboot. */
+#define OUTAGE_WAIT_MS (15u * 60 * 1000)
+
 struct run {
     const struct converter_deps *deps;
     struct shard_task *task;
@@ -68,7 +71,7 @@ static int confirm(void *arg)
 static int convert(void *arg, struct shard_task *task)
 {
     struct run r = {.deps = arg, .task = task};
-    struct conversion c = {task->volume_id, task->set.id, keep_pace, fetch, confirm, .arg = &r};
+    struct conversion c = {task->volume_id, task->set.id, keep_pace, fetch, confirm, .outage_wait_ms = OUTAGE_WAIT_MS, .arg = &r};
     struct vacuum_outcome out = {0};
     struct shard_set_uses uses;
     int rc = store_shard_set_uses(r.deps->store, task->volume_id, &uses);

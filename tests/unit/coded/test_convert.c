@@ -97,6 +97,31 @@ static void test_inherited_records_match_despite_their_times(void **state)
     assert_int_equal(rrig_facts(&c.r).digest, digest);
 }
 
+static void test_an_inherited_stub_may_be_later_and_longer_than_the_record(void **state)
+{
+    (void)state;
+    assert_int_equal(store_replica_inherit(c.r.e.store, RRIG_VOLUME, rrig_now_ns + RRIG_SECOND_NS), 0);
+    assert_int_equal(store_replica_compute_digest(c.r.e.store, RRIG_VOLUME, NULL, NULL, NULL), 0);
+    uint64_t digest = rrig_facts(&c.r).digest;
+    bool differed = true;
+
+    c.model[1].time_ns++; /* the newest version */
+    crig_encode(&c, 1);
+    uint8_t *first = c.sets[1].content + c.sets[1].records_bytes;
+    struct stub stub;
+
+    assert_int_equal(stub_decode(first, 1, &stub), 0);
+    stub.body_bytes += 8;
+    stub_encode(&stub, 1, first);
+    assert_int_equal(crig_convert(&c, 1), 0);
+    assert_true(crig_is_stub(&c, 1));
+    assert_int_equal(rrig_facts(&c.r).digest, digest);
+    assert_int_equal(crig_delete(&c, 1), 0);
+    assert_true(rrig_facts(&c.r).summed);
+    assert_int_equal(store_replica_compute_digest(c.r.e.store, RRIG_VOLUME, NULL, NULL, &differed), 0);
+    assert_false(differed);
+}
+
 static unsigned calls_until_writes;
 
 static void write_a_little(void)
@@ -346,6 +371,28 @@ static void test_dead_stubs_are_retained_or_counted_as_lost(void **state)
     expect_model();
 }
 
+static void test_it_waits_for_the_shards_of_dead_stubs(void **state)
+{
+    struct conversion conversion = crig_conversion(&c, 2);
+    struct rrig_version dead = c.model[1];
+    struct location_info location;
+
+    (void)state;
+    encode_and_convert(1);
+    assert_int_equal(crig_delete(&c, 1), 0);
+    crig_encode(&c, 2);
+    conversion.outage_wait_ms = UINT32_MAX;
+    c.sets[1].error = DFS_EUNAVAILABLE;
+    for (int attempt = 0; attempt < 2; attempt++)
+        assert_int_equal(convert_with(&conversion), DFS_EUNAVAILABLE);
+    c.sets[1].error = 0;
+    expect_unchanged(1);
+    assert_int_equal(convert_with(&conversion), 0);
+    assert_int_equal(read_dead(dead), 0);
+    store_location_info(c.r.e.store, 0, &location);
+    assert_int_equal(location.trash_losses, 0);
+}
+
 /* ---- seeds ---- */
 
 static struct crig fresh;
@@ -406,6 +453,62 @@ static void test_a_new_replica_is_seeded_without_the_shards(void **state)
     tmpdir_free(fresh_dir);
 }
 
+/* ---- a table of several pages ---- */
+
+#define MANY_STUBS (STUB_PAGE_MAX + 100u)
+
+/* All stubs point at the same bytes, which are never read. */
+static void make_large_catalog(struct crig_set *set, uint64_t shard_set)
+{
+    *set = (struct crig_set){.records_bytes = 1024, .stub_count = MANY_STUBS};
+    set->content = calloc(1, set->records_bytes + MANY_STUBS * STUB_BYTES);
+    assert_non_null(set->content);
+    for (uint32_t i = 0; i < MANY_STUBS; i++)
+        stub_encode(&(struct stub){.key = 100 + i, .body_bytes = 505, .data_bytes = 500, .append_at_ns = c.model[1].time_ns},
+                    shard_set, set->content + set->records_bytes + i * STUB_BYTES);
+}
+
+static int offer_large_catalog(void *arg, struct stub_page *page)
+{
+    uint64_t first = page->position;
+
+    (void)arg;
+    page->count = (uint32_t)min_u64(MANY_STUBS - first, STUB_PAGE_MAX);
+    page->position = (first + page->count) % MANY_STUBS;
+    memcpy(page->stubs, c.sets[1].content + c.sets[1].records_bytes + first * STUB_BYTES, page->count * STUB_BYTES);
+    return 0;
+}
+
+static void test_a_large_table_is_seeded_converted_indexed_and_listed(void **state)
+{
+    struct conversion seed = crig_conversion(&c, 1);
+    struct stub_page page = {.shard_set = 2, .stubs = malloc(STUB_PAGE_MAX * STUB_BYTES)};
+    char *idx = tmpdir_path(dir, "3.idx");
+    uint64_t listed = 0;
+
+    (void)state;
+    make_large_catalog(&c.sets[1], 1);
+    make_large_catalog(&c.sets[2], 2);
+    rrig_guard(&c.r, (struct replica_guard){.generation = 1, .backfilling = true});
+    seed.seed = offer_large_catalog;
+    seed.generation = 1;
+    assert_int_equal(convert_with(&seed), 0);
+    rrig_guard(&c.r, (struct replica_guard){.generation = 2});
+    assert_int_equal(crig_convert(&c, 2), 0);
+    crig_close(&c);
+    assert_int_equal(disk_unlink(idx), 0);
+    crig_open(&c, dir);
+    do {
+        assert_int_equal(store_list_stubs(c.r.e.store, RRIG_VOLUME, &page), 0);
+        assert_memory_equal(page.stubs, c.sets[2].content + c.sets[2].records_bytes + listed * STUB_BYTES, page.count * STUB_BYTES);
+        listed += page.count;
+    } while (page.position != 0);
+    assert_int_equal(listed, MANY_STUBS);
+    assert_int_equal(crig_wrong_key(&c), 0);
+    free(page.stubs);
+    free(idx);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -413,6 +516,7 @@ int main(void)
         CODED_TEST(test_the_same_with_leveldb),
         CODED_TEST(test_only_the_same_version_becomes_a_stub),
         CODED_TEST(test_inherited_records_match_despite_their_times),
+        CODED_TEST(test_an_inherited_stub_may_be_later_and_longer_than_the_record),
         CODED_TEST(test_writes_at_each_step),
         CODED_TEST(test_nothing_is_swapped_without_confirmation),
         CODED_TEST(test_a_bad_catalog_is_refused),
@@ -423,7 +527,9 @@ int main(void)
         CODED_TEST(test_expired_records_leave_in_any_form),
         CODED_TEST(test_a_peer_gets_whole_records_or_nothing),
         CODED_TEST(test_dead_stubs_are_retained_or_counted_as_lost),
+        CODED_TEST(test_it_waits_for_the_shards_of_dead_stubs),
         CODED_TEST(test_a_new_replica_is_seeded_without_the_shards),
+        CODED_TEST(test_a_large_table_is_seeded_converted_indexed_and_listed),
     };
 
     (void)rrig_init();

@@ -56,6 +56,9 @@ struct conversion {
      * follows it as if it were newer. Only such a conversion changes the digest. It needs no shard and no holder's word. */
     int (*seed)(void *arg, struct stub_page *page);
     uint32_t generation;
+    /* While the shards of dead stubs that the trash wants are offline, conversions fail with DFS_EUNAVAILABLE. So long after the
+     * first such failure, those versions are given up. */
+    uint64_t outage_wait_ms;
     void *arg;
 };
 /* Rewrites the replica as a vacuum does, while reads and writes continue. A live record that the target's catalog has in the same

@@ -36,16 +36,12 @@ int volume_gen_read_stub(const struct volume_gen *g, const struct idx_row *row, 
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
+/* The longer form is always read, so that a coded superblock with a damaged version is not taken for a plain one. */
 int superblock_read(int fd, struct superblock *out)
 {
     uint8_t head[SUPERBLOCK_CODED_BYTES];
-    int rc = disk_read(fd, head, SUPERBLOCK_BYTES, 0, NULL);
+    size_t n = 0;
+    int rc = disk_read(fd, head, sizeof head, 0, &n);
 
-    if (rc != 0)
-        return rc;
-    rc = superblock_decode(bytes_of(head, SUPERBLOCK_BYTES), out);
-    if (rc != DFS_ESHORT)
-        return rc;
-    rc = disk_read(fd, head, sizeof head, 0, NULL);
-    return rc != 0 ? rc : superblock_decode(bytes_of(head, sizeof head), out);
+    return rc != 0 && rc != DFS_ESHORT ? rc : superblock_decode(bytes_of(head, rc == 0 ? sizeof head : n), out);
 }

@@ -51,20 +51,6 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     return disk_open(path, O_RDONLY, fd);
 }
 
-/* Without the one bit that marks it as coded, the table would be taken for damaged records, and cut off. */
-static bool has_lost_coded_mark(const struct load *l)
-{
-    uint8_t head[SUPERBLOCK_CODED_BYTES];
-    struct superblock coded = l->sb;
-
-    if (superblock_is_coded(&l->sb) || l->sb.extra_bytes != sizeof head - SUPERBLOCK_BYTES ||
-        disk_read(l->fd, head, sizeof head, 0, NULL) != 0)
-        return false;
-    coded.shard_set_id = UINT64_MAX;
-    superblock_encode(&coded, head);
-    return superblock_decode(bytes_of(head, sizeof head), &coded) == 0;
-}
-
 static int read_superblock(struct load *l)
 {
     uint8_t head[SUPERBLOCK_BYTES];
@@ -79,8 +65,6 @@ static int read_superblock(struct load *l)
     if (memcmp(head, zeros, sizeof head) == 0)
         return load_broken(l, DFS_ECORRUPT, "the superblock of '%s.dat' is zeros", l->v->base);
     rc = superblock_read(l->fd, &l->sb);
-    if (rc == 0 && has_lost_coded_mark(l))
-        rc = DFS_ECORRUPT;
     if (rc == DFS_EVERSION)
         return load_broken(l, rc, "'%s.dat' has unknown version %u", l->v->base, head[0]);
     if (rc != 0)

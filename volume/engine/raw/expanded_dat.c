@@ -203,7 +203,7 @@ static void make_up_record(const struct expanded_dat *x, uint32_t i, struct span
     uint8_t head[NEEDLE_HEADER_BYTES];
     struct needle_filler filler;
 
-    if (row->key == 0 && row->size == 0 && needle_filler_make(NEEDLE_V3, record_bytes(row), 1, &filler) == 0) {
+    if (stub_entry_is_void(x->view->gen->table_bytes, row) && needle_filler_make(NEEDLE_V3, record_bytes(row), 1, &filler) == 0) {
         copy_part(s, x->starts[i], filler.head, filler.head_bytes);
         if (s->pos < s->end)
             copy_part(s, x->starts[i] + filler.head_bytes, filler.trail, filler.trail_bytes);
@@ -221,7 +221,7 @@ static int decode_stub(const struct expanded_dat *x, uint32_t i, struct stub *ou
     const struct volume_gen *g = x->view->gen;
     uint8_t from_catalog[STUB_BYTES];
 
-    if (x->entries[i].key == 0)
+    if (stub_entry_is_void(g->table_bytes, &x->entries[i]))
         return DFS_ECORRUPT;
     if (stub_decode_entry(x->stubs[i], g->shard_set, &x->entries[i], out) == 0)
         return 0;

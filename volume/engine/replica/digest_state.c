@@ -211,11 +211,10 @@ void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, ui
     l->changes++;
 }
 
-void digest_state_seed(struct digest_state *l, const uint64_t buckets[DIGEST_BUCKETS], uint64_t time_ns)
+void digest_state_skip_to(struct digest_state *l, uint64_t time_ns)
 {
-    for (uint32_t i = 0; i < DIGEST_BUCKETS; i++)
-        digest_state_adjust(l, i, buckets[i] - l->kept.buckets[i]);
-    l->steps_from_ns = l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
+    l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
+    l->steps_from_ns = max_u64(l->steps_from_ns, l->kept.newest_ns);
     l->changes++;
 }
 

@@ -89,8 +89,8 @@ bool digest_state_is_being_read(const struct digest_state *l);
 void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, uint64_t delta);
 /* Changes the digest without an index entry or a time. */
 void digest_state_adjust(struct digest_state *l, uint32_t bucket, uint64_t delta);
-/* Replaces the digest, after versions up to time_ns have arrived otherwise than by digest_state_add(). */
-void digest_state_seed(struct digest_state *l, const uint64_t buckets[DIGEST_BUCKETS], uint64_t time_ns);
+/* Versions up to time_ns have arrived otherwise than by digest_state_add(), so no earlier digest can be given any more. */
+void digest_state_skip_to(struct digest_state *l, uint64_t time_ns);
 /* Call this before a live record leaves the map. known: its hash was subtracted; otherwise the digest becomes unknown. */
 void digest_state_replace(struct digest_state *l, uint64_t key, const struct needle_value *old, bool known);
 /* See store_replica_inherit(). */

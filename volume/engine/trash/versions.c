@@ -306,7 +306,7 @@ static int take(void *arg, struct version_list *dead)
     return rc == 0 || rc == DFS_EREADONLY ? put(t->view.volume, dead, read_paced, t) : rc;
 }
 
-int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), void *arg)
+int trash_take_dead(struct volume *v, bool tolerates_outage, int (*pace)(void *arg, uint64_t bytes), void *arg)
 {
     struct taking t = {.pace = pace, .arg = arg};
 
@@ -315,7 +315,7 @@ int trash_take_dead(struct volume *v, int (*pace)(void *arg, uint64_t bytes), vo
     int rc = replica_view_open(v->location->store, v->id, &t.view);
     if (rc != 0)
         return rc;
-    t.reader = (struct reader){.gen = t.view.gen, .fd = -1, .tolerates_outage = true};
+    t.reader = (struct reader){.gen = t.view.gen, .fd = -1, .tolerates_outage = tolerates_outage};
     rc = dead_versions_each(&t.view, trash_dir_horizon_ns(v), NULL, take, &t);
     replica_view_close(&t.view);
     if (t.reader.lost_count > 0) {

@@ -403,7 +403,7 @@ static int compact(struct vacuum *r, struct vacuum_outcome *out)
     if (rc == 0)
         rc = vacuum_copy_live(r);
     if (rc == 0)
-        rc = vacuum_copy_dead(r);
+        rc = vacuum_copy_dead(r, false);
     if (rc == 0)
         rc = catch_up(r);
     if (rc == 0)
@@ -636,6 +636,26 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
 
 /* ---- convert ---- */
 
+/* Shards that are offline usually return, but a conversion may also be the only way to get away from lost ones. */
+static int save_dead_stubs(struct vacuum *r, struct vacuum_outcome *out)
+{
+    uint64_t *since_ms = &r->gen->outage_since_ms;
+    int rc = vacuum_copy_dead(r, false);
+
+    if (rc != DFS_EUNAVAILABLE) {
+        *since_ms = 0;
+        return rc;
+    }
+    uint64_t now_ms = clock_mono_ms() | 1;
+
+    if (*since_ms == 0)
+        *since_ms = now_ms;
+    if (now_ms - *since_ms >= r->conversion->outage_wait_ms)
+        return vacuum_copy_dead(r, true);
+    (void)snprintf(out->why, sizeof out->why, "it waits for its earlier shards, which have deleted files that undo may need");
+    return rc;
+}
+
 /* How much room the records need is known only when the table is written. */
 static int copy_behind_table(struct vacuum *r, struct vacuum_outcome *out)
 {
@@ -646,7 +666,16 @@ static int copy_behind_table(struct vacuum *r, struct vacuum_outcome *out)
         rc = convert_expand_stubs(r);
     if (rc == 0)
         rc = vacuum_copy_live(r);
-    return rc == 0 ? vacuum_copy_dead(r) : rc;
+    return rc == 0 ? save_dead_stubs(r, out) : rc;
+}
+
+/* A full disk gives up its trash and its reserve for the table too. */
+static int check_room_for_table(const struct vacuum *r, struct vacuum_outcome *out)
+{
+    struct needle_map_stats stats;
+
+    needle_map_stats(r->gen->map, &stats);
+    return check_room(r, SUPERBLOCK_CODED_BYTES + stats.live_count * (SUPERBLOCK_STUB_BYTES + IDX_ROW_BYTES_MAX), out);
 }
 
 /* A seed leaves all entries of the replica to the catching up. */
@@ -654,6 +683,8 @@ static int convert(struct vacuum *r, struct vacuum_outcome *out)
 {
     int rc = vacuum_breathe(r, 0);
 
+    if (rc == 0)
+        rc = check_room_for_table(r, out);
     if (rc == 0)
         rc = vacuum_copy_open(r);
     if (rc == 0)

@@ -582,11 +582,11 @@ static int pace_trash(void *r, uint64_t bytes)
     return vacuum_breathe(r, bytes);
 }
 
-int vacuum_copy_dead(struct vacuum *r)
+int vacuum_copy_dead(struct vacuum *r, bool tolerates_outage)
 {
     int rc = vacuum_copy_flush(r); /* the copy has the first claim to the room */
 
-    return rc == 0 ? trash_take_dead(r->volume, pace_trash, r) : rc;
+    return rc == 0 ? trash_take_dead(r->volume, tolerates_outage, pace_trash, r) : rc;
 }
 
 /* ---- the tail ---- */

@@ -68,8 +68,10 @@ void vacuum_digest_publish(const struct vacuum *r)
         l->changes++;
         l->steps_from_ns = max_u64(l->steps_from_ns, r->forgot_ns);
     }
-    if (vacuum_seeds(r))
-        digest_state_seed(l, r->copy_digest, r->newest_stub_ns);
+    for (uint32_t i = 0; i < DIGEST_BUCKETS && vacuum_seeds(r); i++)
+        digest_state_adjust(l, i, r->copy_digest[i] - l->kept.buckets[i]);
+    if (vacuum_seeds(r) || r->newest_stub_ns > l->kept.newest_ns) /* the stub of an inherited record has the encoder's time */
+        digest_state_skip_to(l, r->newest_stub_ns);
     digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that cannot be sent to a peer must not win over its record */
     l->kept.marks = r->marks;
     l->entry_count = vacuum_copy_rows(r);

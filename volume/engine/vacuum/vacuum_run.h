@@ -122,8 +122,8 @@ void vacuum_wait_for_old(struct volume *v);
 int vacuum_copy_open(struct vacuum *r);
 /* All that is live up to idx_end except for stubs, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
-/* What that has left out goes to the trash, if it died lately. */
-int vacuum_copy_dead(struct vacuum *r);
+/* What that has left out goes to the trash, if it died lately: see trash_take_dead(). */
+int vacuum_copy_dead(struct vacuum *r, bool tolerates_outage);
 /* What was appended between idx_done and idx_end. */
 int vacuum_copy_tail(struct vacuum *r);
 /* Buffers to the files. */
