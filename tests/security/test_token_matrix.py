@@ -69,6 +69,7 @@ DIFFERENCES = [
     (r'master page /(vol/(seal|vacuum/run)|col/rm)', '400', 'administrative pages of dfs, and the request names nothing'),
     (r'master page /ec/(status|discard)', '409', 'erasure coding of dfs, which a lone node does not plan'),
     (r'master page /ec/encode', '400', 'the same, and the request names no volume'),
+    (r'master page /ec/adopt', '200', 'an administrative page of dfs, which has nothing to adopt'),
     (r'master page /col/policy', '200', 'SeaweedFS has no policies; it is an administrative page'),
     (r'master page /journal', '400', 'SeaweedFS has no journals; it is an administrative page, and the request names no call'),
     (r'page /favicon.ico', '204', 'dfs has no icon'),
