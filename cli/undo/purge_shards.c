@@ -9,10 +9,10 @@
 
 /* The feature version of the Raft log from which there may be shard sets. */
 #define VERSION_OF_SHARDS 6
-#define POLL_MS      250u
-#define REMIND_MS    15000u
+#define POLL_MS           250u
+#define REMIND_MS         15000u
 /* The wait ends if the leader reports the same for this long. */
-#define UNCHANGED_MS (10u * 60 * 1000)
+#define UNCHANGED_MS      (10u * 60 * 1000)
 
 /* What the leader says about one volume. */
 struct coding {
@@ -146,7 +146,8 @@ static bool renew(struct trash_client *a, struct admin *admin, uint32_t volume_i
     bool done = ask_leader(admin, volume_id, &c);
 
     if (!done) {
-        TRASH_FAIL(a, "volume %u is not purged, because the leader does not say whether it has shards: %s", volume_id, admin->error);
+        TRASH_FAIL(a, "volume %u is not purged, because the leader does not say whether it has shards: %s", volume_id,
+                   admin->error);
     } else if (c.sets.count > 0 && a->o->dry_run) {
         printf("Volume %u has shards, and would be encoded again.\n", volume_id);
     } else if (c.sets.count > 0 && a->misses_servers) { /* the next run would have to encode it once more */

@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
-"""The code of a policy together with backups, disk types and an earlier release.
+"""The code of a policy together with backups, disk types, a ttl and an earlier release.
 timers: 5"""
 import os
+import pathlib
 import random
+import struct
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.dat import volume_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
+from kit.erasure.files import is_coded
 from kit.node import Server
 from kit.release import released_program
-from kit.system import run, temp_dir
+from kit.system import preload, run, temp_dir
 
 BEFORE_CODES = '184e384'
 
@@ -52,6 +56,28 @@ def shards_follow_the_disk_type(c):
         c.equal('files', s.wrong_files(files), {})
 
 
+def expired_volumes_take_their_shards(c):
+    rng, shift = random.Random(1), pathlib.Path(temp_dir(), 'shift')
+    shift.write_bytes(bytes(8))
+    with CodedCluster(o.dfs, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}).up() as s:
+        def restart_on_day(day):
+            s.end()
+            shift.write_bytes(struct.pack('q', day * 86400))
+            s.up()
+        _, files = s.coded_volume(rng, '2+1')
+        s.must('collection', 'set', COLLECTION, '-ttl=10d')
+        data = rng.randbytes(50_000)
+        fid = s.put(data, '001', 'collection=brief&ttl=10d')
+        s.set_code('2+1', collection='brief')
+        s.encode(volume_of(fid))
+        s.wait_coded(volume_of(fid))
+        restart_on_day(9)
+        c.equal('files before their time', s.converge().wrong_files(files | {fid: data}), {})
+        restart_on_day(12)
+        s.wait('the volumes to expire', lambda: not any(is_coded(p) for v in s.servers() for p in v.dats().values()))
+        s.wait_no_shards()
+
+
 def an_earlier_release_is_named(c):
     with CodedCluster(o.dfs, masters=3) as s:
         old_master, old_server = s[2], s.volume_nodes[2]
@@ -86,5 +112,5 @@ def an_earlier_release_is_named(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, an_earlier_release_is_named])
+run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, expired_volumes_take_their_shards, an_earlier_release_is_named])
 checks.done()

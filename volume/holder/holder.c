@@ -9,9 +9,9 @@
 #include "volume/holder/fill.h"
 
 /* A commit has a thread for as long as it reads its shard back. */
-#define WORKERS_MAX        128u
+#define WORKERS_MAX 128u
 /* An encoder may hear of a shard set this long before the holder does. */
-#define UNLISTED_MS        clock_interval_ms(60000u)
+#define UNLISTED_MS clock_interval_ms(60000u)
 
 struct unfinished {
     struct store *store;

@@ -101,7 +101,8 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
  * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
 int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
 /* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
-uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms, struct shard_place out[SHARDS_UNFINISHED_MAX]);
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms,
+                                 struct shard_place out[SHARDS_UNFINISHED_MAX]);
 /* Removes a new file that has not been committed.  DFS_EBUSY: it is in use. */
 int store_shard_abandon(struct store *s, struct shard_place place);
 
