@@ -12,8 +12,8 @@
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
 
-#define CALL_BYTES  (8 * SHARD_BLOCK_BYTES)
-#define BATCH_CALLS 4u
+#define CALL_BYTES  SHARD_PIECE_BYTES
+#define BATCH_CALLS 8u
 #define BATCH_BYTES ((size_t)BATCH_CALLS * CALL_BYTES)
 
 struct batch {

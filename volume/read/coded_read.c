@@ -17,7 +17,7 @@
 #define RECONSTRUCTION_POOL_DIVISOR 8u
 
 /* Pieces end at multiples of this in the content, so holders verify no block twice. One is sent while the next is fetched. */
-#define PIECE_BYTES    (256u << 10)
+#define PIECE_BYTES    SHARD_PIECE_BYTES
 #define PIECES         2u
 /* A HEAD fetches a record up to this length whole, which costs the holder less than verifying a block. */
 #define HEAD_WHOLE_MAX (64u << 10)

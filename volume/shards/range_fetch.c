@@ -48,7 +48,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     f->refusal = holder_status_error(head->status);
     if (f->refusal == 0 && (!head->has_length || head->content_length != missing_bytes(f)))
         f->refusal = DFS_EPROTO;
-    if (f->refusal == 0 && f->buf == NULL && (f->buf = malloc(f->q.range.bytes)) == NULL)
+    if (f->refusal == 0 && f->buf == NULL && (f->buf = buffer_cache_get(f->q.buffers, f->q.range.bytes)) == NULL)
         f->refusal = DFS_ENOMEM;
 }
 

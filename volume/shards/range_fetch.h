@@ -4,6 +4,7 @@
 
 #include "net/http/cluster_key.h"
 #include "net/http/http_client.h"
+#include "volume/shards/buffer_cache.h"
 #include "volume/shards/shard_layout.h"
 
 /* A response with more data gets a connection of its own. */
@@ -15,11 +16,12 @@ struct range_fetch_request {
     struct loop *loop;
     struct http_client *http;
     struct cluster_key *cluster_key;
+    struct buffer_cache *buffers;
     const struct shard_layout *layout; /* must stay valid until the fetch has ended or is cancelled */
     struct shard_range range;
     bool verified;
-    /* Called once, and never inside range_fetch_start(). The fetch is freed by then. On success `data` is malloc'd, and is the
-     * callee's. The errors are those of holder_status_error(), and DFS_ENOMEM. */
+    /* Called once, and never inside range_fetch_start(). The fetch is freed by then. On success `data` is from `buffers`, and is
+     * the callee's. The errors are those of holder_status_error(), and DFS_ENOMEM. */
     void (*done)(void *arg, uint32_t shard, int rc, uint8_t *data);
     void *arg;
 };

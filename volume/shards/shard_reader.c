@@ -65,6 +65,7 @@ struct shard_reader {
     uint32_t rotation; /* spreads reconstructions over the shards */
     struct loop_timer admit_timer;
     struct wheel wheel;
+    struct buffer_cache buffers;
     struct avoided_shard avoided[AVOIDED_SLOTS];
 };
 
@@ -215,6 +216,7 @@ static void ask(struct shard_job *j, uint32_t shard)
         .loop = s->o.loop,
         .http = s->http,
         .cluster_key = s->o.cluster_key,
+        .buffers = &s->buffers,
         .layout = &j->layout,
         .range = {shard, p->range.offset, p->range.bytes},
         .verified = (j->read->flags & SHARD_UNVERIFIED) == 0,
@@ -312,7 +314,7 @@ static void end_part(struct shard_job *j)
     for (; p->running != 0; p->running &= p->running - 1)
         range_fetch_cancel(p->fetches[lowest(p->running)]);
     for (; p->received != 0; p->received &= p->received - 1)
-        free(p->data[lowest(p->received)]);
+        buffer_cache_put(&j->reader->buffers, p->data[lowest(p->received)], p->range.bytes);
     wheel_cancel(&j->reader->wheel, &j->timer);
     unreserve(j);
 }
@@ -323,7 +325,7 @@ static int reconstruct(struct shard_job *j)
     uint32_t wanted = p->range.shard;
     struct erasure_coder coder;
 
-    p->data[wanted] = malloc(p->range.bytes);
+    p->data[wanted] = buffer_cache_get(&j->reader->buffers, p->range.bytes);
     if (p->data[wanted] == NULL)
         return DFS_ENOMEM;
     CHECK(erasure_coder_init(&coder, j->code, p->received, bit(wanted)) == 0);
@@ -495,6 +497,7 @@ int shard_reader_new(const struct shard_reader_options *o, struct shard_reader *
     TAILQ_INIT(&s->waiting);
     loop_timer_init(&s->admit_timer, o->loop, admit_waiting, s);
     wheel_init(&s->wheel, o->loop);
+    buffer_cache_init(&s->buffers, o->loop, o->memory_bytes);
     *out = s;
     return 0;
 }
@@ -515,6 +518,7 @@ void shard_reader_free(struct shard_reader *s)
         return;
     shard_reader_stop(s);
     http_client_free(s->http);
+    buffer_cache_release(&s->buffers);
     wheel_release(&s->wheel);
     loop_timer_release(&s->admit_timer);
     free(s);

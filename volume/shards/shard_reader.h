@@ -11,9 +11,11 @@
 #include "volume/http/server_metrics.h"
 #include "volume/shards/shard_layout.h"
 
-#define SHARD_READ_MAX (4u << 20)
+#define SHARD_READ_MAX    (4u << 20)
+/* A long range is best read in pieces of this size, because their buffers are reused. */
+#define SHARD_PIECE_BYTES (256u << 10)
 /* In place of a shard's index: the offset refers to the content, and the range may cover several data shards. */
-#define SHARD_CONTENT  UINT32_MAX
+#define SHARD_CONTENT     UINT32_MAX
 
 enum shard_read_flag {
     SHARD_UNVERIFIED = 1,    /* the holders do not verify blocks, because the caller has a checksum of its own */
