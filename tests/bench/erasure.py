@@ -109,15 +109,13 @@ class Dfs(Store):
         if status != 0:
             raise RuntimeError(f'dfs {words}: {said}')
 
-    def volume_status(self, collection):
-        return self.master.get(f'/ec/status?volume={self.volume_ids[collection]}')['Volume']
-
     def is_coded(self, collection):
-        x = self.volume_status(collection)
-        return x['Stage'] == 'coded' and x['Done']
+        status = self.master.get(f'/ec/status?volume={self.volume_ids[collection]}')
+        return status['Done'] and status['Volume']['Stage'] == 'coded'
 
-    def is_whole(self, collection):
-        return [x['State'] for x in self.volume_status(collection)['ShardSets'][0]['Shards']] == ['ok'] * SHARDS
+    def is_rebuilt(self):
+        status = self.master.get('/ec/status')
+        return status['Done'] and status['Coding']['Degraded'] == 0
 
     def encode(self, collection):
         self.command('ec', 'policy', f'-collection={collection}', '-code=10+4', '-apply')
@@ -128,7 +126,7 @@ class Dfs(Store):
         """dfs begins as soon as the empty servers report, so the time includes their start."""
         began = time.monotonic()
         self.cluster.start()
-        self.cluster.wait('the rebuild', lambda: all(self.is_whole(c) and self.is_coded(c) for c in self.volume_ids))
+        self.cluster.wait('the rebuild', self.is_rebuilt)
         return time.monotonic() - began
 
 
