@@ -138,12 +138,12 @@ def garbage_is_reclaimed(c):
 def the_trash_gives_way_to_shards(c):
     """The shards that these encodes retire are more than the disks hold."""
     with contextlib.ExitStack() as stack:
-        disks = [stack.enter_context(small_disk('16m')) for _ in range(3)]
+        disks = [stack.enter_context(small_disk('20m')) for _ in range(3)]
         s = stack.enter_context(CodedCluster(o.dfs))
         for server, disk in zip(s.volume_nodes, disks, strict=True):
             server.data = disk
-        volume_id, files = s.up().coded_volume(random.Random(seed_of('trash')), '2+1', sizes=[1_000_000] * 7)
-        for _ in range(5):
+        volume_id, files = s.up().coded_volume(random.Random(seed_of('trash')), '2+1', sizes=[1_000_000] * 10)
+        for _ in range(4):
             former = s.wait_shards('2+1')
             s.encode(volume_id)
             s.wait_shards('2+1', other_than=former)

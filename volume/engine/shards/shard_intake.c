@@ -33,8 +33,8 @@ static struct shard_intake *find(struct shard_dir *d, uint64_t set_id, uint32_t 
     struct shard_intake *in;
 
     LIST_FOREACH(in, &d->intakes, link)
-    if (in->set_id == set_id && in->index == index)
-        break;
+        if (in->set_id == set_id && in->index == index)
+            break;
     return in;
 }
 
@@ -78,7 +78,7 @@ static int create(struct shard_dir *d, struct shard_place place)
     uint32_t count = 0;
 
     LIST_FOREACH(in, &d->intakes, link)
-    count++;
+        count++;
     if (count >= SHARDS_UNFINISHED_MAX)
         return DFS_EBUSY;
     in = malloc(sizeof *in);
@@ -192,8 +192,8 @@ uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t i
         return 0;
     pthread_mutex_lock(&d->lock);
     LIST_FOREACH(in, &d->intakes, link)
-    if (count < SHARDS_UNFINISHED_MAX && clock_mono_ms() - in->used_ms >= idle_ms)
-        out[count++] = (struct shard_place){in->set_id, in->index, dir_index};
+        if (count < SHARDS_UNFINISHED_MAX && clock_mono_ms() - in->used_ms >= idle_ms)
+            out[count++] = (struct shard_place){in->set_id, in->index, dir_index};
     pthread_mutex_unlock(&d->lock);
     return count;
 }
