@@ -225,6 +225,11 @@ struct coding_counts coded_volume_count(const struct coded_volume *v)
     n.m = v->current->record.parity_shards;
     n.domain = coded_volume_rules(v, v->current).domain;
     n.spare_domains = coded_volume_spare_domains(v, v->current);
+    FOREACH_SHARD_SET (s, v) { /* during a re-encode, files are still read from the old shards */
+        int32_t spare = s != v->current && coded_volume_needs(v, s) ? coded_volume_spare_domains(v, s) : n.spare_domains;
+
+        n.spare_domains = spare < n.spare_domains ? spare : n.spare_domains;
+    }
     if (v->largest != NULL && coded_volume_has_only_stubs(v))
         n.saved_bytes = saved_bytes(v, v->current->record.shard_bytes * shard_set_size(v->current));
     return n;

@@ -124,7 +124,8 @@ static bool take_file(struct session *a, const DfsPb__ShardReport *r)
                  .bytes = r->shard_bytes,
                  .data_shards = sound ? (uint8_t)r->data_shards : 0,
                  .parity_shards = sound ? (uint8_t)r->parity_shards : 0,
-                 .offline = r->offline != 0},
+                 .offline = r->offline != 0,
+                 .kept_generation = r->kept_generation},
     };
 
     return replace(&model, gone) != NULL || gone;

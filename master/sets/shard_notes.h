@@ -25,6 +25,7 @@ struct shard_note {
             uint64_t bytes;
             uint8_t data_shards, parity_shards;
             bool offline;
+            uint32_t kept_generation;    /* as in ShardReport */
             uint32_t removal_generation; /* of the shard set, when its removal was last ordered */
         } file;
     };

@@ -203,8 +203,8 @@ static int discard(struct controller *k, uint32_t volume_id, uint64_t id)
     if (v.changing)
         return note->discarded == id ? 0 : DFS_EBUSY;
     note->discarded = id;
-    FOREACH_HOLDER(h, &v)
-    shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
+    FOREACH_HOLDER (h, &v)
+        shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
     shard_rules_delete(&v.record, 0);
     return commit(k, &v.record);
 }

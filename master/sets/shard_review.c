@@ -60,8 +60,7 @@ static void order_removals(struct controller *k, const struct shard_case *c)
 {
     const struct shard_record *r = &c->shards->record;
 
-    FOREACH_HOLDER(h, c->shards)
-    {
+    FOREACH_HOLDER (h, c->shards) {
         if (!shard_rules_remove(c, h))
             continue;
         for (struct shard_note *n = shard_notes_first(k, r->volume_id); n != NULL; n = n->next) {
@@ -98,6 +97,8 @@ static bool recode(struct controller *k, const struct shard_case *c, const struc
     if (rules_recode(c->volume, &d->coding, &v) != 0 || !v.changes || changes_add(k, c->volume, &v) != 0)
         return false;
     log_state(c, d);
+    if (c->begun) /* it is listed only once, or one that must be dropped at once would return for ever */
+        note->begun = 0;
     if (d->failure[0] != '\0') {
         free(note->failure);
         note->failure = strdup(d->failure);
@@ -116,7 +117,7 @@ static bool act(struct controller *k, const struct shard_case *c, struct shard_v
         return true;
     if (d.again || d.recodes || d.changes)
         soft_state_defer(k, s->set.volume_id);
-    if (c->begun && !d.recodes) /* it is listed, or cannot be */
+    if (c->begun && !d.recodes) /* it cannot be listed */
         note->begun = 0;
     FOREACH_REPLICA (r, s)
         if (d.replaces_users && r->role <= ROLE_BACKFILLING && replica_report_uses(r->report, d.record.id))

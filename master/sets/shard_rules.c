@@ -115,9 +115,9 @@ static void drop_if_failed(const struct shard_case *c, struct shard_decision *d)
         drop(d, worker->url, encodes ? "could not encode it" : "could not verify its shards", task->why);
     else if (!(worker->heard && worker->supports_shards) && has_waited(c, worker->away_ms, d))
         drop(d, worker->url, "is offline", NULL);
-    FOREACH_HOLDER(h, c->shards)
-    if (!d->recodes && h->role == HOLDER_ADMITTED && !h->heard && has_waited(c, h->away_ms, d))
-        drop(d, h->url, "is offline", NULL);
+    FOREACH_HOLDER (h, c->shards)
+        if (!d->recodes && h->role == HOLDER_ADMITTED && !h->heard && has_waited(c, h->away_ms, d))
+            drop(d, h->url, "is offline", NULL);
 }
 
 static void judge_next(const struct shard_case *c, struct shard_decision *d)
@@ -163,9 +163,10 @@ static const struct holder_view *find_substitute(const struct shard_set_view *v,
 {
     const struct holder_view *best = NULL;
 
-    FOREACH_HOLDER(h, v)
-    if (h->shard == shard && h->role > HOLDER_INCOMING && holder_view_is_usable(h) && (best == NULL || h->state == SHARD(INTACT)))
-        best = h;
+    FOREACH_HOLDER (h, v)
+        if (h->shard == shard && h->role > HOLDER_INCOMING && holder_view_is_usable(h) &&
+            (best == NULL || h->state == SHARD(INTACT)))
+            best = h;
     return best;
 }
 
@@ -185,8 +186,7 @@ static void judge_shard(const struct shard_case *c, uint32_t shard, struct shard
     if (successor != NULL && !shard_record_put(&d->record, shard, successor->location, HOLDER_ADMITTED))
         return;
     d->changes |= successor != NULL;
-    FOREACH_HOLDER(h, c->shards)
-    {
+    FOREACH_HOLDER (h, c->shards) {
         if (h->shard != shard || h == keeper || h->role == HOLDER_INCOMING)
             continue;
         if (h->role != HOLDER_OUTSIDE && h->heard && h->state == SHARD(GONE))
@@ -201,9 +201,9 @@ static void judge_shard(const struct shard_case *c, uint32_t shard, struct shard
 /* A directory that was given up is not waited for.  If it returns, its file is reported like any other. */
 static void forget_released(const struct shard_case *c, struct shard_decision *d)
 {
-    FOREACH_HOLDER(h, c->shards)
-    if (h->role == HOLDER_RELEASED && (h->heard ? h->state == SHARD(GONE) : h->dir_gone || (h->draining && h->node == NULL)))
-        put_holder(d, h, HOLDER_OUTSIDE);
+    FOREACH_HOLDER (h, c->shards)
+        if (h->role == HOLDER_RELEASED && (h->heard ? h->state == SHARD(GONE) : h->dir_gone || (h->draining && h->node == NULL)))
+            put_holder(d, h, HOLDER_OUTSIDE);
 }
 
 /* For a shard set that the volume lists.  If its record was lost or deleted, the holders' reports make a new one. */
@@ -215,9 +215,9 @@ static void judge_holders(const struct shard_case *c, struct shard_decision *d)
         if (c->shards->found == 0)
             return;
         d->record.flags = 0;
-        FOREACH_HOLDER(h, c->shards)
-        if (h->shard >= shards)
-            put_holder(d, h, HOLDER_OUTSIDE);
+        FOREACH_HOLDER (h, c->shards)
+            if (h->shard >= shards)
+                put_holder(d, h, HOLDER_OUTSIDE);
     }
     d->changes |= (d->record.encoder | d->record.verifier) != 0;
     d->record.encoder = d->record.verifier = 0;
@@ -232,8 +232,8 @@ bool shard_rules_remove(const struct shard_case *c, const struct holder_view *h)
 
     if (h->role != HOLDER_RELEASED || !h->heard || h->state == SHARD(GONE))
         return false;
-    if (!(v->record.flags & SHARD_SET_IS_DELETED))
-        return (v->intact >> h->shard & 1) != 0;
+    if (!(v->record.flags & SHARD_SET_IS_DELETED)) /* a holder that is admitted again may still be obeying its release */
+        return (v->intact >> h->shard & 1) != 0 && shard_set_view_holder(v, h->shard, HOLDER_ADMITTED)->keeps_file;
     return (c->volume->set.flags & SET_IS_DELETED) ||
            (v->state == SHARD_SET_UNLISTED && !is_used(c->volume, v->record.id, ROLE_BACKFILLING));
 }
@@ -275,20 +275,31 @@ static void judge_used(const struct shard_case *c, struct shard_decision *d)
     d->replaces_users = !d->recodes && c->has_sound_member;
 }
 
+/* Whether an admitted holder is known to have no file, or a shard has no such holder.  An outage alone causes neither. */
+static bool lacks_a_file(const struct shard_set_view *v)
+{
+    uint32_t files = 0;
+
+    FOREACH_HOLDER (h, v)
+        files += h->role == HOLDER_ADMITTED && !(h->heard && h->state == SHARD(GONE));
+    return files == 0 || files < (uint32_t)v->record.data_shards + v->record.parity_shards;
+}
+
+/* An undo can make a shard set current again while its holders are still moving the files to their retention areas. */
 bool shard_rules_restore(const struct shard_case *c)
 {
     const struct shard_set_view *v = c->shards;
 
-    return (v->state == SHARD_SET_UNLISTED || v->state == SHARD_SET_OLD) && !(c->volume->set.flags & SET_IS_DELETED) &&
-           is_used(c->volume, v->record.id, ROLE_FULL) && !shard_set_view_is_decodable(v) && !c->has_sound_member;
+    return !(c->volume->set.flags & SET_IS_DELETED) && is_used(c->volume, v->record.id, ROLE_FULL) &&
+           !shard_set_view_is_decodable(v) && lacks_a_file(v) && !c->has_sound_member;
 }
 
 /* An encoder that was cancelled may still deliver a shard, so the record of its shard set stays for a while. */
 static void judge_deleted(const struct shard_case *c, struct shard_decision *d)
 {
     if (d->record.flags & SHARD_SET_IS_UNUSED) {
-        FOREACH_HOLDER(h, c->shards)
-        put_holder(d, h, HOLDER_RELEASED);
+        FOREACH_HOLDER (h, c->shards)
+            put_holder(d, h, HOLDER_RELEASED);
         if (d->changes || !has_waited(c, c->changed_ms, d))
             return;
     }

@@ -31,6 +31,7 @@ struct holder_view {
     bool heard;                             /* its server is live, has reported all its shards, and the disk responds */
     bool dir_gone, draining, disk_draining; /* as in replica_view */
     DfsPb__ShardState state;                /* GONE also while it is not heard */
+    bool keeps_file;                        /* it knows that this record admits it, so no earlier order can remove its file */
     uint32_t corrupt_blocks;
     const struct shard_task_report *rebuild; /* of an incoming holder; or NULL */
 };

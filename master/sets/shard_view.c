@@ -70,6 +70,7 @@ static void add_file(struct controller *k, struct shard_set_view *v, const struc
     }
     h->state = fits(&v->record, n) ? n->file.state : SHARD(UNUSABLE);
     h->corrupt_blocks = n->file.corrupt_blocks;
+    h->keeps_file = h->role == HOLDER_ADMITTED && n->file.kept_generation == v->record.generation;
     v->found |= (uint32_t)holder_view_is_usable(h) << h->shard;
     v->usable |= (uint32_t)(h->role == HOLDER_ADMITTED && holder_view_is_usable(h)) << h->shard;
     v->intact |= (uint32_t)(h->role == HOLDER_ADMITTED && h->state == SHARD(INTACT)) << h->shard;
@@ -107,9 +108,9 @@ bool shard_set_view_get(struct controller *k, uint32_t volume_id, uint64_t id, s
 
 const struct holder_view *shard_set_view_holder(const struct shard_set_view *v, uint32_t shard, enum holder_role role)
 {
-    FOREACH_HOLDER(h, v)
-    if (h->shard == shard && h->role == role)
-        return h;
+    FOREACH_HOLDER (h, v)
+        if (h->shard == shard && h->role == role)
+            return h;
     return NULL;
 }
 

@@ -515,7 +515,7 @@ static int send_next(struct session *a)
     a->greeted = true;
     a->moved = (struct id_list){0};
     a->sets.count -= count;
-    while (a->shard_volumes.count > 0 && l.shard_volumes.count < UPDATE_SETS_MAX && !l.failed)
+    while (a->shard_volumes.count > 0 && count + l.shard_volumes.count < UPDATE_SETS_MAX && !l.failed)
         l.failed = !id_list_add(&l.shard_volumes, a->shard_volumes.ids[--a->shard_volumes.count]);
     if (a->sets.count + a->shard_volumes.count == 0) {
         add_orders(a, &l);

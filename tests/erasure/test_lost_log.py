@@ -11,11 +11,16 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.erasure.cluster import CodedCluster
+from kit.system import temp_dir
+
+
+def shard_sets(s, volume_id):
+    return s.ask_leader(f'/ec/status?volume={volume_id}').get('Volume', {}).get('ShardSets')
 
 
 def listed(s, volume_id):
     """{id of a shard set: its state}, for those whose shards the leader knows to be intact."""
-    sets = s.ask_leader(f'/ec/status?volume={volume_id}').get('Volume', {}).get('ShardSets', [])
+    sets = shard_sets(s, volume_id) or []
     return {x['Id']: x['State'] for x in sets if [shard['State'] for shard in x['Shards']] == ['ok'] * 3}
 
 
@@ -30,7 +35,8 @@ def back_up_log(s):
     return backup
 
 
-def lose_log(s, backup, *options, with_set_files):
+def lose_log(s, backup, *options, with_set_files, servers=None):
+    """Starts only these servers again, if any are named."""
     for server in s.volume_nodes:
         server.kill()
         for path in pathlib.Path(server.data).glob('dfs.sets*') if with_set_files else ():
@@ -39,7 +45,7 @@ def lose_log(s, backup, *options, with_set_files):
     if backup:
         shutil.copytree(backup, s[0].mdir, dirs_exist_ok=True)
     s[0].start(*options)
-    for server in s.volume_nodes:
+    for server in servers or s.volume_nodes:
         server.start()
 
 
@@ -63,6 +69,41 @@ def the_shards_in_use_stay(c, log, set_files):
         s.wait_decoded(volume_id)
         s.wait_no_shards()
         c.equal('wrong files after a decode', s.wrong_files(files), {})
+
+
+def back_up_log_during_an_encode(s, volume_id, holder):
+    """Returns a copy of the log in which the shard set that then became current is next, or None if that attempt has failed."""
+    backup = temp_dir()
+    s.converge()
+    holder.freeze()
+    s.tool('ec', 'encode', volume_id)
+    s.holds(lambda: not shard_sets(s, volume_id), 1)
+    before = shard_sets(s, volume_id) or []
+    shutil.copytree(s[0].freeze().mdir, backup, dirs_exist_ok=True)
+    s[0].thaw()
+    begun = [x['Id'] for x in shard_sets(s, volume_id) or [] if x['State'] == 'next' and x['Id'] in [y['Id'] for y in before]]
+    holder.thaw()
+    s.wait('the end of the encode', lambda: 'next' not in [x['State'] for x in shard_sets(s, volume_id) or []])
+    return backup if begun and begun[0] in [x['Id'] for x in shard_sets(s, volume_id) or []] else None
+
+
+def shards_in_use_stay_although_an_old_log_drops_them_as_next(c, set_files):
+    with CodedCluster(o.dfs).up() as s:
+        volume_id, files = s.fill(random.Random(seed))
+        s.set_code('2+1')
+        holder = next(v for v in s.volume_nodes if v not in s.converge().full(volume_id))
+        backup = s.wait('an old log', lambda: back_up_log_during_an_encode(s, volume_id, holder))
+        s.wait('the end of all encodes', lambda: s.ask_leader('/ec/status').get('Done'), explain=s.describe_coding)
+        [in_use] = s.wait_shards('2+1')
+        s.wait_coded(volume_id)
+
+        lose_log(s, backup, with_set_files=set_files == 'lost', servers=[holder])
+        s.wait('the drop', lambda: (sets := shard_sets(s, volume_id)) is not None and 'next' not in [x['State'] for x in sets])
+        c.ok('the shard stays while the replicas are away', s.holds(lambda: in_use in s.shard_sets(), 3))
+        s.start()
+        wait_current(s, volume_id, in_use)
+        c.equal('the same shards are in place', list(s.wait_shards('2+1')), [in_use])
+        c.equal('wrong files', s.wrong_files(files), {})
 
 
 def a_volume_without_replication_keeps_its_two_replicas(c):
@@ -111,5 +152,6 @@ checks = Checks()
 run_cases(checks, [(the_shards_in_use_stay, 'lost', 'kept'), (the_shards_in_use_stay, 'lost', 'lost'),
                    (the_shards_in_use_stay, 'old', 'kept'), (the_shards_in_use_stay, 'old', 'lost'),
                    (the_shards_in_use_stay, 'recovered', 'lost'), a_volume_without_replication_keeps_its_two_replicas,
+                   *((shards_in_use_stay_although_an_old_log_drops_them_as_next, set_files) for set_files in ('kept', 'lost')),
                    unknown_shards_stay_until_they_are_discarded], at_once=3)
 checks.done()

@@ -110,7 +110,40 @@ def an_earlier_release_is_named(c):
         c.equal('files', s.wrong_files(files), {})
 
 
+def a_server_that_returns_to_an_earlier_release_is_replaced(c):
+    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=1s']).up() as s:
+        volume_id, files = s.coded_volume(random.Random(1), '2+1')
+        [(set_id, shards)] = s.wait_shards('2+1').items()
+        old = next(x.server for x in shards if x.server in s.full(volume_id))
+        others = [v for v in s.volume_nodes if v is not old]
+        old.dfs = released_program(BEFORE_CODES)
+        old.restart()
+        s.delete(gone := next(iter(files)))
+        files[gone] = 404
+        s.wait('a new replica', lambda: len(set(s.full(volume_id)) - {old}) == 2, explain=s.describe_coding)
+        c.equal('files', s.wrong_files(files, s.full(volume_id)), {})
+        s.must('volume', 'drain', '-wait=false', old.volume)
+        s.wait('a new shard', lambda: len(s.shards(others)) == 3, explain=s.describe_coding)
+        old.dfs = o.dfs
+        old.restart()
+        c.equal('the surplus shard is removed after an upgrade', list(s.wait_shards('2+1')), [set_id])
+        c.equal('files after the upgrade', s.wrong_files(files), {})
+
+
+def a_coded_volume_is_restored_and_coded_again(c):
+    with CodedCluster(o.dfs).up() as s:
+        volume_id, files = s.coded_volume(random.Random(1), '2+1')
+        s.must('backup', backup := temp_dir())
+    with CodedCluster(o.dfs, master_options=['-repairDelay=1s']) as s:
+        status, said = run([o.dfs, 'restore', '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir, backup])
+        c.ok('the restore', status == 0, said)
+        s.up().encode(volume_id)
+        s.wait_coded(volume_id, 2)
+        c.equal('files', s.wrong_files(files), {})
+
+
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, expired_volumes_take_their_shards, an_earlier_release_is_named])
+run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, expired_volumes_take_their_shards, an_earlier_release_is_named,
+                   a_server_that_returns_to_an_earlier_release_is_replaced, a_coded_volume_is_restored_and_coded_again])
 checks.done()

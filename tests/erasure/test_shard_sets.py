@@ -2,6 +2,7 @@
 """The life of a shard set in the Raft log: a change of leader, retirement, replicas from a backup, deletion and undo.
 timers: 5"""
 import os
+import pathlib
 import random
 import sys
 
@@ -140,11 +141,21 @@ def a_deleted_collection_takes_its_shards_and_returns_with_them(c):
         c.ok('an offline holder still has its shard', shard_files(holder))
         holder.start()
         s.wait_no_shards()
+        trashed = {v: path for v in s.volume_nodes for path in pathlib.Path(v.data).glob('dfs.attic/*.shard-*')}
 
         s.wait('the undo', lambda: s.tool('undo', f'-collection={COLLECTION}') and len(s.replicas(volume_id)) == 2)
         c.equal('wrong files', s.wrong_files(files), {})
         s.wait('a current shard set', lambda: states(s, volume_id) == ['current'], explain=s.describe_coding)
         c.equal('the same shards are back', list(s.wait_shards('2+1')), [set_id])
+
+        shards = s.shards()
+        for shard in shards:  # as if the holders had obeyed the deletion only now
+            shard.server.kill()
+        for shard in shards:
+            shard.path.rename(trashed[shard.server])
+        s.start()
+        c.equal('the shards return again', list(s.wait_shards('2+1')), [set_id])
+        c.equal('wrong files after that', s.wrong_files(files), {})
 
 
 o = arguments(__doc__)

@@ -2,6 +2,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "volume/holder/request.h"
+#include "volume/sets/shard_sets.h"
 
 /* An unverified range up to this length needs no allocation if it is in the page cache. */
 #define SMALL_BYTES 16384u
@@ -149,8 +150,13 @@ void holder_send_manifest(struct holder_request *parsed)
     send_pieces(parsed);
 }
 
+/* The shard of a deleted set is about to be removed, although an outdated log may have made that set current again. */
 static int run_confirm(struct holder_request *q)
 {
+    struct shard_set_info set;
+
+    if (sets_find_shard_set(q->holder->deps.sets, q->place.set_id, &set) && set.deleted)
+        return DFS_EUNAVAILABLE;
     return stored_shard_confirm(q->shard);
 }
 

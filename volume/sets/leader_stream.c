@@ -185,7 +185,7 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         return;
     struct set_heartbeat *b = malloc(sizeof *b);
     uint64_t rate = background_rate(&a->deps);
-    int rc = b != NULL ? shard_reports_collect(&a->shard_reports, a->table, even_empty) : DFS_ENOMEM;
+    int rc = b != NULL ? shard_reports_collect(&a->shard_reports, a->shard_tasks, even_empty) : DFS_ENOMEM;
     for (bool more = true; more && rc == 0;) {
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);

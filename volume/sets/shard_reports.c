@@ -4,14 +4,13 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/shards/store_shards.h"
 
 #define STATE(name) DFS_PB__SHARD_STATE__SHARD_STATE_##name
 
 /* A damaged file may name any volume, so its shard set decides.  A whole one that names another is not that shard. */
-static void describe_locked(struct replica_table *t, const struct shard_file_info *f, DfsPb__ShardReport *out)
+static void describe_locked(const struct shard_tasks *tasks, const struct shard_file_info *f, DfsPb__ShardReport *out)
 {
-    const struct known_shard_set *r = shard_table_find(&t->shards, f->place.set_id);
+    const struct known_shard_set *r = shard_table_find(&tasks->table->shards, f->place.set_id);
     bool whole = f->state == SHARD_FILE_WHOLE && (r == NULL || r->deleted || r->volume_id == f->volume_id);
     dfs_pb__shard_report__init(out);
     out->shard_set_id = f->place.set_id;
@@ -24,6 +23,9 @@ static void describe_locked(struct replica_table *t, const struct shard_file_inf
     out->shard_bytes = whole ? f->shard_bytes : f->file_bytes;
     out->corrupt_blocks = f->bad_blocks;
     out->offline = !f->available;
+    if (r != NULL && known_shard_set_names(r, f->place.index, f->place.dir_index, DFS_PB__HOLDER_ROLE__HOLDER_ROLE_ADMITTED) &&
+        !shard_tasks_is_removing_locked(tasks, f->place))
+        out->kept_generation = r->generation;
 }
 
 static int order(const DfsPb__ShardReport *a, const DfsPb__ShardReport *b)
@@ -38,7 +40,7 @@ static int order(const DfsPb__ShardReport *a, const DfsPb__ShardReport *b)
 static bool differ(const DfsPb__ShardReport *a, const DfsPb__ShardReport *b)
 {
     return a->state != b->state || a->volume_id != b->volume_id || a->shard_bytes != b->shard_bytes ||
-           a->corrupt_blocks != b->corrupt_blocks || a->offline != b->offline;
+           a->corrupt_blocks != b->corrupt_blocks || a->offline != b->offline || a->kept_generation != b->kept_generation;
 }
 
 /* The leader files reports by volume, so a file that changes its volume is first reported as gone. */
@@ -66,8 +68,9 @@ static void drop_changes(struct shard_reports *r)
     r->change_count = 0;
 }
 
-int shard_reports_collect(struct shard_reports *r, struct replica_table *t, bool thorough)
+int shard_reports_collect(struct shard_reports *r, const struct shard_tasks *tasks, bool thorough)
 {
+    struct replica_table *t = tasks->table;
     uint64_t version = store_shards_version(t->store);
     bool loaded = store_shards_loaded(t->store);
     struct shard_file_info *files = NULL;
@@ -85,7 +88,7 @@ int shard_reports_collect(struct shard_reports *r, struct replica_table *t, bool
     }
     pthread_mutex_lock(&t->lock);
     for (uint32_t i = 0; i < count; i++)
-        describe_locked(t, &files[i], &now[i]);
+        describe_locked(tasks, &files[i], &now[i]);
     pthread_mutex_unlock(&t->lock);
     free(files);
     find_changes(r, now, count);

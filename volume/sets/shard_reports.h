@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_SETS_SHARD_REPORTS_H
 #define DFS_VOLUME_SETS_SHARD_REPORTS_H
 
-#include "volume/sets/replica_table.h"
+#include "volume/sets/shard_tasks.h"
 
 /* Begins zeroed. */
 struct shard_reports {
@@ -19,7 +19,7 @@ struct shard_reports {
 
 /* Finds what has changed since the last call.  Unless `thorough`, it looks only if the store has announced a change.
  * DFS_ENOMEM. */
-int shard_reports_collect(struct shard_reports *r, struct replica_table *t, bool thorough);
+int shard_reports_collect(struct shard_reports *r, const struct shard_tasks *tasks, bool thorough);
 /* Frees everything, so that the next call reports all files. */
 void shard_reports_reset(struct shard_reports *r);
 

@@ -9,7 +9,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/shards/store_shards.h"
 
 #define KIND(name)   DFS_PB__SHARD_TASK_KIND__SHARD_TASK_KIND_##name
 #define STATE(name)  DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_##name
@@ -169,6 +168,12 @@ void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval 
     e->retain = order->retain != 0;
 }
 
+bool shard_tasks_is_removing_locked(const struct shard_tasks *h, struct shard_place place)
+{
+    const struct task_entry *e = h->lanes[KIND(REMOVE)].running;
+    return e != NULL && is_same_file(&e->key, &(struct task_key){KIND(REMOVE), 0, place.set_id, place.index, place.dir_index});
+}
+
 void shard_tasks_restore_locked(struct shard_tasks *h, const DfsPb__ShardRestore *order)
 {
     struct task_key key = {KIND(RESTORE), order->volume_id, order->shard_set_id, 0, 0};
@@ -316,7 +321,16 @@ static bool goes_before(const struct task_entry *a, const struct task_entry *b)
     return b == NULL || (a->failures != b->failures ? a->failures < b->failures : a->number < b->number);
 }
 
-/* A conversion that is done and still wanted has been undone, for example by a backfill. */
+/* For a task that is done and still wanted.  A backfill can undo a conversion, and a shard can be lost before it is admitted. */
+static bool is_undone(const struct shard_tasks *h, const struct task_key *k)
+{
+    struct shard_file_info file;
+    if (k->kind != KIND(REBUILD))
+        return k->kind == KIND(CONVERT);
+    return !store_shard_info(h->table->store, (struct shard_place){k->id, k->shard, k->dir_index}, &file) ||
+           file.state != SHARD_FILE_WHOLE;
+}
+
 static void look_at(struct shard_tasks *h, struct task_entry *e, struct task_entry *first[SHARD_TASK_KINDS], uint64_t *retry_ms)
 {
     struct task_lane *lane = &h->lanes[e->key.kind];
@@ -325,7 +339,7 @@ static void look_at(struct shard_tasks *h, struct task_entry *e, struct task_ent
         lane->cancelled |= !wanted;
         return;
     }
-    if (!wanted || (e->state == STATE(DONE) && e->key.kind == KIND(CONVERT)))
+    if (!wanted || (e->state == STATE(DONE) && is_undone(h, &e->key)))
         set_state(h, e, STATE(OVER));
     if (e->state != STATE(WAITING) && !(e->state == STATE(FAILED) && is_repeated(e)))
         return;

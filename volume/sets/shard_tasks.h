@@ -5,6 +5,7 @@
 #define DFS_VOLUME_SETS_SHARD_TASKS_H
 
 #include "net/cluster/id_table.h"
+#include "volume/engine/shards/store_shards.h"
 #include "volume/sets/replica_table.h"
 
 #define SHARD_TASK_KINDS (DFS_PB__SHARD_TASK_KIND__SHARD_TASK_KIND_RESTORE + 1u)
@@ -50,6 +51,8 @@ void shard_tasks_release(struct shard_tasks *h);
 /* These two take an order of the leader. */
 void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order);
 void shard_tasks_restore_locked(struct shard_tasks *h, const DfsPb__ShardRestore *order);
+/* Whether a removal of the file is running.  It cannot be stopped, even if the holder has been admitted again. */
+bool shard_tasks_is_removing_locked(const struct shard_tasks *h, struct shard_place place);
 /* A new stream begins: all tasks are to be reported, and the orders of the last leader are void. */
 void shard_tasks_restart_locked(struct shard_tasks *h);
 /* Describes up to `max` tasks that have changed since they were last reported, and returns how many.  The texts are valid until

@@ -91,8 +91,7 @@ static bool judge(void)
 {
     v.state = set_coding_state(&s.set.coding, ID);
     v.found = v.usable = v.intact = 0;
-    FOREACH_HOLDER(h, &v)
-    {
+    FOREACH_HOLDER (h, &v) {
         v.found |= (uint32_t)holder_view_is_usable(h) << h->shard;
         v.usable |= (uint32_t)(h->role == HOLDER_ADMITTED && holder_view_is_usable(h)) << h->shard;
         v.intact |= (uint32_t)(h->role == HOLDER_ADMITTED && h->state == SHARD(INTACT)) << h->shard;
@@ -265,7 +264,9 @@ static void a_former_holder_stays_while_it_may_have_more(void **state)
     assert_true(judge() && role_of(former) == HOLDER_RELEASED);
     v.record = d.record;
     former->role = HOLDER_RELEASED;
-    assert_true(!judge() && shard_rules_remove(&c, former));
+    assert_true(!judge() && !shard_rules_remove(&c, former)); /* a reversed move: an earlier removal may be running there */
+    incoming->keeps_file = true;
+    assert_true(shard_rules_remove(&c, former));
     go_away(incoming, NOW_MS);
     assert_true(!judge() && !shard_rules_remove(&c, former));
     go_away(incoming, LONG_AGO_MS);
@@ -304,6 +305,18 @@ static void a_replica_is_replaced_only_if_another_is_sound(void **state)
     assert_true(becomes(SHARD_SET_OLD) && !d.replaces_users);
     c.has_sound_member = true;
     assert_true(!judge() && d.replaces_users && !shard_rules_restore(&c));
+}
+
+static void a_current_shard_set_is_restored_but_not_for_an_outage(void **state)
+{
+    (void)state;
+    begin(SHARD_SET_CURRENT);
+    reports[0].uses[0] = ID;
+    go_away(&v.holders[0], LONG_AGO_MS);
+    go_away(&v.holders[1], LONG_AGO_MS);
+    assert_true(!judge() && !shard_rules_restore(&c));
+    v.holders[1].heard = true;
+    assert_true(!judge() && shard_rules_restore(&c));
 }
 
 static void a_deleted_shard_set_waits_for_its_holders(void **state)
@@ -361,6 +374,7 @@ int main(void)
         cmocka_unit_test(a_former_holder_stays_while_it_may_have_more),
         cmocka_unit_test(reports_replace_a_lost_record),
         cmocka_unit_test(a_replica_is_replaced_only_if_another_is_sound),
+        cmocka_unit_test(a_current_shard_set_is_restored_but_not_for_an_outage),
         cmocka_unit_test(a_deleted_shard_set_waits_for_its_holders),
         cmocka_unit_test(a_backfill_onto_a_closed_shard_set_is_not_admitted),
         cmocka_unit_test(no_replica_is_retired_while_shards_are_missing),
