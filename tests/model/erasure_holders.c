@@ -11,7 +11,19 @@
 
 enum { SHARDS = 3, DIRS = 2, BLOCKS = 2, ALL_BLOCKS = (1 << BLOCKS) - 1 };
 
-enum mistake { NONE, NO_FLUSH, NO_VERIFY, ID_REUSED, COPY_UNCHECKED, OUT_FIRST, LATE_ORDER, OBEYS_ABSENCE, DROPS_BETTER, NO_SCRUB };
+enum mistake {
+    NONE,
+    NO_FLUSH,
+    NO_VERIFY,
+    ID_REUSED,
+    COPY_UNCHECKED,
+    OUT_FIRST,
+    LATE_ORDER,
+    OBEYS_ABSENCE,
+    DROPS_BETTER,
+    NO_SCRUB,
+    TRUSTS_RETURN,
+};
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
     [NO_FLUSH] = {.name = "no_flush"},             /* a holder reports a shard that it has not flushed */
@@ -23,6 +35,7 @@ static const struct trial trials[] = {
     [OBEYS_ABSENCE] = {.name = "obeys_absence"},   /* a holder retires a shard because the log lacks it */
     [DROPS_BETTER] = {.name = "drops_better"},     /* a holder is removed although only it has some block intact */
     [NO_SCRUB] = {.name = "no_scrub"},             /* corrupt blocks are not repaired */
+    [TRUSTS_RETURN] = {.name = "trusts_return"},   /* the admitted holder may still be obeying an earlier order */
     {0},
 };
 static enum mistake mistake;
@@ -34,6 +47,7 @@ struct holder {
     uint8_t role, has_file, is_flushed, has_reported, is_offline;
     uint8_t intact;         /* a mask of blocks */
     uint8_t is_ordered_out; /* the order is on its way */
+    uint8_t is_removing;    /* it has begun to obey, and cannot be stopped */
 };
 
 struct shard {
@@ -56,7 +70,7 @@ static int intact_blocks(const struct shard *s, enum reach reach)
 
     for (const struct holder *h = s->holders; h < s->holders + DIRS; h++)
         if (h->role == ADMITTED ? reach == ANYWHERE || !h->is_offline : reach == ANYWHERE && h->role == FILLING && h->is_flushed)
-            intact |= h->intact;
+            intact |= h->is_removing ? 0 : h->intact;
     return intact;
 }
 
@@ -74,7 +88,7 @@ static uint8_t obtainable_blocks(const struct state *z, int n)
 
 static void remove_file(struct holder *h)
 {
-    h->has_file = h->is_flushed = h->intact = 0;
+    h->has_file = h->is_flushed = h->intact = h->is_removing = 0;
 }
 
 /* An election does that, and so does each change of the shard set's row. */
@@ -183,14 +197,31 @@ static bool admit_holder(void *state, int n, int dir)
     return forget_reports(z);
 }
 
+/* A removed holder that still has its file stands in for one that is offline.  It may have begun to obey its order by then. */
+static bool admit_again(void *state, int n, int dir)
+{
+    struct state *z = state;
+    struct holder *h = &z->shards[n].holders[dir];
+    const struct holder *other = &z->shards[n].holders[1 - dir];
+
+    if (h->role != REMOVED || !h->has_file || h->is_offline || other->role != ADMITTED || !other->is_offline)
+        return false;
+    h->role = ADMITTED;
+    h->is_removing = h->is_ordered_out;
+    h->is_ordered_out = false;
+    return forget_reports(z);
+}
+
 static bool remove_holder(void *state, int n, int dir)
 {
     struct state *z = state;
     struct holder *h = &z->shards[n].holders[dir];
     const struct holder *other = &z->shards[n].holders[1 - dir];
-    bool is_replaced = other->role == ADMITTED && (!(h->intact & ~other->intact) || mistake == DROPS_BETTER);
+    bool is_kept = other->role == ADMITTED && (!other->is_removing || mistake == TRUSTS_RETURN); /* by its report */
+    bool is_replaced = is_kept && (!(h->intact & ~other->intact) || mistake == DROPS_BETTER);
 
-    if (h->role != ADMITTED || other->is_offline || !(is_replaced || (other->role == FILLING && mistake == OUT_FIRST)))
+    if (h->role != ADMITTED || h->is_removing || other->is_offline ||
+        !(is_replaced || (other->role == FILLING && mistake == OUT_FIRST)))
         return false;
     h->role = REMOVED;
     h->is_ordered_out = true;
@@ -253,7 +284,7 @@ static bool scrub(void *state, int n, int dir)
     struct state *z = state;
     struct holder *h = &z->shards[n].holders[dir];
 
-    if (h->role != ADMITTED || !h->has_file || h->is_offline || h->intact == ALL_BLOCKS || mistake == NO_SCRUB)
+    if (h->role != ADMITTED || !h->has_file || h->is_removing || h->is_offline || h->intact == ALL_BLOCKS || mistake == NO_SCRUB)
         return false;
     uint8_t obtainable = obtainable_blocks(z, n);
 
@@ -278,11 +309,21 @@ static bool receive_order(void *state, int n, int dir)
     return true;
 }
 
+static bool finish_removal(void *state, int n, int dir)
+{
+    struct holder *h = &((struct state *)state)->shards[n].holders[dir];
+
+    if (!h->is_removing)
+        return false;
+    remove_file(h);
+    return true;
+}
+
 /* ---- faults ---- */
 
 static bool may_fail(const struct state *z, const struct holder *h)
 {
-    return z->faults_left > 0 && h->role == ADMITTED && h->has_file;
+    return z->faults_left > 0 && h->role == ADMITTED && h->has_file && !h->is_removing;
 }
 
 /* Counts a fault that has just taken these blocks of shard n.  False if the bounds do not allow it. */
@@ -432,6 +473,7 @@ int main(int argc, char **argv)
         {"(shard set) is dropped, and another is begun", 1, encode_again},
         {"(shard) gets a new holder in directory", DIRS, add_holder},
         {"(shard) is admitted in directory", DIRS, admit_holder},
+        {"(shard) is admitted again in directory", DIRS, admit_again},
         {"(shard) is removed from directory", DIRS, remove_holder},
         {"(shard) is online again in directory", DIRS, come_back},
         {"(shard) is copied or reconstructed in directory", DIRS, rebuild},
@@ -439,6 +481,7 @@ int main(int argc, char **argv)
         {"(shard) is reported in directory", DIRS, report},
         {"(shard) is repaired by scrub in directory", DIRS, scrub},
         {"(shard) gets the order to retire in directory", DIRS, receive_order},
+        {"(shard) has its file removed in directory", DIRS, finish_removal},
         {0},
     };
     static const struct move outside_moves[] = {

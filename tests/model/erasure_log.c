@@ -5,7 +5,8 @@
  * replicas always end up on the shard set that the log calls current.
  *
  * An outdated log may give a generation to other contents than it had before.  So until a replica learns of a change by the new
- * leader, it may report although its view differs from the log.  All holders of a shard set act as one. */
+ * leader, it may report although its view differs from the log.  The leader ignores such a report by its digest of the listed shard
+ * sets, of which the model compares only the current and the old ones.  All holders of a shard set act as one. */
 #include <stdint.h>
 #include <string.h>
 
@@ -15,25 +16,23 @@ enum { REPLICAS = 2, SETS = 3, LISTED_MAX = 2 };
 
 enum mistake {
     NONE,
-    DROPS_INHERITED,
-    ONE_ROUND_FOR_NEXT,
+    DELETES_DROPPED,
+    IGNORES_DIGEST,
     REPORTS_BY_VIEW,
     REPORTS_ONLY_IF_USABLE,
     UNKNOWN_IS_DELETED,
     NEVER_RELISTS,
     CONFIRMS_RETIRING,
-    DISCARDS_AT_ONCE,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
-    [DROPS_INHERITED] = {.name = "drops_inherited"},               /* a leader drops a next set that it has not begun itself */
-    [ONE_ROUND_FOR_NEXT] = {.name = "one_round_for_next"},         /* it drops such a set after one round of reports */
+    [DELETES_DROPPED] = {.name = "deletes_dropped"},               /* a next set that is dropped is deleted without reports */
+    [IGNORES_DIGEST] = {.name = "ignores_digest"},                 /* a report counts by its generation alone */
     [REPORTS_BY_VIEW] = {.name = "reports_by_view"},               /* a replica reports only sets that its view lists */
     [REPORTS_ONLY_IF_USABLE] = {.name = "reports_only_if_usable"}, /* it is silent while its view lacks its set */
     [UNKNOWN_IS_DELETED] = {.name = "unknown_is_deleted"},         /* a replica is discarded because the log lacks its set */
     [NEVER_RELISTS] = {.name = "never_relists"},                   /* a set that is in use is not taken back into the log */
     [CONFIRMS_RETIRING] = {.name = "confirms_retiring"},           /* a holder confirms a shard that it has been told to retire */
-    [DISCARDS_AT_ONCE] = {.name = "discards_at_once"},             /* unlisted shards are removed after one round of reports */
     {0},
 };
 static enum mistake mistake;
@@ -52,7 +51,6 @@ struct replica {
 struct state {
     struct replica replicas[REPLICAS];
     uint8_t log[SETS], backup[SETS], shards[SETS];
-    uint8_t begun_by_leader; /* the next set, if the present leader has begun it */
     uint8_t losses_left, is_discarded;
 };
 
@@ -103,7 +101,6 @@ static void forget_reports(struct state *z)
 static bool commit(struct state *z, int id, enum listing listing)
 {
     z->log[id] = (uint8_t)listing;
-    z->begun_by_leader &= listed_as(z, NEXT);
     for (int i = 0; i < REPLICAS; i++) {
         z->replicas[i].may_be_misled &= !z->replicas[i].has_reported;
         z->replicas[i].has_generation = false;
@@ -127,8 +124,15 @@ static bool begin_set(void *state, int id, int way)
     if (z->shards[id] != UNBEGUN || (id > 0 && z->shards[id - 1] == UNBEGUN) || !has_room(z) || listed_as(z, NEXT) != 0)
         return false;
     z->shards[id] = UNWRITTEN;
-    z->begun_by_leader = (uint8_t)(1 << id);
     return commit(z, id, NEXT);
+}
+
+static bool make_current(struct state *z, int id)
+{
+    for (int other = 0; other < SETS; other++)
+        if (z->log[other] == CURRENT)
+            z->log[other] = OLD;
+    return commit(z, id, CURRENT);
 }
 
 static bool promote(void *state, int id, int way)
@@ -142,10 +146,7 @@ static bool promote(void *state, int id, int way)
         z->shards[id] = IN_PLACE;
         return true;
     }
-    for (int other = 0; other < SETS; other++)
-        if (z->log[other] == CURRENT)
-            z->log[other] = OLD;
-    return commit(z, id, CURRENT);
+    return make_current(z, id);
 }
 
 static bool give_up(void *state, int id, int way)
@@ -157,9 +158,8 @@ static bool give_up(void *state, int id, int way)
         return z->shards[id] != IN_PLACE && commit(z, id, OLD);
     if (z->log[id] != NEXT)
         return false;
-    if (z->begun_by_leader == 0 && mistake != DROPS_INHERITED && !(mistake == ONE_ROUND_FOR_NEXT && is_reported_unused(z, id)))
-        return is_reported_unused(z, id) && commit(z, id, CLOSED);
-    order_retirement(z, id);
+    if (mistake == DELETES_DROPPED)
+        order_retirement(z, id);
     return commit(z, id, UNLISTED);
 }
 
@@ -170,10 +170,7 @@ static bool retire(void *state, int id, int way)
     (void)way;
     if ((z->log[id] != OLD && z->log[id] != CLOSED) || !is_reported_unused(z, id))
         return false;
-    if (z->log[id] == OLD)
-        return commit(z, id, CLOSED);
-    order_retirement(z, id);
-    return commit(z, id, UNLISTED);
+    return commit(z, id, z->log[id] == OLD ? CLOSED : UNLISTED);
 }
 
 static bool relist(void *state, int id, int way)
@@ -183,9 +180,16 @@ static bool relist(void *state, int id, int way)
     (void)way;
     if (!is_reported_used(z, id) || usable(z) >> id & 1)
         return false;
-    if (z->log[id] == UNLISTED && (mistake == NEVER_RELISTS || !has_room(z) || z->shards[id] != IN_PLACE))
+    if (z->log[id] != UNLISTED)
+        return z->log[id] == NEXT ? make_current(z, id) : commit(z, id, OLD);
+    uint8_t sound = listed_as(z, CURRENT) & with_shards(z, IN_PLACE);
+
+    for (int other = 0; other < SETS && !has_room(z); other++)
+        if (!is_reported_used(z, other) && !(sound >> other & 1))
+            z->log[other] = UNLISTED;
+    if (mistake == NEVER_RELISTS || !has_room(z) || z->shards[id] != IN_PLACE)
         return false;
-    return commit(z, id, OLD);
+    return sound == 0 ? make_current(z, id) : commit(z, id, OLD);
 }
 
 static bool remove_shards(void *state, int id, int way)
@@ -226,7 +230,7 @@ static bool report(void *state, int i, int way)
 
     if ((!r->has_generation && !r->may_be_misled) || (mistake == REPORTS_ONLY_IF_USABLE && (r->uses & ~r->sees_usable)))
         return false;
-    r->has_reported = true;
+    r->has_reported = (r->sees_current == listed_as(z, CURRENT) && r->sees_usable == usable(z)) || mistake == IGNORES_DIGEST;
     r->reported = (r->uses | r->target) & (mistake == REPORTS_BY_VIEW ? r->sees_usable : UINT8_MAX);
     return true;
 }
@@ -283,18 +287,16 @@ static bool decode(void *state, int id, int way)
     return z->log[id] == CURRENT && commit(z, id, OLD);
 }
 
-/* Unlisted shards are listed as old, and then retired like any others. */
+/* The leader does this by itself if the log has the record, and otherwise for an operator. */
 static bool discard(void *state, int id, int way)
 {
     struct state *z = state;
 
     (void)way;
-    if (z->log[id] != UNLISTED || z->shards[id] != IN_PLACE)
+    if (z->log[id] != UNLISTED || z->shards[id] == UNBEGUN || !is_reported_unused(z, id))
         return false;
-    if (mistake != DISCARDS_AT_ONCE)
-        return has_room(z) && commit(z, id, OLD);
     order_retirement(z, id);
-    return is_reported_unused(z, id);
+    return true;
 }
 
 static bool elect(void *state, int node, int way)
@@ -302,7 +304,6 @@ static bool elect(void *state, int node, int way)
     struct state *z = state;
 
     (void)way;
-    z->begun_by_leader = 0;
     forget_reports(z);
     return node == 0;
 }
@@ -344,7 +345,7 @@ static bool broken(const void *state)
     return z->is_discarded || ((z->replicas[0].uses | z->replicas[1].uses) & with_shards(z, RETIRED));
 }
 
-/* Unlisted shards may stay: they are the operator's to remove. */
+/* Unlisted shards may stay, because some wait for an operator. */
 static bool is_settled(const void *state)
 {
     const struct state *z = state;
@@ -379,8 +380,8 @@ int main(int argc, char **argv)
     static const struct move moves[] = {
         {"(shard set) is written, or becomes current", 1, promote},
         {"(shard set) is given up", 1, give_up},
-        {"(shard set) is closed or deleted", 1, retire},
-        {"(shard set) is listed as old again", 1, relist},
+        {"(shard set) is closed or unlisted", 1, retire},
+        {"(shard set) is used, and is listed as current or old", 1, relist},
         {"(shard set) is removed by its holders", 1, remove_shards},
         {"(replica) learns the log", 1, learn},
         {"(replica) reports", 1, report},
@@ -391,7 +392,7 @@ int main(int argc, char **argv)
     static const struct move outside_moves[] = {
         {"(shard set) is begun", 1, begin_set},
         {"(shard set) becomes old without a successor", 1, decode},
-        {"(shard set) is unlisted, and an operator removes it", 1, discard},
+        {"(shard set) is unlisted and unused, and is deleted", 1, discard},
         {"(leader) is replaced", 1, elect},
         {"(leader) has its log backed up", 1, back_up},
         {"(leader) starts from the backup; dfs.sets is lost on the replicas of mask", 1 << REPLICAS, lose_log},

@@ -1,8 +1,9 @@
 /* Undo and expiry of a coded volume (volume/encoding/DESIGN.md): two replicas and two shard sets, through a re-encode, the deletion
  * of the collection, a policy's ttl, and the undo of either.
  *
- * Claims: the shards of a replica that serves are in place; a volume with a young write does not expire; a replica that has seen a
- * file deleted can restore it; and an undo brings the volume back unless the trash has dropped its shards.
+ * Claims: the shards of a replica leave their place only with the whole volume; a volume with a young write does not expire; a
+ * replica that has seen a file deleted can restore it; and the shards follow a replica that returns, unless the trash has dropped
+ * them.  An order to move shards to the trash may take effect at any time after the undo.
  *
  * All holders of a shard set act as one.  expiry.c checks the clocks and calls of an expiry, and erasure_coding.c checks conversion
  * and retirement; those are atomic here. */
@@ -18,10 +19,8 @@ enum mistake {
     KEEPS_DEAD_STUBS,
     STUBS_HAVE_NO_TIME,
     SHARDS_EXPIRE_FIRST,
-    VOLUME_RETURNS_FIRST,
     ONLY_CURRENT_RETURNS,
-    OBEYS_LATE_ORDER,
-    RETIRES_DURING_UNDO,
+    RETURNS_ONLY_ONCE,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
@@ -29,26 +28,24 @@ static const struct trial trials[] = {
     [KEEPS_DEAD_STUBS] = {.name = "keeps_dead_stubs"},         /* it retains them as stubs */
     [STUBS_HAVE_NO_TIME] = {.name = "stubs_have_no_time"},     /* a replica's newest write is sought among its whole records */
     [SHARDS_EXPIRE_FIRST] = {.name = "shards_expire_first"},   /* the shard sets are deleted when the expiry is ordered */
-    [VOLUME_RETURNS_FIRST] = {.name = "volume_returns_first"}, /* a replica returns whether or not its shards have */
     [ONLY_CURRENT_RETURNS] = {.name = "only_current_returns"}, /* an undo leaves the old shard set in the trash */
-    [OBEYS_LATE_ORDER] = {.name = "obeys_late_order"},         /* an order from before the undo still retires shards */
-    [RETIRES_DURING_UNDO] = {.name = "retires_during_undo"},   /* a set counts as unused while the replicas are in the trash */
+    [RETURNS_ONLY_ONCE] = {.name = "returns_only_once"},       /* a set that is current again is not sought in the trash */
     {0},
 };
 static enum mistake mistake;
 
 enum listing { UNBEGUN, CURRENT, OLD, DELETED };
 enum place { NOWHERE, IN_PLACE, IN_TRASH };
-enum phase { LIVE, EXPIRING, GONE, UNDOING };
+enum phase { LIVE, EXPIRING, GONE };
 enum form { WHOLE, STUB, LOST };
 
 struct shard_set {
-    uint8_t listing, place, is_ordered_out, was_current;
+    uint8_t listing, place, is_ordered_out, was_current, went_with_volume;
 };
 
 /* A shard set appears here as a mask with one bit; 0 is none. */
 struct replica {
-    uint8_t place, is_ordered_out, is_returning, uses;
+    uint8_t place, is_ordered_out, uses;
     uint8_t young_form;         /* of the young write */
     uint8_t dead_in, dead_form; /* the set that has the file which may be deleted, if its form is STUB */
 };
@@ -57,7 +54,7 @@ struct state {
     struct shard_set sets[SETS];
     struct replica replicas[REPLICAS];
     uint8_t phase, deletions_left;
-    uint8_t has_young_write, is_file_deleted, has_trash_dropped, has_expired_early;
+    uint8_t has_young_write, is_file_deleted, has_expired_early;
 };
 
 static uint8_t listed_as(const struct state *z, enum listing listing)
@@ -75,15 +72,28 @@ static int replicas_in_place(const struct state *z)
     return (z->replicas[0].place == IN_PLACE) + (z->replicas[1].place == IN_PLACE);
 }
 
+/* By the replicas of a volume that exists. */
+static uint8_t used(const struct state *z)
+{
+    uint8_t mask = 0;
+
+    for (int i = 0; i < REPLICAS && z->phase != GONE; i++)
+        mask |= z->replicas[i].place == IN_PLACE ? z->replicas[i].uses : 0;
+    return mask;
+}
+
 static bool is_complete(const struct state *z)
 {
     return z->phase == LIVE && replicas_in_place(z) == REPLICAS;
 }
 
-static void delete_set(struct shard_set *s)
+static void delete_set(struct state *z, int id)
 {
+    struct shard_set *s = &z->sets[id];
+
     if (s->listing != CURRENT && s->listing != OLD)
         return;
+    s->went_with_volume = z->phase == GONE;
     s->was_current = s->listing == CURRENT;
     s->listing = DELETED;
     s->is_ordered_out = true;
@@ -111,7 +121,8 @@ static bool convert(void *state, int i, int encodes_young)
     struct replica *r = &z->replicas[i];
     uint8_t current = listed_as(z, CURRENT);
 
-    if (z->phase > EXPIRING || r->place != IN_PLACE || r->uses == current || !are_shards_in_place(z, current))
+    if (z->phase > EXPIRING || r->place != IN_PLACE || r->uses == current || (r->uses & ~listed_as(z, OLD)) ||
+        !are_shards_in_place(z, r->uses | current))
         return false;
     r->uses = current;
     r->young_form = z->has_young_write && encodes_young && current != 0 ? STUB : WHOLE;
@@ -130,12 +141,9 @@ static bool retire(void *state, int id, int way)
     struct state *z = state;
 
     (void)way;
-    if (z->sets[id].listing != OLD || !(is_complete(z) || (z->phase == UNDOING && mistake == RETIRES_DURING_UNDO)))
+    if (z->sets[id].listing != OLD || !is_complete(z) || used(z) >> id & 1)
         return false;
-    for (int i = 0; i < REPLICAS; i++)
-        if (z->replicas[i].place == IN_PLACE && z->replicas[i].uses >> id & 1)
-            return false;
-    delete_set(&z->sets[id]);
+    delete_set(z, id);
     return true;
 }
 
@@ -173,7 +181,7 @@ static bool order_deletion(void *state, int node, int is_expiry)
     z->phase = is_expiry ? EXPIRING : GONE;
     z->replicas[0].is_ordered_out = z->replicas[1].is_ordered_out = true;
     for (int id = 0; id < SETS && (!is_expiry || mistake == SHARDS_EXPIRE_FIRST); id++)
-        delete_set(&z->sets[id]);
+        delete_set(z, id);
     return true;
 }
 
@@ -202,7 +210,7 @@ static bool end_expiry(void *state, int node, int way)
         return false;
     z->phase = replicas_in_place(z) > 0 ? LIVE : GONE;
     for (int id = 0; id < SETS && z->phase == GONE; id++)
-        delete_set(&z->sets[id]);
+        delete_set(z, id);
     return true;
 }
 
@@ -225,52 +233,45 @@ static bool drop_from_trash(void *state, int id, int way)
     if (z->sets[id].place != IN_TRASH)
         return false;
     z->sets[id].place = NOWHERE;
-    z->has_trash_dropped = true;
     return true;
 }
 
 /* ---- undo ---- */
 
-static bool begin_undo(void *state, int node, int way)
+static bool restore_replica(void *state, int i, int way)
 {
     struct state *z = state;
 
     (void)way;
-    if (node != 0 || z->phase != GONE || replicas_in_place(z) > 0)
+    if (z->phase != GONE || replicas_in_place(z) > 0)
         return false;
-    z->phase = UNDOING;
+    z->replicas[i].place = IN_PLACE;
+    z->phase = LIVE;
     return true;
 }
 
-/* A set returns as old, so the replicas decode or are encoded again. */
 static bool restore_shards(void *state, int id, int way)
 {
     struct state *z = state;
     struct shard_set *s = &z->sets[id];
 
     (void)way;
-    if (z->phase != UNDOING || s->listing != DELETED || s->place == NOWHERE || (mistake == ONLY_CURRENT_RETURNS && !s->was_current))
+    if (!(used(z) >> id & 1) || s->place != IN_TRASH || (mistake == ONLY_CURRENT_RETURNS && !s->was_current) ||
+        (mistake == RETURNS_ONLY_ONCE && s->listing == CURRENT))
         return false;
-    *s = (struct shard_set){.listing = OLD, .place = IN_PLACE, .is_ordered_out = s->is_ordered_out && mistake == OBEYS_LATE_ORDER};
+    s->place = IN_PLACE;
     return true;
 }
 
-/* The call that follows a look at the shards may arrive late. */
-static bool restore_replica(void *state, int i, int way)
+static bool relist(void *state, int id, int way)
 {
     struct state *z = state;
-    struct replica *r = &z->replicas[i];
+    struct shard_set *s = &z->sets[id];
 
     (void)way;
-    if (z->phase != UNDOING)
+    if (!(used(z) >> id & 1) || s->listing != DELETED || s->place != IN_PLACE)
         return false;
-    if (!r->is_returning) {
-        r->is_returning = mistake == VOLUME_RETURNS_FIRST || (!(r->uses & ~listed_as(z, OLD)) && are_shards_in_place(z, r->uses));
-        return true;
-    }
-    r->place = IN_PLACE;
-    z->replicas[0].is_returning = z->replicas[1].is_returning = false;
-    z->phase = LIVE;
+    s->listing = listed_as(z, CURRENT) == 0 ? CURRENT : OLD;
     return true;
 }
 
@@ -279,11 +280,13 @@ static bool restore_replica(void *state, int i, int way)
 static bool broken(const void *state)
 {
     const struct state *z = state;
+    uint8_t excused = z->sets[0].went_with_volume | z->sets[1].went_with_volume << 1;
 
-    for (int i = 0; i < REPLICAS && z->phase <= EXPIRING; i++) {
+    for (int i = 0; i < REPLICAS && z->phase != GONE; i++) {
         const struct replica *r = &z->replicas[i];
 
-        if (r->place == IN_PLACE && (r->dead_form == LOST || !are_shards_in_place(z, r->uses | r->dead_in)))
+        if (r->place == IN_PLACE &&
+            (r->dead_form == LOST || (r->dead_in & ~r->uses) || !are_shards_in_place(z, r->uses & ~excused)))
             return true;
     }
     return z->has_expired_early;
@@ -292,8 +295,12 @@ static bool broken(const void *state)
 static bool is_settled(const void *state)
 {
     const struct state *z = state;
+    uint8_t dropped = (z->sets[0].place == NOWHERE) | (z->sets[1].place == NOWHERE) << 1, current = listed_as(z, CURRENT);
 
-    return z->phase == GONE || (z->phase == UNDOING && z->has_trash_dropped) || (is_complete(z) && listed_as(z, OLD) == 0);
+    if (z->phase == GONE || ((used(z) | current) & dropped))
+        return true;
+    return is_complete(z) && listed_as(z, OLD) == 0 && used(z) == current && are_shards_in_place(z, current) &&
+           !z->sets[0].is_ordered_out && !z->sets[1].is_ordered_out;
 }
 
 static void begin(void *state, int chosen, bool wide)
@@ -315,7 +322,7 @@ int main(int argc, char **argv)
         {"(leader) sees how the expiry has ended", 1, end_expiry},
         {"(shard set) receives the order to go to the trash", 1, trash_shards},
         {"(shard set) is restored", 1, restore_shards},
-        {"(replica) is chosen by the undo, or returns", 1, restore_replica},
+        {"(shard set) is listed again", 1, relist},
         {0},
     };
     static const struct move outside_moves[] = {
@@ -323,7 +330,7 @@ int main(int argc, char **argv)
         {"(client) 0 writes, 1 deletes a file:", 2, write_or_delete},
         {"(leader) 0 deletes the collection, 1 orders the expiry:", 2, order_deletion},
         {"(shard set) is dropped from the trash", 1, drop_from_trash},
-        {"(operator) begins an undo", 1, begin_undo},
+        {"(replica) returns by an undo", 1, restore_replica},
         {0},
     };
 
