@@ -1,13 +1,28 @@
 """Three `dfs server` nodes with a cluster key, at addresses that never change, because the Raft log of a fixture names them."""
 import os
+import pathlib
+import shutil
+import struct
+import time
 
 from kit.client import BINARY, ask, json_of
 from kit.cluster import Cluster
-from kit.system import run
+from kit.system import preload, run, temp_dir
 from kit.tokens import write_toml
 
 OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=50', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
 MASTER_PORT, VOLUME_PORT, GRPC_OFFSET = 7333, 7080, 100
+
+
+def copy_of_fixture(fixture):
+    return pathlib.Path(shutil.copytree(fixture, pathlib.Path(temp_dir(), 'fixture')))
+
+
+def clock_of_fixture(written_s):
+    """An environment in which the fixture is an hour old, so that its retained deletes have not expired."""
+    path = pathlib.Path(temp_dir(), 'clock')
+    path.write_bytes(struct.pack('q', written_s + 3600 - int(time.time())))
+    return {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(path)}
 
 
 class FixedCluster(Cluster):
@@ -27,7 +42,7 @@ class FixedCluster(Cluster):
 
     def tool(self, name, *words):
         """(exit status, output)."""
-        return run([self.dfs, name, '-master=' + self.masters, self.security, *words], env=self.env)
+        return run([self.dfs, *name.split(), '-master=' + self.masters, self.security, *words], env=self.env)
 
     def healthy(self):
         self.settled()

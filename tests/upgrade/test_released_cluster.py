@@ -5,17 +5,14 @@ tier: quick"""
 import json
 import os
 import pathlib
-import shutil
-import struct
 import sys
-import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
-from kit.fixed_cluster import FixedCluster
-from kit.system import FIXTURES, preload, run, temp_dir
+from kit.fixed_cluster import FixedCluster, clock_of_fixture, copy_of_fixture
+from kit.system import FIXTURES, run
 
 o = arguments(__doc__)
 checks = Checks()
@@ -23,24 +20,13 @@ FIXTURE = pathlib.Path(FIXTURES, 'released', '184e384')
 FACTS = json.loads((FIXTURE / 'cluster.json').read_text())
 
 
-def copy_of_fixture():
-    return pathlib.Path(shutil.copytree(FIXTURE, pathlib.Path(temp_dir(), 'fixture')))
-
-
-def clock_of_fixture():
-    """An environment in which the fixture is an hour old, so that its retained deletes have not expired."""
-    path = pathlib.Path(temp_dir(), 'clock')
-    path.write_bytes(struct.pack('q', FACTS['Written'] + 3600 - int(time.time())))
-    return {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(path)}
-
-
 def expected(files):
     return {fid: [text or 404] * len(FACTS['Replicas'][fid]) for fid, text in files.items()}
 
 
 def the_cluster_opens(c):
-    root = copy_of_fixture()
-    with FixedCluster(o.dfs, root, clock_of_fixture()).start() as g:
+    root = copy_of_fixture(FIXTURE)
+    with FixedCluster(o.dfs, root, clock_of_fixture(FACTS['Written'])).start() as g:
         c.equal('it is the same cluster', g.healthy().leader().status()['TopologyId'], FACTS['Cluster'])
         c.equal('every replica is where it was', {fid: g.replicas(fid) for fid in FACTS['Files']}, FACTS['Replicas'])
         c.equal('every replica has every file, and the delete that n3 missed', {fid: g.read(fid) for fid in FACTS['Files']},
@@ -68,7 +54,7 @@ def the_cluster_opens(c):
 def the_backup_is_restored(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
-        status, output = run([o.dfs, 'restore', copy_of_fixture() / 'backup', '-dir=' + server.data, '-mdir=' + s[0].mdir])
+        status, output = run([o.dfs, 'restore', copy_of_fixture(FIXTURE) / 'backup', '-dir=' + server.data, '-mdir=' + s[0].mdir])
         c.ok('dfs restore', status == 0, output)
         s.up(0)
         want = {fid: text.encode() if text else 404 for fid, text in FACTS['Backup'].items()}

@@ -128,7 +128,7 @@ static void a_spread_is_as_large_as_any_subset(void **state)
 
 static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
 {
-    static const struct replica_report report;
+    static const struct replica_report report = {.uses = {1}};
     static const struct replica replica;
     static struct coded_volume v;
     struct code_policy code = {3, 4, 1, DOMAIN_RACK, 0};
@@ -136,7 +136,10 @@ static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
 
     (void)state;
     v.code = &code;
-    *s = (struct shard_set_view){.record = {.data_shards = code.k, .parity_shards = code.m}, .count = SERVERS};
+    *s = (struct shard_set_view){
+        .record = {.id = 1, .data_shards = code.k, .parity_shards = code.m}, .state = SHARD_SET_OLD, .count = SERVERS};
+    v.current = &v.sets[1];
+    v.set_count = 2;
     for (unsigned world = 0; world < WORLDS; world++) {
         unsigned replicas = rand_below(1u << SERVERS);
         int fatal = RACKS;
@@ -159,6 +162,10 @@ static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
                 fatal = __builtin_popcount(lost);
         }
         assert_int_equal(coded_volume_spare_domains(&v, s), fatal - 1);
+        v.sets[1] = *s; /* a complete successor does not help until the replicas have converted to it */
+        v.sets[1].state = SHARD_SET_CURRENT;
+        v.sets[1].usable = (1u << SERVERS) - 1;
+        assert_int_equal(coded_volume_count(&v).spare_domains, fatal - 1);
     }
 }
 
