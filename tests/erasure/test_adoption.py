@@ -14,6 +14,8 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.cluster import ReplicaCluster
+from kit.dat import key_of
+from kit.erasure.cluster import CodedCluster
 from kit.erasure.legacy import Source, file_of, shard_files, wait_served, wrong_files
 from kit.system import run
 from kit.wait import eventually
@@ -116,17 +118,26 @@ def a_drained_holder_does_not_bring_a_deleted_volume_back(c):
         c.ok('the volume stays deleted', eventually(lambda: away.read(fid) == 404))
 
 
-def a_leftover_dat_is_set_aside(c):
-    with ReplicaCluster(o.dfs, servers=4) as s:
+def a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again(c):
+    """The holder that is the first to be asked to decode also has a flipped bit, which makes a size in its index negative."""
+    with CodedCluster(o.dfs, servers=4) as s:
         *holders, other = s.volume_nodes
         files = with_deletes(holders, 7)
+        index = bytearray(source.index(True))
+        index[17 * [row[0] for row in source.rows].index(key_of(source.fids(7)[5])) + 13] ^= 0x80
+        file_of(holders[1], 7, '.ecx').write_bytes(index)
         for v in (holders[0], other):
             file_of(v, 7, '.dat').write_bytes(source.dat[:1] + b'\1' + source.dat[2:])
             shutil.copy(source.path.with_suffix('.idx'), file_of(v, 7, '.idx'))
         s.up()
         c.ok('its holder serves the shards', eventually(lambda: not wrong_files(holders[0], files)), wrong_files(holders[0], files))
+        c.ok('the corrupt row is not a delete', eventually(lambda: holders[1].read(source.fids(7)[5]) == 500))
         finish(s)
         check_adopted(c, s, 7, files)
+        s.set_code('2+1')
+        s.encode(7)
+        s.wait_coded(7)
+        c.equal('a policy encodes it', s.wrong_files(files | {source.fids(7)[-1]: 404}), {})
 
 
 def a_dat_that_is_newer_than_the_shards_stays(c):
@@ -169,6 +180,9 @@ def crashes_do_not_stop_it(c):
         files = {volume_id: with_deletes(holders, volume_id) for volume_id in (7, 8, 9)}
         (hold(holders[0], 9) / 'cold_9.ecclosed').write_text('001')  # as after a crash just before the replica is mounted
         s.up()
+        journals = [file_of(v, volume_id, '.ecj') for v in holders[1:] for volume_id in files]
+        first = key_of(source.fids(7)[0]).to_bytes(8, 'big')
+        s.wait('the first delete to spread', lambda: all(first in p.read_bytes() for p in journals))  # its holder may be killed
         steps = {'a replica': lambda: any(v.dats() for v in holders),
                  'held shards': lambda: sum(bool(shard_files(v, 'dfs.adopted')) for v in holders) > 2,
                  'a second replica': lambda: sum(len(v.dats()) for v in holders) > 3}
@@ -189,7 +203,8 @@ def crashes_do_not_stop_it(c):
 
 
 checks = Checks()
-run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back, a_leftover_dat_is_set_aside,
+run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back,
+                   a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again,
                    a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,
                    held_shards_that_the_log_does_not_know_are_not_adopted_again, crashes_do_not_stop_it], at_once=3)
 checks.done()

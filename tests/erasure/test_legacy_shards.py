@@ -20,6 +20,11 @@ o = arguments(__doc__)
 source = Source(o.dfs, random.Random(seed_of('legacy shards')))
 
 
+def available(s, server, fid, *method, **how):
+    """The first response but 503, which a stalled holder or master causes."""
+    return s.wait(fid, lambda: (r := ask(server.volume, '/' + fid, *method, **how))[0] not in (0, 503) and r)
+
+
 def both_layouts_are_served_with_the_deletes_of_all_holders(c):
     with ReplicaCluster(o.dfs, servers=5) as s:
         *holders, other = s.volume_nodes
@@ -36,10 +41,10 @@ def both_layouts_are_served_with_the_deletes_of_all_holders(c):
         c.ok('a holder serves every file', eventually(lambda: not wrong_files(holders[0], files)))
         c.ok('so does a server without shards', eventually(lambda: not wrong_files(other, files)))
         large = max(source.files(8), key=lambda fid: len(source.files(8)[fid]))
-        c.equal('a range', ask(holders[1].volume, '/' + large, headers={'Range': 'bytes=1000000-3000000'})[::2],
+        c.equal('a range', available(s, holders[1], large, headers={'Range': 'bytes=1000000-3000000'})[::2],
                 (206, files[large][1000000:3000001]))
-        c.equal('HEAD', ask(holders[1].volume, '/' + large, 'HEAD')[1].get('content-length'), str(len(files[large])))
-        c.equal('a delete is refused', [v.delete(kept) for v in (holders[0], other)], [500, 500])
+        c.equal('HEAD', available(s, holders[1], large, 'HEAD')[1].get('content-length'), str(len(files[large])))
+        c.equal('a delete is refused', [available(s, v, kept, 'DELETE')[0] for v in (holders[0], other)], [500, 500])
         c.ok('the status advises an adoption', eventually(lambda: 'dfs ec adopt' in run([o.dfs, 'status', '-master=' + s.masters])[1]))
         status, text = run([o.dfs, 'backup', '-master=' + s.masters, temp_dir()])
         c.ok('a backup says that it leaves them out', status != 0 and 'not backed up' in text, text)
@@ -83,7 +88,7 @@ def damaged_shards_are_not_used(c):
             wait_served(s, volume_id, f'{volume_id},ffffff12345678', holders)
         for v in holders[:2]:
             c.ok(f'{v.name}: a corrupt, a short and a missing shard do no harm', eventually(lambda v=v: not wrong_files(v, files)))
-        c.equal('five corrupt shards give 500', set(wrong_files(holders[0], source.files(8)).values()), {500})
+        c.ok('five corrupt shards give 500', eventually(lambda: set(wrong_files(holders[0], source.files(8)).values()) == {500}))
         c.ok('an index that lacks rows gives 500', eventually(lambda: set(wrong_files(holders[0], source.files(9)).values()) == {500}))
         c.ok('a holder whose index is unusable forwards', eventually(lambda: holders[1].read(source.fids(9)[0]) == files[source.fids(7)[0]]))
         holders[0].freeze()

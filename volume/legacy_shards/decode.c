@@ -86,7 +86,7 @@ static int take_row(void *arg, const uint8_t *bytes)
     struct idx_row row;
 
     idx_row_decode(d->volume->offset_width, bytes, &row);
-    if (d->rows_read++ > 0 && row.key <= d->last_key)
+    if ((d->rows_read++ > 0 && row.key <= d->last_key) || legacy_row_is_corrupt(&row))
         return DFS_ECORRUPT;
     d->last_key = row.key;
     if (idx_row_deletes(&row))

@@ -284,7 +284,7 @@ void legacy_holders_update(struct legacy_shards *t, struct legacy_volume *v, uin
     if (!is_due(v, max_age_ms))
         return;
     pthread_mutex_lock(&v->sync_lock);
-    if (is_due(v, max_age_ms)) {
+    if (is_due(v, max_age_ms) && !atomic_load(&v->superseded)) { /* else its files may have moved, and no journal must be created */
         update_locked(t, v);
         atomic_store(&v->tried_ms, clock_mono_ms());
     }

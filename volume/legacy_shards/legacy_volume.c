@@ -371,7 +371,7 @@ static int search(const struct legacy_volume *v, int fd, uint64_t key, struct id
         idx_row_decode(v->offset_width, bytes, &row);
         if (row.key == key) {
             *out = row;
-            return 0;
+            return legacy_row_is_corrupt(&row) ? DFS_ECORRUPT : 0;
         }
         if (row.key < key)
             low = middle + 1;

@@ -90,7 +90,13 @@ void legacy_volume_unref(struct legacy_volume *v);
 int legacy_volume_read_shard(const struct legacy_volume *v, struct legacy_extent e, void *out);
 /* Passes the local file with that suffix, ".ecx" or ".vif", to fn in pieces.  DFS_ENOTFOUND, DFS_EIO, or the result of fn. */
 int legacy_volume_read_file(const struct legacy_volume *v, const char *suffix, int (*fn)(void *arg, struct bytes piece), void *arg);
-/* Finds the key's row in the index of a usable volume, even if it is deleted.  DFS_ENOTFOUND, DFS_EIO, DFS_EUNAVAILABLE. */
+/* SeaweedFS deletes a row of an .ecx only with the tombstone size.  Any other row that would delete in an .idx is corrupt. */
+static inline bool legacy_row_is_corrupt(const struct idx_row *row)
+{
+    return idx_row_deletes(row) && row->size != IDX_SIZE_TOMBSTONE;
+}
+/* Finds the key's row in the index of a usable volume, even if it is deleted.  DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EIO,
+ * DFS_EUNAVAILABLE. */
 int legacy_volume_find(const struct legacy_volume *v, uint64_t key, struct idx_row *out);
 
 /* Cuts a stream of pieces into rows of a fixed size.  Set the first three fields, and zero the rest. */
