@@ -77,6 +77,10 @@ static int no_command(const char *of, const char *name)
 
     if (strcmp(name, "disk add") == 0)
         config_error(NULL, NULL, "unknown command '%s'; add the directory to `dir` in dfs.ini, and reload the server", name);
+    else if (strcmp(name, "ec decode") == 0)
+        config_error(NULL, NULL, "unknown command '%s'; `dfs ec policy -code none` decodes the volumes of a collection", name);
+    else if (strcmp(name, "ec rebuild") == 0)
+        config_error(NULL, NULL, "unknown command '%s'; shards are rebuilt automatically, or by `dfs cluster repair -now`", name);
     else if (near != NULL)
         config_error(NULL, NULL, "unknown command '%.100s'; did you mean %s?", name, near);
     else

@@ -291,6 +291,26 @@ enum admin_progress admin_judge_done(const json_t *response)
     return json_is_true(json_object_get(response, "Done")) ? ADMIN_DONE : ADMIN_RUNNING;
 }
 
+static bool has_line(const json_t *story, const json_t *line)
+{
+    for (size_t i = 0; i < json_array_size(story); i++)
+        if (json_equal(json_array_get(story, i), line))
+            return true;
+    return false;
+}
+
+/* Text omits the lines that the previous response had, which is NULL at first. */
+static void print_progress(const struct admin *a, json_t *response, const json_t *previous)
+{
+    json_t *story = json_object_get(response, "Story"), *news = json_array();
+
+    for (size_t i = 0; i < json_array_size(story); i++)
+        if (!has_line(json_object_get(previous, "Story"), json_array_get(story, i)))
+            (void)json_array_append(news, json_array_get(story, i)); /* the last response is printed in full */
+    admin_print(a, a->options->json ? json_incref(response) : json_pack("{sO}", "Story", news));
+    json_decref(news);
+}
+
 int admin_follow(struct admin *a, const struct admin_request *request, enum admin_progress (*judge)(const json_t *response))
 {
     uint64_t printed_ms = clock_mono_ms();
@@ -302,7 +322,7 @@ int admin_follow(struct admin *a, const struct admin_request *request, enum admi
         const json_t *story = json_object_get(response, "Story");
 
         if (clock_mono_ms() - printed_ms >= PROGRESS_EVERY_MS && !json_equal(story, json_object_get(printed, "Story"))) {
-            admin_print(a, json_incref(response));
+            print_progress(a, response, printed);
             json_decref(printed);
             printed = json_incref(response);
             printed_ms = clock_mono_ms();

@@ -72,7 +72,7 @@ int admin_print(const struct admin *a, json_t *response);
 enum admin_progress { ADMIN_RUNNING, ADMIN_DONE, ADMIN_FAILED };
 
 /* Repeats the request until `judge` finds that the work has ended, and returns the exit status.  Prints the last response, and
- * earlier ones as progress: a changed one at most every two seconds. */
+ * earlier ones as progress: what has changed, at most every two seconds. */
 int admin_follow(struct admin *a, const struct admin_request *request, enum admin_progress (*judge)(const json_t *response));
 /* A judge for responses with the booleans `Done` and `Failed`. */
 enum admin_progress admin_judge_done(const json_t *response);

@@ -1,4 +1,5 @@
 /* dfs collection set and dfs ec policy: change a collection's policy, and follow the conversion of its volumes. */
+#include <stdio.h>
 #include <string.h>
 
 #include "cli/admin/admin_call.h"
@@ -97,5 +98,9 @@ int tool_ec_policy(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "give -collection; the default collection is \"\"");
     if (o->apply && o->code[0] == '\0')
         return tool_usage(tool, "-apply needs -code, such as 4+2 or none");
-    return set_policy(tool, o, o->collection, o->apply, o->waits_for_balance);
+    int status = set_policy(tool, o, o->collection, o->apply, o->waits_for_balance);
+
+    if (status == 0 && o->code[0] != '\0' && !o->apply && !o->json)
+        puts("To set this policy, add -apply.");
+    return status;
 }

@@ -85,9 +85,12 @@ static void reply_counts(struct master_req *q, const char *collection)
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    if (n.volumes == 0)
+    if (n.volumes == 0 && collection != NULL)
+        reportf(&s, "No volume of collection '%s' is coded.", collection);
+    else if (n.volumes == 0)
         reportf(&s, "No volume is coded.");
     coding_counts_say_summary(&n, &s);
+    coding_counts_say_not_quiet(&n, &s);
     if (collection != NULL)
         describe_collection(c, &n, &s);
     else

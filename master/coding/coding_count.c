@@ -24,6 +24,8 @@ struct coding_counts coding_count_of(const struct coding *c, const struct coded_
     n.misplaced = need == SHARD_IS_MISPLACED;
     n.waiting = !is_running && transcode_due(c, v) != TRANSCODE_NOTHING;
     n.waiting_bytes = n.waiting && v->largest != NULL ? space_content(v->largest).bytes : 0;
+    n.quiet_left_s = transcode_quiet_left_s(c, v);
+    n.not_quiet = n.quiet_left_s > 0;
     n.unsettled = is_running || n.waiting || need != SHARD_NEEDS_NOTHING ||
                   n.moving_shards + n.rebuilding_shards + n.unreadable > 0 || !transcode_has_its_replicas(c, v) ||
                   coding_note_of(c, v->id).has_begun;

@@ -23,6 +23,9 @@ void coding_counts_add(struct coding_counts *sum, const struct coding_counts *mo
 {
     if (more->volumes > 0)
         add_tolerance(sum, more);
+    if (more->not_quiet > 0 && (sum->not_quiet == 0 || more->quiet_left_s < sum->quiet_left_s))
+        sum->quiet_left_s = more->quiet_left_s;
+    sum->not_quiet += more->not_quiet;
     sum->volumes += more->volumes;
     sum->encoding += more->encoding;
     sum->decoding += more->decoding;
@@ -56,19 +59,39 @@ static struct phrase phrase_tolerance(const struct coding_counts *n)
     return out;
 }
 
-void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s)
+static void say_coded(const struct coding_counts *n, const char *subject, const struct reporter *s)
 {
     char code[16] = "", space[128] = "";
 
-    if (n->volumes == 0)
-        return;
     if (n->k != 0)
         snprintf(code, sizeof code, " %s", code_name(n->k, n->m).text);
     if (n->saved_bytes > 0)
         snprintf(space, sizeof space, ", which saves %s", phrase_bytes((uint64_t)n->saved_bytes).text);
     else if (n->saved_bytes < 0 && n->encoding == 0)
         snprintf(space, sizeof space, ", which takes %s more than the replication", phrase_bytes(-(uint64_t)n->saved_bytes).text);
-    reportf(s, "%s coded%s%s%s.", phrase_count(n->volumes, "volume is", "volumes are").text, code, space, phrase_tolerance(n).text);
+    reportf(s, "%s coded%s%s%s.", subject, code, space, phrase_tolerance(n).text);
+}
+
+void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s)
+{
+    if (n->volumes > 0)
+        say_coded(n, phrase_count(n->volumes, "volume is", "volumes are").text, s);
+}
+
+void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *s)
+{
+    char subject[32];
+
+    snprintf(subject, sizeof subject, "Volume %u is", volume_id);
+    say_coded(n, subject, s);
+}
+
+void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *s)
+{
+    if (n->not_quiet > 0)
+        reportf(s, "%s for the policy's -quiet, which %sends in %s. `dfs ec encode ID` encodes a volume at once.",
+                phrase_count(n->not_quiet, "full volume waits", "full volumes wait").text, n->not_quiet > 1 ? "first " : "",
+                phrase_span(n->quiet_left_s).text);
 }
 
 static struct phrase phrase_percent(uint64_t done, uint64_t total)
@@ -112,6 +135,7 @@ void coding_counts_json(const struct coding_counts *n, struct jsonw *w)
     jsonw_put_u64(w, "Encoding", n->encoding);
     jsonw_put_u64(w, "Decoding", n->decoding);
     jsonw_put_u64(w, "Waiting", n->waiting);
+    jsonw_put_u64(w, "NotQuiet", n->not_quiet);
     jsonw_put_u64(w, "Degraded", n->degraded);
     jsonw_put_u64(w, "Unreadable", n->unreadable);
     jsonw_put_u64(w, "Misplaced", n->misplaced);

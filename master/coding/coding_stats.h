@@ -13,6 +13,8 @@ struct coding_counts {
     uint32_t volumes;            /* that have a current shard set */
     uint32_t encoding, decoding; /* from the first step until the old shards are retired */
     uint32_t waiting;            /* due for one of the two */
+    uint32_t not_quiet;          /* due for an encode once the policy's quiet time has passed */
+    uint32_t quiet_left_s;       /* until the first of those is due */
     uint32_t degraded;           /* a shard is missing, but the others suffice */
     uint32_t unreadable;         /* too few shards are left */
     uint32_t misplaced;          /* a shard must move for the sake of its domain or its disk type */
@@ -44,6 +46,10 @@ struct coding_stats {
 void coding_counts_add(struct coding_counts *sum, const struct coding_counts *more);
 /* Reports one sentence such as "41 volumes are coded 4+2, which saves 1.8 TiB; two more hosts may fail.", or none. */
 void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s);
+/* The same for the counts of one volume that has a current shard set: "Volume 7 is coded 4+2, ..." */
+void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *s);
+/* Reports the volumes that wait only for the policy's quiet time, if there are any. */
+void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *s);
 /* Reports the encodes and decodes that are running or due, and then the same for the rebuilds and moves of shards. */
 void coding_counts_say_progress(const struct coding_counts *n, const struct reporter *s);
 void coding_counts_say_rebuilds(const struct coding_counts *n, const struct reporter *s);

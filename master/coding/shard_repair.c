@@ -3,6 +3,8 @@
  *   no transfer is started that would be the third into a server. */
 #include "master/coding/shard_repair.h"
 
+#include <string.h>
+
 #include "master/repair/step.h"
 
 /* Searches for a directory in one round. */
@@ -145,6 +147,7 @@ static struct shard_site find_target(const struct coding *c, struct shard_placem
     return shard_placement_next(c, p);
 }
 
+/* Names only the first shard for each cause. */
 static void say_blocked(struct coding *c, const struct shard_placement *p, uint32_t shard, enum shard_need need)
 {
     struct reporter blocked = coding_reporter(c, &c->now.stats.blocked);
@@ -154,6 +157,9 @@ static void say_blocked(struct coding *c, const struct shard_placement *p, uint3
     if (c->now.stats.blocked.count == STATS_EXAMPLES_MAX)
         return;
     shard_placement_explain(c, p, missing, sizeof missing);
+    for (uint32_t i = 0; i < c->now.stats.blocked.count; i++)
+        if (strstr(c->now.stats.blocked.first[i], missing) != NULL)
+            return;
     reportf(&blocked, "Shard %u of volume %u cannot be %s: %s. Add a server or a disk.", shard, p->set->record.volume_id,
             need == SHARD_IS_MISSING ? "rebuilt" : "moved", missing);
 }

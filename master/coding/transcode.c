@@ -97,6 +97,17 @@ static bool is_quiet(const struct coding *c, const struct coded_volume *v)
     return last_put_s != 0 && last_put_s + v->code->quiet_s <= loop_wall_s(c->master->loop);
 }
 
+uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volume *v)
+{
+    const struct topo_volume *volume = v->replicas.set_view.volume;
+    uint64_t last_put_s = coding_note_of(c, v->id).last_put_s, now_s = loop_wall_s(c->master->loop);
+
+    if (v->stage != STAGE_REPLICATED || !coded_volume_wants_code(v) || v->largest == NULL || !transcode_is_full(volume) ||
+        transcode_due(c, v) != TRANSCODE_NOTHING || transcode_why_never(c->master, volume, v->policy) != NULL)
+        return 0;
+    return v->code->quiet_s - (last_put_s != 0 ? (uint32_t)(now_s - min_u64(last_put_s, now_s)) : 0);
+}
+
 static enum transcode due_for_coded(const struct coding *c, const struct coded_volume *v)
 {
     const struct shard_record *record = &v->current->record;

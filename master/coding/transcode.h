@@ -15,6 +15,8 @@ const char *transcode_why_never(const struct master_server *m, const struct topo
 void transcode_observe(struct coding *c, const struct coded_volume *v);
 /* What should begin for the volume.  An encode or a decode that is under way is not due. */
 enum transcode transcode_due(const struct coding *c, const struct coded_volume *v);
+/* The seconds until the volume is due if it gets no further put; 0 unless the policy's quiet time is all that it waits for. */
+uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volume *v);
 /* Whether the volume has the number of replicas that its stage asks for, in the log and in fact. */
 bool transcode_has_its_replicas(const struct coding *c, const struct coded_volume *v);
 /* Adds the progress of a running encode or decode to n, and reports it to `waits` if it is stuck.  Returns whether it is. */

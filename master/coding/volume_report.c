@@ -44,7 +44,7 @@ static const char *why_replicated(const struct coding *c, const struct coded_vol
     if (!transcode_is_full(volume))
         return volume->version == NEEDLE_V3 ? "it is not full" : "its format is older than version 3";
     why = transcode_why_never(c->master, volume, v->policy);
-    return why != NULL ? why : "it was written to within the policy's -quiet";
+    return why != NULL ? why : "the leader has yet to examine it";
 }
 
 static void describe_shard_set(const struct shard_set_view *s, const struct reporter *out)
@@ -65,15 +65,38 @@ static void describe_shard_set(const struct shard_set_view *s, const struct repo
     }
 }
 
-/* The round keeps only its first few sentences, so there may be none about this volume. */
-static void repeat_examples(const struct stats_examples *e, uint32_t volume_id, const struct reporter *s)
+/* The round keeps only its first few sentences, so there may be none about this volume.  Returns whether there is one. */
+static bool repeat_examples(const struct stats_examples *e, uint32_t volume_id, const struct reporter *s)
 {
     char name[32];
+    bool is_found = false;
 
     snprintf(name, sizeof name, "olume %u ", volume_id);
-    for (uint32_t i = 0; i < e->count; i++)
-        if (strstr(e->first[i], name) != NULL)
-            s->say(s->arg, e->first[i]);
+    for (uint32_t i = 0; i < e->count; i++) {
+        if (strstr(e->first[i], name) == NULL)
+            continue;
+        s->say(s->arg, e->first[i]);
+        is_found = true;
+    }
+    return is_found;
+}
+
+static void describe_stage(const struct coding *c, const struct coded_volume *v, const struct coding_counts *n,
+                           const struct reporter *s)
+{
+    if (n->not_quiet > 0)
+        reportf(s, "Volume %u is replicated: the policy's -quiet ends in %s.", v->id, phrase_span(n->quiet_left_s).text);
+    else if (v->stage == STAGE_REPLICATED)
+        reportf(s, "Volume %u is replicated: %s.", v->id, why_replicated(c, v));
+    else if (v->stage == STAGE_CODED)
+        coding_counts_say_volume(n, v->id, s);
+    else
+        reportf(s, "Volume %u is %s.", v->id, coding_stage_name(v->stage));
+    if (n->unreadable > 0)
+        reportf(s, "It has too few shards, so some of its files cannot be read: see `dfs status`.");
+    else if (n->missing_shards > 0)
+        reportf(s, "It lacks %s, and is read from the others: see `dfs status`.",
+                phrase_count(n->missing_shards, "shard", "shards").text);
 }
 
 struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *s)
@@ -83,16 +106,13 @@ struct coding_counts volume_report_describe(const struct coding *c, const struct
     bool is_stuck;
     struct coding_counts n = coding_count_of(c, v, &waits, &is_stuck);
 
-    if (v->stage == STAGE_REPLICATED)
-        reportf(s, "Volume %u is replicated: %s.", v->id, why_replicated(c, v));
-    else
-        reportf(s, "Volume %u is %s.", v->id, coding_stage_name(v->stage));
-    coding_counts_say_summary(&n, s);
+    describe_stage(c, v, &n, s);
     if (v->stage != STAGE_REPLICATED)
         coding_counts_say_progress(&n, s);
     coding_counts_say_rebuilds(&n, s);
-    repeat_examples(is_stuck ? &stuck : &c->last.stats.waits, v->id, s);
-    repeat_examples(&c->last.stats.blocked, v->id, s);
+    if (!repeat_examples(is_stuck ? &stuck : &c->last.stats.waits, v->id, s) && n.waiting > 0 && c->last.stats.waits.count > 0)
+        reportf(s, "`dfs ec status` says what holds up the volumes before it.");
+    (void)repeat_examples(&c->last.stats.blocked, v->id, s);
     FOREACH_SHARD_SET (set, v)
         describe_shard_set(set, s);
     return n;

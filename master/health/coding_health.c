@@ -54,6 +54,12 @@ static void advise(const struct cluster_check *e, struct finding *f, const struc
         finding_advise(e->out, f, examples->first[i]);
 }
 
+static void say_blocked(char *text, const struct coding_stats *stats)
+{
+    if (stats->blocked_shards > 0)
+        finding_say(text, "%s an operator.", phrase_count(stats->blocked_shards, "shard needs", "shards need").text);
+}
+
 static void check_unreadable(const struct cluster_check *e, const struct coding_stats *stats)
 {
     struct finding f = finding_of(FINDING_UNREADABLE, SEVERITY_UNREADABLE, "");
@@ -78,6 +84,7 @@ static void check_degraded(const struct cluster_check *e, const struct coding_st
     finding_say(f.what, "%s missing shards, and %s read from the others.",
                 phrase_count(stats->all.degraded, "coded volume has", "coded volumes have").text,
                 stats->all.degraded == 1 ? "is" : "are");
+    say_blocked(f.what, stats);
     say_examples(f.what, &stats->missing);
     coding_counts_say_rebuilds(&stats->all, &doing);
     if (stats->delayed_shards > 0)
@@ -103,8 +110,7 @@ static void check_placement(const struct cluster_check *e, const struct coding_s
         finding_say(f.what, "%s a shard in a failure domain that has too many, or on the wrong type of disk.",
                     phrase_count(n->misplaced, "coded volume has", "coded volumes have").text);
     coding_counts_say_rebuilds(n, &what);
-    if (stats->blocked_shards > 0)
-        finding_say(f.what, "%s an operator.", phrase_count(stats->blocked_shards, "shard needs", "shards need").text);
+    say_blocked(f.what, stats);
     advise(e, &f, &stats->blocked);
     findings_add(e->out, &f);
 }

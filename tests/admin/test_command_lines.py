@@ -139,6 +139,8 @@ for words, says in (
         (['benchmark', 'objcts'], "unknown mode 'objcts'; did you mean benchmark objects"),
         (['volume', 'sel', '1'], "unknown command 'sel'"),
         (['disk', 'add', '/data'], 'reload the server'),
+        (['ec', 'decode', '7'], '-code none'),
+        (['ec', 'rebuild'], 'cluster repair -now'),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
         (['nbd', 'snap', 'create'], 'did you mean nbd snapshot'),
         (['nbd', 'list'], 'did you mean nbd ls'),

@@ -70,6 +70,7 @@ def a_rebuild_waits_for_the_repair_delay(c):
         for server in [x.server for x in s.shards() if x.server is new] + [next(iter(s.replicas(volume_id)))]:
             server.kill()
         wait_status(s, 2, 'too few shards')
+        s.wait('the report on the volume to say so', lambda: 'too few shards' in s.tool('ec', 'status', volume_id)[1])
 
 
 def a_rebuild_exceeds_the_limit_of_a_host_only_until_another_comes(c):
