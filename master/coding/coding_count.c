@@ -137,6 +137,12 @@ static bool is_of_interest(const struct coding *c, uint32_t volume_id)
     return volume != NULL && transcode_is_full(volume);
 }
 
+/* The log shows an encode or a decode only some commits after the round that began it. */
+static bool is_beginning(const struct coding *c, const struct coded_volume *v, const struct coding_counts *n)
+{
+    return n->waiting > 0 && (v->replicas.set_view.changing || coding_note_of(c, v->id).has_begun);
+}
+
 void coding_count_volume(struct coding *c, uint32_t volume_id)
 {
     struct coding_stats *stats = &c->now.stats;
@@ -152,7 +158,7 @@ void coding_count_volume(struct coding *c, uint32_t volume_id)
     struct reporter missing = coding_reporter(c, n.unreadable ? &stats->unreadable : &stats->missing);
 
     add_to_collection(&c->now, v.replicas.set_view.collection, &n);
-    book(c, &v, n.encoding + n.decoding > 0 && !is_stuck);
+    book(c, &v, (n.encoding + n.decoding > 0 && !is_stuck) || is_beginning(c, &v, &n));
     if (n.missing_shards + n.unreadable > 0)
         say_missing(&v, &missing);
     if (n.unsettled && id_table_find(&c->notes, volume_id) != NULL)
