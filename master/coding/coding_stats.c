@@ -89,8 +89,8 @@ void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id,
 void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *s)
 {
     if (n->not_quiet > 0)
-        reportf(s, "%s for the policy's -quiet, which %sends in %s. `dfs ec encode ID` encodes a volume at once.",
-                phrase_count(n->not_quiet, "full volume waits", "full volumes wait").text, n->not_quiet > 1 ? "first " : "",
+        reportf(s, "%s for the policy's -quiet; %s is due in %s. `dfs ec encode ID` encodes a volume at once.",
+                phrase_count(n->not_quiet, "full volume waits", "full volumes wait").text, n->not_quiet > 1 ? "the first" : "it",
                 phrase_span(n->quiet_left_s).text);
 }
 
