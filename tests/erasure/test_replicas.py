@@ -160,6 +160,7 @@ def a_lost_stub_is_not_a_missing_file(c):
         holders = set(s.servers()) - set(replicas)
         stubs = [fid for fid, data in files.items() if len(data) >= 300]
         path = server.dats()[volume_id]
+        s.wait('an agreed watermark', lambda: all(int(v.sets()[volume_id]['AgreedNs']) for v in replicas))  # or no check is needed
         server.end()
         for number in range(len(stubs)):
             flip_bit(path, TABLE_OFFSET + number * STUB_BYTES + 44)
