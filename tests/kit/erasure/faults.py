@@ -75,8 +75,17 @@ class Operator(Commands):
                     self.counts['(volumes decoded)' if not form else '(volumes re-encoded)' if before else '(volumes encoded)'] += 1
                 self.forms[volume_id] = form
 
-    def has_done_everything(self):
-        return all(self.counts[f'(volumes {what})'] for what in ('encoded', 're-encoded', 'decoded'))
+    def catch_up(self, rng):
+        """Orders a kind of conversion that chance has left out so far.  Returns whether there is none."""
+        self.count_conversions()
+        if not self.counts['(volumes re-encoded)']:
+            for placement in self.layout.placements:
+                self.set_code(placement, self.layout.codes[0])
+            self.encode_one(rng)
+        elif not self.counts['(volumes decoded)']:
+            for placement in self.layout.placements:
+                self.set_code(placement, 'none')
+        return self.counts['(volumes re-encoded)'] and self.counts['(volumes decoded)']
 
 
 # ---- damage to shards; each function spoils the file of `shard`, and `other` is the content of another shard's ----
@@ -209,9 +218,11 @@ class ErasureNemesis(ReplicaNemesis):
         """The backup has shards of sets that the log has forgotten since, and only an operator may remove those."""
         yield from super().restore_backup()
         self.restored.update(self.struck)
+        self.afterwards[:] = [self.back_up]  # the cluster cannot converge while the operator works
 
     def back_up(self):
         with self.administration.suspended():
+            self.await_intact()
             super().back_up()
 
     # ---- rounds ----
@@ -272,7 +283,7 @@ def run_erasure_nemesis(c, dfs, network, seed, seconds, faults, layout, stretche
                     nemesis.back_up()
                     with nemesis.administration:
                         nemesis.run(faults, seconds)
-                        c.ok('volumes were encoded, re-encoded and decoded', eventually(operator.has_done_everything), operator.counts)
+                    s.wait('a re-encode and a decode', lambda: time.sleep(POLL_S) or operator.catch_up(nemesis.rng))
                     nemesis.ensure_coded()
                 nemesis.await_intact()
             except RuntimeError as e:  # what the checker says may tell why
