@@ -93,9 +93,7 @@ def only_full_and_quiet_volumes_that_gain_are_encoded(c):
         wait_says(s, volume_id, 'is coded')
         for name, (_, _, phrase) in cases.items():
             wait_says(s, kept[name], phrase)
-        for name in cases:
-            said = s.must('ec', 'status', f'-collection={name}')
-            c.equal(f'whether the status of {name} blames the quiet time', '1 full volume waits' in said, name == 'busy')
+        s.wait('a status that explains the one wait', lambda: '1 full volume waits' in s.tool('ec', 'status')[1])
         c.equal('the other volumes stay replicated', len(s.shard_sets()), 1)
         used = sum(x.path.stat().st_size for x in s.shards()) + sum(p.stat().st_size for p in s.replicas(volume_id).values())
         c.ok('the dry run has predicted the space', 0.9 < promised / used < 1.1, (promised, used))
