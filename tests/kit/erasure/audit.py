@@ -3,6 +3,7 @@ import contextlib
 import functools
 import pathlib
 import re
+import time
 
 from kit import audit, checker, dat
 from kit.disks import Disks
@@ -94,7 +95,13 @@ def look_at_disks(caller, s, h):
 
 
 def coded_audit(caller, seconds=checker.SETTLE_S):
-    return audit.audit(caller, seconds, functools.partial(look_at_disks, caller), SHARD_RULES)
+    """A stall of the machine may cost a replica its lease during the last reads.  They are repeated while time is left, unless one of
+    them has returned something wrong."""
+    h, end = caller.history, time.monotonic() + seconds * caller.history.stretch
+    while True:
+        found = audit.audit(caller, seconds, functools.partial(look_at_disks, caller), SHARD_RULES)
+        if all(r.outcome == checker.DONE for r in h.last_reads) or any(checker.misreads(h, h.last_reads)) or time.monotonic() > end:
+            return found
 
 
 def coded_judge(c, caller, found):

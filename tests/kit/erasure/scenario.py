@@ -1,4 +1,5 @@
 """One volume that is coded 2+1 on command, with clients whose requests the checker judges."""
+import collections
 import contextlib
 import os
 import random
@@ -25,9 +26,12 @@ class Scenario:
     def __init__(self, machines, s, steps, seed, replication, domain):
         self.m, self.s, self.steps, self.rng = machines, s, steps, random.Random(seed)
         self.caller, self.collection, self.domain = CodedCaller(s, domain=domain), collection_of(replication), domain
-        fids = [s.wait('an id', lambda: self.caller.assign(s.leader(), replication))[0] for _ in range(FILES)]
-        self.volume = dat.volume_of(fids[0])
-        self.fids = [fid for fid in fids if dat.volume_of(fid) == self.volume]
+        by_volume, self.fids = collections.defaultdict(list), []
+        while len(self.fids) < FILES:  # a slow server may cause a second volume
+            fid, _ = s.wait('an id', lambda: self.caller.assign(s.leader(), replication))
+            self.volume = dat.volume_of(fid)
+            self.fids = by_volume[self.volume]
+            self.fids.append(fid)
         self.a, self.b = s.converge().full(self.volume)
         self.spares = [v for v in s.volume_nodes if v not in (self.a, self.b)]
 
