@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures erasure coding at 10+4 against SeaweedFS, in alternating rounds.  It needs 6 GB of disk.
+"""Measures erasure coding at 10+4 against SeaweedFS, in alternating rounds.  It needs 3 GB of disk.
 
 The exit status says only whether everything could be measured, and whether every response was right."""
 import argparse
@@ -243,7 +243,8 @@ METHOD = """
 Each system has a master and {SHARDS} volume servers on one disk, and codes three volumes with replication 001 at 10+4: {volumes}.
 The systems take turns, with a new cluster in each of {rounds} round(s). Results are medians of the rounds' ratios, dfs : SeaweedFS. dfs
 runs with `-backgroundMBps={BACKGROUND_MBPS}`, because SeaweedFS does not limit this work, and with `-growth.copy2=1`. SeaweedFS needs
-`-volume.allowUntrustedRemoteEndpoints` to copy shards over loopback. Both have `-volumeSizeLimitMB=2048`.
+`-volume.allowUntrustedRemoteEndpoints` to copy shards over loopback. Both have `-volumeSizeLimitMB=2048`. While
+clients ran, kernel threads, other processes and the host took a median of {others:.0%} of the CPUs.
 [Benchmarks](../docs/benchmarks.md#erasure-coding) says what each measurement includes, and who flushes."""
 
 # (figure, what, target, whether smaller is better, unit, digits)
@@ -285,7 +286,8 @@ def main():
                     print(time.strftime('%H:%M:%S'), NAMES[kind], *(f'{k}={v:.2f}' for k, v in figures.items()), file=sys.stderr, flush=True)
     if not o.only:
         volumes = ', '.join(f"{count:,} files of {'1 MB' if size == MB else f'{size // KB} KB'}" for size, count in VOLUMES.values())
-        method = METHOD.format(SHARDS=SHARDS, BACKGROUND_MBPS=BACKGROUND_MBPS, volumes=volumes, rounds=o.rounds)
+        method = METHOD.format(SHARDS=SHARDS, BACKGROUND_MBPS=BACKGROUND_MBPS, volumes=volumes, rounds=o.rounds,
+                               others=statistics.median(clients.other_shares))
         report.publish(o.results, 'Erasure coding', method.strip(), report.table_of(rows_of(rounds)))
 
 
