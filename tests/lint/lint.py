@@ -46,8 +46,7 @@ MAY_INCLUDE = {
 # The directories of the volume server, the lowest first.  Each may use those before it and the engine, never those after it.
 SERVER_ORDER = [*(f'volume/{part}' for part in (
     'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'holder', 'legacy_shards',
-    'encoding', 'repair',
-    'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
+    'encoding', 'repair', 'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
@@ -101,13 +100,12 @@ DIRECTORY_MAY_INCLUDE = {
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
     'volume/engine/tools': ENGINE,
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
-    'master': {'master/adoption/adoption.h',
-               'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health', 'master/heartbeat', 'master/journals',
-               'master/coding/coding.h', 'master/inventory/inventory.h', 'master/policy', 'master/repair', 'master/sets',
-               'master/topology', 'master/vacuum'},
-    'master/api': {'master/topology/legacy_shards.h',
-                   'master', 'master/coding', 'master/assign', 'master/raft', 'master/health', 'master/repair', 'master/sets', 'master/vacuum',
-                   'master/inventory/inventory.h', 'master/policy', 'master/topology/collection_totals.h', 'master/topology/disk_name.h'},
+    'master': {'master/adoption/adoption.h', 'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health',
+               'master/heartbeat', 'master/journals', 'master/coding/coding.h', 'master/inventory/inventory.h', 'master/policy',
+               'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
+    'master/api': {'master', 'master/coding', 'master/assign', 'master/raft', 'master/health', 'master/repair', 'master/sets',
+                   'master/vacuum', 'master/inventory/inventory.h', 'master/policy', 'master/topology/collection_totals.h',
+                   'master/topology/disk_name.h', 'master/topology/legacy_shards.h'},
     'master/adoption': {'master', 'master/sets/controller.h', 'master/topology'},
     'master/assign': {'master', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
