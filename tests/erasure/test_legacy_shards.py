@@ -3,6 +3,7 @@
 timers: 10
 it waits"""
 import os
+import pathlib
 import random
 import sys
 
@@ -34,6 +35,10 @@ def both_layouts_are_served_with_the_deletes_of_all_holders(c):
         in_journal, in_index, kept = source.fids(7)[0], source.fids(8)[1], source.fids(7)[2]
         source.record_delete(holders[3], 7, in_journal)
         file_of(holders[3], 8, '.ecx').write_bytes(source.index(False, [key_of(in_index)]))
+        in_second_index, second = source.fids(8)[3], temp_dir()
+        holders[1].use_disks({holders[1].data: 'hdd', str(second): 'hdd'})
+        pathlib.Path(second, 'cold_8.ecx').write_bytes(source.index(False, [key_of(in_second_index)]))
+        files[in_second_index] = 404
         files |= {in_journal: 404, in_index: 404, wrong_cookie('/' + kept)[1:]: 404, '7,ffffff12345678': 404}
         s.up()
         for volume_id in (7, 8):
@@ -83,11 +88,15 @@ def damaged_shards_are_not_used(c):
             path.write_bytes(bytes(path.stat().st_size))
         os.truncate(file_of(holders[0], 9, '.ecx'), 17 * 20)
         file_of(holders[1], 9, '.ecx').write_bytes(b'x' * 100)
+        oversized, index = source.fids(7)[0], bytearray(source.index(True))
+        index[17 * [row[0] for row in source.rows].index(key_of(oversized)) + 13] ^= 0x40
+        file_of(holders[3], 7, '.ecx').write_bytes(index)
         s.up()
         for volume_id in (7, 8):
             wait_served(s, volume_id, f'{volume_id},ffffff12345678', holders)
         for v in holders[:2]:
             c.ok(f'{v.name}: a corrupt, a short and a missing shard do no harm', eventually(lambda v=v: not wrong_files(v, files)))
+        c.ok('a size in the index that is 1 GiB too large gives 500', eventually(lambda: holders[3].read(oversized) == 500))
         c.ok('five corrupt shards give 500', eventually(lambda: set(wrong_files(holders[0], source.files(8)).values()) == {500}))
         c.ok('an index that lacks rows gives 500', eventually(lambda: set(wrong_files(holders[0], source.files(9)).values()) == {500}))
         c.ok('a holder whose index is unusable forwards', eventually(lambda: holders[1].read(source.fids(9)[0]) == files[source.fids(7)[0]]))

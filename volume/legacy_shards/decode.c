@@ -141,6 +141,20 @@ static size_t run_length(const struct legacy_decoding *d, size_t first)
     return n;
 }
 
+static int name_if_corrupt(struct legacy_decoding *d, const struct idx_row *row, int rc)
+{
+    if (rc == DFS_ECORRUPT)
+        (void)snprintf(d->why, sizeof d->why, "the record of key %" PRIx64 " is corrupt, and cannot be reconstructed", row->key);
+    return rc;
+}
+
+static int confirm_row(struct legacy_decoding *d, const struct idx_row *row)
+{
+    const struct legacy_fetch fetch = fetch_of(d);
+
+    return name_if_corrupt(d, row, legacy_fetch_confirm_row(&fetch, row));
+}
+
 /* Verifies the record in place, and reads it again by itself if it is corrupt. */
 static int verify(struct legacy_decoding *d, const struct idx_row *row, uint8_t *record)
 {
@@ -151,9 +165,7 @@ static int verify(struct legacy_decoding *d, const struct idx_row *row, uint8_t 
 
     if (rc != 0)
         rc = legacy_fetch_record(&fetch, row, record, &n, &data);
-    if (rc == DFS_ECORRUPT)
-        (void)snprintf(d->why, sizeof d->why, "the record of key %" PRIx64 " is corrupt, and cannot be reconstructed", row->key);
-    return rc;
+    return name_if_corrupt(d, row, rc);
 }
 
 static int copy_run(struct legacy_decoding *d, const struct idx_row *rows, size_t count, struct arrival *to)
@@ -185,12 +197,12 @@ static int copy_run(struct legacy_decoding *d, const struct idx_row *rows, size_
     return rc;
 }
 
-/* Offsets change as in a vacuum, so the revision does too. */
+/* Offsets change as in a vacuum, so the revision does too.  It skips 0, by which the leader recognizes a mere copy. */
 static int write_heads(const struct legacy_decoding *d, struct arrival *to)
 {
     struct superblock sb = {.version = d->superblock.version,
                             .ttl = d->superblock.ttl,
-                            .compact_revision = (uint16_t)(d->superblock.compact_revision + 1)};
+                            .compact_revision = (uint16_t)(d->superblock.compact_revision % UINT16_MAX + 1)};
     uint8_t head[SUPERBLOCK_BYTES];
     char vif[128];
     int n = snprintf(vif, sizeof vif, "{\"version\": %u, \"bytesOffset\": %u, \"readOnly\": true}\n", sb.version,
@@ -207,7 +219,9 @@ int legacy_decoding_run(struct legacy_decoding *d, struct arrival *to)
 
     for (size_t first = 0, count; rc == 0 && first < d->count; first += count) {
         count = run_length(d, first);
-        rc = rpc_gone(d->call) ? DFS_ECANCELLED : copy_run(d, d->rows + first, count, to);
+        rc = rpc_gone(d->call) ? DFS_ECANCELLED : confirm_row(d, &d->rows[first + count - 1]); /* which decides the length */
+        if (rc == 0)
+            rc = copy_run(d, d->rows + first, count, to);
     }
     return fail(d, rc, dfs_err_text(rc));
 }

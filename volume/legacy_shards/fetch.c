@@ -207,8 +207,23 @@ int legacy_record_check(uint8_t version, const struct idx_row *row, struct bytes
     return needle_verify(n, *data);
 }
 
+static int try_header(struct legacy_fetch *f, const struct idx_row *row)
+{
+    uint8_t bytes[NEEDLE_HEADER_BYTES] = {0};
+    struct needle_header header;
+    int rc = legacy_fetch_range(f, needle_offset_bytes(row->offset), sizeof bytes, bytes);
+
+    if (rc != 0)
+        return rc;
+    needle_header_decode(bytes, &header);
+    return header.key == row->key && header.size == row->size ? 0 : DFS_ECORRUPT;
+}
+
+/* Without `out`, only its header. */
 static int try_record(struct legacy_fetch *f, const struct idx_row *row, uint8_t *out, struct needle *n, struct bytes *data)
 {
+    if (out == NULL)
+        return try_header(f, row);
     uint64_t bytes = needle_record_bytes(f->volume->version, row->size);
     int rc = legacy_fetch_range(f, needle_offset_bytes(row->offset), bytes, out);
 
@@ -231,4 +246,9 @@ int legacy_fetch_record(const struct legacy_fetch *f, const struct idx_row *row,
             rc = DFS_ECORRUPT;
     }
     return rc;
+}
+
+int legacy_fetch_confirm_row(const struct legacy_fetch *f, const struct idx_row *row)
+{
+    return legacy_fetch_record(f, row, NULL, NULL, NULL);
 }

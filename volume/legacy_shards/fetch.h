@@ -26,5 +26,8 @@ int legacy_record_check(uint8_t version, const struct idx_row *row, struct bytes
  * that were used, so one corrupt shard does no harm.  Errors as above, and DFS_ECORRUPT. */
 int legacy_fetch_record(const struct legacy_fetch *f, const struct idx_row *row, uint8_t *out, struct needle *n,
                         struct bytes *data);
+/* Like that, but reads only the record's header, and compares it with the row.  An .ecx has no checksum, so a size that has not
+ * been confirmed may be anything up to 2 GiB. */
+int legacy_fetch_confirm_row(const struct legacy_fetch *f, const struct idx_row *row);
 
 #endif

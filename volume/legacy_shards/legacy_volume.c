@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/disk.h"
@@ -238,7 +239,7 @@ void legacy_volume_add(struct legacy_volume *v, const struct legacy_file *f)
             v->index_at = f->place;
             v->rows = bytes;
         }
-        v->has_index = true;
+        v->has_index = v->indexes[f->place.dir][f->place.held] = true;
     } else if (strcmp(f->suffix, ".ecj") == 0) {
         struct legacy_rows keys = {.row_bytes = KEY_BYTES, .fn = add_journal_key, .arg = &v->deleted};
 
@@ -286,6 +287,35 @@ static const char *load_index(struct legacy_volume *v)
     return NULL;
 }
 
+/* A deleted row counts if the largest index has its key at the same offset, even if this copy is truncated. */
+static int add_deleted_row(void *arg, const uint8_t *bytes)
+{
+    struct legacy_volume *v = arg;
+    struct idx_row row, ours;
+
+    idx_row_decode(v->offset_width, bytes, &row);
+    if (row.size != IDX_SIZE_TOMBSTONE)
+        return 0;
+    int rc = legacy_volume_find(v, row.key, &ours);
+    if (rc == 0 && ours.offset.units8 == row.offset.units8)
+        return add_key(&v->deleted, row.key, UINT32_MAX);
+    return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
+}
+
+/* Each directory may have an .ecx, and a delete may be recorded in any one of them. */
+static const char *load_other_indexes(struct legacy_volume *v)
+{
+    for (unsigned i = 0; i < 2 * ARRAY_LEN(v->indexes); i++) {
+        struct legacy_rows rows = {.row_bytes = idx_row_bytes(v->offset_width), .fn = add_deleted_row, .arg = v};
+        struct legacy_place at = {(uint8_t)(i / 2), i % 2 != 0};
+
+        if (v->indexes[at.dir][at.held] && (at.dir != v->index_at.dir || at.held != v->index_at.held))
+            v->lacks_deletes |= read_pieces(v, at, ".ecx", legacy_rows_feed, &rows) != 0;
+    }
+    sort_keys(&v->deleted);
+    return v->lacks_deletes ? "one of its .ecx files cannot be read" : NULL;
+}
+
 static const char *load(struct legacy_volume *v)
 {
     char path[LEGACY_PATH_MAX];
@@ -300,7 +330,8 @@ static const char *load(struct legacy_volume *v)
         return "the layout of its shards is unknown";
     if (v->lacks_deletes)
         return "its .ecj cannot be read";
-    return v->has_index ? load_index(v) : "its .ecx is missing";
+    const char *why = v->has_index ? load_index(v) : "its .ecx is missing";
+    return why != NULL ? why : load_other_indexes(v);
 }
 
 /* If the mark is unreadable, the adoption must not finish with a single copy, so it counts as asking for two. */

@@ -54,7 +54,8 @@ struct legacy_volume {
     struct legacy_place shard_at[ERASURE_SHARDS_MAX], index_at, vif_at, closed_at;
     uint64_t shard_bytes[ERASURE_SHARDS_MAX];
     bool has_index, has_vif;
-    bool in_place, held, closed; /* in_place, held: some file is */
+    bool indexes[LEGACY_DIR_IDX + 1][2]; /* by directory and `held`: an .ecx is there; index_at is the largest */
+    bool in_place, held, closed;         /* in_place, held: some file is */
 
     /* what they say, after legacy_volume_load() */
     struct volume_vif vif;
@@ -64,7 +65,7 @@ struct legacy_volume {
     unsigned offset_width;
     uint64_t rows;
     const char *unusable; /* why no file can be found through it, a constant; or NULL.  Its shards are served all the same. */
-    bool lacks_deletes;   /* a local .ecj could not be read */
+    bool lacks_deletes;   /* a local .ecj or second .ecx could not be read */
 
     /* holders.h */
     pthread_mutex_t sync_lock; /* is held during calls to other servers, and is taken before `lock` */

@@ -16,6 +16,8 @@
 #define MEMORY_WAIT_MS 5000u
 /* A read that cannot do without the master asks it again after this time. */
 #define ASK_AGAIN_MS   200u
+/* A larger size in the index is compared with the record's header before memory is taken for it. */
+#define TRUSTED_BYTES  (1u << 20)
 
 struct legacy_read {
     struct work work;
@@ -80,6 +82,16 @@ static int find_row(struct legacy_read *r, uint64_t key, struct idx_row *row)
     return rc == 0 && idx_row_deletes(row) ? DFS_ENOTFOUND : rc;
 }
 
+/* May be repeated. */
+static int fetch_record(struct legacy_read *r, const struct legacy_fetch *fetch, const struct idx_row *row)
+{
+    int rc = r->record == NULL && row->size > TRUSTED_BYTES ? legacy_fetch_confirm_row(fetch, row) : 0;
+
+    if (rc == 0 && r->record == NULL)
+        rc = take_memory(r, needle_record_bytes(r->volume->version, row->size));
+    return rc != 0 ? rc : legacy_fetch_record(fetch, row, r->record, &r->needle, &r->data);
+}
+
 static int read_record(struct legacy_read *r, struct fid fid)
 {
     struct legacy_volume *v = r->volume;
@@ -87,15 +99,15 @@ static int read_record(struct legacy_read *r, struct fid fid)
     struct idx_row row;
     int rc = find_row(r, fid.key, &row);
 
-    if (rc == 0)
-        rc = take_memory(r, needle_record_bytes(v->version, row.size));
     if (rc != 0)
         return rc;
-    rc = legacy_fetch_record(&fetch, &row, r->record, &r->needle, &r->data);
+    rc = fetch_record(r, &fetch, &row);
     if (rc == DFS_EUNAVAILABLE) { /* holders may have come back or moved */
         legacy_holders_update(r->table, v, ASK_AGAIN_MS);
-        rc = legacy_fetch_record(&fetch, &row, r->record, &r->needle, &r->data);
+        rc = fetch_record(r, &fetch, &row);
     }
+    if (rc == DFS_EUNAVAILABLE && row.size <= TRUSTED_BYTES && legacy_fetch_confirm_row(&fetch, &row) == DFS_ECORRUPT)
+        rc = DFS_ECORRUPT; /* the size leads beyond the end of the shards */
     if (rc != 0)
         return rc;
     r->data_crc = crc32c(0, r->data.p, r->data.n);
