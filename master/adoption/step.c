@@ -1,5 +1,6 @@
 /* The rules of adoption.  Invariants:
  * - A volume is decoded only when every holder runs dfs and no server is missing, so no delete is overlooked or still to come.
+ * - The log supersedes the shards only for a replica that was decoded from them.
  * - The replica accepts writes only when the log calls the shards superseded and no holder serves them any more.
  * - Shards go to the trash only when the replica set is complete, or the volume was deleted. */
 #include "master/adoption/step.h"
@@ -80,7 +81,39 @@ void adoption_check_holders(const struct adoption_volume *v, char why[ADOPTION_W
         say(why, "it has more than %u holders", ADOPTION_SERVERS_MAX);
 }
 
+static bool refuses_all_writes(const struct replica *r)
+{
+    return r->read_only && !r->can_delete;
+}
+
 /* ---- before the commit ---- */
+
+/* Whether its server has held shards with the mark. */
+static bool is_beside_mark(const struct replica *r, uint32_t volume_id)
+{
+    const struct legacy_holding *has = legacy_shards_find(r->node, volume_id);
+
+    return has != NULL && has->held && has->closed;
+}
+
+/* The mark is written before the replica is mounted, so after a crash it may stand beside a .dat that a drained server has brought
+ * back.  The planner may even have moved that .dat to the mark, but its copies have revision 0, which a decoded one never has. */
+static bool is_decoded(const struct adoption_volume *v, const struct topo_volume *replicas)
+{
+    uint32_t named = topo_volume_named(replicas), count = named > 0 ? named : replicas->replica_count;
+    bool found = false;
+
+    FOREACH_HOLDER (h, v)
+        if (h->has.held && !h->has.closed) /* a log that is lost had the commit */
+            return true;
+    for (const struct replica *r = replicas->replicas; r < replicas->replicas + count; r++) {
+        if (is_beside_mark(r, v->id) && refuses_all_writes(r) && r->compact_revision != 0)
+            found = true;
+        else if (r->node->draining)
+            return false;
+    }
+    return found;
+}
 
 /* Takes turns after each failure.  A holder whose attempt was interrupted serves nothing until the end, so it comes first. */
 static struct data_node *choose_decoder(const struct adoption_volume *v, const struct adoption_task *task)
@@ -106,6 +139,9 @@ static void decide_decoding(const struct adoption_volume *v, const struct adopti
     for (uint32_t i = 0; leftover != NULL && i < leftover->replica_count; i++)
         if (!leftover->replicas[i].node->adopts_shards)
             say(s->why, "%s still has its .dat, and does not run this version of dfs", leftover->replicas[i].node->url);
+        else if (is_beside_mark(&leftover->replicas[i], v->id))
+            say(s->why, "its replica on %s may not come from the shards: remove its .dat everywhere",
+                leftover->replicas[i].node->url);
     if (s->why[0] != '\0')
         return;
     struct data_node *decoder = choose_decoder(v, task);
@@ -150,15 +186,13 @@ static void decide_before_commit(struct master_server *m, const struct adoption_
 {
     struct topo_volume *replicas = topology_find(&m->topology, v->id);
     struct set_view view;
-    bool is_decoded = false;
 
     if (replicas != NULL && replicas->replica_count == 0)
         replicas = NULL;
-    FOREACH_HOLDER (h, v)
-        is_decoded |= h->has.held && replicas != NULL;
-    if (task->dropped || (is_decoded && set_view_get(m->controller, v->id, &view) && topo_volume_named(replicas) > 0)) {
+    bool decoded = replicas != NULL && is_decoded(v, replicas);
+    if (task->dropped || (decoded && set_view_get(m->controller, v->id, &view) && topo_volume_named(replicas) > 0)) {
         commit(v, s);
-    } else if (is_decoded) {
+    } else if (decoded) {
         wait_for(s, "its first replica is joining a replica set");
     } else if (task->wanted && absent[0] != '\0') {
         s->kind = ADOPTION_IS_BLOCKED;
@@ -205,6 +239,29 @@ static void decide_opening(struct master_server *m, const struct adoption_volume
             call(s, STEP(OPENED), h->node);
 }
 
+/* Whether a replica is as DECODE has made it. */
+static bool has_closed_replica(const struct set_view *view)
+{
+    FOREACH_REPLICA (c, view)
+        if (c->role == ROLE_FULL && c->replica != NULL && refuses_all_writes(c->replica) &&
+            replica_placement_copies(c->replica->placement) == 1)
+            return true;
+    return false;
+}
+
+/* The holder with the mark was drained and has left, so only a request can say which replication is meant. */
+static void decide_opening_without_mark(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+                                        const struct set_view *view, struct adoption_step *s)
+{
+    if (task->replication[0] == '\0' || replica_placement_parse(bytes_str(task->replication), &s->replication) != 0) {
+        s->kind = ADOPTION_IS_BLOCKED;
+        say(s->why, "its only replica is still read-only: choose its replication with -replication");
+        return;
+    }
+    wait_for(s, "its replica is being opened");
+    decide_opening(m, v, task, view, s);
+}
+
 static bool is_complete(const struct set_view *view)
 {
     uint32_t in_sync = 0;
@@ -240,6 +297,8 @@ static void decide_after_commit(struct master_server *m, const struct adoption_v
         s->kind = ADOPTION_IS_BLOCKED;
     else if (is_closed)
         decide_opening(m, v, task, &view, s);
+    else if (has_closed_replica(&view))
+        decide_opening_without_mark(m, v, task, &view, s);
     else if (!is_complete(&view))
         wait_for(s, "its replica set is being completed");
     else

@@ -140,6 +140,35 @@ def a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again(c):
         c.equal('a policy encodes it', s.wrong_files(files | {source.fids(7)[-1]: 404}), {})
 
 
+def a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding(c):
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        *holders, other = s.volume_nodes
+        files = with_deletes(holders, 7)
+        (hold(holders[0], 7) / 'cold_7.ecclosed').write_text('001')
+        for suffix in ('.dat', '.idx'):
+            shutil.copy(source.path.with_suffix(suffix), file_of(other, 7, suffix))
+        s.up()
+        finish(s)
+        check_adopted(c, s, 7, files)
+
+
+def the_shards_stay_until_a_replica_without_its_mark_is_open(c):
+    """The files are as after the holder with the mark has been drained and stopped."""
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        *holders, other = s.volume_nodes
+        source.spread(holders, 7)
+        for v in holders:
+            hold(v, 7)
+        for suffix in ('.dat', '.idx'):
+            shutil.copy(source.path.with_suffix(suffix), file_of(other, 7, suffix))
+        file_of(other, 7, '.vif').write_text('{"version": 3, "readOnly": true}')
+        s.up()
+        c.ok('the replication is asked for', is_blocked(s, 'still read-only', 'apply=1'))
+        c.ok('the shards stay', all(shard_files(v, 'dfs.adopted') for v in holders))
+        finish(s)
+        check_adopted(c, s, 7, source.files(7))
+
+
 def a_dat_that_is_newer_than_the_shards_stays(c):
     with ReplicaCluster(o.dfs, servers=3) as s:
         *holders, other = s.volume_nodes
@@ -205,6 +234,8 @@ def crashes_do_not_stop_it(c):
 checks = Checks()
 run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back,
                    a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again,
+                   a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding,
+                   the_shards_stay_until_a_replica_without_its_mark_is_open,
                    a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,
                    held_shards_that_the_log_does_not_know_are_not_adopted_again, crashes_do_not_stop_it], at_once=3)
 checks.done()
