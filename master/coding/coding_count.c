@@ -7,6 +7,7 @@
 #include "master/coding/shard_repair.h"
 #include "master/coding/space.h"
 #include "master/coding/transcode.h"
+#include "master/topology/disk_report.h"
 #include "needle/array.h"
 #include "needle/order.h"
 
@@ -67,12 +68,28 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
     }
 }
 
+/* A server keeps a working directory while that has a shard, so a drain waits for the removal of a released one. */
+static void book_released(struct coding *c, const struct holder_view *h)
+{
+    if (h->node == NULL || !h->heard || !holder_view_is_usable(h))
+        return;
+    const struct disk_report *disk = data_node_disk_by_uuid(h->node, h->node->uuids[h->dir].text);
+    struct server_load *load = coding_load(c, h->node);
+
+    if (load != NULL && disk != NULL && (disk->state == DISK_REPORT_OK || disk->state == DISK_REPORT_FULL))
+        load->shards[h->dir]++;
+}
+
 static void book(struct coding *c, const struct coded_volume *v, bool is_transcoding)
 {
-    FOREACH_SHARD_SET (s, v)
-        FOREACH_HOLDER (h, s)
-            if (h->role != HOLDER_RELEASED && h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
+    FOREACH_SHARD_SET (s, v) {
+        FOREACH_HOLDER (h, s) {
+            if (h->role == HOLDER_RELEASED)
+                book_released(c, h);
+            else if (h->role != HOLDER_OUTSIDE && (h->node != NULL || coded_volume_needs(v, s)))
                 book_holder(c, v, s, h);
+        }
+    }
     if (is_transcoding)
         coding_book_transcode(c, v);
     FOREACH_REPLICA (r, &v->replicas.set_view)

@@ -13,7 +13,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of, metric
 from kit.erasure.cluster import CodedCluster
-from kit.erasure.files import BLOCK_BYTES, shard_files, shards_of
+from kit.erasure.files import BLOCK_BYTES, shard_files
 from kit.system import preload, run
 
 o = arguments(__doc__)
@@ -188,8 +188,12 @@ def a_failed_disk_needs_the_other_shards(c):
         c.ok('it is kept while another holder is down', said[0] == 1 and shard.path.name in said[1], said)
         other.start()
         s.wait('the release', lambda: disk_command('replace', shard, '-wait=false')[0] == 0)
-        s.wait('the rebuild on the other disk', lambda: [content(x.path) for x in shards_of(shard.server) if x.path != shard.path] ==
-               [originals[shard.number]], explain=s.describe_coding)
+
+        def is_rebuilt():
+            """If another server takes the shard first, that server's own shard moves to the remaining disk."""
+            left = [x for x in s.shards() if x.path != shard.path]
+            return [content(x.path) for x in left] == originals and len({x.server for x in left}) == len(left)
+        s.wait('an intact shard on each server', is_rebuilt, explain=s.describe_coding)
         c.equal('wrong files', s.wrong_files(files), {})
 
 
