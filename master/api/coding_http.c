@@ -26,7 +26,7 @@ static bool is_ready(struct master_req *q)
 static uint32_t volume_of(struct master_req *q)
 {
     struct bytes text = http_params_get(&q->params, "volume");
-    uint64_t id;
+    uint64_t id = 0;
 
     if (bytes_u64(text, &id) && id > 0 && id <= UINT32_MAX)
         return (uint32_t)id;
