@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import sys
 
@@ -31,6 +32,14 @@ def adopt(s, query='replication=001&apply=1'):
 
 def finish(s, query='replication=001&apply=1'):
     s.wait('the adoption', lambda: adopt(s, query).get('Done'), explain=lambda: str(adopt(s, '')))
+
+
+def run_when_all_are_up(s, command):
+    """Repeats a command that has given up because a server was stalled.  Returns (exit status, output)."""
+    def once():
+        status, text = run(command)
+        return (status == 0 or not re.search('is offline|listed (its|their)', text)) and (status, text)
+    return s.wait('all servers', once)
 
 
 def is_blocked(s, words, query='replication=001&apply=1'):
@@ -77,13 +86,13 @@ def both_layouts_are_adopted(c):
         s.up()
         wait_served(s, 8, source.fids(8)[-1], holders)
         command = [o.dfs, 'ec', 'adopt', '-master=' + s.masters, '-collection=cold']
-        status, text = run([*command, '-dryRun'])
+        status, text = run_when_all_are_up(s, [*command, '-dryRun'])
         c.ok('a dry run counts the volumes', status == 0 and '2 volumes would be' in text, text)
         c.ok('and changes nothing', s.holds(lambda: not any(v.dats() for v in holders), 1))
-        status, text = run(command)
+        status, text = run_when_all_are_up(s, command)
         c.ok('a single copy is refused', status != 0 and '-replication' in text, text)
         c.equal('a wrong replication too', ask(s.leader().master, '/ec/adopt?collection=cold&replication=9x&apply=1', 'POST')[0], 400)
-        status, text = run([*command, '-replication=002'])
+        status, text = run_when_all_are_up(s, [*command, '-replication=002'])
         c.ok('the command waits for the end', status == 0, text)
         c.equal('no shard is left', [x for v in holders for where in ('.', 'dfs.adopted') for x in shard_files(v, where)], [])
         c.ok('they are in the trash', all(shard_files(v, 'dfs.attic') for v in holders))
@@ -100,6 +109,7 @@ def a_drained_holder_does_not_bring_a_deleted_volume_back(c):
         fid = source.fids(7)[0]
         s.up()
         wait_served(s, 7, fid, [others[0], away])
+        s.wait('the log to know the server', lambda: away.volume in s.ask_leader('/vol/sets?volumeId=7').get('Drained', {}))
         away.kill()
         s.wait('the master to notice', lambda: away not in s.listed(7))
         c.ok('an offline server blocks the adoption', is_blocked(s, away.volume))
@@ -222,7 +232,8 @@ def crashes_do_not_stop_it(c):
             for volume_id in files:
                 fid = source.fids(volume_id)[0]
                 c.equal(f'after {step}, a deleted file is not served', {v.read(fid) for v in holders} - {0, 404, 500, 503}, set())
-        finish(s)
+        finish(s)  # it does not wait for a holder that is still starting
+        s.wait('the shards to go', lambda: not any(shard_files(v, where) for v in holders for where in ('.', 'dfs.adopted')))
         for volume_id, wanted in files.items():
             check_adopted(c, s, volume_id, wanted)
         c.equal('nothing is left over', [p.name for v in holders for p in pathlib.Path(v.data).rglob('*') if 'dfs.attic' not in str(p) and

@@ -11,6 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.erasure.cluster import CodedCluster
+from kit.wait import eventually
 
 
 def wait_status(s, verdict, *phrases):
@@ -58,7 +59,7 @@ def a_rebuild_waits_for_the_repair_delay(c):
         s.must('cluster', 'repair', '-now')
         wait_status(s, 1, 'cannot be rebuilt', '1 server is down')
         c.equal('the metric of spare domains', metric(s.leader().master, 'dfs_master_coding_spare_domains'), 0)
-        c.ok('an operator is asked for', s.replica_status()['NeedsOperator'])
+        c.ok('an operator is asked for', eventually(lambda: s.replica_status().get('NeedsOperator')))
         new = add_started(s)
         s.wait_shards('2+1')
         c.equal('the new server has the shard', [x.number for x in s.shards([new])], [lost.number])

@@ -15,6 +15,7 @@ from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
 from kit.manual import commands
 from kit.system import small_disk
+from kit.wait import eventually
 
 SMALL_VOLUMES = ['-volumeSizeLimitMB=2']
 FULL = (65_000,) * 30  # 93 % of such a volume
@@ -24,8 +25,18 @@ def policy(s, *options, collection=COLLECTION):
     return s.tool('ec', 'policy', f'-collection={collection}', *options)
 
 
+def with_all_servers(s, *options):
+    """policy(), repeated while its refusal counts a stalled server as down."""
+    return s.wait('all servers', lambda: ' down' not in (result := policy(s, *options))[1] and result)
+
+
 def stored_policy(s, collection=COLLECTION):
     return s.ask_leader(f'/col/policy?collection={collection}').get('Policy')
+
+
+def wait_files(s, volume_id, count):
+    s.wait(f'the leader to count {count} files',
+           lambda: [x.get('Files') for x in s.ask_leader(f'/vol/ls?volumeId={volume_id}').get('Volumes', [])] == [count])
 
 
 def wait_says(s, volume_id, phrase):
@@ -40,7 +51,7 @@ def what_cannot_be_met_is_refused(c):
     with CodedCluster(o.dfs, servers=['r1', 'r1', 'r2']).up() as s:
         volume_id, _ = s.fill(random.Random(1), (1000,))
         s.converge()
-        level = s.leader().group()['Level']
+        level = s.ask_leader('/vol/sets')['Level']
         for code in ('1+1', '4+0', '20+5', '4', '4+', '+2', '4+2+1', '-4+2', 'x', '4+256', f'{2 ** 64 + 4}+2'):
             c.equal(f'the tool rejects the code {code}', policy(s, f'-code={code}', '-apply')[0], 2)
         for options in (['-domain=rack'], ['-code=none', '-quiet=1h'], ['-code=2+1', '-domain=row'], ['-code=2+1', '-quiet=-1h'], []):
@@ -52,16 +63,16 @@ def what_cannot_be_met_is_refused(c):
                                  (['-code=2+1', '-domain=rack'], 'at least 3 racks, with at most 1 in each, but has only 2 in 2 racks'),
                                  (['-code=2+1', '-domain=dc'], 'only 1 in 1 data center'),
                                  (['-code=2+2', '-survive=1'], 'needs 4 directories in at least 2 hosts')):
-            status, said = policy(s, *options, '-apply')
+            status, said = with_all_servers(s, *options, '-apply')
             c.ok(f'{options} is refused with what is missing', status == 1 and missing in said, said)
         status, said = s.tool('ec', 'encode', volume_id)
         c.ok('a volume is not encoded without a code', status == 1 and 'has no code' in said, said)
         for words in (['encode', 99], ['encode', 'x'], ['status', 99], ['status', 0], ['discard', '127.0.0.11:1']):
             c.equal(f'ec {words} fails', s.tool('ec', *words)[0], 1)
-        c.equal('a dry run succeeds', policy(s, '-code=2+1')[0], 0)
+        c.equal('a dry run succeeds', with_all_servers(s, '-code=2+1')[0], 0)
         c.equal('and so does removing a code that is not set', policy(s, '-code=none', '-apply')[0], 0)
         c.equal('none of this has set a policy', stored_policy(s), {})
-        c.equal('or raised the feature version', s.leader().group()['Level'], level)
+        c.equal('or raised the feature version', s.ask_leader('/vol/sets')['Level'], level)
 
         s.must('collection', 'set', COLLECTION, '-code=2+1', '-quiet=2h', '-quota=1g')
         want = {'Code': '2+1', 'Survive': 1, 'Domain': 'host', 'QuietSeconds': 7200}
@@ -98,11 +109,13 @@ def only_full_and_quiet_volumes_that_gain_are_encoded(c):
         used = sum(x.path.stat().st_size for x in s.shards()) + sum(p.stat().st_size for p in s.replicas(volume_id).values())
         c.ok('the dry run has predicted the space', 0.9 < promised / used < 1.1, (promised, used))
         c.ok('the quota still counts the files', stored_policy(s)['UsedBytes'] >= sum(FULL), stored_policy(s))
-        [entry] = s.ask_leader(f'/vol/ls?volumeId={volume_id}')['Volumes']
-        c.equal('the list shows the code', (entry['Code'], entry['Conditions']), ('2+1', ['coded']))
+
+        def listed():
+            return [(x.get('Code'), x['Conditions']) for x in s.ask_leader(f'/vol/ls?volumeId={volume_id}').get('Volumes', [])]
+        c.ok('the list shows the code', eventually(lambda: listed() == [('2+1', ['coded'])]), listed())
         s.wait('the metrics', lambda: metric(s.leader().master, 'dfs_master_coded_volumes', {'state': 'coded'}) == 1)
         c.ok('they show a saving', metric(s.leader().master, 'dfs_master_coding_saved_bytes') > 0)
-        c.ok('and so does the page', b'1 volume is coded 2+1, which saves' in ask(s.leader().master, '/')[2])
+        c.ok('and so does the page', eventually(lambda: b'1 volume is coded 2+1, which saves' in ask(s.leader().master, '/')[2]))
         c.equal('files', s.wrong_files(files), {})
 
         s.must('ec', 'encode', kept['small'], '-wait')
@@ -122,7 +135,7 @@ def garbage_is_reclaimed(c):
                 s.delete(fid)
                 files[fid] = 404
         delete(fids[:3])
-        s.wait('the leader to see the deletes', lambda: s.ask_leader(f'/vol/ls?volumeId={volume_id}')['Volumes'][0]['Files'] == 27)
+        wait_files(s, volume_id, 27)
         wait_says(s, volume_id, 'is coded')
         s.wait('a vacuum to name the remedy', lambda: 'dfs ec encode' in s.tool('vacuum', volume_id)[1])
         c.equal('a little garbage stays', set(s.shard_sets()), set(first))
@@ -130,7 +143,10 @@ def garbage_is_reclaimed(c):
         s.wait_shards('2+1', other_than=first)
         s.wait('the space to fall', lambda: s.used_bytes() < 0.75 * before, explain=s.describe_coding)
         c.equal('files after the new encode', s.wrong_files(files), {})
-        delete(fids[15:-1])
+        delete(fids[15:-2])
+        wait_files(s, volume_id, 2)
+        s.must('ec', 'status', volume_id, '-wait')  # an encode that overlaps the last delete would leave no garbage, and so no decode
+        delete(fids[-2:-1])
         s.wait_decoded(volume_id)
         s.wait_no_shards()
         c.equal('files after the decode, since one file gains nothing', s.wrong_files(files), {})

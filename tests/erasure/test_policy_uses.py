@@ -96,16 +96,19 @@ def an_earlier_release_is_named(c):
         old_master.dfs = o.dfs
         old_master.restart()
         wait_refused('1 server runs SeaweedFS or an older dfs')
-        c.ok('the feature version stays', s.leader().group()['Level'] < 5)
+        c.ok('the feature version stays', s.wait('the level', lambda: s.leader().group().get('Level')) < 5)
 
         volume_id, files = s.fill(random.Random(1), replication='002')
         s.add_server().start()
         s.set_code('2+1')
-        s.encode(volume_id)
-        s.wait('the reason', lambda: f'a replica on {old_server.volume}, which runs' in s.tool('ec', 'status', volume_id)[1])
+
+        def status_after_request():  # an election loses a request that has not begun
+            s.encode(volume_id)
+            return s.tool('ec', 'status', volume_id)[1]
+        s.wait('the reason', lambda: f'a replica on {old_server.volume}, which runs' in status_after_request())
         old_server.dfs = o.dfs
         old_server.restart()
-        s.encode(volume_id)
+        s.wait('a shard set', lambda: 'Shard set' in status_after_request())
         s.wait_coded(volume_id)
         c.equal('files', s.wrong_files(files), {})
 

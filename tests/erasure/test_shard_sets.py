@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The life of a shard set in the Raft log: a change of leader, retirement, replicas from a backup, deletion and undo.
 timers: 5"""
+import contextlib
 import os
 import pathlib
 import random
@@ -81,7 +82,7 @@ def an_encode_ends_well_under_a_new_leader(c):
 def an_id_is_not_encoded_again_after_a_crash(c):
     with CodedCluster(o.dfs).up() as s:
         volume_id, files, holder = begin_an_encode(s)
-        begun = {x['Id'] for x in shard_sets(s, volume_id)}
+        begun = {x['Id'] for x in shard_sets(s, volume_id)} - set(s.shard_sets([holder]))  # a repeated attempt may outrun the freeze
         for server in s.volume_nodes:
             if server is not holder:
                 server.restart()
@@ -94,6 +95,7 @@ def a_replica_from_before_a_retirement_is_replaced(c):
     with CodedCluster(o.dfs, master_options=['-repairDelay=1s']).up() as s:
         volume_id, files = s.coded_volume(random.Random(seed), '2+1')
         [first] = s.wait_shards('2+1')
+        s.must('ec', 'status', volume_id, '-wait')  # the .idx is replaced after the .dat
         server, dat = next(iter(s.replicas(volume_id).items()))
         backup = {path: path.read_bytes() for path in (dat, dat.with_suffix('.idx'))}
         s.encode(volume_id)
@@ -105,7 +107,9 @@ def a_replica_from_before_a_retirement_is_replaced(c):
         server.start()
 
         def has_backup():
-            return any(path.read_bytes()[:32] == backup[dat][:32] for v, path in s.replicas(volume_id).items() if v in s.full(volume_id))
+            with contextlib.suppress(FileNotFoundError):
+                return any(path.read_bytes()[:32] == backup[dat][:32] for v, path in s.replicas(volume_id).items() if v in s.full(volume_id))
+            return True  # it is being removed, so look again
         c.equal('wrong files meanwhile', s.wrong_files(files, [server]), {})
         s.wait('its replacement', lambda: not has_backup() and len(s.full(volume_id)) == 2, explain=s.describe_coding)
         s.wait_coded(volume_id, 2)

@@ -98,8 +98,8 @@ with ReplicaCluster(o.dfs, servers=4) as s:
             master.start()
             s.wait('the shards at the new master', lambda: shards_known(s, volume_id) == 14)
             check_all('the master runs dfs', s, files)
-            status, text = run([o.dfs, 'ec', 'adopt', '-master=' + s.masters, '-collection=cold', '-replication=001', '-dryRun'])
-            c.ok('a SeaweedFS holder would block the adoption', f'{servers[3].volume} does not run' in text, text)
+            dry_run = [o.dfs, 'ec', 'adopt', '-master=' + s.masters, '-collection=cold', '-replication=001', '-dryRun']
+            c.ok('a SeaweedFS holder would block the adoption', eventually(lambda: f'{servers[3].volume} does not run' in run(dry_run)[1]))
 
     s.up()
     status, text = run([o.dfs, 'ec', 'adopt', '-master=' + s.masters, '-collection=cold', '-replication=001'], 4 * PATIENCE_S)

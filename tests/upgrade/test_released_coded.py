@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The coded cluster in fixtures/released/coded, which make_coded.py wrote with the first format of erasure coding, opens whole.
 scale: full"""
+import ctypes
 import json
 import os
 import pathlib
@@ -11,6 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.erasure.files import is_coded, shard_files, shards_of
 from kit.fixed_cluster import FixedCluster, clock_of_fixture, copy_of_fixture
+from kit.network import CLONE_NEWNET, sh
 from kit.system import FIXTURES
 
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'coded')
@@ -62,5 +64,7 @@ def the_cluster_opens(c):
 
 o = arguments(__doc__)
 checks = Checks()
+if ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:  # test_released_cluster.py has the same addresses, and may run at the same time
+    sh('ip', 'link', 'set', 'lo', 'up')
 run_cases(checks, [the_cluster_opens])
 checks.done()
