@@ -29,12 +29,14 @@ def with_bad_disks(**more):
     return s, control
 
 
-def damage_a_shard(s):
-    """Returns the shard, or None if there is none at the moment."""
+def damage_two_shards(s):
+    """In the same block, so that their holders cannot repair it.  Returns the id of their set, or None if no set has two at the moment."""
     with contextlib.suppress(FileNotFoundError):
-        for shard in s.shards()[-1:]:
-            shard.flip_bit(1000)
-            return shard
+        for set_id, shards in s.shard_sets().items():
+            if len(shards) == 2:
+                for shard in shards:
+                    shard.flip_bit(1000)
+                return set_id
     return None
 
 
@@ -58,12 +60,12 @@ def a_shard_that_is_damaged_after_its_commit_is_never_used(c):
         control.write_text('hang flush .00.tmp')  # so the encode cannot end
         s.set_code('2+1')
         s.encode(volume_id)
-        damaged = s.wait('a committed shard', lambda: damage_a_shard(s))
+        damaged = s.wait('two committed shards', lambda: damage_two_shards(s))
         control.unlink()
         s.wait_coded(volume_id)
         used = {path.read_bytes()[8:16].hex() for path in s.replicas(volume_id).values()}
-        c.ok('the replicas use another shard set', damaged.set_id not in used, used)
-        s.wait_shards('2+1', other_than=[damaged.set_id])
+        c.ok('the replicas use another shard set', damaged not in used, used)
+        s.wait_shards('2+1', other_than=[damaged])
         c.equal('wrong files', s.wrong_files(files), {})
 
 

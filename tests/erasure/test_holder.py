@@ -15,6 +15,7 @@ from kit.client import ask, json_of, metric
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.files import BLOCK_BYTES, shard_files
 from kit.system import preload, run
+from kit.wait import eventually
 
 o = arguments(__doc__)
 SEED = seed_of('holder')
@@ -55,6 +56,11 @@ def with_second_disk(s):
     return s
 
 
+def alone_on_its_disk(s, volume_id, shards):
+    """A shard in a directory without replicas, if possible on a server without one.  A slow server may have caused a second volume."""
+    return min((x for x in shards if not any(x.path.parents[1].glob('*.dat'))), key=lambda x: x.server in s.replicas(volume_id))
+
+
 def disk_command(verb, shard, *options):
     return run([o.dfs, 'disk', verb, shard.server.volume, str(shard.path.parents[1]), *options])
 
@@ -63,8 +69,9 @@ def every_kind_of_damage_is_repaired(c):
     with CodedCluster(o.dfs, master_options=['-repairDelay=1h']).up() as s:
         _, files, shards, originals = coded(s)
         size = len(originals[0])
-        damage = {'a bit of data': lambda: shards[0].flip_bit(BLOCK_BYTES + 7),
-                  'a bit of parity': lambda: shards[2].flip_bit(0),
+        # No two in a row are in the parity, which nobody reads: its holder would miss a change in the clock tick of its own repair.
+        damage = {'a bit of parity': lambda: shards[2].flip_bit(0),
+                  'a bit of data': lambda: shards[0].flip_bit(BLOCK_BYTES + 7),
                   'the CRC of a block': lambda: shards[2].flip_bit(size - FOOTER_BYTES - 1),
                   'the footer': lambda: shards[1].flip_bit(size - 20),
                   'a truncation': lambda: os.truncate(shards[0].path, size // 2),
@@ -75,7 +82,8 @@ def every_kind_of_damage_is_repaired(c):
             cause()
             c.equal(f'wrong files after {what}', s.wrong_files(files), {})
             wait_intact(s, f'the repair of {what}', originals)
-        c.ok('single blocks were repaired in place', metric(shards[2].server.volume, 'dfs_volume_shard_repaired_blocks_total') >= 2)
+        c.ok('single blocks were repaired in place',
+             eventually(lambda: metric(shards[2].server.volume, 'dfs_volume_shard_repaired_blocks_total') >= 2))
         shards[2].flip_bit(0)
         wait_intact(s, 'the repair of one more block', originals)
         s.wait('a scrub to count it', lambda: json_of(ask(shards[2].server.volume, '/scrub/run?since=1', 'POST')[2]).get('Repaired'))
@@ -127,7 +135,8 @@ def a_lost_shard_is_rebuilt_around_a_lost_block(c):
 
 def two_lost_shards_are_rebuilt_around_a_corrupt_block(c):
     with CodedCluster(o.dfs, servers=6, master_options=['-repairDelay=1h']).up() as s:
-        s.coded_volume(random.Random(SEED), '2+2')
+        volume_id, _ = s.coded_volume(random.Random(SEED), '2+2')
+        s.wait_coded(volume_id, replicas=3)  # so that one is left, wherever the shards are
         [shards] = s.wait_shards('2+2').values()
         originals = [content(x.path) for x in shards]
         shards[0].server.kill()
@@ -158,7 +167,7 @@ def shards_are_served_without_a_master(c):
 def a_drain_moves_shards(c):
     with with_second_disk(CodedCluster(o.dfs, servers=4)).up() as s:
         volume_id, files, shards, originals = coded(s, sizes=(300_000,) * 20)
-        shard = next(x for x in shards if x.server not in s.replicas(volume_id))
+        shard = alone_on_its_disk(s, volume_id, shards)
         said = disk_command('replace', shard, '-wait=false')
         c.ok('a disk with a shard must be drained first', said[0] == 1 and '1 shard' in said[1], said)
         c.equal('the drain of the disk', disk_command('drain', shard, '-master=' + s.masters)[0], 0)
@@ -176,11 +185,12 @@ def a_drain_moves_shards(c):
 def a_failed_disk_needs_the_other_shards(c):
     with with_second_disk(CodedCluster(o.dfs, master_options=['-repairDelay=1h'])).up() as s:
         volume_id, files, shards, originals = coded(s)
-        shard = next(x for x in shards if x.server not in s.replicas(volume_id))
+        shard = alone_on_its_disk(s, volume_id, shards)
         other, control = shards[shard.number - 1].server, pathlib.Path(shard.server.directory, 'disk-fault')
         shard.server.env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(control), 'BAD_DISK_DIR': str(shard.path.parents[1])}
         shard.server.restart()
         s.wait('its shard', lambda: listed(shard.server))
+        s.converge()
         other.kill()
         control.write_text('EIO write')
         s.wait('the failure', lambda: any(d['health'] == 'failed' for d in json_of(ask(shard.server.volume, '/status')[2])['DiskStatuses']))

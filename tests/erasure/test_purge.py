@@ -37,7 +37,7 @@ def an_unfinished_shard_is_purged(c):
 def a_purge_outlasts_its_leader(c):
     with CodedCluster(o.dfs, masters=3).up() as s:
         volume_id, files, secret, data = with_a_secret(s, [5000] + [100_000] * 6)
-        s.encode(volume_id)
+        s.must('ec', 'encode', volume_id, '-wait')  # which is repeated if an election loses the request
         s.wait_coded(volume_id)
         s.delete(secret)
         leader = s.leader()

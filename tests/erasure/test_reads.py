@@ -54,7 +54,7 @@ def upload_all_kinds(s, rng):
     ]
     for fid, (query, body, headers) in zip(fids[6:], uploads, strict=True):
         s.wait(f'the upload of {fid}', lambda path=f'/{fid}{query}', b=body, h=headers:
-               ask(s.readers(volume_id)[0].volume, path, 'POST', b, h)[0] in (201, 204))
+               ask(s.reader(volume_id).volume, path, 'POST', b, h)[0] in (201, 204))
     return fids
 
 
@@ -85,11 +85,19 @@ def only_holders(s, volume_id):
     return [v for v in s.servers() if v not in s.full(volume_id)]
 
 
+def read_until_counted(s, server, counter, read):
+    """Repeats read() until the server's counter has risen, because a replica without a lease passes its reads on to a peer.
+    Returns all that read() has found wrong."""
+    wrong = []
+    s.wait(counter, lambda: wrong.extend(filter(None, read())) or metric(server.volume, counter))
+    return wrong
+
+
 def responses_do_not_change(c):
     with CodedCluster(o.dfs).up() as s:
         fids = upload_all_kinds(s, random.Random(seed))
         volume_id = volume_of(fids[0])
-        server = s.readers(volume_id)[0]
+        server = s.converge().reader(volume_id)
         before = {q: response(s, server, *q) for fid in fids for q in requests_for(s, server, fid)}
         c.equal('the statuses', {r[0] for r in before.values()}, {200, 206, 304, 404, 412, 416})
         s.set_code('2+1')
@@ -185,19 +193,20 @@ def a_peer_serves_what_is_out_of_reach(c):
         for holder in only_holders(s, volume_id):
             network.cut(server, holder)
         with concurrent.futures.ThreadPoolExecutor(len(files)) as pool:
-            c.equal('wrong files', [x for x in pool.map(lambda f: s.wrong_files({f: files[f]}, [server]), files) if x], [])
-        c.ok('the shards did not suffice', metric(server.volume, 'dfs_volume_shard_read_failures_total') > 0)
+            wrong = read_until_counted(s, server, 'dfs_volume_shard_read_failures_total',
+                                       lambda: pool.map(lambda f: s.wrong_files({f: files[f]}, [server]), files))
+        c.equal('wrong files, although the shards did not suffice', wrong, [])
 
 
 def wide_codes_survive_their_losses(c, code):
     k, m = map(int, code.split('+'))
     with CodedCluster(o.dfs, servers=k + m).up() as s:
         volume_id, files = s.coded_volume(random.Random(seed), code, sizes=[4096, 70_000, 900_000] * 2)
-        server = s.converge().full(volume_id)[0]
+        s.wait_coded(volume_id, replicas=m + 1)
+        server = s.full(volume_id)[0]
         for victim in [x.server for x in s.shards() if x.server != server][:m]:
             victim.kill()
-        c.equal('wrong files', s.wrong_files(files, [server]), {})
-        c.ok('they were reconstructed', metric(server.volume, RECONSTRUCTIONS) > 0)
+        c.equal('wrong reconstructed files', read_until_counted(s, server, RECONSTRUCTIONS, lambda: [s.wrong_files(files, [server])]), [])
 
 
 def a_download_outlasts_its_shard_set(c):

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask, current
+from kit.client import current
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.files import is_coded
 from kit.grpc_client import VOLUME, Peer, message
@@ -51,7 +51,9 @@ def no_replica_converts_while_a_holder_is_down(c):
         first, late = replicas
         path = late.dats()[volume_id]
         before = path.read_bytes()[:TABLE_OFFSET]
-        os.mkdir(obstacle := path.with_suffix('.cpx'))  # which fails its conversions, and nothing else
+        obstacle = path.with_suffix('.cpx')
+        s.wait('the end of its swap', lambda: not obstacle.exists())
+        os.mkdir(obstacle)  # which fails its conversions, and nothing else
         s.encode(volume_id)
         s.wait('the first conversion', lambda: first.dats()[volume_id].read_bytes()[8:16] != before[8:16], explain=s.describe_coding)
         third.kill()
@@ -98,7 +100,10 @@ def a_failed_write_is_rolled_back_from_the_shards(c):
         deleted, replaced = [next(fid for fid, data in files.items() if len(data) == size) for size in (4096, 300_000)]
         path = first.dats()[volume_id]
         mark(second, volume_id, 'Readonly')
-        statuses = first.write(replaced, b'new'), first.delete(deleted)
+        statuses = []
+        for fid, write in ((replaced, lambda: first.write(replaced, b'new')), (deleted, lambda: first.delete(deleted))):
+            # After a stall, a write may be rejected before anything is stored.
+            s.wait('a rollback', lambda f=fid, w=write: statuses.append(w()) or statuses[-1] < 400 or files[f] in path.read_bytes())
         c.ok('the writes fail', min(statuses) >= 400, statuses)
         mark(second, volume_id, 'Writable')
         c.ok('the previous versions are appended whole', files[replaced] in path.read_bytes() and files[deleted] in path.read_bytes())
@@ -128,6 +133,7 @@ def damaged_files_are_found_offline_and_repaired(c):
         volume_id, files, stubs, (server, _) = coded(s)
         s.delete(stubs[0])
         files[stubs[0]] = 404
+        s.wait('the delete on both replicas', lambda: server in s.converge().full(volume_id))
         path = server.dats()[volume_id]
         table = table_of(path)
         server.end()
@@ -149,7 +155,7 @@ def damaged_files_are_found_offline_and_repaired(c):
         server.start().wait_loaded()
         c.equal('wrong files with a corrupt stub', s.wrong_files(files, [server]), {})
         s.wait('the repair', lambda: table_of(path) == table)
-        c.equal('the file', ask(server.volume, '/' + stubs[1])[2], files[stubs[1]])
+        c.equal('the file', s.read_current(server, stubs[1]), files[stubs[1]])
 
 
 def a_lost_stub_is_not_a_missing_file(c):
@@ -160,7 +166,8 @@ def a_lost_stub_is_not_a_missing_file(c):
         holders = set(s.servers()) - set(replicas)
         stubs = [fid for fid, data in files.items() if len(data) >= 300]
         path = server.dats()[volume_id]
-        s.wait('an agreed watermark', lambda: all(int(v.sets()[volume_id]['AgreedNs']) for v in replicas))  # or no check is needed
+        s.wait('an agreed watermark',  # or no check is needed
+               lambda: all(int(v.sets().get(volume_id, {}).get('AgreedNs', 0)) for v in replicas))
         server.end()
         for number in range(len(stubs)):
             flip_bit(path, TABLE_OFFSET + number * STUB_BYTES + 44)

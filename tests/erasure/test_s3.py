@@ -6,6 +6,7 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import dat
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.files import is_coded
@@ -31,11 +32,17 @@ def volumes(s, prefix):
     return {i for v in s.servers() for i, path in v.dats().items() if path.name.startswith(prefix)}
 
 
+def encode_volumes(s):
+    """A slow server may have caused an empty volume, which would be decoded again at once."""
+    for volume_id in volumes(s.converge(), 's3_'):
+        if any(map(dat.content, s.replicas(volume_id).values())):
+            s.encode(volume_id)
+            s.wait_coded(volume_id)
+
+
 def encode_all(s):
     s.set_code('2+1', collection='s3')
-    for volume_id in volumes(s, 's3_'):
-        s.encode(volume_id)
-        s.wait_coded(volume_id)
+    encode_volumes(s)
 
 
 def answer(s, request):
@@ -78,7 +85,7 @@ def objects_survive_a_server_and_a_restore(c):
         c.ok('the check', (report := check(gateway))['Clean'], report)
         c.ok('only the objects are coded', all(p.name.startswith('s3_') for v in s.servers() for p in v.dats().values() if is_coded(p)))
         s.must('backup', backup)
-        s.shards()[0].server.kill()
+        s.converge().shards()[0].server.kill()
         c.equal('wrong objects without a data shard', wrong_objects(s, s3, rng, objects), [])
 
     with new_cluster() as s:
@@ -87,9 +94,7 @@ def objects_survive_a_server_and_a_restore(c):
         s.up().must('cluster', 'repair', '-now')
         wait_readable(s.converge())
         s.must('journal', 'rebuild', '-now')
-        for volume_id in volumes(s, 's3_'):
-            s.encode(volume_id)
-            s.wait_coded(volume_id)
+        encode_volumes(s)
         with new_gateway(s) as gateway, gateway.client() as s3:
             c.equal('wrong objects after the restore, coded by the restored policy', wrong_objects(s, s3, rng, objects), [])
 

@@ -33,14 +33,15 @@ def wait_status(s, *phrases):
 def set_policy(c, s):
     status, said = s.tool('ec', 'policy', f'-collection={COLLECTION}', '-code=10+4', '-apply')
     c.ok('a code that needs more servers is refused', status == 1 and '14' in said, (status, said))
-    status, said = s.tool('ec', 'policy', f'-collection={COLLECTION}', '-code=4+2')
-    c.ok('without -apply the command shows the effect', status == 0 and '4+2' in said, (status, said))
+    said = s.must('ec', 'policy', f'-collection={COLLECTION}', '-code=4+2')
+    c.ok('without -apply the command shows the effect', '4+2' in said, said)
     c.ok('and sets no policy', not s.ask_leader(f'/col/policy?collection={COLLECTION}').get('Policy'))
     s.set_code('4+2', '-quiet=1s')
 
 
 def kill_two(s, volume_id):
     """Kills the holders of two data shards.  At least one of them also has a replica."""
+    s.wait_coded(volume_id, replicas=3)  # a slow replica may have missed a write
     holders = sorted((x.server for x in s.shards() if x.number < 4), key=lambda v: v not in s.replicas(volume_id))
     return [v.kill() for v in holders[:2]]
 

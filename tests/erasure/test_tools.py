@@ -61,7 +61,7 @@ def a_backup_holds_whole_records(c):
         c.ok('encoding costs a backup little', backup(s, directory) < 50_000)
         c.ok('the same records', live_data(path) == by_key(files))
         change_some(s, rng, files)
-        backup(s, directory)
+        backup(s.converge(), directory)
         c.ok('later changes', live_data(path) == by_key(files))
         next(x.server for x in s.shards() if x.number < 2).kill()
         directory = temp_dir()
@@ -113,7 +113,7 @@ def ls_undo_and_purge(c):
         volume_id, files = s.fill(rng, [5000] * 4 + [200_000])
         named, undone, secret, kept, _ = files
         upload = form(files[named], 'plan.xyz')
-        s.wait('an upload', lambda: ask(s.readers(volume_id)[0].volume, '/' + named, 'POST', *upload)[0] in (201, 204))
+        s.wait('an upload', lambda: ask(s.reader(volume_id).volume, '/' + named, 'POST', *upload)[0] in (201, 204))
         s.set_code('2+1')
         s.encode(volume_id)
         s.wait_coded(volume_id)
@@ -161,6 +161,8 @@ def a_deleted_collection_returns_or_is_purged(c):
         drop()
         s.must('undo', f'-collection={COLLECTION}')
         c.equal('after an undo', s.wrong_files(files), {})
+        s.wait_coded(volume_id)
+        s.wait_shards('2+1')
         drop()
         c.ok('the shards are retained', s.files_with(max(files.values(), key=len)))
         s.must('purge', f'-collection={COLLECTION}')
@@ -175,7 +177,7 @@ def a_lost_block_costs_a_backup_only_its_files(c):
             for shard in shards:
                 step(shard)
         path = pathlib.Path(directory, f'{COLLECTION}_{volume_id}.dat')
-        said = s.wait('a backup', lambda: (r := s.tool('backup', directory)) and path.exists() and r,
+        said = s.wait('a backup', lambda: ((r := s.tool('backup', directory))[0] == 0 or 'corrupt' in r[1]) and path.exists() and r,
                       explain=lambda: s.tool('backup', directory)[1])
         c.ok('the backup reports corruption', said[0] != 0 and 'corrupt' in said[1], said)
         saved = path.read_bytes()

@@ -81,6 +81,10 @@ class CodedCluster(ReplicaCluster):
         """The servers that a lookup names, and that are running."""
         return [v for v in self.listed(volume_id) if v in self.servers()]
 
+    def reader(self, volume_id):
+        """One of readers().  After a stall, a lookup may name none for a moment."""
+        return self.wait(f'a replica of volume {volume_id}', lambda: self.readers(volume_id))[0]
+
     def wrong_files(self, files, servers=None):
         """Reads each of {fid: data, or 404 if deleted} from these servers, by default from all that a lookup names.  An error or a stale
         response is retried, but wrong bytes and a wrong 404 are not.  Returns {(fid, server): what it returned}."""
