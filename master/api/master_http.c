@@ -421,7 +421,7 @@ static const struct master_route routes[] = {
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
     {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
-    {"/ec/status", PERM_CLIENT, 0, BY_LEADER, master_coding_status},
+    {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},
     {"/ec/discard", PERM_ADMIN, 0, BY_LEADER, master_coding_discard},
     {"/ec/adopt", PERM_ADMIN, 0, BY_LEADER, master_adopt},
