@@ -154,7 +154,7 @@ static void decide_decoding(const struct adoption_volume *v, const struct adopti
             call(s, STEP(SET_ASIDE), leftover->replicas[i].node);
 }
 
-/* The members of a set whose replicas were set aside would keep the new replica out of it. */
+/* The members of a set whose replicas were quarantined would keep the new replica out of it. */
 static bool ends_old_set(struct master_server *m, uint32_t volume_id, const struct adoption_task *task, struct adoption_step *s)
 {
     struct set_view view;

@@ -47,7 +47,7 @@ static uint64_t promised_bytes(const struct coding *c, const struct data_node *n
     return bytes;
 }
 
-/* A shard takes no volume slot, so only the bytes count.  The trash gives way to it. */
+/* A shard takes no volume slot, so only the bytes count.  The trash is evicted to make room for it. */
 static uint64_t free_bytes(const struct data_node *n, uint32_t dir)
 {
     const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);

@@ -141,7 +141,7 @@ static void check_unknown(const struct cluster_check *e)
     finding_say(f.what, "%s with %s %s to no shard set that the masters know.", phrase_count(unknown.count, "shard", "shards").text,
                 phrase_bytes(unknown.bytes).text, unknown.count == 1 ? "belongs" : "belong");
     finding_say(f.doing, "Such shards are kept, because a server that is offline may have a volume that needs them.");
-    finding_say(f.advice, "Once all volume servers are up, list those of the first server and remove them with -apply: %s",
+    finding_say(f.advice, "Once all volume servers are up, list those of one server and remove them with -apply: %s",
                 advice_command("dfs ec discard %s -master %s", server, e->master->self).text);
     findings_add(e->out, &f);
 }

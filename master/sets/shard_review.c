@@ -150,7 +150,7 @@ static bool awaits_feature(struct controller *k, const struct set_view *s, bool 
     return true;
 }
 
-/* The order is repeated for holders that were offline, at growing intervals, because the shards may be gone for good. */
+/* The order is repeated for holders that were offline, at growing intervals, because the shards may be permanently lost. */
 static void plan_restores(struct controller *k, struct shard_volume *note, bool needed, bool ordered)
 {
     if (!needed) {

@@ -96,7 +96,7 @@ static bool is_ours(const struct set_updates *in, const char *uuid)
     return false;
 }
 
-/* The leader's version always counts, because a lost log begins the generations anew.  Takes ownership of r. */
+/* The leader's version always counts, because a lost log restarts the generations.  Takes ownership of r. */
 static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *r,
                                   const struct set_update *n)
 {

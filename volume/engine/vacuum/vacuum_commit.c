@@ -178,7 +178,7 @@ static bool may_finish(const struct swap_paths *p, char why[160])
 }
 
 /* The old files stay.  Those of the copy are kept, the marker goes last: a crash in between asks the same again.  Where only one
- * of its files has the volume's name already, the index is set aside as well, and made anew from the .dat. */
+ * of its files has the volume's name already, the index is quarantined as well, and rebuilt from the .dat. */
 static int refuse_copy(const struct swap_paths *p, const char *base, const char *why)
 {
     bool half_done = !is_there(p->new_idx) || !is_there(p->new_dat);
