@@ -55,7 +55,9 @@ static void print_replication(struct text_buffer *out, const char *text)
 
 static void print_min_free(struct text_buffer *out, const struct volume_options *v, uint32_t dir)
 {
-    if (v->min_free[dir].bytes != 0)
+    if (v->min_free[dir].is_auto)
+        text_printf(out, "1 %% of a large disk and more of a small one");
+    else if (v->min_free[dir].bytes != 0)
         print_size(out, v->min_free[dir].bytes);
     else
         text_printf(out, "%g %% of the disk", v->min_free[dir].percent);

@@ -96,6 +96,10 @@ static int parse_min_free(const char *text, struct min_free *out)
     char *end;
     double v = strtod(text, &end);
 
+    if (strcmp(text, "auto") == 0) {
+        *out = MIN_FREE_AUTO;
+        return 0;
+    }
     if (end == text || !(v >= 0) || (!isdigit((unsigned char)text[0]) && text[0] != '.'))
         return -1;
     end += strspn(end, " ");

@@ -344,9 +344,9 @@ const struct option option_table[] = {
      "How long a replica that is no longer needed stays in quarantine before it is deleted.", NULL},
     {"slowMs", NULL, IN(VOLUME) | SHARED | LIVE, OPTION_U32, VOLUME(slow_ms), 0, 0, 86400000, NULL, "1000", "ms",
      "Requests that take at least this long are logged, with what they waited for; 0 disables this.", NULL},
-    {"minFreeSpace", "minFreeSpacePercent", IN(VOLUME), OPTION_TEXT, COMMON(min_free), 0, 0, 0, NULL, "1", "percent|size",
+    {"minFreeSpace", "minFreeSpacePercent", IN(VOLUME), OPTION_TEXT, COMMON(min_free), 0, 0, 0, NULL, "auto", "percent|size",
      "Free space below which a directory accepts no writes: a percentage or a size such as 5GiB, as one value or one per "
-     "directory.", NULL},
+     "directory. With auto it is 5 % of the disk, between 64 MiB and 1 GiB, but at least 1 % and at most an eighth.", NULL},
     {"concurrentUploadLimitMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(upload_limit_bytes), MB, 0, 1048576, NULL, "0", "MB",
      "Maximum total size of uploads in progress; further uploads are queued. With 0, only -poolMB applies.", NULL},
     {"inflightUploadDataTimeout", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_DURATION, VOLUME(upload_wait_ms), 0, 0, 0, NULL, "60s",

@@ -1,8 +1,12 @@
 #include "volume/engine/preallocate.h"
 
+#include <inttypes.h>
+
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/idx.h"
+#include "net/sys/log.h"
+#include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/volume.h"
@@ -13,14 +17,12 @@
 #define ROOM_MIN ((uint64_t)4 << 20)
 /* Never more than this part of what is free, so that what many volumes hold together leaves nearly all of it. */
 #define FREE_PARTS 64u
+/* Fewer blocks than this past the end of the data may be the file system's own. */
+#define UNUSED_MIN ((uint64_t)64 << 10)
 
 static uint64_t reserve_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
-    const struct store_options *o = &loc->shared->options;
-    const struct min_free *keep = &loc->min_free;
-    uint64_t bytes = keep->bytes > o->stage_bytes ? keep->bytes : o->stage_bytes;
-
-    return bytes + (uint64_t)((double)space->total_bytes * keep->percent / 100);
+    return min_free_bytes(loc->min_free, space->total_bytes) + loc->shared->options.stage_bytes;
 }
 
 int volume_preallocate(struct disk_location *loc, int fd, uint64_t bytes)
@@ -70,6 +72,44 @@ int volume_cut(struct volume *v, int fd, uint64_t pos)
     if (g != NULL && g->fd == fd)
         volume_gen_part_of_page(g, pos);
     return volume_cut_dat(fd, pos, v->preallocated_bytes);
+}
+
+static uint64_t allocated_bytes(int fd)
+{
+    struct stat st;
+
+    return disk_fstat(fd, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE : 0;
+}
+
+static bool may_trim(const struct volume *v)
+{
+    return (atomic_load(&v->no_write) & ~(unsigned)(VOLUME_DISK_LOW | VOLUME_SEALED)) == 0 &&
+           atomic_load(&v->appends.trimmed_pos) != atomic_load(&v->dat_bytes);
+}
+
+uint64_t volume_unused_bytes(struct volume *v)
+{
+    struct volume_gen *g = may_trim(v) ? volume_gen_ref(v) : NULL;
+    uint64_t bytes = g != NULL ? allocated_bytes(g->fd) : 0;
+
+    volume_gen_unref(g);
+    bytes -= min_u64(bytes, atomic_load(&v->dat_bytes));
+    return bytes < UNUSED_MIN ? 0 : bytes;
+}
+
+uint64_t volume_trim(struct volume *v)
+{
+    const struct volume_gen *g = volume_gen_peek(v);
+
+    if (g == NULL || !may_trim(v) || volume_file_check_open(v, g, v->append_pos, false) != 0 || !may_trim(v))
+        return 0; /* the check may find it write-protected */
+    if (v->preallocated_bytes > v->append_pos)
+        log_info("volume %" PRIu32 " releases %" PRIu64 " preallocated bytes: its disk is running out of space", v->id,
+                 v->preallocated_bytes - v->append_pos);
+    uint64_t before = allocated_bytes(g->fd);
+    v->preallocated_bytes = 0;
+    atomic_store(&v->appends.trimmed_pos, v->append_pos);
+    return volume_cut(v, g->fd, v->append_pos) == 0 ? before - min_u64(before, allocated_bytes(g->fd)) : 0;
 }
 
 uint64_t volume_stop_bytes(const struct volume *v)

@@ -19,6 +19,11 @@ int volume_cut_dat(int fd, uint64_t pos, uint64_t reserved_bytes);
 /* The same for fd, the .dat of a volume that is open: nothing stands ahead of its data any more but what is reserved for all of it.
  * Writer thread. */
 int volume_cut(struct volume *v, int fd, uint64_t pos);
+/* Returns the bytes that the .dat occupies beyond its data: preallocated blocks, zeros written ahead, and the speculative
+ * preallocation of XFS. Never on a loop. */
+uint64_t volume_unused_bytes(struct volume *v);
+/* Releases them, and returns how many bytes that has freed. Through volume_on_writer(). */
+uint64_t volume_trim(struct volume *v);
 /* Where v takes no more puts: behind its limit comes what was promised before (STORE_SLACK_BYTES).  UINT64_MAX without a limit;
  * what its offsets can say ends apart from that.  Writer thread, as all that looks at the limit. */
 uint64_t volume_stop_bytes(const struct volume *v);

@@ -32,7 +32,7 @@ void store_options_init(struct store_options *o)
         .size_limit_bytes = 30000 * MIB,
         .slack_bytes = STORE_SLACK_BYTES,
     };
-    store_options_min_free(o, (struct min_free){.percent = 1});
+    store_options_min_free(o, MIN_FREE_AUTO);
 }
 
 void store_options_min_free(struct store_options *o, struct min_free keep)

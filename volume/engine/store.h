@@ -28,7 +28,13 @@
 struct min_free {
     uint64_t bytes;
     double percent;
+    bool is_auto; /* a small disk keeps more: location/location_reserve.c */
 };
+#define MIN_FREE_AUTO ((struct min_free){.percent = 1, .is_auto = true})
+/* Returns the free bytes below which a directory on a disk of total_bytes rejects writes. Any thread. */
+uint64_t min_free_bytes(struct min_free keep, uint64_t total_bytes);
+/* Returns the free bytes from which it accepts them again. Any thread. */
+uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes);
 
 /* At its limit a volume gets no new ids.  The ids that were given out before may be written later, and are taken up to so much
  * behind the limit: enough for 16 writers with a file of 256 MB each, the largest by default, or for 3 s of a network of 10 Gbit/s,

@@ -129,7 +129,8 @@ static void report_full(const struct visit *v)
 
     finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it accepts no new files.", v->location.dir_as_given,
                 v->server, phrase_bytes(v->location.free_bytes).text, phrase_bytes(v->location.total_bytes).text);
-    finding_say(f.doing, "Reads and deletes still work. Writes resume when the free space reaches 1.25 times -minFreeSpace.");
+    finding_say(f.doing, "Reads and deletes still work. Writes resume when the free space reaches %s.",
+                phrase_bytes(min_free_resume_bytes(v->location.min_free, v->location.total_bytes)).text);
     advise_more_space(v, &f);
     add(v, &f);
 }
@@ -150,12 +151,11 @@ static bool disk_is_drained(struct store *s, uint32_t disk)
 static void check_space(const struct visit *v, bool is_drained)
 {
     const struct location_info *l = &v->location;
-    struct min_free keep = l->min_free;
     uint64_t room = l->free_bytes + l->trash_bytes;
-    uint64_t share = (uint64_t)((double)l->total_bytes * keep.percent / 100), now_s = v->out->made_s;
+    uint64_t now_s = v->out->made_s;
     struct capacity c = {
         .total_bytes = l->total_bytes,
-        .free_bytes = l->low_space ? 0 : room - min_u64(room, share > keep.bytes ? share : keep.bytes),
+        .free_bytes = l->low_space ? 0 : room - min_u64(room, min_free_bytes(l->min_free, l->total_bytes)),
         .bytes_per_day = usage_trend_note(&v->health->fill, now_s, l->total_bytes - min_u64(l->total_bytes, room)),
     };
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);

@@ -136,10 +136,11 @@ static int check_limit(struct append_batch *b, const struct needle_write *w, uin
 static int check_reserve(const struct append_batch *b, const struct needle_write *w, uint64_t n)
 {
     struct volume *v = b->volume;
+    uint64_t unwritten_bytes = append_queue_batch_bytes(b->queue) + b->end_pos - b->start_pos;
 
-    if (volume_role(v) == COLLECTION_USER || w->is_delete || w->undo.count > 0)
+    if (w->is_delete || w->undo.count > 0)
         return 0;
-    return location_reserve_admit(v->location, n, b->end_pos - v->append_pos, needle_write_uses_reserve(w));
+    return location_reserve_admit(v->location, volume_role(v), n, unwritten_bytes, needle_write_uses_reserve(w));
 }
 
 static void assign_time(struct append_batch *b, struct needle_write *w, uint64_t now_ns)

@@ -69,6 +69,7 @@ struct append_queue {
     char *bounce;
     struct direct *direct;
     uint64_t buffered_bytes; /* in flight on pool threads */
+    uint64_t batch_bytes;    /* of all batches under way */
     struct key_slot keys[KEY_SLOTS];
     uint64_t key_round;
     uint32_t rounds;
@@ -343,6 +344,7 @@ static void end_batch(struct append_queue *q, struct volume *v, uint32_t at)
 {
     struct volume_appends *a = &v->appends;
 
+    q->batch_bytes -= a->flights[at]->end_pos - a->flights[at]->start_pos;
     put_batch(q, a->flights[at]);
     for (a->flight_count--; at < a->flight_count; at++)
         a->flights[at] = a->flights[at + 1];
@@ -517,6 +519,12 @@ static void start_batch(struct append_queue *q, struct volume *v)
     }
     volume_ref(v);
     a->flights[a->flight_count++] = b;
+    q->batch_bytes += b->end_pos - b->start_pos;
+}
+
+uint64_t append_queue_batch_bytes(const struct append_queue *q)
+{
+    return q->batch_bytes;
 }
 
 /* Any thread. */

@@ -49,6 +49,7 @@ struct volume_appends {
     uint32_t zero_pause;            /* batches that are still to go without */
     uint64_t room_end;              /* blocks were asked for up to here, ahead of large appends: preallocate.h; 0 = none were */
     uint64_t room_step;             /* how many bytes of them next time; 0 = as at first */
+    _Atomic uint64_t trimmed_pos;   /* the end of the data at the last volume_trim(); any thread */
 };
 
 /* From a command of the volume: what comes for it waits, until unhold.  Writer thread. */

@@ -154,6 +154,8 @@ static inline bool append_batch_in_flight(const struct append_batch *b)
 void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc);
 /* One buffer of CHUNK_BYTES for bodies that are staged in a file. */
 char *append_queue_bounce(struct append_queue *q);
+/* Returns the bytes of all batches under way in the directory. */
+uint64_t append_queue_batch_bytes(const struct append_queue *q);
 /* Bracket a buffered write on a pool thread, whose bytes count against -dirtyMB meanwhile. The end may free v's batches. */
 void append_queue_buffered_begins(struct append_queue *q, uint64_t bytes);
 void append_queue_buffered_ends(struct append_queue *q, struct volume *v, uint64_t bytes);

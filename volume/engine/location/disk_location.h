@@ -46,8 +46,8 @@
 #define LOCATION_SLOTS_MIN 8u
 #define LOCATION_SLOT_BYTES (1ull << 30)
 
-/* How far a write of a journal may use the reserve: location_reserve.c. */
-enum reserve_level { RESERVE_NONE, RESERVE_LARGE, RESERVE_SMALL, RESERVE_LEVELS };
+/* How much free space a write must leave, in the order of the table in location_reserve.c. */
+enum reserve_level { RESERVE_BLOB, RESERVE_NONE, RESERVE_LARGE, RESERVE_SMALL, RESERVE_LEVELS };
 
 struct disk_location {
     struct store *store;            /* for its table of volumes */
@@ -94,7 +94,7 @@ struct disk_location {
     atomic_bool journal_names_saved;  /* location_journals.c */
     pthread_mutex_t names_lock;       /* held while those names are saved; guards s3_collection */
     char s3_collection[COLLECTION_NAME_MAX + 1]; /* for the expiry of the trash; "" if there is none */
-    uint64_t journal_credit_bytes[RESERVE_LEVELS]; /* the writer may admit so much before it asks for the free space again */
+    uint64_t credit_bytes[RESERVE_LEVELS]; /* the writer may admit so much before it asks for the free space again */
 
     struct work_pool *readers;      /* cold reads, staging files, gzip */
     struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
@@ -186,15 +186,18 @@ int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **ou
 /* ---- location_check.c ---- */
 /* Identity and free space; sets low_space / offline and the volumes' bits, with hysteresis.  Maintenance, every few seconds. */
 void disk_location_check(struct disk_location *loc);
+/* Declares the directory low on space, until a check finds at least until_bytes free. `space` is logged. Never on a loop. */
+void disk_location_set_low(struct disk_location *loc, const struct disk_space *space, uint64_t until_bytes);
 
 /* ---- location_cluster.c ---- */
 /* At opening: what dfs.cluster says. */
 void location_cluster_read(struct disk_location *loc);
 
 /* ---- location_reserve.c ---- */
-/* Decides whether a record of `bytes` may be appended to a volume of a journal, after unwritten_bytes that were admitted before.
- * Returns 0 or DFS_ENOSPC. Writer thread. */
-int location_reserve_admit(struct disk_location *loc, uint64_t bytes, uint64_t unwritten_bytes, bool uses_reserve);
+/* Decides whether a record of `bytes` may be appended to a volume with that role, after unwritten_bytes that were admitted before.
+ * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
+int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
+                           bool uses_reserve);
 
 /* ---- location_ballast.c ---- */
 /* Gives the reserve back to the file system, for tombstones on a full disk.  True: there was one, try again.  It is set up again

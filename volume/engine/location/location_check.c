@@ -24,98 +24,71 @@ static void set_offline(struct disk_location *loc, bool offline)
     shared_changed(loc->shared);
 }
 
-static bool below(const struct min_free *keep, const struct disk_space *space, unsigned percent_more)
+/* A low directory recovers only somewhat above its threshold, so that one vacuum or upload does not make the state flap. */
+static uint64_t low_below_bytes(struct disk_location *loc, uint64_t total_bytes)
 {
-    double scale = (100.0 + percent_more) / 100.0;
+    uint64_t bytes = (atomic_load(&loc->low_space) ? min_free_resume_bytes : min_free_bytes)(loc->min_free, total_bytes);
 
-    if ((double)space->free_bytes < (double)keep->bytes * scale)
-        return true;
-    return (double)space->free_bytes * 100.0 < (double)space->total_bytes * keep->percent * scale;
-}
-
-/* Space is low below the threshold and recovers a quarter above it, so that one vacuum or upload does not make the state flap. */
-static bool is_low(struct disk_location *loc, const struct disk_space *space)
-{
-    return below(&loc->min_free, space, atomic_load(&loc->low_space) ? 25 : 0) ||
-           space->free_bytes < atomic_load(&loc->full_below_bytes);
-}
-
-static bool is_low_after(struct disk_location *loc, uint64_t coming_bytes)
-{
-    struct disk_space space;
-
-    if (disk_space(loc->dir, &space) != 0)
-        return false;
-    if (space.free_bytes < coming_bytes)
-        return true;
-    space.free_bytes -= coming_bytes;
-    return is_low(loc, &space);
-}
-
-static bool has_idle_room(const struct volume *v)
-{
-    return (atomic_load(&v->no_write) & ~(unsigned)VOLUME_DISK_LOW) == 0 && v->preallocated_bytes > atomic_load(&v->dat_bytes);
+    return max_u64(bytes, atomic_load(&loc->full_below_bytes));
 }
 
 /* Writer thread. */
-static int give_room_back(struct volume *v, void *arg)
+static int trim(struct volume *v, void *freed_bytes)
 {
-    const struct volume_gen *g = volume_gen_peek(v);
-
-    (void)arg;
-    if (g == NULL || !has_idle_room(v) || volume_file_check_open(v, g, v->append_pos, false) != 0 || !has_idle_room(v))
-        return 0; /* the check may find it write-protected */
-    log_info("volume %" PRIu32 " releases %" PRIu64 " preallocated bytes: its disk is running out of space", v->id,
-             v->preallocated_bytes - v->append_pos);
-    v->preallocated_bytes = 0;
-    return volume_cut(v, g->fd, v->append_pos);
+    *(uint64_t *)freed_bytes += volume_trim(v);
+    return 0;
 }
 
-/* A directory must not reject writes while its own volumes hold unused preallocated space. */
-static void free_idle_room(struct disk_location *loc)
+/* A directory must not reject writes while its own volumes hold blocks that they do not use. Returns the bytes released. */
+static uint64_t trim_volumes(struct disk_location *loc, uint64_t wanted_bytes)
 {
-    uint64_t coming_bytes = CHECKS_AHEAD * atomic_exchange(&loc->grown_bytes, 0);
     struct volume **list;
     uint32_t count;
+    uint64_t freed_bytes = 0;
 
     if (store_volumes(loc->store, &list, &count) != 0)
-        return;
-    for (uint32_t i = 0; i < count; i++) {
-        if (list[i]->location != loc || !has_idle_room(list[i]))
-            continue;
-        if (!is_low_after(loc, coming_bytes))
-            break;
-        (void)volume_on_writer(list[i], give_room_back, NULL);
-    }
+        return 0;
+    for (uint32_t i = 0; i < count && freed_bytes < wanted_bytes; i++)
+        if (list[i]->location == loc && volume_unused_bytes(list[i]) > 0)
+            (void)volume_on_writer(list[i], trim, &freed_bytes);
     store_volumes_free(list, count);
+    return freed_bytes;
 }
 
-static bool check_space(struct disk_location *loc)
+static void set_low(struct disk_location *loc, const struct disk_space *space, bool low)
 {
-    struct disk_space space;
-    bool was = atomic_load(&loc->low_space), low;
+    if (atomic_exchange(&loc->low_space, low) == low)
+        return;
+    log_warning("data directory '%s' %s: %" PRIu64 " of %" PRIu64 " bytes free", loc->dir_as_given,
+                low ? "is low on space and rejects writes" : "has space again", space->free_bytes, space->total_bytes);
+    shared_changed(loc->shared);
+}
 
-    free_idle_room(loc);
+static void check_space(struct disk_location *loc)
+{
+    uint64_t coming_bytes = CHECKS_AHEAD * atomic_exchange(&loc->grown_bytes, 0), trimmed_to = 0;
+    struct disk_space space;
+
+    if (disk_space(loc->dir, &space) != 0)
+        return;
+    uint64_t wanted = low_below_bytes(loc, space.total_bytes) + coming_bytes;
+    uint64_t freed_bytes = space.free_bytes < wanted ? trim_volumes(loc, wanted - space.free_bytes) : 0;
+    if (freed_bytes > 0)
+        trimmed_to = space.free_bytes + freed_bytes; /* XFS may preallocate again at once */
     trash_dir_evict(loc, 0);
     if (disk_location_ask_space(loc, &space) != 0)
-        return was;
-    low = is_low(loc, &space);
+        return;
+    bool low = max_u64(space.free_bytes, trimmed_to) < low_below_bytes(loc, space.total_bytes);
     if (!low)
         atomic_store(&loc->full_below_bytes, 0);
     if (!low && !loc->read_only)
         location_ballast_setup(loc, space.free_bytes);
-    if (low == was)
-        return low;
-    atomic_store(&loc->low_space, low);
-    log_warning("data directory '%s' %s: %" PRIu64 " of %" PRIu64 " bytes free", loc->dir_as_given,
-                low ? "is low on space and rejects writes" : "has space again", space.free_bytes, space.total_bytes);
-    shared_changed(loc->shared);
-    return low;
+    set_low(loc, &space, low);
 }
 
-static void set_low_bit(struct disk_location *loc, struct volume *v, bool low)
+static void set_low_bit(struct disk_location *loc, struct volume *v)
 {
-    bool has = (atomic_load(&v->no_write) & VOLUME_DISK_LOW) != 0;
+    bool low = atomic_load(&loc->low_space), has = (atomic_load(&v->no_write) & VOLUME_DISK_LOW) != 0;
 
     if (low && !has)
         volume_set_no_write(v, VOLUME_DISK_LOW, "data directory '%s' is low on space", loc->dir_as_given);
@@ -123,13 +96,29 @@ static void set_low_bit(struct disk_location *loc, struct volume *v, bool low)
         volume_clear_no_write(v, VOLUME_DISK_LOW);
 }
 
+void disk_location_set_low(struct disk_location *loc, const struct disk_space *space, uint64_t until_bytes)
+{
+    struct volume **list;
+    uint32_t count;
+
+    atomic_store(&loc->full_below_bytes, until_bytes);
+    set_low(loc, space, true);
+    if (store_volumes(loc->store, &list, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        if (list[i]->location == loc)
+            set_low_bit(loc, list[i]);
+    store_volumes_free(list, count);
+}
+
 void disk_location_check(struct disk_location *loc)
 {
     bool offline = disk_location_verify(loc) != 0;
-    bool low = offline ? atomic_load(&loc->low_space) : check_space(loc);
     struct volume **list;
     uint32_t count, at = 0;
 
+    if (!offline)
+        check_space(loc);
     set_offline(loc, offline);
     if (store_volumes(loc->store, &list, &count) != 0)
         return;
@@ -138,7 +127,7 @@ void disk_location_check(struct disk_location *loc)
 
         if (v->location != loc)
             continue;
-        set_low_bit(loc, v, low);
+        set_low_bit(loc, v);
         if (offline)
             volume_set_no_write(v, VOLUME_OFFLINE, "data directory '%s' is missing", loc->dir_as_given);
         else if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0 || at - loc->identity_cursor < IDENTITY_CHECKS)

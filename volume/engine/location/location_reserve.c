@@ -1,56 +1,115 @@
-/* Keeps free space in a data directory for the writes with which journals free space.
+/* Keeps the last free space of a data directory for the work that frees space.
  *
- *   A WRITE OF A JOURNAL            IS ACCEPTED WHILE IT LEAVES
- *   without the reserve             the floor
- *   a large one, with the reserve   a quarter of the floor: checkpoints and takeovers, which copy a tail before they free it
- *   a small one, with the reserve   a sixteenth of the floor, ballast included: roots, trims and removals
+ *   A WRITE                          IS ACCEPTED WHILE IT LEAVES
+ *   of a blob                        -minFreeSpace
+ *   of S3 or a journal               the floor: the same, but at least what `auto` gives on a small disk
+ *   with reserve=true, a large one   a quarter of the floor: checkpoints and takeovers, which copy a tail before they free it
+ *   with reserve=true, a small one   a sixteenth of the floor, ballast included: roots, trims and removals
  *
- * The periodic check of free space would come too late to protect the reserve from a fast writer, so the writer thread asks the
- * file system itself, once for every few megabytes. */
+ * Tombstones and vacuum may use the rest. The periodic check of free space would come too late to protect the reserve from a fast
+ * writer, so the writer thread asks the file system itself, once for every few megabytes. */
 #include "needle/err.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/preallocate.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash_dir.h"
 
-/* The floor is -minFreeSpace, but at least this, which holds the tails of several journals. */
-#define FLOOR_BYTES ((uint64_t)1 << 30)
-/* On a small disk, that minimum is this fraction of the disk instead. */
-#define FLOOR_DISK_DIVISOR 8u
+/* A twentieth of a disk holds a tombstone and an index entry for each 1 KB blob on it. */
+#define AUTO_DISK_DIVISOR 20u
+#define AUTO_BYTES_MAX ((uint64_t)1 << 30)
+/* The tails of several journals need this much on any disk, but they get at most an eighth of it. */
+#define AUTO_BYTES_MIN ((uint64_t)64 << 20)
+#define AUTO_MIN_DISK_DIVISOR 8u
+#define AUTO_HYSTERESIS_BYTES ((uint64_t)8 << 20)
 #define SMALL_WRITE_BYTES ((uint64_t)256 << 10)
 #define CREDIT_BYTES_MAX ((uint64_t)2 << 20)
 
-static const unsigned floor_divisors[RESERVE_LEVELS] = {[RESERVE_NONE] = 1, [RESERVE_LARGE] = 4, [RESERVE_SMALL] = 16};
-
-static uint64_t floor_bytes(const struct disk_location *loc, const struct disk_space *space)
+static uint64_t auto_bytes(uint64_t total_bytes)
 {
-    const struct min_free *keep = &loc->min_free;
-    uint64_t configured = max_u64(keep->bytes, (uint64_t)((double)space->total_bytes * keep->percent / 100));
+    uint64_t least = min_u64(AUTO_BYTES_MIN, total_bytes / AUTO_MIN_DISK_DIVISOR);
 
-    return max_u64(configured, min_u64(FLOOR_BYTES, space->total_bytes / FLOOR_DISK_DIVISOR));
+    return max_u64(least, min_u64(AUTO_BYTES_MAX, total_bytes / AUTO_DISK_DIVISOR));
 }
 
-int location_reserve_admit(struct disk_location *loc, uint64_t bytes, uint64_t unwritten_bytes, bool uses_reserve)
+uint64_t min_free_bytes(struct min_free keep, uint64_t total_bytes)
 {
-    enum reserve_level level = !uses_reserve ? RESERVE_NONE : bytes > SMALL_WRITE_BYTES ? RESERVE_LARGE : RESERVE_SMALL;
-    uint64_t *credit = &loc->journal_credit_bytes[level];
+    uint64_t bytes = max_u64(keep.bytes, (uint64_t)((double)total_bytes * keep.percent / 100));
+
+    return keep.is_auto ? max_u64(bytes, auto_bytes(total_bytes)) : bytes;
+}
+
+uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes)
+{
+    uint64_t bytes = min_free_bytes(keep, total_bytes);
+
+    return bytes + (keep.is_auto ? min_u64(bytes / 4, AUTO_HYSTERESIS_BYTES) : bytes / 4);
+}
+
+static uint64_t kept_bytes(const struct disk_location *loc, enum reserve_level level, uint64_t total_bytes)
+{
+    uint64_t bytes = min_free_bytes(loc->min_free, total_bytes), floor = max_u64(bytes, auto_bytes(total_bytes));
+
+    return level == RESERVE_BLOB ? bytes : level == RESERVE_NONE ? floor : level == RESERVE_LARGE ? floor / 4 : floor / 16;
+}
+
+static enum reserve_level level_of(enum collection_role role, uint64_t bytes, bool uses_reserve)
+{
+    if (role == COLLECTION_USER)
+        return RESERVE_BLOB;
+    return !uses_reserve ? RESERVE_NONE : bytes > SMALL_WRITE_BYTES ? RESERVE_LARGE : RESERVE_SMALL;
+}
+
+static uint64_t unused_bytes(struct disk_location *loc)
+{
+    struct volume **list;
+    uint32_t count;
+    uint64_t bytes = 0;
+
+    if (store_volumes(loc->store, &list, &count) != 0)
+        return 0;
+    for (uint32_t i = 0; i < count; i++)
+        if (list[i]->location == loc)
+            bytes += volume_unused_bytes(list[i]);
+    store_volumes_free(list, count);
+    return bytes;
+}
+
+/* Returns the free bytes, after trying to reach `wanted`. Preallocated blocks cannot be released while their volume is being
+ * written, so they count as free until the periodic check releases them. */
+static uint64_t find_room(struct disk_location *loc, struct disk_space *space, uint64_t wanted)
+{
+    if (space->free_bytes >= wanted)
+        return space->free_bytes;
+    uint64_t unused = unused_bytes(loc);
+    if (space->free_bytes + unused < wanted && trash_dir_make_room(loc, wanted - unused))
+        (void)disk_location_ask_space(loc, space);
+    return space->free_bytes + unused;
+}
+
+int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
+                           bool uses_reserve)
+{
+    enum reserve_level level = level_of(role, bytes, uses_reserve);
+    uint64_t *credit = &loc->credit_bytes[level];
     struct disk_space space;
 
     if (*credit >= bytes) {
         *credit -= bytes;
         return 0;
     }
-    *credit = 0;
+    *credit = CREDIT_BYTES_MAX;
     if (disk_location_ask_space(loc, &space) != 0)
-        return 0; /* the write itself will tell */
-    /* The trash and the ballast are released when a write finds the disk full. */
-    uint64_t ballast_bytes = level == RESERVE_SMALL ? location_ballast_bytes(loc) : 0;
-    uint64_t usable = space.free_bytes + atomic_load(&loc->trash_bytes) + ballast_bytes;
-    uint64_t needed = floor_bytes(loc, &space) / floor_divisors[level] + bytes;
-
-    if (usable >= needed + unwritten_bytes) {
-        *credit = min_u64(usable - needed - unwritten_bytes, CREDIT_BYTES_MAX);
+        return 0; /* the write itself will report the error */
+    uint64_t kept = kept_bytes(loc, level, space.total_bytes), needed = kept + bytes + unwritten_bytes;
+    if (kept == 0)
         return 0;
-    }
-    /* The next check then finds the directory low on space, and the masters assign ids elsewhere. */
-    if (level == RESERVE_NONE && usable < needed)
-        atomic_store(&loc->full_below_bytes, needed + CREDIT_BYTES_MAX);
+    uint64_t room = find_room(loc, &space, needed) + (level == RESERVE_SMALL ? location_ballast_bytes(loc) : 0);
+    *credit = min_u64(room - min_u64(room, needed), CREDIT_BYTES_MAX);
+    if (room >= needed)
+        return 0;
+    /* The masters must assign ids elsewhere, unless the directory lacks room only for an unusually large write. */
+    uint64_t usual = kept + min_u64(bytes, loc->shared->options.stage_bytes);
+    if (level <= RESERVE_NONE && room < usual)
+        disk_location_set_low(loc, &space, usual + CREDIT_BYTES_MAX);
     return DFS_ENOSPC;
 }

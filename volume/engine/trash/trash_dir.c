@@ -202,13 +202,9 @@ static bool remove_oldest(dev_t dev)
     return removed;
 }
 
-/* A directory that was low on space recovers at a quarter above its threshold. */
 static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
 {
-    const struct min_free *keep = &loc->min_free;
-    uint64_t mark = keep->bytes + (uint64_t)((double)space->total_bytes * keep->percent / 100);
-
-    return mark + mark / 4 + min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
+    return min_free_resume_bytes(loc->min_free, space->total_bytes) + min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
 }
 
 uint64_t trash_dir_capacity(struct disk_location *loc)
@@ -248,21 +244,30 @@ static void expire_and_count(struct disk_location *loc)
         atomic_store(&loc->trash_bytes, bytes);
 }
 
+bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes)
+{
+    struct disk_space space;
+    bool removed = false;
+
+    while (loc->shared->options.trash_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < free_bytes &&
+           remove_oldest(loc->dev))
+        removed = true;
+    if (removed)
+        expire_and_count(loc);
+    return removed;
+}
+
 void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
 {
     struct disk_space space;
     uint64_t span_ns = loc->shared->options.trash_ns;
-    bool removed = false;
 
     if (span_ns != 0 && clock_guard_follow(&loc->trash_guard.clock, span_ns))
         log_warning("the clock has jumped ahead or the server was long offline: trash expiry in '%s' is postponed", loc->dir);
     (void)epoch_reclaim(loc->shared->epoch); /* this may free the old .dat of a vacuum */
     expire_and_count(loc);
-    while (span_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < bytes + kept_free(loc, &space) &&
-           remove_oldest(loc->dev))
-        removed = true;
-    if (removed)
-        expire_and_count(loc);
+    if (span_ns != 0 && disk_space(loc->dir, &space) == 0)
+        (void)trash_dir_make_room(loc, bytes + kept_free(loc, &space));
 }
 
 /* ---- attach and detach ---- */

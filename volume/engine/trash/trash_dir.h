@@ -47,6 +47,8 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
 /* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without
  * approaching -minFreeSpace, no file is left, or evicting frees nothing (trash_guard.h). */
 void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
+/* Only evicts, until the disk has free_bytes free. Returns whether a file was removed. Never on a loop. */
+bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
 /* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);
 
