@@ -271,7 +271,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-erasure soak-disks soak-s3 soak-s3-clients soak-deploy soak-container soak-array
+SOAKS += soak-erasure soak-full soak-disks soak-s3 soak-s3-clients soak-deploy soak-container soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -290,6 +290,9 @@ soak-array: deps-soak
 
 soak-million: dfs
 	@python3 tests/storage/soak_million.py --dfs ./dfs
+
+soak-full: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/storage/test_full_store.py
 
 soak-models: $(MODEL_BIN)
 	@for model in $^; do $$model long || exit 1; done

@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""A store with default options is filled, and accepts writes again after a quarter of its data was deleted.
+
+By default it runs a sample.  ONLY selects from all cases on small file systems, as in ONLY='refill objects xfs 512m 3'; the last
+number is the count of nodes.  DFS_TEST_WHOLE=1 runs them all, adds file systems of 8 GiB, and enforces the time limits.
+it waits"""
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, use_private_mounts
+from kit.release import released_program
+
+WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
+LOADS = {'blobs': Blobs, 'objects': Objects, 'disk': Disk, 'coded': CodedBlobs}
+LIMIT_S = 60
+
+
+def recover(c, load):
+    deleted = load.delete_every_fourth()
+    began = time.monotonic()
+    load.purge()
+    load.write_again(load.ITEM_BYTES)
+    resumed_s = time.monotonic() - began
+    print(f'# {c.name}: {deleted // MIB} MiB deleted; writes resumed {resumed_s:.1f} s after the purge began', flush=True)
+    if WHOLE:
+        c.ok(f'writes resume within {LIMIT_S} s', resumed_s <= LIMIT_S, resumed_s)
+    load.write_again(deleted * 8 // 10)
+    print(f'# {c.name}: 80 % of that was written again after {time.monotonic() - began:.1f} s', flush=True)
+    c.ok('everything that was not deleted is read back', not (wrong := load.wrong_items()), wrong)
+
+
+def refill(c, kind, file_system, size, nodes):
+    with SmallStore(o.dfs, file_system, size, nodes, LOADS[kind]).up() as s:
+        load = LOADS[kind](s)
+        share = load.fill() / s.offered_bytes
+        print(f'# {c.name}: {share:.1%} of {s.offered_bytes // MIB} MiB is usable; {s.free_bytes() // MIB} MiB stay free', flush=True)
+        c.ok('the store is full only when most of the disk is used', share >= (0.85 if size == '8g' else 0.6), s.describe())
+        recover(c, load)
+
+
+def overwrite(c, file_system, size, nodes):
+    with SmallStore(o.dfs, file_system, size, nodes, Disk).up() as s:
+        usable = s.offered_bytes - max(s.offered_bytes // 20, min(s.offered_bytes // 8, 64 * MIB))
+        disk_bytes = usable * 8 // 10 // MIB * MIB
+        jobs = Disk(s, disk_bytes).overwrite(3)
+        longest_s = max(job['write']['lat_ns']['max'] for job in jobs) / 1e9
+        rates = ', '.join(str(job['write']['bw_bytes'] // MIB) for job in jobs)
+        print(f'# {c.name}: a disk of {disk_bytes // MIB} MiB was written at {rates} MiB/s; the longest write took {longest_s:.1f} s')
+        c.equal('the disk is written four times without an error', [(job['error'], job['write']['io_bytes']) for job in jobs],
+                [(0, disk_bytes)] * 4)
+        if WHOLE:
+            c.ok('no write takes as long as the 30 s after which a Linux guest gives up', longest_s < 30, longest_s)
+
+
+def upgrade(c, kind, file_system, size):
+    """Release 0961982d checked the free space for blobs only every 5 s.  The option lets a writer of any speed reach the last block."""
+    with SmallStore(released_program('0961982d'), file_system, size, 1, LOADS[kind], ['-volume.minFreeSpace=0']).up() as s:
+        load = LOADS[kind](s)
+        load.fill()
+        print(f'# {c.name}: the release left {s.free_bytes() // 1024} KiB free', flush=True)
+        s.end()
+        s.dfs = s[0].dfs = o.dfs
+        s[0].options.remove('-volume.minFreeSpace=0')
+        s.up()
+        recover(c, load)
+
+
+def matrix(size):
+    for file_system in ('ext4', 'xfs'):
+        for nodes in (1, 3):
+            yield from ((refill, kind, file_system, size, nodes) for kind in LOADS if kind != 'coded' or nodes == 3)
+            yield overwrite, file_system, size, nodes
+        yield from ((upgrade, kind, file_system, size) for kind in ('blobs', 'objects'))
+
+
+SAMPLE = []
+
+o = arguments(__doc__)
+checks = Checks()
+if not use_private_mounts():
+    checks.skip_all('file systems on loop devices need root')
+cases = SAMPLE
+if WHOLE or os.environ.get('ONLY'):
+    cases = dict.fromkeys([*SAMPLE, *matrix('512m'), *(matrix('8g') if WHOLE else [])])
+run_cases(checks, cases)
+checks.done()
