@@ -7,6 +7,8 @@ import time
 
 from kit.client import BINARY, ask, json_of
 from kit.cluster import Cluster
+from kit.nbd import Gateway
+from kit.s3.servers import S3Gateway
 from kit.system import preload, run, temp_dir
 from kit.tokens import write_toml
 
@@ -28,8 +30,8 @@ def clock_of_fixture(written_s):
 class FixedCluster(Cluster):
     """`root` has cluster.key and the directories n1, n2 and n3; each of those has `m` for the master and `data` for the volumes."""
 
-    def __init__(self, dfs, root, env=None):
-        super().__init__(dfs, 0, 'server', OPTIONS, env)
+    def __init__(self, dfs, root, env=None, options=()):
+        super().__init__(dfs, 0, 'server', [*OPTIONS, *options], env)
         os.chmod(root / 'cluster.key', 0o600)  # git does not keep the mode
         security = {'cluster': {'key_file': str(root / 'cluster.key')}, 'guard': {'white_list': '127.0.0.0/8'}}
         for i in (1, 2, 3):
@@ -43,6 +45,16 @@ class FixedCluster(Cluster):
     def tool(self, name, *words):
         """(exit status, output)."""
         return run([self.dfs, *name.split(), '-master=' + self.masters, self.security, *words], env=self.env)
+
+    def s3_gateway(self, *options):
+        """A stopped gateway that has the cluster key, as do the commands that are run through it."""
+        gateway = S3Gateway(self.dfs, self.masters, [self.security, *options], self.env)
+        gateway.command = lambda *words: run([self.dfs, *words, '-master=' + self.masters, self.security], env=self.env)
+        return gateway
+
+    def nbd_gateway(self, *options):
+        """A stopped gateway that has the cluster key."""
+        return Gateway(self.dfs, self.masters, [self.security, *options], self.env)
 
     def healthy(self):
         self.settled()

@@ -9,23 +9,14 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
 from kit.erasure.files import is_coded, shard_files, shards_of
 from kit.fixed_cluster import FixedCluster, clock_of_fixture, copy_of_fixture
 from kit.network import CLONE_NEWNET, sh
+from kit.released import wrong_files
 from kit.system import FIXTURES
 
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'coded')
 FACTS = json.loads((FIXTURE / 'cluster.json').read_text())
-
-
-def wrong_files(g, files, url=None):
-    """Reads each file from all replicas, or from one, until it gets a definite response."""
-    def read(fid):
-        responses = [ask(server, '/' + fid) for server in ([url] if url else g.replicas(fid))]
-        definite = responses and all(status in (200, 404) for status, _, _ in responses)
-        return definite and {body.decode() if status == 200 else None for status, _, body in responses}
-    return [fid for fid, text in files.items() if g.wait(fid, lambda f=fid: read(f)) != {text and text[0] * text[1]}]
 
 
 def stored_shards(g):
