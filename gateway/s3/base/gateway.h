@@ -17,6 +17,7 @@
 #define S3_PARTS_MAX 10000u
 #define S3_PAGE_MAX 1000u /* entries of a list or of a batch delete */
 #define S3_CHUNK_BYTES (4u << 20)
+#define S3_PART_CHUNKS_MAX 2048u
 #define S3_DOCUMENT_MAX (4u << 20)
 #define S3_OUTAGE_MS 30000u /* how long a request waits for a partition or a volume before it gets 503 */
 
@@ -31,7 +32,6 @@ struct s3_gateway {
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
     struct s3_health *health;   /* gateway/s3/health.h */
-    size_t document_bytes[2];   /* that gateway/s3/data/document.c counts for anonymous and for signed requests */
     struct clock_guard clock;   /* of the sweeps */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };

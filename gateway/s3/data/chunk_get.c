@@ -14,6 +14,7 @@
 #define ROOM_BYTES_MIN 8192u         /* with less room in the window, the read pauses */
 #define COPIED_BYTES_MAX (64u << 10) /* copying so much costs less than receiving it apart from the headers */
 #define PAUSE_MAX_MS 10000u          /* then the connection is closed, so that a stalled client holds nothing at a volume server */
+#define TIGHT_PAUSE_MAX_MS 500u      /* the same while so many reads are under way that their share of memory is used up */
 #define MISMATCHES_MAX 2u
 
 static void attempt(struct chunk_get *g);
@@ -111,7 +112,7 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
     /* The first bytes are kept back until the window is full, so a small chunk is verified before any of it is used. */
     bool pauses = g->is_paused = is_full(g);
     if (pauses)
-        loop_timer_set(&g->timer, PAUSE_MAX_MS);
+        loop_timer_set(&g->timer, g->window.share == SHARE_NONE ? TIGHT_PAUSE_MAX_MS : PAUSE_MAX_MS);
     if (g->at < g->to && (pauses || g->has_handed)) {
         g->released = g->filled;
         notify(g);

@@ -1,10 +1,14 @@
-/* Grants buffers in the order of arrival, and preempts the clients that fill theirs too slowly. */
+/* Grants buffers in the order of arrival, and preempts the clients that fill theirs too slowly.
+ *
+ * A client that has stalled is recognized only after it has had a buffer.  While preemptions occur, every second buffer therefore
+ * goes to the newest request, which would otherwise wait until all stalled ones have had their turn. */
 #include "gateway/s3/data/chunk_memory.h"
 
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define PREEMPT_POLL_MS 200u
+#define PREEMPT_POLL_MS 20u
+#define STALLS_MS 3000u /* after a preemption */
 
 static bool fits(const struct memory_queue *q, uint32_t bytes)
 {
@@ -21,7 +25,6 @@ static int grant(struct chunk_memory *m, struct memory_lease *l)
         return DFS_ENOMEM;
     }
     q->used_bytes += buffer_capacity(l->bytes);
-    l->since_ms = loop_now_ms(m->timer.loop);
     l->state = l->preempted != NULL ? LEASE_FILLING : LEASE_HELD;
     if (l->state == LEASE_FILLING)
         TAILQ_INSERT_TAIL(&q->filling, l, link);
@@ -33,22 +36,30 @@ static struct memory_lease *first_overdue(const struct memory_queue *q, uint64_t
     struct memory_lease *l;
 
     TAILQ_FOREACH(l, &q->filling, link)
-        if (now_ms - l->since_ms >= l->patience_ms)
+        if (now_ms >= l->deadline_ms)
             break;
     return l;
+}
+
+static struct memory_lease *next_in_turn(const struct memory_queue *q, uint64_t now_ms)
+{
+    return now_ms < q->stalls_until_ms && !q->served_newest ? TAILQ_LAST(&q->waiting, memory_lease_list) : TAILQ_FIRST(&q->waiting);
 }
 
 /* A callback may start or end any lease, so each round looks at the queue afresh. */
 static void serve_queue(struct chunk_memory *m, struct memory_queue *q)
 {
+    uint64_t now_ms = loop_now_ms(m->timer.loop);
     struct memory_lease *l;
 
-    while ((l = TAILQ_FIRST(&q->waiting)) != NULL) {
+    while ((l = next_in_turn(q, now_ms)) != NULL) {
         if (fits(q, l->bytes)) {
+            q->served_newest = l != TAILQ_FIRST(&q->waiting);
             TAILQ_REMOVE(&q->waiting, l, link);
             (void)grant(m, l);
             l->granted(l);
-        } else if ((l = first_overdue(q, loop_now_ms(m->timer.loop))) != NULL) {
+        } else if ((l = first_overdue(q, now_ms)) != NULL) {
+            q->stalls_until_ms = now_ms + STALLS_MS;
             memory_lease_filled(m, l);
             l->preempted(l);
         } else {

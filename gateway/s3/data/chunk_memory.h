@@ -10,9 +10,9 @@
 enum memory_share {
     SHARE_SMALL, /* uploads of small bodies */
     SHARE_LARGE,
-    SHARE_SLOW, /* uploads that have been preempted */
+    SHARE_SLOW, /* uploads of slow clients, whose buffers grow with what they send */
     SHARE_READ,
-    SHARE_NONE, /* not limited: for the one small buffer that every read may have */
+    SHARE_NONE, /* not limited: for the small buffer that every read and every chunk of an upload may have */
 };
 
 /* A buffer, or the wait for one.  Its owner zeroes it once. */
@@ -21,16 +21,15 @@ struct memory_lease {
     uint32_t bytes;
     /* The wait has ended.  `buffer` is NULL if memory has run out.  Never called inside a function of this header. */
     void (*granted)(struct memory_lease *l);
-    /* May be NULL.  Others are waiting, and the owner has been filling the buffer for longer than patience_ms.  It must stop, and
-     * release the buffer soon. */
+    /* May be NULL.  Others are waiting, and the owner is still filling the buffer at deadline_ms.  It must stop, and release the
+     * buffer soon. */
     void (*preempted)(struct memory_lease *l);
-    uint32_t patience_ms;
+    uint64_t deadline_ms; /* in the loop's time; the owner sets it once it has the buffer, and may change it */
 
     char *buffer;
 
     /* private */
     enum { LEASE_IDLE, LEASE_WAITING, LEASE_FILLING, LEASE_HELD } state;
-    uint64_t since_ms;
     TAILQ_ENTRY(memory_lease) link;
 };
 
@@ -38,7 +37,9 @@ struct chunk_memory {
     struct buffer_pool pool;
     struct memory_queue {
         uint64_t limit_bytes, used_bytes;
-        TAILQ_HEAD(, memory_lease) waiting, filling;
+        TAILQ_HEAD(memory_lease_list, memory_lease) waiting, filling;
+        uint64_t stalls_until_ms; /* until then, the queue is assumed to have clients that have stalled */
+        bool served_newest;
     } queues[SHARE_NONE + 1];
     struct loop_timer timer;
 };

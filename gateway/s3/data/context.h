@@ -9,11 +9,18 @@
 
 #define TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
 
+/* The large documents of anonymous or of signed requests. */
+struct document_budget {
+    size_t used_bytes;
+    TAILQ_HEAD(, document_receiver) incomplete; /* the first has been silent for the longest time */
+};
+
 struct s3_data {
     struct s3_gateway *gateway;
     struct writer writer;
     struct grant_pool grants;
     struct chunk_memory memory;
+    struct document_budget documents[2]; /* anonymous, signed */
     struct hash_pool hashes;
     struct master_keys keys;
 };

@@ -41,6 +41,8 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     d->writer.client = g->objects;
     grant_pool_init(&d->grants, g, &d->writer);
     chunk_memory_init(&d->memory, g->loop, pool_limit_bytes(g->options));
+    for (size_t i = 0; i < ARRAY_LEN(d->documents); i++)
+        TAILQ_INIT(&d->documents[i].incomplete);
 
     int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
     if (rc == 0 && (rc = hash_pool_init(&d->hashes, g->loop)) != 0)

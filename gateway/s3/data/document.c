@@ -1,10 +1,12 @@
 /* Receives the document of a request.  The buffer grows with the bytes that arrive, not with those announced.
  *
  * The large documents of all requests share a budget.  A document counts until its request ends, because its tree and its response
- * are in proportion to it.  Anybody may send a batch delete, so anonymous requests have a budget of their own. */
+ * are in proportion to it.  Anybody may send a batch delete, so anonymous requests have a budget of their own.  When a
+ * budget is used up, the incomplete documents that have been silent for the longest time are rejected to make room. */
 #include <stdlib.h>
 
 #include "gateway/s3/auth/payload.h"
+#include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/data/digests.h"
 #include "needle/check.h"
@@ -18,31 +20,68 @@ struct document_receiver {
     struct digests digests;
     char *buffer;
     size_t bytes, capacity;
-    size_t *total, counted; /* the gateway's count, and this document's share of it */
+    struct s3_request *request;
+    struct document_budget *budget;
+    size_t counted; /* in the budget */
+    bool is_listed; /* as incomplete */
+    TAILQ_ENTRY(document_receiver) link;
     s3_step *next;
 };
+
+static void unlist(struct document_receiver *d)
+{
+    if (d->is_listed)
+        TAILQ_REMOVE(&d->budget->incomplete, d, link);
+    d->is_listed = false;
+}
+
+static void release_buffer(struct document_receiver *d)
+{
+    unlist(d);
+    d->budget->used_bytes -= d->counted;
+    free(d->buffer);
+    d->buffer = NULL;
+    d->bytes = d->capacity = d->counted = 0;
+}
 
 static void release_receiver(struct s3_cleanup *cleanup)
 {
     struct document_receiver *d = CONTAINER_OF(cleanup, struct document_receiver, cleanup);
 
-    *d->total -= d->counted;
-    free(d->buffer);
+    release_buffer(d);
     digests_release(&d->digests);
 }
 
+/* The request may last until the rest of its body has been dropped, so the buffer is released at once. */
+static void reject(struct document_receiver *d)
+{
+    struct s3_request *r = d->request;
+
+    release_buffer(d);
+    s3_enter(r);
+    s3_fail(r, S3_SLOW_DOWN);
+    s3_leave(r);
+}
+
+/* The document is not listed meanwhile. */
 static bool grow(struct s3_request *r, struct document_receiver *d, size_t needed)
 {
+    struct document_budget *budget = d->budget;
     size_t capacity = max_u64(min_u64(2 * d->capacity, min_u64(r->content_length, S3_DOCUMENT_MAX)), needed);
-    size_t counted = capacity - min_u64(capacity, UNCOUNTED_BYTES), total = *d->total - d->counted + counted;
-    char *grown = total <= (r->signer != NULL ? SIGNED_BYTES_MAX : ANONYMOUS_BYTES_MAX) ? realloc(d->buffer, capacity) : NULL;
+    size_t added = capacity - min_u64(capacity, UNCOUNTED_BYTES) - d->counted;
+    size_t limit = r->signer != NULL ? SIGNED_BYTES_MAX : ANONYMOUS_BYTES_MAX;
 
-    if (grown == NULL)
-        return s3_fail(r, S3_SLOW_DOWN);
+    while (budget->used_bytes + added > limit && !TAILQ_EMPTY(&budget->incomplete))
+        reject(TAILQ_FIRST(&budget->incomplete));
+    char *grown = budget->used_bytes + added <= limit ? realloc(d->buffer, capacity) : NULL;
+    if (grown == NULL) {
+        reject(d);
+        return false;
+    }
     d->buffer = grown;
     d->capacity = capacity;
-    d->counted = counted;
-    *d->total = total;
+    d->counted += added;
+    budget->used_bytes += added;
     return true;
 }
 
@@ -54,8 +93,14 @@ static size_t take_document(struct s3_request *r, struct bytes in)
         s3_fail(r, S3_MAX_MESSAGE_LENGTH_EXCEEDED);
         return 0;
     }
-    if (in.n == 0 || (d->bytes + in.n > d->capacity && !grow(r, d, d->bytes + in.n)))
+    if (in.n == 0)
         return 0;
+    unlist(d);
+    if (d->bytes + in.n > d->capacity && !grow(r, d, d->bytes + in.n))
+        return 0;
+    d->is_listed = d->counted != 0;
+    if (d->is_listed)
+        TAILQ_INSERT_TAIL(&d->budget->incomplete, d, link);
     memcpy(d->buffer + d->bytes, in.p, in.n);
     d->bytes += in.n;
     digests_update(&d->digests, in);
@@ -66,6 +111,7 @@ static void end_document(struct s3_request *r)
 {
     struct document_receiver *d = r->receiver;
 
+    unlist(d);
     r->document = bytes_of(d->buffer != NULL ? d->buffer : "", d->bytes);
     if (digests_verify(&d->digests, r))
         d->next(r);
@@ -84,7 +130,8 @@ void s3_receive_document(struct s3_request *r, s3_step *next)
     if (d == NULL)
         return;
     d->cleanup.run = release_receiver;
-    d->total = &r->gateway->document_bytes[r->signer != NULL];
+    d->request = r;
+    d->budget = &r->gateway->data->documents[r->signer != NULL];
     d->next = next;
     r->receiver = d;
     s3_add_cleanup(r, &d->cleanup);

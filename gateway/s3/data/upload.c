@@ -1,8 +1,9 @@
 /* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
  *
  * Two chunks are under way at most.  Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
- * A chunk that has been filled needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts
- * whatever can start, and every event ends in it. */
+ * A chunk may begin in a small buffer, and move to larger ones as its bytes arrive.  It can be preempted while it waits for those,
+ * and once filled it needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts whatever
+ * can start, and every event ends in it. */
 #include <sodium.h>
 #include <stdlib.h>
 
@@ -19,9 +20,12 @@
 #define INLINE_BYTES_MAX (64u << 10) /* a body up to this size is hashed and encrypted on the loop */
 #define SMALL_BYTES_MAX (256u << 10) /* of a body in SHARE_SMALL */
 #define HASH_BYTES_MIN (256u << 10)  /* that are worth a job while more is arriving */
-#define SLOW_CHUNK_BYTES (512u << 10)
-#define SHORT_CHUNKS_MAX 512u /* limits the size of the part's row */
-#define FIRST_FILL_MS 250u    /* for which an upload may fill a buffer while others wait; its bytes add to that */
+#define FIRST_BYTES_MAX (16u << 10)  /* of a buffer outside the pool */
+#define SLOW_BYTES_MAX (512u << 10)  /* of a buffer in SHARE_SLOW, while chunks may be short */
+
+/* How long an upload may fill a buffer while others wait. */
+#define PAUSE_MS 100u      /* without a byte */
+#define FIRST_FILL_MS 250u /* its bytes add to that */
 #define FILL_BYTES_PER_MS 1024u
 #define FILL_MS 2000u
 #define LAST_FILL_MS 60000u /* when no further chunk may be short */
@@ -35,11 +39,19 @@ struct listed_chunk {
 
 enum slot_state { SLOT_FREE, SLOT_WAITING, SLOT_FILLING, SLOT_FILLED, SLOT_ENCRYPTING, SLOT_READY, SLOT_WRITING, SLOT_WRITTEN };
 
+struct chunk_buffer {
+    struct memory_lease lease;
+    struct slot *slot;
+    uint32_t room; /* bytes of content */
+};
+
 /* A chunk that is under way. */
 struct slot {
     struct upload *upload;
     enum slot_state state;
-    struct memory_lease lease;
+    struct chunk_buffer buffers[2];
+    struct chunk_buffer *buffer, *larger; /* the one with the content, and the one that SLOT_WAITING waits for */
+    uint64_t granted_ms;
     uint32_t capacity, filled, hashed; /* bytes of content */
     uint64_t nonce;
     int cipher_rc;
@@ -57,7 +69,7 @@ struct upload {
     struct body_reader *source; /* of a copy */
     struct bytes unused;        /* of the source's last piece */
     uint64_t bytes, bytes_max;
-    uint32_t chunk_count, short_chunks; /* that have been filled */
+    uint32_t chunk_count; /* that have been filled */
     uint32_t hashed_chunks;
     uint32_t jobs; /* on other threads */
     struct listed_chunk *chunks, **last_chunk;
@@ -94,9 +106,10 @@ static void stop(struct upload *u)
     u->has_stopped = true;
     for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
         chunk_put_cancel(&s->put);
-        memory_lease_filled(&u->data->memory, &s->lease);
-        if (u->jobs == 0 || s->state == SLOT_WAITING)
-            memory_lease_end(&u->data->memory, &s->lease);
+        memory_lease_end(&u->data->memory, &s->larger->lease);
+        memory_lease_filled(&u->data->memory, &s->buffer->lease);
+        if (u->jobs == 0)
+            memory_lease_end(&u->data->memory, &s->buffer->lease);
     }
     if (u->source != NULL)
         body_reader_end(u->source);
@@ -117,8 +130,11 @@ static void on_request_ended(struct s3_cleanup *cleanup)
     struct upload *u = CONTAINER_OF(cleanup, struct upload, cleanup);
 
     stop(u);
-    for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next)
+    for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next) {
+        if (c->id.grant != NULL && u->request->error == S3_INSUFFICIENT_STORAGE)
+            granted_id_failed(&c->id, false); /* the chunk is deleted only when its grant has been returned */
         granted_id_release(&c->id);
+    }
     u->request = NULL;
     free_if_unused(u);
 }
@@ -159,7 +175,7 @@ static void finish(struct upload *u)
 
 static void release_slot(struct slot *s)
 {
-    memory_lease_end(&s->upload->data->memory, &s->lease);
+    memory_lease_end(&s->upload->data->memory, &s->buffer->lease);
     s->state = SLOT_FREE;
 }
 
@@ -168,6 +184,7 @@ static void close_chunk(struct slot *s)
 {
     struct upload *u = s->upload;
 
+    memory_lease_end(&u->data->memory, &s->larger->lease);
     if (s->filled == 0) {
         release_slot(s);
         return;
@@ -182,20 +199,62 @@ static void close_chunk(struct slot *s)
     *u->last_chunk = s->listed;
     u->last_chunk = &s->listed->next;
     u->chunk_count++;
-    u->short_chunks += s->filled < S3_CHUNK_BYTES;
     s->state = u->is_encrypted ? SLOT_FILLED : SLOT_READY;
-    memory_lease_filled(&u->data->memory, &s->lease);
+    memory_lease_filled(&u->data->memory, &s->buffer->lease);
+}
+
+static uint64_t now_ms(const struct upload *u)
+{
+    return loop_now_ms(u->data->gateway->loop);
+}
+
+/* Whether the part's row has room for the rest of the content if the chunk that is being filled ends now. */
+static bool may_be_short(const struct upload *u)
+{
+    return u->chunk_count + 2 + (u->bytes_max - u->bytes) / S3_CHUNK_BYTES <= S3_PART_CHUNKS_MAX;
+}
+
+/* A client that stalls or trickles soon loses a buffer that was sized for a fast one. */
+static void set_deadline(struct slot *s)
+{
+    const struct upload *u = s->upload;
+    struct memory_lease *l = &s->buffer->lease;
+
+    if (l->share == SHARE_SLOW) {
+        l->deadline_ms = s->granted_ms + (may_be_short(u) ? FILL_MS : LAST_FILL_MS);
+        return;
+    }
+    l->deadline_ms = s->granted_ms + min_u64(FIRST_FILL_MS + s->filled / FILL_BYTES_PER_MS, FILL_MS);
+    if (u->source == NULL)
+        l->deadline_ms = min_u64(l->deadline_ms, now_ms(u) + PAUSE_MS);
+}
+
+/* No thread uses the smaller buffer, because only the last one of an open chunk is hashed. */
+static void move_to_larger_buffer(struct slot *s)
+{
+    struct chunk_buffer *smaller = s->buffer;
+
+    if (s->larger->lease.buffer == NULL) {
+        fail(s->upload, S3_SLOW_DOWN);
+        return;
+    }
+    s->buffer = s->larger;
+    s->larger = smaller;
+    if (s->filled != 0)
+        memcpy(s->buffer->lease.buffer, smaller->lease.buffer, s->filled);
+    memory_lease_end(&s->upload->data->memory, &smaller->lease);
+    s->state = SLOT_FILLING;
+    s->granted_ms = now_ms(s->upload);
+    set_deadline(s);
 }
 
 static void on_buffer_granted(struct memory_lease *l)
 {
-    struct slot *s = CONTAINER_OF(l, struct slot, lease);
+    struct slot *s = CONTAINER_OF(l, struct chunk_buffer, lease)->slot;
     struct s3_request *r = s->upload->request;
 
     s3_enter(r);
-    s->state = SLOT_FILLING;
-    if (l->buffer == NULL)
-        fail(s->upload, S3_SLOW_DOWN);
+    move_to_larger_buffer(s);
     continue_upload(s->upload);
     s3_leave(r);
 }
@@ -203,48 +262,59 @@ static void on_buffer_granted(struct memory_lease *l)
 /* The bytes so far become a short chunk, so that the buffer is free once they are written. */
 static void on_preempted(struct memory_lease *l)
 {
-    struct slot *s = CONTAINER_OF(l, struct slot, lease);
+    struct slot *s = CONTAINER_OF(l, struct chunk_buffer, lease)->slot;
     struct upload *u = s->upload;
     struct s3_request *r = u->request;
 
     s3_enter(r);
     u->is_slow = true;
-    if (u->short_chunks >= SHORT_CHUNKS_MAX)
-        fail(u, S3_REQUEST_TIMEOUT);
-    else
+    if (may_be_short(u))
         close_chunk(s);
+    else
+        fail(u, S3_REQUEST_TIMEOUT);
     continue_upload(u);
     s3_leave(r);
 }
 
-/* A client that sends a byte and stalls is preempted soon.  One that is known to be slow gets time for a chunk of some size. */
-static uint32_t patience_ms(const struct slot *s)
+/* Chooses the next buffer of a chunk, for which so many further bytes have arrived.  Only a client that has filled its first buffer
+ * quickly, or has sent SLOW_BYTES_MAX, gets room for the whole chunk while memory is scarce. */
+static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uint32_t *room)
 {
-    if (s->upload->short_chunks >= SHORT_CHUNKS_MAX)
-        return LAST_FILL_MS;
-    return s->upload->is_slow ? FILL_MS : (uint32_t)min_u64(FIRST_FILL_MS + s->filled / FILL_BYTES_PER_MS, FILL_MS);
+    const struct upload *u = s->upload;
+    uint64_t needed = min_u64(s->filled + arrived, s->capacity), doubled = max_u64(needed, UINT64_C(2) * s->filled);
+
+    *room = s->capacity;
+    if (needed <= FIRST_BYTES_MAX) {
+        *room = (uint32_t)min_u64(FIRST_BYTES_MAX, s->capacity);
+        return SHARE_NONE;
+    }
+    if (!may_be_short(u))
+        return SHARE_SLOW;
+    if (!u->is_slow)
+        return u->bytes_max <= SMALL_BYTES_MAX ? SHARE_SMALL : SHARE_LARGE;
+    if (doubled > SLOW_BYTES_MAX || chunk_memory_is_ample(&u->data->memory, SHARE_LARGE))
+        return SHARE_LARGE;
+    *room = (uint32_t)min_u64(doubled, s->capacity);
+    return SHARE_SLOW;
 }
 
-static void begin_chunk(struct slot *s)
+static void request_buffer(struct slot *s, size_t arrived)
 {
     struct upload *u = s->upload;
-    struct chunk_memory *memory = &u->data->memory;
-    bool may_be_short = u->short_chunks < SHORT_CHUNKS_MAX;
-    bool is_apart = u->is_slow && !chunk_memory_is_ample(memory, SHARE_LARGE);
+    struct chunk_buffer *b = s->larger;
 
-    s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, is_apart && may_be_short ? SLOW_CHUNK_BYTES : S3_CHUNK_BYTES);
-    s->filled = s->hashed = s->put.crc = 0;
-    s->lease = (struct memory_lease){
-        .share = is_apart ? SHARE_SLOW : u->bytes_max <= SMALL_BYTES_MAX && !u->is_slow ? SHARE_SMALL : SHARE_LARGE,
-        .bytes = needle_bytes(u, s->capacity),
-        .granted = on_buffer_granted,
-        .preempted = on_preempted,
-        .patience_ms = patience_ms(s),
-    };
-    int rc = memory_lease_start(memory, &s->lease);
-    s->state = rc == DFS_EAGAIN ? SLOT_WAITING : SLOT_FILLING;
-    if (rc != 0 && rc != DFS_EAGAIN)
-        fail(u, S3_SLOW_DOWN);
+    if (s->state == SLOT_FREE) {
+        s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, S3_CHUNK_BYTES);
+        s->filled = s->hashed = s->put.crc = 0;
+    } else if (s->buffer->lease.share == SHARE_NONE) {
+        u->is_slow |= now_ms(u) - s->granted_ms >= PAUSE_MS;
+    }
+    b->lease = (struct memory_lease){.granted = on_buffer_granted, .preempted = on_preempted};
+    b->lease.share = choose_buffer(s, arrived, &b->room);
+    b->lease.bytes = needle_bytes(u, b->room);
+    s->state = SLOT_WAITING;
+    if (memory_lease_start(&u->data->memory, &b->lease) != DFS_EAGAIN)
+        move_to_larger_buffer(s);
 }
 
 /* Counts n bytes that have been put behind the others in the buffer.  The body's last chunk is closed only at its end, which may
@@ -254,10 +324,10 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     struct upload *u = s->upload;
 
     if (!u->is_encrypted)
-        s->put.crc = crc32c(s->put.crc, s->lease.buffer + s->filled, n);
+        s->put.crc = crc32c(s->put.crc, s->buffer->lease.buffer + s->filled, n);
     s->filled += n;
     u->bytes += n;
-    s->lease.patience_ms = patience_ms(s);
+    set_deadline(s);
     if (s->filled == s->capacity && u->bytes < u->bytes_max) {
         u->is_slow = false;
         close_chunk(s);
@@ -274,12 +344,12 @@ static size_t fill(struct upload *u, struct bytes in)
     while (taken < in.n && !u->has_stopped) {
         struct slot *s = filling_slot(u);
 
-        if (s->state == SLOT_FREE) {
-            begin_chunk(s);
+        if (s->state == SLOT_FREE || (s->state == SLOT_FILLING && s->filled == s->buffer->room)) {
+            request_buffer(s, in.n - taken);
         } else if (s->state == SLOT_FILLING) {
-            uint32_t n = (uint32_t)min_u64(in.n - taken, s->capacity - s->filled);
+            uint32_t n = (uint32_t)min_u64(in.n - taken, s->buffer->room - s->filled);
 
-            memcpy(s->lease.buffer + s->filled, in.p + taken, n);
+            memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
             taken += n;
             add_to_chunk(s, n);
         } else {
@@ -329,9 +399,9 @@ static void advance_hashing(struct upload *u)
         struct slot *s = hashing_slot(u);
         bool is_closed = u->hashed_chunks < u->chunk_count;
 
-        if (!is_closed && s->state != SLOT_FILLING)
+        if (!is_closed && (s->state != SLOT_FILLING || s->buffer->room < s->capacity))
             return;
-        u->hash.in = bytes_of(s->lease.buffer + s->hashed, s->filled - s->hashed);
+        u->hash.in = bytes_of(s->buffer->lease.buffer + s->hashed, s->filled - s->hashed);
         if (u->is_hashing || (!is_closed && u->hash.in.n < HASH_BYTES_MIN))
             return;
         if (u->hash.in.n != 0 && u->bytes > INLINE_BYTES_MAX) {
@@ -350,9 +420,9 @@ static void encrypt_chunk(struct work *w)
 {
     struct slot *s = CONTAINER_OF(w, struct slot, encryption);
 
-    s->cipher_rc = cipher_encrypt_chunk(&s->upload->key, s->nonce, s->lease.buffer, s->filled);
+    s->cipher_rc = cipher_encrypt_chunk(&s->upload->key, s->nonce, s->buffer->lease.buffer, s->filled);
     if (s->cipher_rc == 0)
-        s->put.crc = crc32c(0, s->lease.buffer, cipher_stored_bytes(s->filled));
+        s->put.crc = crc32c(0, s->buffer->lease.buffer, cipher_stored_bytes(s->filled));
 }
 
 static void on_encrypted(struct work *w)
@@ -401,7 +471,7 @@ static void advance_slot(struct slot *s)
     } else if (s->state == SLOT_READY) {
         s->state = SLOT_WRITING;
         s->put.partition = u->request->bucket->entry->partition;
-        s->put.needle = bytes_of(s->lease.buffer, needle_bytes(u, s->filled));
+        s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
         s->put.done = on_written;
         chunk_put_start(u->data, &s->put);
     } else if (s->state == SLOT_WRITTEN && is_hashed) {
@@ -492,8 +562,8 @@ static size_t offer_room(struct s3_request *r, void **p)
 
     if (u->has_stopped || s->state != SLOT_FILLING)
         return 0;
-    *p = s->lease.buffer + s->filled;
-    return s->capacity - s->filled;
+    *p = s->buffer->lease.buffer + s->filled;
+    return s->buffer->room - s->filled;
 }
 
 static void on_room_filled(struct s3_request *r, size_t n)
@@ -523,8 +593,12 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     u->bytes_max = bytes_max;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
-    for (uint32_t i = 0; i < SLOTS; i++)
-        u->slots[i].upload = u;
+    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
+        s->upload = u;
+        s->buffer = &s->buffers[0];
+        s->larger = &s->buffers[1];
+        s->buffer->slot = s->larger->slot = s;
+    }
     if (key != NULL) {
         u->is_encrypted = true;
         u->key = *key;

@@ -32,7 +32,7 @@ int part_accept(struct s3_txn *t, S3__Part *part)
         part->checksum = NULL;
     if (has_unknown_fields(part))
         return S3_NOT_IMPLEMENTED;
-    if (part->md5.len != MD5_BYTES || part->n_chunks > PART_CHUNKS_MAX)
+    if (part->md5.len != MD5_BYTES || part->n_chunks > S3_PART_CHUNKS_MAX)
         return S3_INVALID_ARGUMENT;
     if (part->checksum != NULL && (!checksum_is_whole(part->checksum) || part->checksum->composite))
         return S3_INVALID_ARGUMENT;

@@ -6,7 +6,6 @@
 #include "gateway/s3/store/txn.h"
 #include "net/md5.h"
 
-#define PART_CHUNKS_MAX 2048u
 #define LOCATE_CHUNKS_MAX 256u
 
 /* Whether a checksum has a known kind and a value of that kind's length. */

@@ -9,7 +9,7 @@
 #include "net/sys/clock.h"
 
 #define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
-#define PART_BYTES ((size_t)PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
+#define PART_BYTES ((size_t)S3_PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
 #define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only minutes later */
 #define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as */

@@ -521,10 +521,10 @@ static void an_upload_may_have_the_most_parts_and_chunks(void **state)
     S3__GetObject *get = RIG_NEW(get_object);
 
     (void)state;
-    assert_error(rig_put_part(bucket, "k", upload, rig_part(1, PART_CHUNKS_MAX + 1, 1)), S3_INVALID_ARGUMENT);
+    assert_error(rig_put_part(bucket, "k", upload, rig_part(1, S3_PART_CHUNKS_MAX + 1, 1)), S3_INVALID_ARGUMENT);
     assert_error(rig_put_part(bucket, "k", upload, rig_part(1, 1281, S3_CHUNK_BYTES)), S3_ENTITY_TOO_LARGE);
     assert_error(rig_put_part(bucket, "k", upload, rig_part(S3_PARTS_MAX + 1, 1, 1)), S3_INVALID_ARGUMENT);
-    assert_ok(rig_put_part(bucket, "k", upload, rig_part(1, PART_CHUNKS_MAX, 1)));
+    assert_ok(rig_put_part(bucket, "k", upload, rig_part(1, S3_PART_CHUNKS_MAX, 1)));
     for (uint32_t i = 0; i < S3_PARTS_MAX; size += parts[i++]->size) {
         parts[i] = rig_part(i + 1, i == 0 ? 1280 : 2, S3_CHUNK_BYTES);
         assert_ok(rig_put_part(bucket, "k", upload, parts[i]));
