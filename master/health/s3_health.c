@@ -82,6 +82,7 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->waiting += p->is_waiting;
     s->overdue += report->overdue_ms != 0;
     s->counted += report->is_counted;
+    s->pinned += p->view.report.usage.pins != 0;
     s->configured = (uint32_t)max_u64(s->configured, report->partitions);
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
     s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? report->gateways : 0);
@@ -90,6 +91,9 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->totals.bytes += report->totals.bytes;
     s->totals.trash_objects += report->totals.trash_objects;
     s->totals.trash_bytes += report->totals.trash_bytes;
+    s->totals.old_bytes += report->totals.old_bytes;
+    s->totals.upload_bytes += report->totals.upload_bytes;
+    s->totals.lock_bytes += report->totals.lock_bytes;
     s->totals.full_buckets += report->totals.full_buckets;
     if (s->totals.full_bucket[0] == '\0')
         memcpy(s->totals.full_bucket, report->totals.full_bucket, sizeof s->totals.full_bucket);

@@ -88,6 +88,10 @@ static void put_s3(const struct s3_summary *s, struct jsonw *w)
     jsonw_put_u64(w, "Bytes", min_u64(s->totals.bytes, INT64_MAX));
     jsonw_put_u64(w, "TrashObjects", min_u64(s->totals.trash_objects, INT64_MAX));
     jsonw_put_u64(w, "TrashBytes", min_u64(s->totals.trash_bytes, INT64_MAX));
+    jsonw_put_u64(w, "NoncurrentBytes", min_u64(s->totals.old_bytes, INT64_MAX));
+    jsonw_put_u64(w, "UploadBytes", min_u64(s->totals.upload_bytes, INT64_MAX));
+    jsonw_put_u64(w, "ObjectLockBytes", min_u64(s->totals.lock_bytes, INT64_MAX));
+    jsonw_put_u64(w, "Pinned", s->pinned);
     jsonw_put_array(w, "Holders");
     for (uint32_t i = 0; i < s->listed; i++) {
         jsonw_object(w);
@@ -215,6 +219,10 @@ static void take_s3(const json_t *object, struct s3_summary *out)
     out->totals.bytes = number_at(object, "Bytes");
     out->totals.trash_objects = number_at(object, "TrashObjects");
     out->totals.trash_bytes = number_at(object, "TrashBytes");
+    out->totals.old_bytes = number_at(object, "NoncurrentBytes");
+    out->totals.upload_bytes = number_at(object, "UploadBytes");
+    out->totals.lock_bytes = number_at(object, "ObjectLockBytes");
+    out->pinned = (uint32_t)number_at(object, "Pinned");
     for (; out->listed < json_array_size(list) && out->listed < S3_HOLDERS_LISTED_MAX; out->listed++) {
         const json_t *item = json_array_get(list, out->listed), *partitions = json_object_get(item, "Partitions");
         struct s3_holder_status *holder = &out->holders[out->listed];

@@ -22,6 +22,7 @@ struct s3_summary {
     uint32_t configured; /* the number of partitions, which are created when they are first used; 0: not known */
     uint32_t partitions; /* that exist */
     uint32_t held, waiting, overdue, counted; /* how many of those are in each state; `totals` covers the counted ones */
+    uint32_t pinned; /* held partitions in which a backup or a check keeps the content of purged objects; its size is not known */
     struct s3_totals totals;
     uint32_t listed;
     struct s3_holder_status holders[S3_HOLDERS_LISTED_MAX];

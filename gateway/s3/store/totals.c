@@ -15,10 +15,14 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     if (rc != 0)
         return rc;
     uint64_t quota = bucket->quota_bytes;
-    if (quota != 0)
+    if (quota != 0 || bucket->lock_enabled)
         rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
     totals->buckets++;
-    if (usage != NULL && usage_bytes(usage) >= quota - quota / 100 * (100 - S3_FULL_PERCENT) && totals->full_buckets++ == 0)
+    if (usage == NULL)
+        return rc;
+    if (bucket->lock_enabled)
+        totals->lock_bytes += usage->bytes + usage->old_bytes;
+    if (quota != 0 && usage_bytes(usage) >= quota - quota / 100 * (100 - S3_FULL_PERCENT) && totals->full_buckets++ == 0)
         snprintf(totals->full_bucket, sizeof totals->full_bucket, "%s", bucket->entry != NULL ? bucket->entry->name : "");
     return rc;
 }
@@ -32,6 +36,8 @@ static int add_usage(struct s3_txn *t, struct bytes value, struct s3_totals *tot
         return rc;
     totals->objects += usage->objects + usage->old_objects;
     totals->bytes += usage_bytes(usage);
+    totals->old_bytes += usage->old_bytes;
+    totals->upload_bytes += usage->upload_bytes;
     totals->trash_objects += usage->trash_objects;
     totals->trash_bytes += usage->trash_bytes;
     return 0;
