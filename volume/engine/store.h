@@ -259,8 +259,11 @@ struct vacuum_outcome {
  * taken for that of a master that is gone: it is dropped, and a late commit of it refused. */
 int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
                          void *arg, struct vacuum_outcome *out);
-/* Catches up and swaps.  Without a finished copy of this run: DFS_ESTALE.  out may be NULL. */
+/* Catches up and swaps.  Without a finished copy of this run: DFS_ESTALE.  out may be NULL.  A vacuum that had no room for a copy
+ * then moves the live records in place.  If that fails, so does the call, and store_vacuum_resume() does the rest. */
 int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
+/* Goes on with the unfinished in-place vacuums of a directory, and logs what prevents that.  Cheap if there are none. */
+void store_vacuum_resume(struct store *s, uint32_t location_index);
 /* Gives the run up and removes what it left.  DFS_ESTALE when there is another one; DFS_EBUSY while it commits. */
 int store_vacuum_cleanup(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
 

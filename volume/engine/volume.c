@@ -81,6 +81,7 @@ static void gen_free(struct volume_gen *g)
     known_records_release(&g->known);
     header_cache_release(&g->headers);
     free(g->punch.unpunched);
+    deferred_free(g->deferred);
     free(atomic_load(&g->expanded_starts));
     free(g);
     atomic_fetch_sub_explicit(&v->generations, 1, memory_order_release);

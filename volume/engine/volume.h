@@ -44,6 +44,7 @@
 #include "volume/engine/read/read_section.h"
 #include "volume/engine/store_replica.h"
 #include "volume/engine/store_shared.h"
+#include "volume/engine/vacuum/deferred.h"
 #include "volume/engine/vacuum/punch_state.h"
 #include "volume/engine/volume_info.h"
 
@@ -97,6 +98,7 @@ struct volume_gen {
     struct known_records known;
     struct header_cache headers;
     struct punch_state punch;
+    struct deferred *deferred; /* owned; NULL unless an in-place vacuum has made this generation */
     LIST_HEAD(, needle_large) checks; /* private to volume_read_large.c */
     _Atomic uint64_t end; /* published end of data, for bounds checks */
     struct work closing;  /* private: the last reference may be dropped on a loop, which must not close files */

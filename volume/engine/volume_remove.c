@@ -37,7 +37,8 @@ int volume_remove_folder(const char *path)
 int volume_remove_files(struct volume *v)
 {
     static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
-                                           ".cpx", ".cpc", (VOLUME_CHECKPOINT_SUFFIX ".tmp")};
+                                           ".cpx", ".cpc", DEFERRED_SOURCE_SUFFIX, DEFERRED_MAP_SUFFIX,
+                                           (VOLUME_CHECKPOINT_SUFFIX ".tmp")};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc = disk_location_verify(v->location);
 

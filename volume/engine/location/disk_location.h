@@ -123,6 +123,8 @@ struct disk_location {
     struct disk_location *next_trash;
     struct trash_guard trash_guard;
     pthread_mutex_t arrival_lock;   /* keeps a second arrival of a volume from starting between the renames of the first */
+    pthread_mutex_t deferred_lock;  /* held for each step of vacuum/deferred_copy.c; taken before all other locks */
+    atomic_bool has_deferred;       /* an in-place vacuum waits for store_vacuum_resume() */
     pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
 };
 

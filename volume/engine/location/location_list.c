@@ -153,7 +153,8 @@ static int on_side_file(const char *name, void *arg)
     if (name_strip_suffix(text, ".dat", &base) && base_path(l->loc, base, path) && is_unfinished_creation(path))
         quarantine_creation(path);
     if (name_strip_suffix(text, VACUUM_COMMIT_SUFFIX, &base) || name_strip_suffix(text, VACUUM_DAT_SUFFIX, &base) ||
-        name_strip_suffix(text, VACUUM_IDX_SUFFIX, &base) || name_strip_suffix(text, VACUUM_LDB_SUFFIX, &base))
+        name_strip_suffix(text, VACUUM_IDX_SUFFIX, &base) || name_strip_suffix(text, VACUUM_LDB_SUFFIX, &base) ||
+        name_strip_suffix(text, DEFERRED_SOURCE_SUFFIX, &base) || name_strip_suffix(text, DEFERRED_MAP_SUFFIX, &base))
         return recover_vacuum(l->loc, base);
     return 0;
 }
@@ -249,7 +250,7 @@ static struct progress progress_of(const struct volume *v)
     rc = disk_open(path, O_RDONLY, &fd);
     if (rc == 0)
         rc = disk_size(fd, &p.dat_bytes);
-    if (rc == 0)
+    if (rc == 0 && deferred_read_superblock(fd, &sb) != 0)
         rc = superblock_read(fd, &sb);
     if (rc == DFS_EVERSION || rc == DFS_ECORRUPT)
         rc = DFS_ESHORT; /* no volume, as if it were cut */

@@ -38,7 +38,7 @@ int volume_base_parse(struct bytes base, struct bytes *collection, uint32_t *id)
 static bool is_volume_suffix(struct bytes suffix)
 {
     static const char *const words[] = {"dat", "idx", "vif", "ckp", "cut", "unflushed", "ldb", "cpd", "cpx", "cpc", "cpl", "cpldb",
-                                        "sdx", "rdb", "bdb", "tier", "note", "ecx", "ecj", "ecsum", "move"};
+                                        "sdx", "rdb", "bdb", "tier", "note", "ecx", "ecj", "ecsum", "move", "cpo", "cpm"};
     size_t n = 1;
 
     while (n < suffix.n && suffix.p[n] != '.' && suffix.p[n] != '-')

@@ -224,6 +224,7 @@ static struct disk_location *location_new(struct store *store, const struct dir_
     pthread_mutex_init(&loc->lock, NULL);
     pthread_mutex_init(&loc->arrival_lock, NULL);
     pthread_mutex_init(&loc->vif_lock, NULL);
+    pthread_mutex_init(&loc->deferred_lock, NULL);
     pthread_mutex_init(&loc->names_lock, NULL);
     pthread_cond_init(&loc->call_done, NULL);
     return loc;
@@ -342,6 +343,7 @@ void disk_location_free(struct disk_location *loc)
     pthread_mutex_destroy(&loc->lock);
     pthread_mutex_destroy(&loc->arrival_lock);
     pthread_mutex_destroy(&loc->vif_lock);
+    pthread_mutex_destroy(&loc->deferred_lock);
     pthread_mutex_destroy(&loc->names_lock);
     free(loc);
 }

@@ -18,6 +18,7 @@
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/vacuum/deferred_copy.h"
 
 /* Rows at either end of an .idx whose records are looked at to tell its width. */
 #define WIDTH_SAMPLES 32u
@@ -76,6 +77,20 @@ static int read_superblock(struct load *l)
     return 0;
 }
 
+static int finish_vacuum(struct load *l)
+{
+    struct superblock sb;
+    int rc = deferred_read_superblock(l->fd, &sb) == 0 ? deferred_copy_recover(l->v) : 0;
+
+    if (rc == 0)
+        return 0;
+    return load_broken(l, rc, "the in-place vacuum of '%s' cannot be finished: %s", l->v->base,
+                       rc == DFS_ENOSPC      ? "free 1 MiB on its disk and restart the server"
+                       : rc == DFS_EREADONLY ? "only a volume server with write permission can do that"
+                       : rc == DFS_ECORRUPT  ? "its .cpo or .cpm file is missing or damaged"
+                                             : dfs_err_text(rc));
+}
+
 static int open_dat(struct load *l)
 {
     struct stat st;
@@ -87,6 +102,9 @@ static int open_dat(struct load *l)
         return load_broken(l, rc, "cannot open '%s.dat': %s", l->v->base, strerror(errno));
     if (!S_ISREG(st.st_mode))
         return load_broken(l, DFS_EINVAL, "'%s.dat' is not a regular file", l->v->base);
+    rc = finish_vacuum(l);
+    if (rc != 0)
+        return rc;
     l->dat_bytes = (uint64_t)st.st_size;
     l->modified_s = (uint64_t)st.st_mtim.tv_sec;
     if ((uint64_t)st.st_blocks * 512 >= l->dat_bytes + (uint64_t)st.st_blksize) /* more than the rest of its last block */

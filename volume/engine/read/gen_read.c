@@ -95,10 +95,19 @@ void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
         known_records_doubt(&g->known, pos - in, page_bytes);
 }
 
+static int read_dat(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
+{
+    int rc = deferred_covers(g->deferred, pos) ? deferred_read(g->deferred, g->fd, buf, n, pos, cached)
+             : cached                          ? disk_read_cached(g->fd, buf, n, pos)
+                                               : disk_read(g->fd, buf, n, pos, NULL);
+
+    return count_result(g, rc, cached);
+}
+
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
     doubt_absent(g, pos, n, NULL);
-    return count_result(g, disk_read(g->fd, buf, n, pos, NULL), false);
+    return read_dat(g, buf, n, pos, false);
 }
 
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
@@ -122,7 +131,7 @@ int volume_gen_read_through(const struct volume_gen *g, const struct known_check
     if (!begins)
         volume_gen_part_of_page(g, pos);
     doubt_absent(g, pos, n, check);
-    return count_result(g, disk_read(g->fd, buf, n, pos, NULL), false);
+    return read_dat(g, buf, n, pos, false);
 }
 
 /* The kernel does not wait, but it starts reading absent pages, and a fast disk may finish before the kernel checks again. Bytes
@@ -134,7 +143,7 @@ int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint
 
     if (pos < end && known_records_any(&g->known, pos, end - pos) && !disk_said_resident(g->residency, pos, n))
         doubt_absent(g, pos, n, NULL);
-    return count_result(g, disk_read_cached(g->fd, buf, n, pos), true);
+    return read_dat(g, buf, n, pos, true);
 }
 
 static int read_record_ends(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],

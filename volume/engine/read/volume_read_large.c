@@ -174,6 +174,8 @@ static int check_end(struct needle_read *r)
     l->doubted = !disk_residency_tells(r->gen->residency);
     /* A hole that is punched later would change pages that sendfile() has left in a socket. */
     l->doubted |= volume_role(r->volume) == COLLECTION_JOURNAL_DATA;
+    /* sendfile() would send the zeros of the hole. */
+    l->doubted |= deferred_covers(r->gen->deferred, r->pos);
     mark_known(r);
     return 0;
 }

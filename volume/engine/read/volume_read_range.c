@@ -49,7 +49,7 @@ static bool read_direct(struct needle_read *r, const struct volume_gen *g, uint6
     if (buf == NULL)
         return false;
     aligned = buf + -(uintptr_t)buf % page_bytes;
-    if (volume_gen_open_direct(g, O_RDONLY, &fd) == 0)
+    if (!deferred_covers(g->deferred, pos) && volume_gen_open_direct(g, O_RDONLY, &fd) == 0)
         (void)disk_read_direct(fd, aligned, aligned_bytes, pos - skip, &got);
     disk_close(&fd);
     if (got < skip + n) {

@@ -207,6 +207,8 @@ static int open_files(struct scrub_run *r)
     r->dat.gen = r->gen = volume_gen_ref(r->volume);
     if (r->gen == NULL)
         return DFS_ENOVOLUME;
+    if (deferred_is_unfinished(r->gen->deferred))
+        return DFS_EBUSY;
     rc = direct_reader_open(&r->dat, volume_path(r->volume, ".dat", path));
     if (rc == 0)
         rc = direct_reader_open(&r->idx, volume_path(r->volume, ".idx", path));

@@ -20,7 +20,7 @@
 #define DONE 1
 #define NAME_BYTES (TRASH_PATH_MAX + VOLUME_SUFFIX_MAX)
 
-static const char *const companions[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX};
+static const char *const companions[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, DEFERRED_SOURCE_SUFFIX, DEFERRED_MAP_SUFFIX};
 
 static const char *with_suffix(const char *base, const char *suffix, char out[NAME_BYTES])
 {

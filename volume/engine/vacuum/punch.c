@@ -44,7 +44,7 @@ static bool may_change_files(const struct round *r)
     struct volume *v = r->volume;
 
     return (atomic_load(&v->no_write) & UNTOUCHABLE) == 0 && disk_location_no_write(v->location) == 0 &&
-           !atomic_load(&v->shared->stopping) && volume_gen_peek(v) == r->gen;
+           !atomic_load(&v->shared->stopping) && volume_gen_peek(v) == r->gen && !deferred_is_unfinished(r->gen->deferred);
 }
 
 /* ---- collecting ---- */

@@ -2,6 +2,7 @@
  *
  *   compact   start (writer) -> room? -> copy -> the dead to the trash -> rounds of catching up -> ready (writer)
  *   commit    take (writer) -> rounds -> sync -> hold (writer) -> last round, verify, swap -> publish and let go (writer)
+ *   in place  compact defers the live records, and commit copies them after the swap: deferred.h
  *   convert   both in one call, with the steps of coded/ in front and the holders' confirmation before the hold
  *
  * While the volume is held its writes wait; those of the location's other volumes go on.  Reads never notice. */
@@ -27,6 +28,7 @@
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 /* On top of the copy, where it can be had: for what is written meanwhile. */
@@ -146,6 +148,10 @@ static void run_start(struct writer_cmd *cmd)
     c->run->gen = volume_gen_ref(v);
     if (c->run->gen == NULL) {
         c->rc = DFS_EUNAVAILABLE;
+        return;
+    }
+    if (deferred_is_unfinished(c->run->gen->deferred)) {
+        c->rc = DFS_EBUSY;
         return;
     }
     c->rc = c->run->conversion != NULL && v->sb.version != NEEDLE_V3 ? DFS_EVERSION : look(c->run);
@@ -294,8 +300,10 @@ static void run_publish(struct writer_cmd *cmd)
         commit_map(r);
         v->ldb_other = !v->ldb_other;
     }
+    c->gen->deferred = r->deferred;
     volume_publish(v, c->gen);
     r->map = NULL;
+    r->deferred = NULL;
     v->vacuum = NULL;
     if (c->rc != 0)
         volume_set_no_write(v, VOLUME_DAMAGED, "the swap of its files was interrupted: the next start finishes it");
@@ -378,6 +386,32 @@ static int check_room(const struct vacuum *r, uint64_t need, struct vacuum_outco
     return DFS_ENOSPC;
 }
 
+/* What an in-place vacuum may need: the new index, the map of the deferred records, and one step of copying them. */
+static uint64_t in_place_bytes(const struct vacuum *r)
+{
+    struct needle_map_stats stats;
+
+    needle_map_stats(r->gen->map, &stats);
+    return stats.live_count * idx_row_bytes(r->volume->offset_width) +
+           min_u64(stats.live_count, stats.deleted_count + 1) * DEFERRED_EXTENT_BYTES + deferred_copy_room();
+}
+
+/* A whole copy is preferred, because other programs can read the files at any time. It may take half of the free space: the rest
+ * is for the deletes and writes that go on meanwhile. A file with other hard links would keep its blocks, and must not change. */
+static int make_room(struct vacuum *r, struct vacuum_outcome *out)
+{
+    struct disk_space space;
+    struct stat st;
+    uint64_t whole_bytes = copy_bytes(r), least_bytes = in_place_bytes(r);
+
+    r->defers = least_bytes < whole_bytes && disk_space(r->volume->location->dir, &space) == 0 &&
+                whole_bytes > space.free_bytes / 2 && disk_fstat(r->gen->fd, &st) == 0 && st.st_nlink == 1;
+    r->deferred = r->defers ? deferred_new() : NULL;
+    if (r->defers && r->deferred == NULL)
+        return DFS_ENOMEM;
+    return check_room(r, r->defers ? least_bytes : whole_bytes, out);
+}
+
 /* Until little enough is left that writes may wait for the rest, or writes come as fast as we copy. */
 static int catch_up(struct vacuum *r)
 {
@@ -396,12 +430,14 @@ static int catch_up(struct vacuum *r)
 
 static int compact(struct vacuum *r, struct vacuum_outcome *out)
 {
-    int rc = check_room(r, copy_bytes(r), out);
+    int rc = make_room(r, out);
 
     if (rc == 0)
         rc = vacuum_copy_open(r);
     if (rc == 0)
         rc = vacuum_copy_live(r);
+    if (rc == 0 && r->deferred != NULL)
+        rc = vacuum_copy_end_deferring(r);
     if (rc == 0)
         rc = vacuum_copy_dead(r, false);
     if (rc == 0)
@@ -409,6 +445,16 @@ static int compact(struct vacuum *r, struct vacuum_outcome *out)
     if (rc == 0)
         rc = vacuum_copy_flush(r);
     return rc == 0 ? on_writer(r->volume, r, run_ready) : rc;
+}
+
+static int finish_in_place(struct volume *v, struct vacuum_outcome *out)
+{
+    int rc = deferred_copy_finish(v);
+
+    if (rc != 0 && out != NULL)
+        (void)snprintf(out->why, sizeof out->why, "its in-place vacuum is unfinished, and goes on by itself: %s",
+                       rc == DFS_EBUSY ? "a client still reads the old file" : dfs_err_text(rc));
+    return rc;
 }
 
 static void count_step(struct vacuum_metrics *m, int rc, uint64_t start_ns)
@@ -430,7 +476,9 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
         *out = told;
     if (v == NULL)
         return DFS_ENOVOLUME;
-    rc = vacuum_run_new(v, &r);
+    rc = finish_in_place(v, out);
+    if (rc == 0)
+        rc = vacuum_run_new(v, &r);
     if (rc != 0) {
         volume_unref(v);
         return rc;
@@ -455,13 +503,15 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
     r->progress_arg = NULL;
     before = r->dat_end;
     after = r->dat_bytes;
+    bool is_in_place = r->deferred != NULL;
+
     if (rc != 0) {
         log_warning("vacuum of '%s' aborted after %" PRIu64 " bytes: %s", v->base, after,
                     told.why[0] != '\0' ? told.why : dfs_err_text(rc));
         give_up(r);
     } else {
-        log_info("vacuum of '%s': %" PRIu64 " of %" PRIu64 " bytes copied in %" PRIu64 " ms", v->base, after, before,
-                 (clock_mono_ns() - start_ns) / 1000000);
+        log_info("vacuum of '%s': %" PRIu64 " of %" PRIu64 " bytes %s in %" PRIu64 " ms", v->base, after, before,
+                 is_in_place ? "prepared for copying in place" : "copied", (clock_mono_ns() - start_ns) / 1000000);
     }
     volume_unref(v);
     return rc;
@@ -624,6 +674,8 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
         vacuum_run_free(c.run);
         vacuum_wait_for_old(v);
     }
+    if (rc == 0)
+        rc = finish_in_place(v, out);
     if (rc == 0)
         preallocate(v, c.bytes);
     if (out != NULL) {

@@ -17,6 +17,7 @@
  *
  * A CONVERSION (coded/store_coded.h) renames B.cpd first, and syncs the folder before it renames B.cpx.  A start never makes that
  * first rename, because the holders' confirmation is stale by then: it removes the copy, and finds the old pair whole.
+ * An IN-PLACE vacuum (deferred.h) does the same, after it has linked the old .dat as B.cpo.
  *
  * A run belongs to its volume (volume->vacuum) from compact to commit or cleanup, so there is one at a time.  A commit or cleanup
  * names the run that it means by the token that compact was given: one that comes late, for a copy that is gone or that another

@@ -9,6 +9,7 @@
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/copy_check.h"
+#include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 #include "volume/engine/volume_remove.h"
@@ -18,6 +19,7 @@ struct swap_paths {
     char dat[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], idx[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     char new_dat[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], new_idx[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     char commit[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    char source[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], map[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 };
 
 static void path_of(const char *base, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
@@ -44,6 +46,8 @@ static void paths_of(const char *base, struct swap_paths *p)
     path_of(base, VACUUM_DAT_SUFFIX, p->new_dat);
     path_of(base, VACUUM_IDX_SUFFIX, p->new_idx);
     path_of(base, VACUUM_COMMIT_SUFFIX, p->commit);
+    path_of(base, DEFERRED_SOURCE_SUFFIX, p->source);
+    path_of(base, DEFERRED_MAP_SUFFIX, p->map);
 }
 
 /* The marker must be gone for good before a copy may stand under these names: the next crash would take it for a whole one. */
@@ -66,7 +70,7 @@ int vacuum_remove_files(const char *base)
         rc = disk_unlink(p.new_dat);
     if (rc == 0)
         rc = disk_unlink(p.new_idx);
-    return rc;
+    return rc == 0 ? deferred_copy_remove_leftovers(base) : rc;
 }
 
 /* Whether the name still is that of the open file: somebody may have moved, removed or replaced it since. */
@@ -88,6 +92,8 @@ void vacuum_remove_copy(const struct vacuum *r)
         rc = disk_unlink(p.new_dat);
     if (rc == 0 && has_name(r->idx_fd, p.new_idx))
         rc = disk_unlink(p.new_idx);
+    if (rc == 0 && has_name(r->deferred_map_fd, p.map))
+        rc = disk_unlink(p.map);
     if (rc != 0)
         log_warning("cannot remove the copy of '%s'; the next vacuum or restart will remove it", r->volume->base);
 }
@@ -111,7 +117,7 @@ static int finish_swap(const struct swap_paths *p, bool again)
     return rc;
 }
 
-static int finish_conversion(const struct swap_paths *p, bool again)
+static int finish_dat_first(const struct swap_paths *p, bool again)
 {
     int rc = disk_rename(p->new_dat, p->dat);
 
@@ -232,9 +238,10 @@ int vacuum_recover(const char *base, bool *swapped)
         rc = look_for_marker(&p, base, &marker);
     if (rc != 0)
         return rc;
-    if (!marker || is_unfinished_conversion(&p))
+    if (!marker || is_unfinished_conversion(&p) || deferred_copy_is_pending(p.new_dat))
         return vacuum_remove_files(base);
-    if (!may_finish(&p, why))
+    /* The records of a .dat with a hole cannot be checked yet, and its index was flushed before it was renamed. */
+    if (!deferred_copy_is_pending(p.dat) && !may_finish(&p, why))
         return refuse_copy(&p, base, why);
     rc = finish_swap(&p, true);
     if (rc == 0)
@@ -285,37 +292,61 @@ static int check_names(const struct vacuum *r, const struct swap_paths *p)
     return (atomic_load(&r->volume->no_write) & VOLUME_PROTECTED) != 0 ? DFS_EREADONLY : 0;
 }
 
-int vacuum_swap_files(struct vacuum *r, bool *swapped)
+/* The old file is going to be truncated, which must not reach a backup that was made of hard links. */
+static int link_source(const struct vacuum *r, const struct swap_paths *p)
 {
-    int (*finish)(const struct swap_paths *, bool) = r->conversion != NULL ? finish_conversion : finish_swap;
-    struct swap_paths p;
-    int rc;
+    struct stat st;
+    int rc = has_name(r->deferred_map_fd, p->map) && has_name(r->deferred->old_fd, p->dat) ? disk_link(p->dat, p->source)
+                                                                                           : DFS_ESTALE;
 
-    *swapped = false;
-    paths_of(r->volume->base, &p);
-    rc = check_names(r, &p);
+    if (rc == 0)
+        rc = disk_fstat(r->deferred->old_fd, &st);
+    return rc == 0 && st.st_nlink != 2 ? DFS_ESTALE : rc;
+}
+
+static int swap_files(struct vacuum *r, const struct swap_paths *p, bool *swapped)
+{
+    bool is_dat_first = r->conversion != NULL || r->deferred != NULL;
+    int (*finish)(const struct swap_paths *, bool) = is_dat_first ? finish_dat_first : finish_swap;
+    int rc = check_names(r, p);
+
+    if (rc == 0 && r->deferred != NULL)
+        rc = link_source(r, p);
     if (rc == 0)
         rc = disk_sync(r->dat_fd);
     if (rc == 0)
         rc = disk_sync(r->idx_fd);
     /* Their names as well: a marker without one of them would speak of a copy that is not there. */
     if (rc == 0)
-        rc = disk_sync_folder(p.folder);
+        rc = disk_sync_folder(p->folder);
     if (rc != 0)
         return rc;
-    rc = make_marker(&p);
+    rc = make_marker(p);
     if (rc == 0)
-        rc = finish(&p, false);
+        rc = finish(p, false);
     if (rc == 0) {
         *swapped = true;
         return 0;
     }
     log_error("cannot swap the files of '%s': %s", r->volume->base, strerror(errno));
     /* Was the first name changed?  Its old file is gone then, and the copy is what there is. */
-    *swapped = r->conversion != NULL ? !has_name(r->gen->fd, p.dat) : has_name(r->idx_fd, p.idx);
-    if (!*swapped && take_marker_back(&p) != 0)
+    *swapped = is_dat_first ? !has_name(r->gen->fd, p->dat) : has_name(r->idx_fd, p->idx);
+    if (!*swapped && take_marker_back(p) != 0)
         *swapped = true; /* a crash would finish it: so do we */
     if (*swapped)
-        (void)finish(&p, true);
+        (void)finish(p, true);
+    return rc;
+}
+
+int vacuum_swap_files(struct vacuum *r, bool *swapped)
+{
+    struct swap_paths p;
+
+    *swapped = false;
+    paths_of(r->volume->base, &p);
+    int rc = swap_files(r, &p, swapped);
+
+    if (!*swapped && r->deferred != NULL)
+        (void)deferred_copy_remove_leftovers(r->volume->base);
     return rc;
 }

@@ -19,11 +19,14 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/trash/intake.h"
+#include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 #include "volume/engine/volume_remove.h"
 
 #define PACE_SLEEP_MAX_MS 100u
+/* A direct append rewrites the block in which the file ends, so the last deferred bytes are copied before the swap. */
+#define UNDEFERRED_BYTES ((uint64_t)64 << 10)
 
 /* ---- the copy's files ---- */
 
@@ -32,6 +35,8 @@ static int write_superblock(struct vacuum *r)
     uint8_t head[SUPERBLOCK_BYTES];
 
     superblock_encode(&r->sb, head);
+    if (r->deferred != NULL)
+        head[0] |= DEFERRED_FLAG;
     return disk_write(r->dat_fd, head, sizeof head, 0);
 }
 
@@ -109,6 +114,8 @@ int vacuum_copy_open(struct vacuum *r)
         rc = disk_open(volume_path(r->volume, VACUUM_DAT_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->dat_fd);
     if (rc == 0)
         rc = disk_open(volume_path(r->volume, VACUUM_IDX_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->idx_fd);
+    if (rc == 0 && r->deferred != NULL)
+        rc = disk_open(volume_path(r->volume, ".dat", path), O_RDWR, &r->deferred->old_fd);
     if (rc == 0)
         rc = copy_front(r);
     return rc == 0 ? make_maps(r) : rc;
@@ -154,6 +161,41 @@ int vacuum_put_bytes(struct vacuum *r, const void *p, size_t n)
     r->dat_buf_n += n;
     r->dat_bytes += n;
     return 0;
+}
+
+/* Appends the n bytes that are at old_pos of the old .dat, or leaves a hole for them. */
+static int put_or_defer(struct vacuum *r, const void *p, size_t n, uint64_t old_pos)
+{
+    r->defers = r->defers && deferred_can_add(r->deferred, r->dat_bytes, old_pos);
+    if (!r->defers)
+        return vacuum_put_bytes(r, p, n);
+    int rc = deferred_add(r->deferred, r->dat_bytes, old_pos, n);
+
+    r->dat_bytes += n;
+    r->started_pos = r->dat_bytes;
+    return rc;
+}
+
+int vacuum_copy_end_deferring(struct vacuum *r)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct deferred *d = r->deferred;
+    uint64_t first = superblock_end(&r->sb), bytes = d->count > 0 ? d->new_end - first : 0;
+    uint64_t end = first + bytes - min_u64(bytes, UNDEFERRED_BYTES);
+    int rc = deferred_copy_range(d, r->dat_fd, end, first + bytes);
+
+    r->defers = false;
+    if (rc == 0 && end == first) {
+        deferred_free(d);
+        r->deferred = NULL;
+        return write_superblock(r);
+    }
+    atomic_store(&d->end, end);
+    if (rc == 0)
+        rc = disk_open(volume_path(r->volume, DEFERRED_MAP_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->deferred_map_fd);
+    if (rc == 0)
+        rc = deferred_save(d, r->sb.compact_revision, r->deferred_map_fd);
+    return rc == 0 ? disk_sync(r->deferred_map_fd) : rc;
 }
 
 int vacuum_copy_rewind(struct vacuum *r, uint64_t pos)
@@ -316,7 +358,7 @@ static int copy_small(struct vacuum *r, const struct idx_row *row, size_t n, boo
         rc = judge_small(r, row, bytes_of(p, n), may_expire, expired);
     if (rc != 0)
         return rc;
-    return *expired ? 0 : vacuum_put_bytes(r, p, n);
+    return *expired ? 0 : put_or_defer(r, p, n, needle_offset_bytes(row->offset));
 }
 
 /* The ends of a record that is not whole in memory.  *data_bytes 0: they make no sense. */
@@ -352,7 +394,7 @@ static int copy_pieces(struct vacuum *r, uint64_t pos, uint64_t n, uint64_t data
         int rc = read_at(r, pos + at, part, &p);
 
         if (rc == 0)
-            rc = vacuum_put_bytes(r, p, part);
+            rc = put_or_defer(r, p, part, pos + at);
         if (rc != 0)
             return rc;
         if (from < to)

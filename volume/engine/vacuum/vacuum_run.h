@@ -63,6 +63,11 @@ struct vacuum {
     struct needle_map *dropped; /* expired ones that the old map still has, with their old places */
     uint64_t corrupt;
 
+    /* for an in-place vacuum */
+    struct deferred *deferred; /* NULL: every record is copied before the swap */
+    bool defers;               /* the next record may be deferred */
+    int deferred_map_fd;
+
     /* for the digest state */
     struct version_reader reader;
     uint64_t inherited_ns;   /* of the hashes in `expired` */
@@ -122,6 +127,8 @@ void vacuum_wait_for_old(struct volume *v);
 int vacuum_copy_open(struct vacuum *r);
 /* All that is live up to idx_end except for stubs, and the tombstones that stay. */
 int vacuum_copy_live(struct vacuum *r);
+/* After that, in an in-place vacuum: saves the map of the deferred records, or copies them if they are few. */
+int vacuum_copy_end_deferring(struct vacuum *r);
 /* What that has left out goes to the trash, if it died lately: see trash_take_dead(). */
 int vacuum_copy_dead(struct vacuum *r, bool tolerates_outage);
 /* What was appended between idx_done and idx_end. */
@@ -149,7 +156,7 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n);
  * copy is the volume, the next start finishes what is missing, and until then nothing may be written: which of the two a crash
  * leaves is not known, and they are equal only as long as neither grows. */
 int vacuum_swap_files(struct vacuum *r, bool *swapped);
-/* Removes B.cpd, B.cpx and, first, B.cpc. */
+/* Removes B.cpc, then B.cpd and B.cpx, and the leftovers of an in-place vacuum. */
 int vacuum_remove_files(const char *base);
 /* Removes the files of this run, which are open still: what has their names by now may be another run's, begun after the volume was
  * closed and opened again. */

@@ -1,0 +1,430 @@
+/* The in-place vacuum, on a disk that is too full for a copy: readers, writers, failing calls, kills and power failures. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "tests/support/simdisk.h"
+#include "tests/unit/engine/unit.h"
+#include "volume/engine/store_health.h"
+#include "volume/engine/store_internal.h"
+#include "volume/engine/store_raw.h"
+
+#define KEYS 200u
+#define LARGE_BYTES (3u << 19) /* is sent with sendfile(), and copied in pieces */
+#define FREE_BYTES (3u << 20)
+
+static char data[LARGE_BYTES + KEYS + 1];
+static char *root;
+static uint64_t stride = 3; /* between the calls that fail; 1 with DFS_TEST_WHOLE */
+static struct disk_ops full_disk;
+static const struct disk_ops *under;
+
+struct scene {
+    char dir[PATH_MAX];
+    struct engine e;
+};
+
+static int tell_little_space(const char *path, struct statvfs *out)
+{
+    int rc = under->statvfs(path, out);
+
+    out->f_bavail = FREE_BYTES / out->f_frsize;
+    return rc;
+}
+
+static void fill_disk(const struct disk_ops *ops)
+{
+    under = ops;
+    full_disk = *ops;
+    full_disk.statvfs = tell_little_space;
+    fault_install(&full_disk);
+}
+
+static size_t bytes_of_key(uint64_t key)
+{
+    return key % 100 == 7 ? LARGE_BYTES : key * 7919 % 40000 + 1;
+}
+
+static bool is_live(uint64_t key)
+{
+    return key % 4 != 0;
+}
+
+static const char *new_dir(struct scene *s)
+{
+    static unsigned serial;
+
+    (void)snprintf(s->dir, sizeof s->dir, "%s/%u", root, serial++);
+    return s->dir;
+}
+
+static const char *path_of(const struct scene *s, const char *suffix)
+{
+    static char path[2 * PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%s/%u%s", s->dir, VOLUME, suffix);
+    return path;
+}
+
+static bool exists(const struct scene *s, const char *suffix)
+{
+    return access(path_of(s, suffix), F_OK) == 0;
+}
+
+static void open_store(struct scene *s)
+{
+    struct store_options o;
+
+    engine_options(&o, s->dir);
+    o.durability = DURABILITY_NONE;
+    engine_open(&s->e, &o, 1);
+}
+
+static struct volume_info info_of(struct scene *s)
+{
+    struct volume_info info;
+
+    assert_true(store_volume_info(s->e.store, VOLUME, &info));
+    return info;
+}
+
+/* Leaves the store closed, with everything flushed. */
+static void write_volume(struct scene *s)
+{
+    assert_int_equal(mkdir(new_dir(s), 0700), 0);
+    open_store(s);
+    assert_int_equal(engine_allocate(&s->e, VOLUME), 0);
+    for (uint64_t key = 1; key <= KEYS; key++)
+        assert_int_equal(engine_put(&s->e, fid_of(key), data + key, bytes_of_key(key)), 0);
+    for (uint64_t key = 4; key <= KEYS; key += 4)
+        assert_int_equal(engine_delete(&s->e, fid_of(key)), 0);
+    engine_close(&s->e);
+}
+
+static void expect_files(struct scene *s)
+{
+    for (uint64_t key = 1; key <= KEYS; key++)
+        assert_int_equal(engine_check(&s->e, fid_of(key), data + key, bytes_of_key(key)), is_live(key) ? 0 : DFS_ENOTFOUND);
+    assert_int_equal(info_of(s).corrupt_count, 0);
+}
+
+/* Opens the directory, which must give an ordinary volume, and removes it. */
+static void expect_recovery(struct scene *s)
+{
+    open_store(s);
+    expect_files(s);
+    assert_int_equal(info_of(s).no_write, 0);
+    assert_false(exists(s, ".cpo") || exists(s, ".cpm") || exists(s, ".cpd") || exists(s, ".cpc"));
+    engine_close(&s->e);
+    assert_int_equal(unlink(path_of(s, ".dat")), 0);
+}
+
+static int vacuum(struct scene *s)
+{
+    int rc = store_vacuum_compact(s->e.store, VOLUME, 0, NULL, NULL, NULL);
+
+    return rc == 0 ? store_vacuum_commit(s->e.store, VOLUME, 0, NULL) : rc;
+}
+
+/* Leaves the store open, with a vacuum that has stopped after its first step. */
+static void stop_halfway(struct scene *s)
+{
+    write_volume(s);
+    open_store(s);
+    fill_disk(disk_system_ops());
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FTRUNCATE), .first = 2, .every = 1, .err = EIO});
+    assert_int_equal(vacuum(s), DFS_EIO);
+    fault_remove();
+    assert_true(exists(s, ".cpo"));
+}
+
+static char *read_dat(const struct scene *s, size_t *n)
+{
+    char *bytes;
+
+    assert_int_equal(disk_read_file(path_of(s, ".dat"), 1u << 30, &bytes, n), 0);
+    return bytes;
+}
+
+/* ---- while the volume is served ---- */
+
+static void the_result_is_that_of_a_whole_copy(void **state)
+{
+    struct scene s, whole;
+    char command[3 * PATH_MAX];
+    size_t n, whole_n;
+
+    (void)state;
+    write_volume(&s);
+    (void)snprintf(command, sizeof command, "cp -r '%s' '%s'", s.dir, new_dir(&whole));
+    assert_int_equal(system(command), 0);
+    open_store(&whole);
+    assert_int_equal(vacuum(&whole), 0);
+    engine_close(&whole.e);
+    open_store(&s);
+    fill_disk(disk_system_ops());
+    assert_int_equal(vacuum(&s), 0);
+    assert_true(fault_count(FAULT_FTRUNCATE) > 2);
+    fault_remove();
+    assert_false(exists(&s, ".cpo") || exists(&s, ".cpm"));
+    expect_files(&s);
+    engine_close(&s.e);
+
+    char *a = read_dat(&s, &n), *b = read_dat(&whole, &whole_n);
+    assert_int_equal(n, whole_n);
+    assert_memory_equal(a, b, n);
+    free(a);
+    free(b);
+}
+
+struct collected {
+    char *bytes;
+    size_t n;
+};
+
+static int collect(void *arg, struct bytes piece, uint64_t modified_ns)
+{
+    struct collected *c = arg;
+
+    (void)modified_ns;
+    c->bytes = realloc(c->bytes, c->n + piece.n + 1);
+    memcpy(c->bytes + c->n, piece.p, piece.n);
+    c->n += piece.n;
+    return 0;
+}
+
+static int no_pause(void *arg, uint64_t bytes)
+{
+    (void)arg;
+    (void)bytes;
+    return 0;
+}
+
+static void an_unfinished_one_serves_everything_and_goes_on(void **state)
+{
+    struct scrub_pass pass = {.volume_id = VOLUME, .pace = no_pause};
+    struct collected copy = {0};
+    struct superblock sb;
+    struct raw_volume *raw;
+    struct scene s;
+    size_t n;
+
+    (void)state;
+    stop_halfway(&s);
+    char *dat = read_dat(&s, &n);
+    assert_int_equal(superblock_decode(bytes_of(dat, n), &sb), DFS_EVERSION); /* for earlier releases and SeaweedFS */
+    free(dat);
+    for (int round = 0; round < 2; round++) /* the second one finds the zeros of the hole in the page cache */
+        expect_files(&s);
+    store_maintain(s.e.store);
+    assert_int_equal(engine_put(&s.e, fid_of(KEYS + 1), data, 5000), 0);
+    assert_int_equal(store_scrub(s.e.store, &pass), DFS_EBUSY);
+    assert_int_equal(raw_open(s.e.store, VOLUME, &raw), 0);
+    assert_int_equal(raw_each_piece(raw, ".dat", 0, UINT64_MAX, collect, &copy), 0);
+    raw_close(raw);
+
+    store_vacuum_resume(s.e.store, 0);
+    assert_false(exists(&s, ".cpo") || exists(&s, ".cpm"));
+    assert_int_equal(engine_check(&s.e, fid_of(KEYS + 1), data, 5000), 0);
+    expect_files(&s);
+    engine_close(&s.e);
+    dat = read_dat(&s, &n);
+    assert_int_equal(n, copy.n);
+    assert_memory_equal(dat, copy.bytes, n);
+    free(dat);
+    free(copy.bytes);
+}
+
+static void *run_vacuum(void *s)
+{
+    return vacuum(s) == 0 ? s : NULL;
+}
+
+/* A read of the old file is held until that part of it has been truncated. */
+static void a_read_that_is_overtaken_is_repeated(void **state)
+{
+    struct engine_op op = {.kind = ENGINE_GET, .fid = fid_of(1)};
+    struct scene s;
+
+    (void)state;
+    stop_halfway(&s);
+    fault_install(NULL);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .delay_ms = FAULT_UNTIL_RELEASED});
+    engine_start(&s.e, 0, &op);
+    while (fault_held() == 0)
+        usleep(1000);
+    store_vacuum_resume(s.e.store, 0);
+    assert_false(exists(&s, ".cpo"));
+    fault_release();
+    assert_int_equal(engine_wait(&op), 0);
+    assert_memory_equal(op.got, data + 1, bytes_of_key(1));
+    engine_release(&op);
+    fault_remove();
+    engine_close(&s.e);
+}
+
+static void a_reader_of_the_old_file_keeps_it_whole(void **state)
+{
+    struct scene s;
+    struct stat st;
+    pthread_t thread;
+    void *result;
+
+    (void)state;
+    write_volume(&s);
+    open_store(&s);
+    struct volume *v = store_get(s.e.store, VOLUME);
+    struct volume_gen *old = volume_gen_ref(v);
+
+    fill_disk(disk_system_ops());
+    assert_int_equal(pthread_create(&thread, NULL, run_vacuum, &s), 0);
+    while (volume_gen_peek(v) == old)
+        usleep(1000);
+    expect_files(&s);
+    assert_int_equal(fstat(old->fd, &st), 0);
+    assert_int_equal(st.st_size, old->end);
+    volume_gen_unref(old);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_int_equal(result != NULL ? 0 : vacuum(&s), 0); /* on a slow machine it has given up waiting */
+    fault_remove();
+    volume_unref(v);
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+static void a_file_with_another_link_is_not_truncated(void **state)
+{
+    char backup[2 * PATH_MAX];
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    (void)snprintf(backup, sizeof backup, "%s/backup", s.dir);
+    open_store(&s);
+    fill_disk(disk_system_ops());
+    assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+    assert_int_equal(link(path_of(&s, ".dat"), backup), 0);
+    assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), DFS_ESTALE);
+    assert_false(exists(&s, ".cpo") || exists(&s, ".cpm"));
+    fault_remove();
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+/* ---- recovery ---- */
+
+static void a_damaged_map_changes_nothing(void **state)
+{
+    struct scene s;
+    uint8_t byte;
+
+    (void)state;
+    stop_halfway(&s);
+    engine_close(&s.e);
+    int fd = open(path_of(&s, ".cpm"), O_RDWR);
+
+    for (off_t at = 0; at < 64; at += 7) {
+        assert_int_equal(pread(fd, &byte, 1, at), 1);
+        assert_int_equal(pwrite(fd, &(uint8_t){byte ^ 1}, 1, at), 1);
+        open_store(&s);
+        assert_true((info_of(&s).no_write & VOLUME_BROKEN) != 0);
+        engine_close(&s.e);
+        assert_int_equal(pwrite(fd, &byte, 1, at), 1);
+    }
+    close(fd);
+    expect_recovery(&s);
+}
+
+static void any_failing_call_leaves_a_right_volume(void **state)
+{
+    bool failed = true;
+
+    (void)state;
+    for (uint64_t call = 1; failed; call += stride) {
+        struct scene s;
+
+        write_volume(&s);
+        open_store(&s);
+        fill_disk(disk_system_ops());
+        int id = fault_add(&(struct fault_rule){.calls = FAULT_MUTATING, .first = call, .err = call % 2 == 0 ? EIO : ENOSPC});
+
+        (void)vacuum(&s);
+        failed = fault_hits(id) > 0;
+        fault_remove();
+        expect_files(&s);
+        engine_close(&s.e);
+        expect_recovery(&s);
+    }
+}
+
+/* Returns whether the call was reached. After a kill, the power fails during the recovery. */
+static bool interrupt_at(uint64_t call, bool kills)
+{
+    struct scene s, after;
+
+    write_volume(&s);
+    struct simdisk *sim = simdisk_new(s.dir);
+    simdisk_activate(sim);
+    open_store(&s);
+    fill_disk(simdisk_ops());
+    uint64_t before = simdisk_mutations(sim);
+
+    (kills ? simdisk_kill_after : simdisk_crash_after)(sim, call);
+    bool reached = vacuum(&s) != 0 || simdisk_mutations(sim) >= before + call;
+
+    if (kills) {
+        struct store_options o;
+
+        engine_close(&s.e);
+        simdisk_restart(sim);
+        simdisk_crash_after(sim, 1 + call * 5 % 40);
+        engine_options(&o, s.dir);
+        if (engine_try_open(&s.e, &o, 1) != 0)
+            s.e.store = NULL;
+    }
+    simdisk_crash(sim, call, SIMDISK_RANDOM, new_dir(&after));
+    if (s.e.store != NULL)
+        engine_close(&s.e);
+    fault_remove();
+    simdisk_free(sim);
+    assert_int_equal(unlink(path_of(&s, ".dat")), 0);
+    expect_recovery(&after);
+    return reached;
+}
+
+static void a_power_failure_or_a_kill_at_any_call_loses_nothing(void **state)
+{
+    (void)state;
+    for (int kills = 0; kills < 2; kills++) {
+        uint64_t call = 1 + kills % stride;
+
+        while (interrupt_at(call, kills))
+            call += stride;
+        assert_true(call > 30);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_result_is_that_of_a_whole_copy),
+        cmocka_unit_test(an_unfinished_one_serves_everything_and_goes_on),
+        cmocka_unit_test(a_read_that_is_overtaken_is_repeated),
+        cmocka_unit_test(a_reader_of_the_old_file_keeps_it_whole),
+        cmocka_unit_test(a_file_with_another_link_is_not_truncated),
+        cmocka_unit_test(a_damaged_map_changes_nothing),
+        cmocka_unit_test(any_failing_call_leaves_a_right_volume),
+        cmocka_unit_test(a_power_failure_or_a_kill_at_any_call_loses_nothing),
+    };
+
+    log_threshold = LOG_ERROR;
+    if (getenv("DFS_TEST_WHOLE") != NULL)
+        stride = 1;
+    engine_fill(data, sizeof data, 1);
+    root = tmpdir_new("in_place");
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    tmpdir_free(root);
+    return failed;
+}

@@ -1,0 +1,322 @@
+/* Copies the deferred records of an in-place vacuum in steps, each of which frees at least the space that it takes.
+ *
+ * A step writes the records at the end of the old file to the new one, flushes them, sends readers there, and only then truncates
+ * the old file. A step that a crash interrupts is repeated, which writes the same bytes again. */
+#include "volume/engine/vacuum/deferred_copy.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/memory.h"
+#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/store.h"
+#include "volume/engine/store_internal.h"
+
+#define BUF_BYTES ((size_t)1 << 20)
+/* A step takes half of the free space, but no more than this. */
+#define STEP_BYTES_MAX ((uint64_t)32 << 20)
+/* The unit of truncation before the volume is opened, when free space may be scarcer than it was. */
+#define RECOVERY_UNIT_BYTES ((uint64_t)64 << 10)
+#define READERS_WAIT_MS 5000u
+#define READERS_POLL_MS 10u
+#define RESUME_LOG_MS 60000u
+/* The files of a volume in one of these states must not be changed. After an interrupted swap, which sets VOLUME_DAMAGED, a crash
+ * may still make the old file the volume. */
+#define UNTOUCHABLE                                                                                                           \
+    (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED |  \
+     VOLUME_FLUSH_FAILED)
+
+struct copy {
+    struct volume *volume;
+    struct volume_gen *gen; /* NULL before the volume is opened */
+    struct deferred *deferred;
+    int new_fd;
+    uint8_t version;
+    uint64_t unit_bytes; /* the old file is truncated at multiples of this */
+};
+
+/* sendfile() leaves references to the page cache in sockets. Truncation does not change a folio that it removes, but zeroes a
+ * part of one that it splits, so the unit is the largest folio: 512 pages of 4 KiB, or 2,048 larger ones. */
+uint64_t deferred_copy_room(void)
+{
+    uint64_t page_bytes = memory_page_bytes();
+
+    return page_bytes * (page_bytes == 4096 ? 512 : 2048);
+}
+
+int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to)
+{
+    char *buf = malloc(BUF_BYTES);
+    int rc = buf == NULL ? DFS_ENOMEM : 0;
+
+    for (uint64_t pos = from; rc == 0 && pos < to; pos += BUF_BYTES) {
+        size_t n = (size_t)min_u64(BUF_BYTES, to - pos);
+
+        rc = deferred_read_old(d, buf, n, pos, false);
+        if (rc == 0)
+            rc = disk_write(new_fd, buf, n, pos);
+    }
+    free(buf);
+    return rc;
+}
+
+/* ---- leftovers ---- */
+
+static const char *path_of(const char *base, const char *suffix, char out[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX])
+{
+    (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", base, suffix);
+    return out;
+}
+
+bool deferred_copy_is_pending(const char *path)
+{
+    struct superblock sb;
+    int fd = -1, rc = disk_open(path, O_RDONLY, &fd);
+
+    if (rc == 0)
+        rc = deferred_read_superblock(fd, &sb);
+    disk_close(&fd);
+    return rc == 0;
+}
+
+/* A killed process may have cleared the flag in the page cache only, so the .dat is flushed first. */
+int deferred_copy_remove_leftovers(const char *base)
+{
+    char dat[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], source[sizeof dat], map[sizeof dat];
+    struct superblock sb;
+    struct stat st;
+    int fd = -1;
+
+    if (disk_stat(path_of(base, DEFERRED_SOURCE_SUFFIX, source), &st) == DFS_ENOTFOUND &&
+        disk_stat(path_of(base, DEFERRED_MAP_SUFFIX, map), &st) == DFS_ENOTFOUND)
+        return 0;
+    bool is_complete = disk_open(path_of(base, ".dat", dat), O_RDONLY, &fd) == 0 && superblock_read(fd, &sb) == 0;
+    int rc = is_complete ? disk_datasync(fd) : 0;
+
+    disk_close(&fd);
+    if (!is_complete || rc != 0)
+        return rc;
+    rc = disk_unlink(source);
+    return rc == 0 ? disk_unlink(path_of(base, DEFERRED_MAP_SUFFIX, map)) : rc;
+}
+
+/* ---- a step ---- */
+
+static int flush_new(const struct copy *c)
+{
+    return c->gen != NULL ? volume_gen_sync_or_mark(c->gen) : disk_datasync(c->new_fd);
+}
+
+static uint64_t step_bytes(const struct copy *c)
+{
+    struct disk_space space;
+
+    return disk_location_ask_space(c->volume->location, &space) == 0 ? min_u64(space.free_bytes / 2, STEP_BYTES_MAX) : 0;
+}
+
+/* The flush lets the file system reuse the blocks at once. */
+static int truncate_old(const struct copy *c, uint64_t old_bytes)
+{
+    const struct deferred *d = c->deferred;
+
+    CHECK(deferred_new_pos(d, old_bytes) >= atomic_load(&d->end));
+    int rc = disk_truncate(d->old_fd, old_bytes);
+
+    return rc == 0 ? disk_sync(d->old_fd) : rc;
+}
+
+/* The old file has old_bytes > 0. What was copied before an error still counts. */
+static int shorten_old(const struct copy *c, uint64_t old_bytes)
+{
+    struct deferred *d = c->deferred;
+    uint64_t first_end = atomic_load(&d->end), end = first_end, most = step_bytes(c), kept = old_bytes;
+    int rc = 0;
+
+    while (rc == 0 && kept > 0 && (kept == old_bytes || first_end - end + c->unit_bytes <= most)) {
+        uint64_t next = (kept - 1) / c->unit_bytes * c->unit_bytes, from = min_u64(end, deferred_new_pos(d, next));
+
+        rc = deferred_copy_range(d, c->new_fd, from, end);
+        if (rc == 0) {
+            kept = next;
+            end = from;
+        }
+    }
+    if (kept == old_bytes)
+        return rc;
+    rc = flush_new(c);
+    if (rc != 0)
+        return rc;
+    atomic_store(&d->end, end);
+    return truncate_old(c, kept);
+}
+
+static int clear_flag(const struct copy *c)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+
+    CHECK(atomic_load(&c->deferred->end) == c->deferred->extents[0].new_pos);
+    int rc = disk_write(c->new_fd, &c->version, 1, 0);
+
+    if (rc == 0)
+        rc = flush_new(c);
+    if (rc != 0)
+        return rc;
+    if (disk_unlink(volume_path(c->volume, DEFERRED_SOURCE_SUFFIX, path)) != 0 ||
+        disk_unlink(volume_path(c->volume, DEFERRED_MAP_SUFFIX, path)) != 0)
+        log_warning("cannot remove '%s'; the next start will remove it", path);
+    atomic_store(&c->deferred->end, 0);
+    return 0;
+}
+
+static int step_locked(const struct copy *c)
+{
+    uint64_t old_bytes;
+    int rc = disk_size(c->deferred->old_fd, &old_bytes);
+
+    if (rc != 0)
+        return rc;
+    if (deferred_new_pos(c->deferred, old_bytes) < atomic_load(&c->deferred->end))
+        return DFS_ECORRUPT; /* another process has truncated it */
+    rc = old_bytes > 0 ? shorten_old(c, old_bytes) : clear_flag(c);
+    return rc == DFS_ENOSPC && location_ballast_release(c->volume->location) ? 0 : rc;
+}
+
+/* ---- while the volume is served ---- */
+
+static bool may_go_on(const struct copy *c)
+{
+    struct volume *v = c->volume;
+
+    return volume_gen_peek(v) == c->gen && (atomic_load(&v->no_write) & UNTOUCHABLE) == 0 && !volume_has_moved(v) &&
+           disk_location_no_write(v->location) == 0 && !atomic_load(&v->shared->stopping);
+}
+
+/* The readers of the generation before the swap use the old file directly. */
+static bool wait_for_old_readers(const struct copy *c, uint32_t wait_ms)
+{
+    struct volume *v = c->volume;
+    uint64_t until_ms = clock_mono_ms() + wait_ms;
+
+    while (!atomic_load(&c->deferred->is_unread)) {
+        shared_nudge_loops(v->shared);
+        (void)epoch_reclaim(v->shared->epoch);
+        if (atomic_load(&v->generations) <= 1)
+            atomic_store(&c->deferred->is_unread, true);
+        else if (clock_mono_ms() < until_ms && may_go_on(c))
+            clock_sleep_ms(READERS_POLL_MS);
+        else
+            return false;
+    }
+    return true;
+}
+
+static int finish_served(struct volume *v, uint32_t wait_ms)
+{
+    struct volume_gen *g = volume_gen_ref(v);
+    int rc = 0;
+
+    if (g != NULL && deferred_is_unfinished(g->deferred)) {
+        struct copy c = {v, g, g->deferred, g->fd, g->version, deferred_copy_room()};
+
+        rc = wait_for_old_readers(&c, wait_ms) ? 0 : DFS_EBUSY;
+        while (rc == 0 && deferred_is_unfinished(c.deferred)) {
+            pthread_mutex_lock(&v->location->deferred_lock);
+            if (deferred_is_unfinished(c.deferred))
+                rc = may_go_on(&c) ? step_locked(&c) : DFS_ECANCELLED;
+            pthread_mutex_unlock(&v->location->deferred_lock);
+        }
+    }
+    if (rc != 0)
+        atomic_store(&v->location->has_deferred, true);
+    volume_gen_unref(g);
+    return rc;
+}
+
+int deferred_copy_finish(struct volume *v)
+{
+    return finish_served(v, READERS_WAIT_MS);
+}
+
+void store_vacuum_resume(struct store *s, uint32_t location_index)
+{
+    static struct log_gate gate;
+    struct disk_location *loc = s->locations[location_index];
+    struct volume **list;
+    uint64_t suppressed;
+    uint32_t count;
+
+    if (!atomic_load(&loc->has_deferred) || store_volumes(s, &list, &count) != 0)
+        return;
+    atomic_store(&loc->has_deferred, false);
+    for (uint32_t i = 0; i < count; i++) {
+        int rc = list[i]->location == loc ? finish_served(list[i], 0) : 0;
+
+        if (rc != 0 && rc != DFS_ECANCELLED && log_every(&gate, RESUME_LOG_MS, &suppressed))
+            log_warning("the in-place vacuum of '%s' cannot go on yet: %s", list[i]->base,
+                        rc == DFS_EBUSY ? "a client still reads the old file" : dfs_err_text(rc));
+    }
+    store_volumes_free(list, count);
+}
+
+/* ---- before the volume is opened ---- */
+
+static int open_source(const struct copy *c, const struct superblock *sb)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct deferred *d = c->deferred;
+    struct stat old, new;
+    int map_fd = -1, rc = disk_open(volume_path(c->volume, DEFERRED_MAP_SUFFIX, path), O_RDONLY, &map_fd);
+
+    if (rc == 0)
+        rc = disk_open(volume_path(c->volume, DEFERRED_SOURCE_SUFFIX, path), O_RDWR, &d->old_fd);
+    if (rc == 0)
+        rc = disk_fstat(d->old_fd, &old);
+    if (rc == 0)
+        rc = disk_fstat(c->new_fd, &new);
+    if (rc == 0)
+        rc = disk_mode_writable(&new) ? deferred_load(d, sb, (uint64_t)new.st_size, map_fd) : DFS_EREADONLY;
+    disk_close(&map_fd);
+    if (rc == 0)
+        atomic_store(&d->end, deferred_new_pos(d, (uint64_t)old.st_size));
+    return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+}
+
+static int recover_locked(struct volume *v, const char *path)
+{
+    struct copy c = {.volume = v, .deferred = deferred_new(), .new_fd = -1, .unit_bytes = RECOVERY_UNIT_BYTES};
+    struct superblock sb;
+    int rc = c.deferred == NULL ? DFS_ENOMEM : disk_open(path, O_RDWR, &c.new_fd);
+
+    if (rc == 0)
+        rc = deferred_read_superblock(c.new_fd, &sb);
+    if (rc == 0) {
+        log_info("finishing the in-place vacuum of '%s' before the volume is opened", v->base);
+        c.version = sb.version;
+        rc = open_source(&c, &sb);
+    }
+    while (rc == 0 && deferred_is_unfinished(c.deferred))
+        rc = atomic_load(&v->shared->stopping) ? DFS_ECANCELLED : step_locked(&c);
+    disk_close(&c.new_fd);
+    deferred_free(c.deferred);
+    return rc == DFS_ENOTFOUND ? 0 : rc; /* the last step of the generation before has finished it */
+}
+
+int deferred_copy_recover(struct volume *v)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+
+    if (v->shared->options.look_only || v->location->read_only)
+        return DFS_EREADONLY;
+    pthread_mutex_lock(&v->location->deferred_lock);
+    int rc = recover_locked(v, volume_path(v, ".dat", path));
+
+    pthread_mutex_unlock(&v->location->deferred_lock);
+    return rc;
+}

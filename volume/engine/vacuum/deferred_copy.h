@@ -1,0 +1,26 @@
+/* Copies the deferred records of an in-place vacuum (deferred.h) into the new .dat, while the volume is served or before it is
+ * opened. Internal to the engine. Every function blocks. */
+#ifndef DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
+#define DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
+
+#include "volume/engine/volume.h"
+
+/* Returns the free bytes that copying needs while the volume is served. */
+uint64_t deferred_copy_room(void);
+/* Copies the bytes [from, to) of the new file from the old one, without flushing them. DFS_ENOMEM, or the error of a file call. */
+int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
+/* Finishes the in-place vacuum of a served volume, if there is one. After an error the volume is still served, and
+ * store_vacuum_resume() goes on later. DFS_EBUSY: a client still reads the old file. DFS_ECANCELLED: the volume is closing or
+ * must not be changed. Otherwise the error of a file call. */
+int deferred_copy_finish(struct volume *v);
+/* The same for a .dat that has DEFERRED_FLAG, before the volume is opened.
+ * DFS_EREADONLY if its files must not be changed, DFS_ECORRUPT if B.cpo or B.cpm is missing
+ * or damaged, or the error of a file call. Nothing is lost by an error. */
+int deferred_copy_recover(struct volume *v);
+
+/* Whether the file at that path is a .dat that has DEFERRED_FLAG. */
+bool deferred_copy_is_pending(const char *path);
+/* Removes B.cpo and B.cpm, unless B.dat needs them. Errors of disk_unlink(). */
+int deferred_copy_remove_leftovers(const char *base);
+
+#endif
