@@ -24,8 +24,17 @@
 #define TOLD_MAX 128u
 /* Volumes of journals fill at the rate of all writes to virtual disks, so they are examined this often. */
 #define JOURNAL_INTERVAL_MS 30000u
-#define JOURNAL_RETRY_MS 5000u
-#define S3_INTERVAL_MS 30000u /* of the volumes of S3 while their disk is low */
+/* A failed vacuum is repeated this soon if writes may be waiting for the space. */
+#define URGENT_RETRY_MS 5000u
+/* A directory is nearly full within this many bytes, or this part of its disk, of rejecting writes. It counts as such for a while
+ * longer, because the deletes that relieve it usually go on. */
+#define NEARLY_FULL_BYTES ((uint64_t)4 << 30)
+#define NEARLY_FULL_DISK_DIVISOR 16u
+#define NEARLY_FULL_LASTS_MS 300000u
+/* The garbage threshold is divided by these. A vacuum holds up the writes and the hole punching of a journal. */
+#define NEARLY_FULL_DIVISOR 8
+#define FULL_DIVISOR 32
+#define FULL_JOURNAL_DIVISOR 4
 /* A volume of the log collection is cheapest to vacuum just after a checkpoint, so with this much garbage it does not wait. */
 #define LOG_GARBAGE_BYTES ((uint64_t)48 << 20)
 #define LOG_GARBAGE_RATIO 0.75
@@ -50,7 +59,7 @@ struct auto_vacuum {
     struct disk_threads *reclaim_threads;
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's thread uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
-    uint64_t s3_round_ms[STORE_LOCATIONS_MAX];
+    _Atomic uint64_t nearly_full_until_ms[STORE_LOCATIONS_MAX]; /* by directory */
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -62,6 +71,40 @@ struct auto_vacuum {
     LIST_HEAD(, note) notes;
     uint64_t vacuumed, failed, freed_bytes;
 };
+
+/* ---- free space ---- */
+
+static void note_free_space(struct auto_vacuum *w, uint32_t dir)
+{
+    struct location_info l;
+
+    store_location_info(w->deps.store, dir, &l);
+    uint64_t margin = min_u64(NEARLY_FULL_BYTES, l.total_bytes / NEARLY_FULL_DISK_DIVISOR);
+
+    if (l.low_space || (l.total_bytes != 0 && l.free_bytes + l.trash_bytes < min_free_bytes(l.min_free, l.total_bytes) + margin))
+        atomic_store(&w->nearly_full_until_ms[dir], clock_mono_ms() + NEARLY_FULL_LASTS_MS);
+}
+
+/* A directory that rejects writes is nearly full, too. */
+static bool is_nearly_full(struct auto_vacuum *w, uint32_t dir)
+{
+    return clock_mono_ms() < atomic_load(&w->nearly_full_until_ms[dir]);
+}
+
+static double threshold_locked(struct auto_vacuum *w, const struct volume_info *v)
+{
+    bool is_full = (v->no_write & VOLUME_DISK_LOW) != 0;
+
+    if (collection_holds_journals(v->role))
+        return w->threshold / (is_full ? FULL_JOURNAL_DIVISOR : 1);
+    return w->threshold / (is_full ? FULL_DIVISOR : is_nearly_full(w, v->location_index) ? NEARLY_FULL_DIVISOR : 1);
+}
+
+/* Whether writes may soon wait for the space that a vacuum of the volume frees. */
+static bool is_awaited(struct auto_vacuum *w, const struct volume_info *v)
+{
+    return collection_holds_journals(v->role) || is_nearly_full(w, v->location_index);
+}
 
 /* ---- notes ---- */
 
@@ -88,12 +131,19 @@ static double garbage_of(const struct auto_vacuum *w, uint32_t volume_id)
     return store_vacuum_check(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
 }
 
+static bool needs_vacuum_locked(struct auto_vacuum *w, uint32_t volume_id)
+{
+    struct volume_info v;
+
+    return store_volume_info(w->deps.store, volume_id, &v) && garbage_of(w, volume_id) > threshold_locked(w, &v) / 2;
+}
+
 /* A failure is over when the volume needs no vacuum any more. */
 static void prune_notes_locked(struct auto_vacuum *w)
 {
     for (struct note *n = LIST_FIRST(&w->notes), *next; n != NULL; n = next) {
         next = LIST_NEXT(n, entry);
-        if (n->backoff != NULL && garbage_of(w, n->volume_id) <= w->threshold / 2)
+        if (n->backoff != NULL && !needs_vacuum_locked(w, n->volume_id))
             n->unreported = vacuum_backoff_clear(&n->backoff);
         if (n->running || n->callers > 0 || n->unreported || n->backoff != NULL || clock_mono_ms() < n->awaited_until_ms)
             continue;
@@ -105,7 +155,7 @@ static void prune_notes_locked(struct auto_vacuum *w)
 /* ---- copying ---- */
 
 struct pace {
-    struct budget *budget;
+    struct auto_vacuum *auto_vacuum;
     const struct volume_info *volume;
     uint64_t paid_bytes;
     int (*progress)(void *arg, uint64_t bytes);
@@ -113,13 +163,13 @@ struct pace {
 };
 
 /* Data that clients append meanwhile is not paced, or a vacuum that is slower than the clients would never end. Nor is a
- * volume of journals: its vacuum is part of the cost of every write, and its garbage is not freed while the vacuum runs. */
+ * vacuum that writes may be waiting for. */
 static int keep_pace(void *arg, uint64_t bytes)
 {
     struct pace *p = arg;
     uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* deleted bytes are reread for the trash */
-    bool is_paced = !collection_holds_journals(p->volume->role);
-    int rc = is_paced ? budget_spend(p->budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes) : 0;
+    struct auto_vacuum *w = p->auto_vacuum;
+    int rc = is_awaited(w, p->volume) ? 0 : budget_spend(w->deps.budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
 
     p->paid_bytes = due;
     return rc != 0 ? rc : p->progress(p->arg, bytes);
@@ -129,7 +179,7 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
                         void *arg, struct vacuum_outcome *out)
 {
     struct volume_info v;
-    struct pace pace = {.budget = w->deps.budget, .volume = &v, .progress = progress, .arg = arg};
+    struct pace pace = {.auto_vacuum = w, .volume = &v, .progress = progress, .arg = arg};
     struct note *n;
     int rc = DFS_ENOVOLUME;
 
@@ -197,18 +247,12 @@ static int go_on(void *arg, uint64_t bytes)
     return may ? 0 : DFS_ECANCELLED;
 }
 
-/* The gateways have given up S3 trash or rejected uploads because the disk is low, and only a vacuum frees the space. */
-static bool is_awaited_by_s3(const struct volume_info *v)
-{
-    return v->role == COLLECTION_S3 && (v->no_write & VOLUME_DISK_LOW) != 0;
-}
-
 static bool begin_locked(struct run *r, double garbage)
 {
     struct auto_vacuum *w = r->auto_vacuum;
     uint64_t now_ms = clock_mono_ms();
 
-    if (w->interval_s == 0 || garbage <= 0 || garbage < (is_awaited_by_s3(&r->volume) ? w->threshold / 2 : w->threshold))
+    if (w->interval_s == 0 || garbage <= 0 || garbage < threshold_locked(w, &r->volume))
         return false;
     r->note = note_locked(w, r->volume.id);
     if (r->note == NULL || r->note->running || vacuum_backoff_waits(r->note->backoff, now_ms) || !may_go_on_locked(r))
@@ -240,17 +284,15 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
     w->failed++;
     if (vacuum_backoff_failed(&n->backoff, clock_mono_ms(), (uint64_t)w->interval_s * 1000, why))
         log_warning("cannot vacuum volume %" PRIu32 ": %s", n->volume_id, why);
-    if (n->backoff != NULL && collection_holds_journals(r->volume.role)) /* a journal may be waiting for the space */
-        n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + JOURNAL_RETRY_MS);
-    if (n->backoff != NULL && is_awaited_by_s3(&r->volume))
-        n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + clock_interval_ms(S3_INTERVAL_MS));
+    if (n->backoff != NULL && is_awaited(w, &r->volume))
+        n->backoff->until_ms = min_u64(n->backoff->until_ms, clock_mono_ms() + URGENT_RETRY_MS);
 }
 
 static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
 {
     struct store *store = w->deps.store;
     struct run r = {.auto_vacuum = w};
-    struct pace pace = {.budget = w->deps.budget, .volume = &r.volume, .progress = go_on, .arg = &r};
+    struct pace pace = {.auto_vacuum = w, .volume = &r.volume, .progress = go_on, .arg = &r};
     struct vacuum_outcome out;
     double garbage = garbage_of(w, volume_id);
     uint64_t token = rand_u64() | 1; /* 0 would be no token */
@@ -360,6 +402,9 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     struct volume_info *all = NULL;
     uint32_t count = 0;
 
+    for (uint32_t dir = 0; dir < store_location_count(w->deps.store); dir++)
+        if (store_disk_of(w->deps.store, dir) == disk)
+            note_free_space(w, dir);
     (void)store_journal_volumes(w->deps.store, disk, COLLECTION_JOURNAL_DATA, &all, &count);
     for (uint32_t i = 0; i < count && may_free_space(w); i++)
         punch_holes(w, all[i].id);
@@ -368,39 +413,30 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     return LOOK_MS;
 }
 
-static void vacuum_for_s3(struct auto_vacuum *w, uint32_t disk)
-{
-    struct volume_info *all;
-    uint32_t count;
-
-    if (clock_mono_ms() - w->s3_round_ms[disk] < clock_interval_ms(S3_INTERVAL_MS) || store_loading(w->deps.store))
-        return;
-    w->s3_round_ms[disk] = clock_mono_ms();
-    if (store_journal_volumes(w->deps.store, disk, COLLECTION_S3, &all, &count) != 0)
-        return;
-    if (count > 1)
-        qsort(all, count, sizeof *all, worst_first);
-    for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
-        if (is_awaited_by_s3(&all[i]))
-            vacuum(w, all[i].id);
-    free(all);
-}
-
 static uint32_t step(void *arg, uint32_t disk)
 {
     struct auto_vacuum *w = arg;
     struct store *store = w->deps.store;
     struct volume_info *all;
     uint32_t count;
+    bool is_pressed = false;
 
+    for (uint32_t dir = 0; dir < store_location_count(store); dir++) {
+        if (store_disk_of(store, dir) != disk)
+            continue;
+        if (!atomic_load(&w->deps.node->maintenance))
+            store_vacuum_resume(store, dir);
+        is_pressed |= is_nearly_full(w, dir) && !store_loading(store);
+    }
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_DATA, &w->data_round_ms[disk]);
-    vacuum_for_s3(w, disk);
-    if (!round_is_due(w, disk) || store_snapshot(store, &all, &count) != 0)
+    bool is_due = round_is_due(w, disk);
+
+    if ((!is_due && !is_pressed) || store_snapshot(store, &all, &count) != 0)
         return LOOK_MS;
     qsort(all, count, sizeof *all, worst_first);
-    for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
-        if (store_disk_of(store, all[i].location_index) == disk && !collection_holds_journals(all[i].role))
-            vacuum(w, all[i].id);
+    for (const struct volume_info *v = all; v < all + count && v->deleted_bytes > 0; v++)
+        if (store_disk_of(store, v->location_index) == disk && !collection_holds_journals(v->role) && (is_due || is_awaited(w, v)))
+            vacuum(w, v->id);
     free(all);
     return LOOK_MS;
 }
