@@ -205,6 +205,11 @@ static int64_t saved_bytes(const struct coded_volume *v, uint64_t shard_bytes)
     return (int64_t)(replicated_bytes * fsm_replica_count(v->replicas.set_view.replication) - stored_bytes);
 }
 
+double coded_volume_garbage_share(const struct coded_volume *v)
+{
+    return space_garbage_share(v->largest, v->current->record.data_shards, v->current->record.shard_bytes);
+}
+
 struct coding_counts coded_volume_count(const struct coded_volume *v)
 {
     struct coding_counts n = {.decoding = v->stage == STAGE_DECODING};

@@ -60,6 +60,8 @@ struct code_policy coded_volume_rules(const struct coded_volume *v, const struct
 uint8_t coded_volume_disk_type(const struct master_server *m, const struct coded_volume *v);
 /* How many domains may fail before a file of the volume is unreadable; -1 if one already is. */
 int32_t coded_volume_spare_domains(const struct coded_volume *v, const struct shard_set_view *s);
+/* The share of its bytes that a new encode would free.  It must have a current shard set, and a member that serves. */
+double coded_volume_garbage_share(const struct coded_volume *v);
 /* The counts that follow from the view alone. */
 struct coding_counts coded_volume_count(const struct coded_volume *v);
 

@@ -8,7 +8,7 @@
 #include "master/coding/coding_count.h"
 #include "master/coding/shard_balance.h"
 #include "master/coding/shard_repair.h"
-#include "master/coding/space.h"
+#include "master/coding/shard_room.h"
 #include "master/coding/transcode.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -56,6 +56,8 @@ static int compare_tasks(const void *a, const void *b)
 
     if (x->urgency != y->urgency)
         return x->urgency < y->urgency ? -1 : 1;
+    if (x->garbage_share != y->garbage_share)
+        return x->garbage_share > y->garbage_share ? -1 : 1;
     return (x->volume_id > y->volume_id) - (x->volume_id < y->volume_id);
 }
 
@@ -264,11 +266,9 @@ static int check_request(struct coding *c, const struct coded_volume *v, char wh
         snprintf(why, CODING_WHY_MAX, "volume %u has format version %u, and only version 3 can be encoded", v->id, volume->version);
         return DFS_EINVAL;
     }
-    struct shard_placement p = {.rules = *v->code,
-                                .disk_type = coded_volume_disk_type(c->master, v),
-                                .shard_bytes = space_shard_bytes(space_content(v->largest), v->code)};
+    struct shard_placement p = shard_placement_for_encode(c, v);
 
-    if (shard_placement_complete(c, &p))
+    if (shard_placement_complete(c, &p) || shard_room_is_borrowed(c, &p))
         return 0;
     shard_placement_explain(c, &p, missing, sizeof missing);
     snprintf(why, CODING_WHY_MAX, "volume %u cannot be encoded now: %s", v->id, missing);

@@ -65,6 +65,7 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
     } else if ((load = coding_load(c, h->node)) != NULL) {
         load->shards[h->dir]++;
         load->shard_bytes[h->dir] += is_leaving ? 0 : s->record.shard_bytes;
+        load->largest_bytes[h->dir] = max_u64(load->largest_bytes[h->dir], is_leaving ? 0 : s->record.shard_bytes);
     }
 }
 
@@ -91,7 +92,7 @@ static void book(struct coding *c, const struct coded_volume *v, bool is_transco
         }
     }
     if (is_transcoding)
-        coding_book_transcode(c, v);
+        coding_book_transcode(c, v, v->stage == STAGE_ENCODING || v->stage == STAGE_VERIFYING || v->stage == STAGE_CODED);
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (v->stage == STAGE_DECODING && replica_serves(r) && r->replica->coded_kib != 0)
             coding_book_bytes(c, r->node, r->dir, space_content(r->replica).bytes);
@@ -181,7 +182,7 @@ void coding_count_volume(struct coding *c, uint32_t volume_id)
     if (n.unsettled && id_table_find(&c->notes, volume_id) != NULL)
         (void)coding_note(c, volume_id);
     if ((n.unsettled || (c->balances && n.volumes > 0)) && ARRAY_RESERVE(c->tasks, c->task_cap, c->task_count + 1))
-        c->tasks[c->task_count++] = (struct coding_task){urgency_of(c, &v, &n), volume_id};
+        c->tasks[c->task_count++] = (struct coding_task){urgency_of(c, &v, &n), (float)transcode_urgent_garbage(c, &v), volume_id};
 }
 
 void coding_count_drains(struct coding *c)

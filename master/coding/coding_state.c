@@ -42,13 +42,15 @@ void coding_book_shard(struct coding *c, const struct data_node *n, uint32_t dir
     load->shards[dir]++;
 }
 
-void coding_book_transcode(struct coding *c, const struct coded_volume *v)
+void coding_book_transcode(struct coding *c, const struct coded_volume *v, bool writes_shards)
 {
     FOREACH_REPLICA (r, &v->replicas.set_view) {
         struct server_load *load = r->role <= ROLE_BACKFILLING && r->node != NULL ? coding_load(c, r->node) : NULL;
 
-        if (load != NULL)
-            load->transcodes++;
+        if (load == NULL)
+            continue;
+        load->transcodes++;
+        load->encodes += writes_shards;
     }
 }
 

@@ -27,10 +27,12 @@ struct coding_note {
 /* The work on one server, as counted in this round or started since. */
 struct server_load {
     uint32_t transcodes; /* of volumes that it has a replica of */
+    uint32_t encodes;    /* those of them whose shards are still being written or verified */
     uint32_t incoming;   /* shards that it rebuilds or copies */
     /* By directory: */
     uint64_t promised_bytes[DATA_NODE_UUIDS_MAX]; /* for shards and decoded replicas that are not written yet */
     uint64_t shard_bytes[DATA_NODE_UUIDS_MAX];    /* of the shards that are written, and are not leaving */
+    uint64_t largest_bytes[DATA_NODE_UUIDS_MAX];  /* of one of those; the directory keeps that much free for a re-encode */
     uint32_t shards[DATA_NODE_UUIDS_MAX];         /* of all kinds */
 };
 
@@ -48,9 +50,10 @@ struct coding_tally {
     uint32_t wakes;        /* coding.wakes when it began */
 };
 
-/* A volume that may need a step.  A lower urgency goes first. */
+/* A volume that may need a step.  A lower urgency goes first, and then a larger share of garbage. */
 struct coding_task {
     int32_t urgency;
+    float garbage_share; /* 0 unless its shards' directories are short of space */
     uint32_t volume_id;
 };
 
@@ -91,7 +94,7 @@ void coding_book_bytes(struct coding *c, const struct data_node *n, uint32_t dir
 /* Counts a shard of that length which is being written to the directory. */
 void coding_book_shard(struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes, bool is_incoming);
 /* Counts an encode or a decode against the servers of the volume's replicas. */
-void coding_book_transcode(struct coding *c, const struct coded_volume *v);
+void coding_book_transcode(struct coding *c, const struct coded_volume *v, bool writes_shards);
 /* Finds or creates the volume's note, and keeps it for this round.  NULL if out of memory.  Valid until another is created. */
 struct coding_note *coding_note(struct coding *c, uint32_t volume_id);
 /* A copy of the note; zeros if there is none. */

@@ -4,11 +4,10 @@
 
 #include <stdio.h>
 
+#include "master/coding/shard_room.h"
+#include "master/coding/space.h"
 #include "master/topology/disk_report.h"
 #include "needle/check.h"
-
-/* A shard needs its length plus 1/SPARE_PART of it, for its manifest and for concurrent writes. */
-#define SPARE_PART 8u
 
 /* Why a server offers no directory.  Where several directories differ, the last in this order is reported. */
 enum refusal { REFUSAL_DOWN, REFUSAL_TOO_OLD, REFUSAL_CLOSED, REFUSAL_DISK_TYPE, REFUSAL_FULL, REFUSAL_TAKEN, REFUSAL_NONE };
@@ -19,6 +18,14 @@ struct rank {
     bool is_busy;
     double fullness;
 };
+
+struct shard_placement shard_placement_for_encode(const struct coding *c, const struct coded_volume *v)
+{
+    return (struct shard_placement){.rules = *v->code,
+                                    .disk_type = coded_volume_disk_type(c->master, v),
+                                    .shard_bytes = space_shard_bytes(space_content(v->largest), v->code),
+                                    .encoded = v};
+}
 
 void shard_placement_add(struct shard_placement *p, struct shard_site site)
 {
@@ -34,33 +41,6 @@ bool shard_placement_admits(const struct shard_placement *p, const struct data_n
 }
 
 /* ---- one directory ---- */
-
-static uint64_t promised_bytes(const struct coding *c, const struct data_node *n, uint32_t dir)
-{
-    const struct server_load *load = coding_load_of(c, n);
-    int64_t replicas = n->repair_node != NULL ? n->repair_node->now.promised.all.bytes : 0;
-    uint64_t bytes = replicas > 0 ? (uint64_t)replicas : 0;
-
-    for (uint32_t i = 0; i < n->uuid_count; i++)
-        if (load->promised_bytes[i] > 0 && (i == dir || data_node_same_device(n, i, dir)))
-            bytes += load->promised_bytes[i];
-    return bytes;
-}
-
-/* A shard takes no volume slot, so only the bytes count.  The trash is evicted to make room for it. */
-static uint64_t free_bytes(const struct data_node *n, uint32_t dir)
-{
-    const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);
-
-    if (disk == NULL || disk->state != DISK_REPORT_OK || disk->draining || n->uuids[dir].draining)
-        return 0;
-    return disk->free_bytes + disk->trash_bytes;
-}
-
-bool shard_site_has_room(const struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes)
-{
-    return free_bytes(n, dir) > promised_bytes(c, n, dir) + bytes + bytes / SPARE_PART;
-}
 
 double shard_site_capacity(const struct coding *c, const struct data_node *n, uint32_t dir)
 {
@@ -108,7 +88,7 @@ static enum refusal site_refusal(const struct coding *c, const struct shard_plac
         return REFUSAL_DISK_TYPE;
     if (site.node == p->avoided_server || is_taken(p, site.location))
         return REFUSAL_TAKEN;
-    return shard_site_has_room(c, site.node, site.dir, p->shard_bytes) ? REFUSAL_NONE : REFUSAL_FULL;
+    return shard_room_missing(c, p, site.node, site.dir) == 0 ? REFUSAL_NONE : REFUSAL_FULL;
 }
 
 static struct shard_site site_at(const struct coding *c, struct data_node *n, uint32_t dir)
@@ -232,6 +212,8 @@ void shard_placement_explain(const struct coding *c, const struct shard_placemen
     uint32_t domains = placement_domains(rules->domain, p->nodes, p->count);
     char refusals[256];
 
+    if (shard_room_explain(c, p, out, cap))
+        return;
     list_refusals(c, p, refusals, sizeof refusals);
     snprintf(out, cap,
              "to survive the loss of %u %s, %s needs %u directories in at least %u %s, with at most %u in each, but has "

@@ -16,6 +16,7 @@ struct shard_placement {
     struct code_policy rules;
     uint8_t disk_type;
     uint64_t shard_bytes;
+    const struct coded_volume *encoded;     /* whose new shard set this is; NULL for a rebuild or a move */
     uint32_t shuffle;                       /* not 0: replaces the order by fullness, so that a retry uses other directories */
     const struct shard_set_view *set;       /* whose holders' directories are taken; or NULL */
     uint32_t avoided_location;              /* or 0 */
@@ -28,12 +29,12 @@ struct shard_placement {
     uint32_t locations[FSM_HOLDERS_MAX];
 };
 
+/* An empty placement for the next shard set of a volume that wants a code, and has a replica that serves.  It borrows v. */
+struct shard_placement shard_placement_for_encode(const struct coding *c, const struct coded_volume *v);
 /* Records the directory of one more shard, whether or not the rules admit it. */
 void shard_placement_add(struct shard_placement *p, struct shard_site site);
 /* Whether the domain of that server may hold one more shard. */
 bool shard_placement_admits(const struct shard_placement *p, const struct data_node *n);
-/* Whether the directory is writable, and has room for a shard beside those that are promised to it. */
-bool shard_site_has_room(const struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes);
 /* The bytes that the directory could hold, and the share of them that its replicas, shards and reservations take. */
 double shard_site_capacity(const struct coding *c, const struct data_node *n, uint32_t dir);
 double shard_site_fullness(const struct coding *c, const struct data_node *n, uint32_t dir);

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "master/coding/shard_room.h"
 #include "master/repair/step.h"
 
 /* Searches for a directory in one round. */
@@ -139,7 +140,7 @@ static struct shard_site find_target(const struct coding *c, struct shard_placem
     if (need != SHARD_IS_MISSING)
         return is_admitted ? site : (struct shard_site){0};
     if (h != NULL && h->heard && !h->draining && h->location != p->avoided_location &&
-        shard_site_has_room(c, h->node, h->dir, p->shard_bytes) && (!is_admitted || shard_placement_admits(p, h->node)))
+        shard_room_missing(c, p, h->node, h->dir) == 0 && (!is_admitted || shard_placement_admits(p, h->node)))
         return (struct shard_site){h->node, h->dir, h->location};
     if (site.node != NULL || p->disk_type == DISK_TYPE_ANY)
         return site;

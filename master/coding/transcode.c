@@ -3,11 +3,13 @@
  *   without a code in the policy, a coded volume is neither decoded nor given fewer replicas. */
 #include "master/coding/transcode.h"
 
-#include "master/coding/shard_placement.h"
+#include "master/coding/shard_room.h"
 #include "master/coding/space.h"
 #include "needle/needle.h"
 
 #define SAVED_SHARE_MIN 0.1
+/* The garbage from which a volume is encoded again while its directories are short of space. */
+#define URGENT_GARBAGE  0.03
 #define LIFETIME_MIN_S  (7u * 86400)
 /* An encode whose shard set is not listed by then has failed. */
 #define BEGIN_MS        5000u
@@ -108,17 +110,27 @@ uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volum
     return v->code->quiet_s - (last_put_s != 0 ? (uint32_t)(now_s - min_u64(last_put_s, now_s)) : 0);
 }
 
+double transcode_urgent_garbage(const struct coding *c, const struct coded_volume *v)
+{
+    if (v->stage != STAGE_CODED || v->largest == NULL || c->master->vacuum_disabled || c->master->options.garbage_threshold >= 1)
+        return 0;
+    double garbage = coded_volume_garbage_share(v);
+
+    return garbage > URGENT_GARBAGE && shard_room_is_short(c, v) ? garbage : 0;
+}
+
 static enum transcode due_for_coded(const struct coding *c, const struct coded_volume *v)
 {
     const struct shard_record *record = &v->current->record;
     struct volume_content content = space_content(v->largest);
-    double garbage = space_garbage_share(v->largest, record->data_shards, record->shard_bytes);
 
     if (content.files == 0)
         return TRANSCODE_DECODE;
     if (coding_note_of(c, v->id).is_requested || record->data_shards != v->code->k || record->parity_shards != v->code->m)
         return TRANSCODE_ENCODE;
-    if (garbage <= c->master->options.garbage_threshold || c->master->vacuum_disabled ||
+    if (transcode_urgent_garbage(c, v) > 0) /* a decode may need more than the reserve */
+        return TRANSCODE_ENCODE;
+    if (coded_volume_garbage_share(v) <= c->master->options.garbage_threshold || c->master->vacuum_disabled ||
         expires_soon(c->master, v->replicas.set_view.volume, v->policy))
         return TRANSCODE_NOTHING;
     return space_saved_share(content, v->code, v->own_replicas) > 0 ? TRANSCODE_ENCODE : TRANSCODE_DECODE;
@@ -227,11 +239,17 @@ bool transcode_progress(const struct coding *c, const struct coded_volume *v, st
 
 /* ---- steps ---- */
 
+/* Where space is short, the other steps of a transcode may be waiting for it, so only the writing of shards holds a volume back. */
 static bool servers_are_free(const struct coding *c, const struct coded_volume *v)
 {
-    FOREACH_REPLICA (r, &v->replicas.set_view)
-        if (replica_serves(r) && coding_load_of(c, r->node)->transcodes >= SERVER_TRANSCODES_MAX)
+    bool is_short = coded_volume_wants_code(v) && shard_room_is_short(c, v);
+
+    FOREACH_REPLICA (r, &v->replicas.set_view) {
+        const struct server_load *load = replica_serves(r) ? coding_load_of(c, r->node) : NULL;
+
+        if (load != NULL && (is_short ? load->encodes > 0 : load->transcodes >= SERVER_TRANSCODES_MAX))
             return false;
+    }
     return true;
 }
 
@@ -249,7 +267,7 @@ static void begin_encode(struct coding *c, const struct coded_volume *v, const s
 
     if (v->replicas.set_view.wanted < 2) {
         if (shard_sets_want_replicas(k, v->id, 2) == 0)
-            coding_book_transcode(c, v);
+            coding_book_transcode(c, v, false);
         return;
     }
     if (shard_sets_encode(k, v->id, v->code->k, v->code->m, p->locations) != 0)
@@ -259,7 +277,7 @@ static void begin_encode(struct coding *c, const struct coded_volume *v, const s
     note->retry_ms = coding_now_ms(c) + BEGIN_MS;
     note->replaces = v->current != NULL ? v->current->record.id : 0;
     if (v->stage != STAGE_PREPARING)
-        coding_book_transcode(c, v);
+        coding_book_transcode(c, v, true);
     for (uint32_t i = 0; i < p->count; i++)
         coding_book_shard(c, p->nodes[i], p->dirs[i], p->shard_bytes, false);
 }
@@ -288,7 +306,7 @@ static bool may_encode(struct coding *c, const struct coded_volume *v, const str
     why = view->wanted > 1 ? shard_sets_why_no_encode(view) : NULL;
     if (why != NULL)
         reportf(waits, "Volume %u cannot be encoded yet: %s.", v->id, why);
-    return why == NULL && c->searches++ < SEARCHES_MAX;
+    return why == NULL;
 }
 
 static void encode(struct coding *c, const struct coded_volume *v, const struct reporter *waits)
@@ -298,11 +316,11 @@ static void encode(struct coding *c, const struct coded_volume *v, const struct 
 
     if (note == NULL || !may_encode(c, v, note, waits))
         return;
-    struct shard_placement p = {.rules = *v->code,
-                                .disk_type = coded_volume_disk_type(c->master, v),
-                                .shard_bytes = space_shard_bytes(space_content(v->largest), v->code),
-                                .shuffle = note->failures};
+    struct shard_placement p = shard_placement_for_encode(c, v);
 
+    p.shuffle = note->failures;
+    if (c->searches++ >= SEARCHES_MAX && !(shard_room_is_short(c, v) && shard_room_fits_in_place(c, &p)))
+        return;
     if (shard_placement_complete(c, &p)) {
         begin_encode(c, v, &p, note);
         return;
@@ -316,7 +334,7 @@ static bool replicas_have_room(const struct coding *c, const struct coded_volume
     uint64_t bytes = space_content(v->largest).bytes;
 
     FOREACH_REPLICA (r, &v->replicas.set_view) {
-        if (!replica_serves(r) || r->replica->coded_kib == 0 || shard_site_has_room(c, r->node, r->dir, bytes))
+        if (!replica_serves(r) || r->replica->coded_kib == 0 || shard_room_missing_to_decode(c, v, r) == 0)
             continue;
         reportf(waits, "Volume %u needs %s on disk %u of %s to be decoded. Free some space there, or use `dfs volume move`.", v->id,
                 phrase_bytes(bytes).text, r->dir, r->url);
@@ -334,7 +352,7 @@ static void decode(struct coding *c, const struct coded_volume *v, const struct 
         return;
     if (note != NULL)
         note->is_requested = false;
-    coding_book_transcode(c, v);
+    coding_book_transcode(c, v, false);
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (replica_serves(r))
             coding_book_bytes(c, r->node, r->dir, space_content(v->largest).bytes);

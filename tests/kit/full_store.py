@@ -203,7 +203,7 @@ class CodedBlobs(Blobs):
             self.write(self.s.free_bytes() // 2 // self.ITEM_BYTES)
             for volume_id in self.plain_volumes():
                 self.s.must('ec', 'encode', volume_id)
-            self.s.wait('the volumes to be coded', lambda: not self.plain_volumes(), LONG_S // 10)
+            self.s.wait('the volumes to be coded', lambda: not self.plain_volumes() and not self.s.is_low(), LONG_S // 10)
         super().fill()
         return len(self.items) * self.ITEM_BYTES
 

@@ -10,6 +10,7 @@
 #include "volume/encoding/encoder.h"
 #include "volume/encoding/verifier.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_raw.h"
 #include "volume/sets/shard_sets.h"
@@ -43,8 +44,11 @@ static int check_cancelled(const struct work_state *w)
     return shard_task_is_cancelled(w->task) ? DFS_ECANCELLED : 0;
 }
 
+/* On a full disk, writes wait for the space that the encode frees, so it is not paced. */
 static int spend(const struct work_state *w, uint64_t bytes)
 {
+    if (store_directory_is_low(w->deps->store, w->dir_index))
+        bytes = 0;
     return budget_spend(w->deps->budget, w->dir_index, BUDGET_VACUUM, bytes) != 0 ? DFS_ECANCELLED : check_cancelled(w);
 }
 
@@ -67,8 +71,10 @@ static int start_calls(void *arg, struct shard_call *calls, uint32_t count)
 
     if (rc != 0)
         return rc;
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
         calls[i].dir = w->task->set.holders[calls[i].shard].uuid;
+        calls[i].uses_reserve = w->volume != NULL && w->volume->info.shard_set != 0;
+    }
     w->calls = calls;
     w->call_count = count;
     return shard_batch_start(w->deps->shard_client, &w->layout, calls, count, &w->batch);

@@ -22,7 +22,7 @@
 
 static uint64_t reserve_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
-    return min_free_bytes(loc->min_free, space->total_bytes) + loc->shared->options.stage_bytes;
+    return min_free_bytes(disk_location_min_free(loc), space->total_bytes) + loc->shared->options.stage_bytes;
 }
 
 int volume_preallocate(struct disk_location *loc, int fd, uint64_t bytes)

@@ -29,6 +29,7 @@ struct min_free {
     uint64_t bytes;
     double percent;
     bool is_auto; /* a small disk keeps more: location/location_reserve.c */
+    uint64_t coded_bytes; /* not an option: what a re-encode needs, as disk_location_min_free() finds it */
 };
 #define MIN_FREE_AUTO ((struct min_free){.percent = 1, .is_auto = true})
 /* Returns the free bytes below which a directory on a disk of total_bytes rejects writes. Any thread. */

@@ -162,8 +162,9 @@ static uint32_t select_volumes(const struct disk_location *loc, struct volume **
     return own;
 }
 
-static uint32_t count_coded(struct volume *const *list, uint32_t count)
+static void count_coded(struct disk_location *loc, struct volume *const *list, uint32_t count)
 {
+    uint64_t largest_bytes = 0;
     uint32_t coded = 0;
 
     for (uint32_t i = 0; i < count; i++) {
@@ -171,10 +172,14 @@ static uint32_t count_coded(struct volume *const *list, uint32_t count)
 
         if (g == NULL)
             continue;
-        coded += g->shard_set != 0;
+        if (g->shard_set != 0) {
+            coded++;
+            largest_bytes = max_u64(largest_bytes, atomic_load(&list[i]->dat_bytes));
+        }
         volume_gen_unref(g);
     }
-    return coded;
+    atomic_store(&loc->coded_count, coded);
+    atomic_store(&loc->shards->largest_replica_bytes, largest_bytes);
 }
 
 static void maintain_volumes(struct disk_location *loc)
@@ -195,8 +200,7 @@ static void maintain_volumes(struct disk_location *loc)
         move_mark_tidy(list[i]);
         expire(loc->store, list[i], now_s, look_until_ms);
     }
-    if (!loc->max_volumes_auto)
-        atomic_store(&loc->coded_count, count_coded(list, own));
+    count_coded(loc, list, own);
     make_checkpoints(loc, list, own);
     sweep(loc, list, own);
     store_volumes_free(list, own);

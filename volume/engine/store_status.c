@@ -152,7 +152,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
     *out = (struct location_info){
         .state = state,
         .released_uuid = loc->former != NULL ? loc->former->uuid : NULL,
-        .min_free = loc->min_free,
+        .min_free = disk_location_min_free(loc),
         .dir = loc->dir,
         .dir_as_given = loc->dir_as_given,
         .uuid = loc->uuid,

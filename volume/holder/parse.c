@@ -36,6 +36,7 @@ static const char *take_params(struct holder_request *q, const struct http_param
     if (http_params_u64(params, "offset", 0, &q->offset) != 0 || http_params_u64(params, "length", 0, &q->length) != 0)
         return "offset and length must be numbers";
     q->verify = http_params_bool(params, "verify", true);
+    q->uses_reserve = http_params_bool(params, "reserve", false);
     if (dir.n != 0 && !store_find_directory(q->holder->deps.store, dir, &q->place.dir_index))
         return "dir is not the id of a data directory of this server";
     return NULL;

@@ -36,6 +36,7 @@ struct shard_call {
     void *buf;
     unsigned flags;
     const char *dir; /* the uuid of a data directory */
+    bool uses_reserve; /* a write is accepted even if that directory is low on space */
 
     /* out. A read has the errors of `struct shard_read`. The others have DFS_ENOTFOUND (no such shard), DFS_ECORRUPT, DFS_ENOSPC,
      * DFS_EDENIED, DFS_ETOOBIG (buf is too small), DFS_EPROTO, DFS_EUNAVAILABLE, DFS_ENOMEM and DFS_ECANCELLED. */

@@ -77,14 +77,15 @@ void disk_location_found_full(struct disk_location *loc)
 
 uint32_t disk_location_max_volumes(struct disk_location *loc)
 {
-    uint64_t limit = shared_size_limit(loc->shared), count, slots, some;
+    uint64_t limit = shared_size_limit(loc->shared), coded = atomic_load(&loc->coded_count), count, slots, some;
     struct disk_space space;
 
     if (!loc->max_volumes_auto)
-        return (uint32_t)min_u64((uint64_t)loc->max_volumes + atomic_load(&loc->coded_count), UINT32_MAX);
+        return (uint32_t)min_u64((uint64_t)loc->max_volumes + coded, UINT32_MAX);
     disk_location_space(loc, &space);
     space.free_bytes += atomic_load(&loc->trash_bytes);
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
+    count -= min_u64(count, coded);
     slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
     some = space.free_bytes / LOCATION_SLOT_BYTES;
     if (some > count + LOCATION_SLOTS_MIN)
@@ -93,7 +94,7 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
         slots = some;
     if (slots < LOCATION_SLOTS_MIN)
         slots = LOCATION_SLOTS_MIN;
-    return slots > UINT32_MAX ? UINT32_MAX : (uint32_t)slots;
+    return (uint32_t)min_u64(slots + coded, UINT32_MAX);
 }
 
 uint32_t disk_location_free_slots(struct disk_location *loc)

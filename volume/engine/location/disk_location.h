@@ -196,6 +196,8 @@ void disk_location_set_low(struct disk_location *loc, const struct disk_space *s
 void location_cluster_read(struct disk_location *loc);
 
 /* ---- location_reserve.c ---- */
+/* -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now. Any thread; no I/O. */
+struct min_free disk_location_min_free(const struct disk_location *loc);
 /* Decides whether a record of `bytes` may be appended to a volume with that role, after unwritten_bytes that were admitted before.
  * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,

@@ -27,7 +27,8 @@ static void set_offline(struct disk_location *loc, bool offline)
 /* A low directory recovers only somewhat above its threshold, so that one vacuum or upload does not make the state flap. */
 static uint64_t low_below_bytes(struct disk_location *loc, uint64_t total_bytes)
 {
-    uint64_t bytes = (atomic_load(&loc->low_space) ? min_free_resume_bytes : min_free_bytes)(loc->min_free, total_bytes);
+    struct min_free keep = disk_location_min_free(loc);
+    uint64_t bytes = (atomic_load(&loc->low_space) ? min_free_resume_bytes : min_free_bytes)(keep, total_bytes);
 
     return max_u64(bytes, atomic_load(&loc->full_below_bytes));
 }

@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
+#include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
 
@@ -35,7 +36,17 @@ uint64_t min_free_bytes(struct min_free keep, uint64_t total_bytes)
 {
     uint64_t bytes = max_u64(keep.bytes, (uint64_t)((double)total_bytes * keep.percent / 100));
 
-    return keep.is_auto ? max_u64(bytes, auto_bytes(total_bytes)) : bytes;
+    if (keep.is_auto)
+        bytes = max_u64(bytes, auto_bytes(total_bytes));
+    return max_u64(bytes, bytes / 2 + keep.coded_bytes); /* the other half remains for tombstones */
+}
+
+struct min_free disk_location_min_free(const struct disk_location *loc)
+{
+    struct min_free keep = loc->min_free;
+
+    keep.coded_bytes = shard_dir_reserve_bytes(loc);
+    return keep;
 }
 
 uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes)
@@ -47,7 +58,7 @@ uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes)
 
 static uint64_t kept_bytes(const struct disk_location *loc, enum reserve_level level, uint64_t total_bytes)
 {
-    uint64_t bytes = min_free_bytes(loc->min_free, total_bytes), floor = max_u64(bytes, auto_bytes(total_bytes));
+    uint64_t bytes = min_free_bytes(disk_location_min_free(loc), total_bytes), floor = max_u64(bytes, auto_bytes(total_bytes));
 
     return level == RESERVE_BLOB ? bytes : level == RESERVE_NONE ? floor : level == RESERVE_LARGE ? floor / 4 : floor / 16;
 }

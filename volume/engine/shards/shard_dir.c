@@ -7,6 +7,7 @@
 
 #include "needle/array.h"
 #include "needle/check.h"
+#include "needle/erasure/stub.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -57,6 +58,19 @@ void shard_dir_changed(struct shard_dir *d)
 {
     atomic_fetch_add(&d->loc->store->shards_version, 1);
     shared_changed(d->loc->shared);
+}
+
+uint64_t shard_dir_reserve_bytes(const struct disk_location *loc)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < loc->store->location_count; i++) {
+        const struct shard_dir *d = shard_dir_at(loc->store, i);
+
+        if (d != NULL && d->loc->dev == loc->dev)
+            bytes += d->largest_shard_bytes + STUB_REENCODE_FACTOR * d->largest_replica_bytes;
+    }
+    return bytes;
 }
 
 /* ---- the table ---- */
@@ -127,6 +141,8 @@ int shard_dir_add(struct shard_dir *d, struct stored_shard *f)
         d->table[at] = f;
         d->count++;
         f->listed = true;
+        if (f->has_manifest)
+            d->largest_shard_bytes = max_u64(d->largest_shard_bytes, shard_file_bytes(&f->manifest.geometry));
     }
     pthread_mutex_unlock(&d->lock);
     if (!added) {
@@ -172,8 +188,19 @@ static bool is_wanted(const struct stored_shard *f)
     return f->in_trash ? disk_fstat(f->fd, &st) != 0 || st.st_nlink > 0 : !f->dir->loc->low_space;
 }
 
+static void measure_largest(struct shard_dir *d)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < d->count; i++)
+        if (d->table[i]->has_manifest)
+            bytes = max_u64(bytes, shard_file_bytes(&d->table[i]->manifest.geometry));
+    d->largest_shard_bytes = bytes;
+}
+
 void shard_dir_sweep(struct shard_dir *d)
 {
+    measure_largest(d);
     for (struct stored_shard *f = LIST_FIRST(&d->retired), *next; f != NULL; f = next) {
         next = LIST_NEXT(f, link);
         if (is_wanted(f))
@@ -294,6 +321,13 @@ bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_inde
         }
     }
     return false;
+}
+
+bool store_directory_is_low(struct store *s, uint32_t dir_index)
+{
+    const struct shard_dir *d = shard_dir_at(s, dir_index);
+
+    return d != NULL && d->loc->low_space;
 }
 
 bool store_shards_loaded(struct store *s)

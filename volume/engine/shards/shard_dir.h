@@ -51,6 +51,8 @@ struct shard_dir {
     atomic_bool used;            /* it has had a shard; lookups skip the other directories without a lock */
     struct stored_shard **table; /* ordered by name; changed under both locks */
     uint32_t count, cap;
+    _Atomic uint64_t largest_shard_bytes;   /* of the files in the table; changed under names_lock */
+    _Atomic uint64_t largest_replica_bytes; /* of the coded replicas' .dat files, as of the last maintenance */
     LIST_HEAD(, stored_shard) retired; /* the same; shard_dir_sweep() closes them */
     LIST_HEAD(, shard_intake) intakes; /* the same */
 };
@@ -66,6 +68,9 @@ int shard_dir_create(struct shard_dir *d);
 /* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
 int shard_dir_check(const struct shard_dir *d);
 void shard_dir_changed(struct shard_dir *d);
+/* The free space that the directories on this one's disk need so that any of their coded volumes can be encoded again.  Any thread;
+ * no I/O. */
+uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);
 
 /* The caller of these four holds names_lock. */
 /* The result is valid until that lock is released. */
@@ -73,7 +78,7 @@ struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32
 /* Takes ownership of f, also after DFS_ENOMEM.  It replaces a shard of the same name. */
 int shard_dir_add(struct shard_dir *d, struct stored_shard *f);
 void shard_dir_remove(struct shard_dir *d, struct stored_shard *f, bool lingers);
-/* Closes the retired files that nobody needs any more. */
+/* Closes the retired files that nobody needs any more, and lowers largest_shard_bytes if their shards were the largest. */
 void shard_dir_sweep(struct shard_dir *d);
 
 void stored_shard_free(struct stored_shard *f);

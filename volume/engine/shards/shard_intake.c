@@ -166,7 +166,7 @@ static int write_range(struct shard_dir *d, struct shard_place place, uint64_t o
 }
 
 /* A file that cannot be finished for lack of space gives its space back at once. */
-int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data)
+int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, bool uses_reserve)
 {
     struct shard_dir *d = shard_dir_at(s, place.dir_index);
     int rc = check_writable(d);
@@ -175,7 +175,7 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
         return rc;
     if (offset > SHARD_CONTENT_MAX || data.n > SHARD_CONTENT_MAX - offset)
         return DFS_ETOOBIG;
-    rc = d->loc->low_space ? DFS_ENOSPC : write_range(d, place, offset, data);
+    rc = d->loc->low_space && !uses_reserve ? DFS_ENOSPC : write_range(d, place, offset, data);
     if (rc == DFS_ENOSPC || rc == DFS_EIO)
         (void)store_shard_abandon(s, place);
     return rc;
@@ -275,6 +275,8 @@ static int install(struct shard_dir *d, struct stored_shard *f)
         return rc;
     }
     stored_shard_note_change(f);
+    /* The heartbeat that reports the shard must not count its bytes as free. */
+    (void)disk_location_ask_space(d->loc, &(struct disk_space){0});
     f->verified_ms = max_u64(clock_wall_ns(), f->changed_ns) / 1000000;
     return shard_dir_add(d, f);
 }

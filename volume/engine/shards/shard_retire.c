@@ -154,8 +154,12 @@ static int retire_in(struct shard_dir *d, struct shard_place place, enum shard_d
         rc = stored_shard_dispose(f, disposal);
     if (rc == 0 && disposal == SHARD_PURGE)
         rc = purge(d, place);
+    if (f != NULL && d->loc->low_space)
+        trash_dir_evict(d->loc, 0);
     shard_dir_sweep(d);
     pthread_mutex_unlock(&d->names_lock);
+    if (f != NULL) /* the leader may be waiting for this space */
+        (void)disk_location_ask_space(d->loc, &(struct disk_space){0});
     return rc;
 }
 

@@ -204,7 +204,8 @@ static bool remove_oldest(dev_t dev)
 
 static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
 {
-    return min_free_resume_bytes(loc->min_free, space->total_bytes) + min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
+    return min_free_resume_bytes(disk_location_min_free(loc), space->total_bytes) +
+           min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
 }
 
 uint64_t trash_dir_capacity(struct disk_location *loc)
