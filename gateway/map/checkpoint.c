@@ -46,8 +46,14 @@ static bool is_flush_due(struct map *m)
         return true;
     if (tail_bytes(m) >= m->cache->sizes.memtable_bytes / 8) /* the other maps may grow while this one is idle */
         (void)lsm_time_has_come(m, loop_now_ms(m->loop) + RECHECK_MS);
-    /* Only a checkpoint frees the space of retired needles. */
-    return m->log.retirement_count > 0 && lsm_time_has_come(m, c->began_ms + clock_interval_ms(RETIRE_MS));
+    /* Only a checkpoint frees the space of retired needles, and brings tombstones to where a compaction finds them. */
+    return (m->log.retirement_count > 0 || journal_is_full(m->journal)) &&
+           lsm_time_has_come(m, c->began_ms + clock_interval_ms(RETIRE_MS));
+}
+
+bool lsm_checkpoint_is_urgent(const struct map *m)
+{
+    return m->checkpoint.frees_tables && journal_is_full(m->journal);
 }
 
 void lsm_checkpoint_begin(struct map *m)
@@ -60,6 +66,7 @@ void lsm_checkpoint_begin(struct map *m)
     c->state = LSM_CHECKPOINT_OPEN;
     c->began_ms = loop_now_ms(m->loop);
     c->last_record = m->log.acked;
+    c->frees_tables = false;
     m->frozen = m->memtable;
     m->memtable = fresh;
     lsm_memtable_freeze(m->frozen, c->last_record);
@@ -85,7 +92,7 @@ static bool should_end(struct map *m)
 {
     const struct lsm_checkpoint *c = &m->checkpoint;
 
-    return !m->compaction.rewrite.is_running || (is_flush_due(m) && !lsm_compaction_lags(m)) ||
+    return !m->compaction.rewrite.is_running || lsm_checkpoint_is_urgent(m) || (is_flush_due(m) && !lsm_compaction_lags(m)) ||
            lsm_time_has_come(m, c->began_ms + OPEN_MS);
 }
 

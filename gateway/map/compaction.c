@@ -1,7 +1,11 @@
 /* Chooses compactions, and replaces their inputs with their outputs.  A map runs one at a time.
  *
  * Blobs can be written only in a checkpoint, and a compaction may take several.  Its finished outputs wait in the level
- * LSM_UNFINISHED meanwhile.  Only a flush changes the levels beside it, by appending to level 0, so its spans stay valid. */
+ * LSM_UNFINISHED meanwhile.  Only a flush changes the levels beside it, by appending to level 0, so its spans stay valid.
+ *
+ * On a full store, outputs end between two inputs of the lower level, and replace the inputs before that point at once.  The upper
+ * inputs stay until the end, which is harmless because the outputs agree with them.  So a compaction needs free space only for its
+ * upper inputs and two outputs, however much of the lower level they overlap. */
 #include "gateway/map/state.h"
 
 #include <stdlib.h>
@@ -10,7 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
-/* Tables in level 0: a compaction is due; it no longer waits for those of other maps or for free space; writes wait. */
+/* Tables in level 0: a compaction is due; it no longer waits for those of other maps; writes wait. */
 #define LEVEL0_DUE 4u
 #define LEVEL0_URGENT 8u
 #define LEVEL0_MAX 12u
@@ -20,6 +24,7 @@
 /* A table is compacted for its tombstones if a quarter of its entries are such, and if that rewrites at most this many entries of
  * the next level for each.  Scattered deletes thus wait for the usual compactions. */
 #define ENTRIES_PER_TOMBSTONE 8u
+#define FULL_EAGERNESS 8u /* on a full store, so many times fewer tombstones are enough */
 
 bool lsm_compaction_lags(const struct map *m)
 {
@@ -61,9 +66,14 @@ static struct group overlap_of(const struct lsm_level *level, const struct group
     return group_of(level, span);
 }
 
+static uint64_t weighted_tombstones(const struct map *m, const struct group *g)
+{
+    return journal_is_full(m->journal) ? FULL_EAGERNESS * g->tombstones : g->tombstones;
+}
+
 static bool has_dense_tombstones(const struct map *m, const struct group *g)
 {
-    return g->tombstones >= m->cache->sizes.dense_tombstones && g->tombstones >= g->entries / 4;
+    return weighted_tombstones(m, g) >= max_u64(m->cache->sizes.dense_tombstones, g->entries / 4);
 }
 
 static bool may_compact(struct map *m, uint32_t level)
@@ -117,7 +127,7 @@ static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upp
         for (*upper = (struct lsm_span){0, *level == 0 ? l->count : 1}; upper->first < l->count; upper->first += upper->count) {
             struct group g = group_of(l, *upper);
 
-            if (has_dense_tombstones(m, &g) && overlap_of(l + 1, &g).entries <= ENTRIES_PER_TOMBSTONE * g.tombstones &&
+            if (has_dense_tombstones(m, &g) && overlap_of(l + 1, &g).entries <= ENTRIES_PER_TOMBSTONE * weighted_tombstones(m, &g) &&
                 may_compact(m, *level))
                 return true;
         }
@@ -127,7 +137,7 @@ static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upp
 
 static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
 {
-    *level = journal_is_full(m->journal) ? 0 : fullest_level(m);
+    *level = fullest_level(m);
     if (*level == LSM_LEVELS)
         return find_tombstones(m, level, upper);
     if (*level == 0)
@@ -168,7 +178,7 @@ static void begin_if_due(struct map *m)
     struct lsm_span upper;
     uint32_t level;
 
-    if (!c->may_be_due || (journal_is_full(m->journal) && !is_urgent))
+    if (!c->may_be_due)
         return;
     if (m->cache->compactions > 0 && !is_urgent)
         (void)lsm_time_has_come(m, loop_now_ms(m->loop) + TURN_POLL_MS);
@@ -197,21 +207,48 @@ static void move_table(struct map *m, struct lsm_level *from, uint32_t at, struc
         lsm_level_remove(from, at);
 }
 
+/* Replaces the first `count` of the remaining lower inputs with the finished outputs. */
+static void install_outputs(struct map *m, uint32_t count)
+{
+    struct lsm_compaction *c = &m->compaction;
+    struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *outputs = &m->tree.levels[LSM_UNFINISHED];
+    struct lsm_span rest = {c->lower.first + outputs->count, c->lower.count - count};
+
+    retire(m, lower, (struct lsm_span){c->lower.first, count});
+    for (uint32_t i = outputs->count; i-- > 0;)
+        move_table(m, outputs, i, lower, c->lower.first);
+    c->lower = rest;
+}
+
+/* With an empty builder, the outputs have all that is left of the entries before the position. */
+static void install_early(struct map *m)
+{
+    struct lsm_compaction *c = &m->compaction;
+    const struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *outputs = &m->tree.levels[LSM_UNFINISHED];
+
+    if (c->lower.count == 0 || c->rewrite.builder.entries != 0)
+        return;
+    struct lsm_table *const *inputs = &lower->v[c->lower.first];
+    uint32_t count = lsm_tables_find(inputs, c->lower.count, lsm_bound_get(&c->rewrite.position));
+    if (count < c->lower.count && outputs->count > 0 && lsm_compare(inputs[count]->first, outputs->v[outputs->count - 1]->last) <= 0)
+        return;
+    m->checkpoint.frees_tables |= count > 0;
+    install_outputs(m, count);
+}
+
 static void install(struct map *m)
 {
     struct lsm_compaction *c = &m->compaction;
-    struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *upper = &m->tree.levels[c->level];
-    struct lsm_level *outputs = &m->tree.levels[LSM_UNFINISHED];
+    struct lsm_level *upper = &m->tree.levels[c->level];
 
     c->retry_ms[c->level] = 0;
     if (c->is_move) {
-        move_table(m, upper, c->upper.first, lower, c->lower.first);
+        move_table(m, upper, c->upper.first, &m->tree.levels[c->rewrite.level], c->lower.first);
         return;
     }
+    m->checkpoint.frees_tables = true;
     retire(m, upper, c->upper);
-    retire(m, lower, c->lower);
-    for (uint32_t i = outputs->count; i-- > 0;)
-        move_table(m, outputs, i, lower, c->lower.first);
+    install_outputs(m, c->lower.count);
 }
 
 void lsm_compaction_stop(struct map *m)
@@ -250,7 +287,9 @@ void lsm_compaction_step(struct map *m)
 
     if (w->is_running && w->table == NULL && m->state == MAP_CLOSING)
         lsm_compaction_stop(m);
-    if (w->is_running && is_open)
+    if (w->is_running && is_open && journal_is_full(m->journal))
+        install_early(m);
+    if (w->is_running && is_open && m->state != MAP_ENDING && !lsm_checkpoint_is_urgent(m))
         proceed(m);
     if (!w->is_running && is_open)
         retire(m, unfinished, (struct lsm_span){0, unfinished->count});

@@ -78,12 +78,29 @@ static const struct lsm_level *next_level(const struct lsm_rewrite *w)
     return w->level > 0 && w->level + 1 < LSM_LEVELS ? &w->map->tree.levels[w->level + 1] : NULL;
 }
 
+/* Whether a compaction on a full store should end its table here, because it has passed some of its lower inputs and can then
+ * replace them. */
+static bool frees_inputs_before(const struct lsm_rewrite *w, struct bytes key)
+{
+    const struct map *m = w->map;
+    const struct lsm_builder *b = &w->builder;
+    struct lsm_span span = m->compaction.lower;
+
+    if (is_flush(w) || span.count == 0 || !journal_is_full(m->journal) ||
+        (m->tree.levels[LSM_UNFINISHED].count == 0 && b->data.out.n < m->cache->sizes.table_bytes / 2))
+        return false;
+    struct lsm_table *const *inputs = &m->tree.levels[w->level].v[span.first];
+    uint32_t passed = lsm_tables_find(inputs, span.count, key);
+    struct bytes last = bytes_of(b->data.out.p + b->last_at, b->last_bytes);
+    return passed > 0 && (passed == span.count || lsm_compare(inputs[passed]->first, last) > 0);
+}
+
 /* A table also ends before it overlaps many tables of the next level, which bounds the work of its own compaction. */
 static bool must_end_before(const struct lsm_rewrite *w, struct bytes key)
 {
     const struct lsm_level *next = next_level(w);
 
-    return w->builder.data.out.n >= w->map->cache->sizes.table_bytes ||
+    return w->builder.data.out.n >= w->map->cache->sizes.table_bytes || frees_inputs_before(w, key) ||
            (next != NULL && w->overlapped_end < next->count && lsm_compare(next->v[w->overlapped_end]->first, key) <= 0);
 }
 

@@ -101,6 +101,7 @@ struct lsm_checkpoint {
     enum { LSM_CHECKPOINT_IDLE, LSM_CHECKPOINT_OPEN, LSM_CHECKPOINT_COMMITTING } state;
     uint64_t began_ms;
     uint64_t last_record; /* that the latest checkpoint covers */
+    bool frees_tables;    /* the open one has retired inputs of a compaction */
     struct lsm_rewrite flush;
     uint64_t counted_bytes; /* this map's share of the cache's memtable_bytes */
 };
@@ -191,6 +192,8 @@ void lsm_log_stop(struct map *m);
 
 /* Whether writes must wait, because the records, the checkpoints or the compactions lag. */
 bool lsm_checkpoint_throttles(const struct map *m);
+/* Whether the open checkpoint must end before another table is written, because a full store needs the space that it frees. */
+bool lsm_checkpoint_is_urgent(const struct map *m);
 /* Freezes the memtable for the checkpoint that the journal begins. */
 void lsm_checkpoint_begin(struct map *m);
 /* Asks for checkpoints, writes their tables, and finishes them. */

@@ -522,6 +522,48 @@ static void a_full_store_can_be_emptied(void **state)
     assert_int_equal(key_count(holder.map), 0);
 }
 
+static int delete_every_eighth_row(struct map_txn *t, void *arg)
+{
+    const struct rows *r = arg;
+
+    for (uint32_t i = r->first; i < r->end; i += 8)
+        write_rows(t, &(struct rows){i, i + 1, true});
+    return 0;
+}
+
+/* Returns whether the map is quiet. */
+static bool note_unfinished(uint32_t *most)
+{
+    *most = (uint32_t)max_u64(*most, holder.map->tree.levels[LSM_UNFINISHED].count);
+    return holder.map->checkpoint.last_record == holder.map->log.last && is_quiet(holder.map);
+}
+
+static void a_full_store_is_compacted_with_little_room(void **state)
+{
+    uint32_t most = 0;
+    uint64_t entries = 0;
+
+    (void)state;
+    cache->sizes.level1_bytes = 1u << 20;
+    for (uint32_t i = 0; i < 800; i += 100) {
+        change_rows(i, i + 100, false);
+        flush(&holder);
+    }
+    assert_true(holder.map->tree.levels[1].count >= 10);
+    fake.is_full = true;
+    assert_int_equal(transact(holder.map, delete_every_eighth_row, &(struct rows){0, 800, true}), 0);
+    skipped_ms += 5000;
+    lsm_wake(holder.map);
+    RUN_UNTIL(note_unfinished(&most));
+    assert_in_range(most, 0, 2);
+    for (uint32_t level = 0; level < LSM_LEVELS; level++)
+        for (uint32_t i = 0; i < holder.map->tree.levels[level].count; i++)
+            entries += holder.map->tree.levels[level].v[i]->entries;
+    assert_int_equal(entries, 700);
+    reopen(map_abort);
+    assert_int_equal(key_count(holder.map), 700);
+}
+
 /* ---- tables ---- */
 
 static void a_corrupt_block_is_read_again_and_then_reported(void **state)
@@ -674,6 +716,7 @@ int main(void)
         TEST(many_retirements_leave_the_root_small),
         TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
         TEST(a_full_store_can_be_emptied),
+        TEST(a_full_store_is_compacted_with_little_room),
         TEST(a_corrupt_block_is_read_again_and_then_reported),
         TEST(a_scan_passes_deleted_keys_once),
         TEST(deleted_ranges_give_their_space_back),

@@ -266,10 +266,12 @@ static uint32_t run_round(uint64_t seed)
     fake.lease_is_over = true;
     for (uint32_t batch = 0; batch < BATCHES; batch++) {
         fake.failure_percent = batch % 2 == 0 ? 0 : 2;
+        fake.is_full = batch % 3 == 1;
         RUN_UNTIL(advance(&h));
         fake.failure_percent = 0;
         compare(&h);
     }
+    fake.is_full = false;
     flush(&h);
     for (uint32_t level = 0; level < LSM_LEVELS; level++)
         deepest = h.map->tree.levels[level].count > 0 ? level : deepest;
