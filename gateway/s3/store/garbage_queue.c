@@ -11,7 +11,7 @@
 #define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
 #define PART_BYTES ((size_t)S3_PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
-#define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only minutes later */
+#define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only after a vacuum */
 #define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as */
 
 enum outcome {
@@ -53,7 +53,7 @@ int garbage_queue_add_body(struct s3_txn *t, uint64_t body)
     return s3_txn_queue(t, (struct trash_stamp){0, map_unique(t->map)}, &garbage);
 }
 
-static int drop_reference(struct s3_txn *t, const S3__Object *object)
+int garbage_queue_drop_reference(struct s3_txn *t, const S3__Object *object)
 {
     struct row_key k;
     struct bytes row = row_of_pair(&k, ROW_REFERENCES, t->bucket_id, object->body);
@@ -86,7 +86,7 @@ int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, c
     t->usage->trash_bytes -= object->size;
     map_delete(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp));
     map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number));
-    return object->body != 0 ? drop_reference(t, object) : 0;
+    return object->body != 0 ? garbage_queue_drop_reference(t, object) : 0;
 }
 
 static int sweep_trash(struct s3_txn *t, struct entry *e)
@@ -223,14 +223,14 @@ static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *st
 }
 
 /* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
- * holder. */
+ * holder.  It does not wait until a new holder has heard from the longer ones. */
 static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
     bool is_urgent = map_is_full(t->map) && step->early_bytes < EARLY_BYTES_MAX;
     uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
     uint64_t kept_ms = is_urgent ? s3_read_grace_ms(step->day_s) : retention_ms(t, step);
 
-    return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms);
+    return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), is_urgent ? 0 : step->settles_in_ms);
 }
 
 static void note_swept(const struct s3_txn *t, struct sweep_step *step, const struct entry *e)

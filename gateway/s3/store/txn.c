@@ -41,6 +41,8 @@ int s3_txn_end(struct s3_txn *t, int rc)
 {
     if (rc == 0)
         rc = save_usage(t);
+    if (rc == 0)
+        t->holder->reserve_bytes = map_is_full(t->map) ? t->holder->reserve_bytes + t->reserve_bytes : 0;
     arena_release(&t->arena);
     return rc;
 }

@@ -18,6 +18,7 @@ struct s3_holder {
     uint32_t index;
     struct map *map;
     struct sweep *sweep; /* sweep.h */
+    uint64_t reserve_bytes; /* of the rows that deletions have added since the store became full */
 };
 
 struct s3_txn {
@@ -25,6 +26,7 @@ struct s3_txn {
     struct map_txn *map;
     struct arena arena;
     uint64_t now_ms, now_s; /* Unix time */
+    uint64_t reserve_bytes; /* what this transaction adds to the holder's */
     S3__Result result;
     bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */
 

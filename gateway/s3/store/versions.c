@@ -1,6 +1,14 @@
 #include "gateway/s3/store/versions.h"
 
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/store/garbage_queue.h"
+
+/* On a full store, the rows that deletions add come out of the journal's reserve, and a purge needs some of that too.  Beyond the
+ * first of these sizes small versions bypass the trash, and beyond the second no delete marker is added. */
+#define RESERVE_TRASH_BYTES (2u << 20)
+#define RESERVE_MARKER_BYTES (8u << 20)
+#define SMALL_VERSION_BYTES (1u << 20) /* the rows of a larger version are negligible beside its content */
+#define ROWS_OVERHEAD_BYTES 128u       /* of the two rows and the tombstone, beside their keys and the Object */
 
 static bool is_unversioned(const struct s3_txn *t)
 {
@@ -206,14 +214,37 @@ int version_add(struct s3_txn *t, struct bytes key, S3__Object *object)
     return rc == 0 ? link_newest(t, key, visible, object) : rc;
 }
 
+static bool exceeds_reserve(const struct s3_txn *t, uint64_t limit_bytes)
+{
+    return map_is_full(t->map) && t->holder->reserve_bytes + t->reserve_bytes >= limit_bytes;
+}
+
+static void count_rows(struct s3_txn *t, struct bytes key, const S3__Object *object)
+{
+    t->reserve_bytes += 3 * key.n + s3__object__get_packed_size(object) + ROWS_OVERHEAD_BYTES;
+}
+
+static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
+{
+    if (v.object->size < SMALL_VERSION_BYTES && exceeds_reserve(t, RESERVE_TRASH_BYTES)) {
+        unlink_version(t, key, v);
+        return v.object->body != 0 ? garbage_queue_drop_reference(t, v.object) : 0;
+    }
+    count_rows(t, key, v.object);
+    return trash_version(t, key, v, false);
+}
+
 static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3__Item *out)
 {
     S3__Object *marker = arena_message(&t->arena, &s3__object__descriptor);
 
     if (marker == NULL)
         return DFS_ENOMEM;
+    if (exceeds_reserve(t, RESERVE_MARKER_BYTES))
+        return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE, "The cluster has no room for a delete marker. Delete versions by their ids.");
     marker->is_marker = true;
     marker->owner = (char *)owner;
+    count_rows(t, key, marker);
     int rc = version_add(t, key, marker);
     if (rc == 0)
         out->object = marker;
@@ -240,7 +271,7 @@ int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *o
     out->object = v.object;
     rc = s3_txn_load_usage(t);
     if (rc == 0)
-        rc = trash_version(t, key, v, false);
+        rc = remove_version(t, key, v);
     return rc == 0 && !is_unversioned(t) ? reveal_newest(t, key, &newest) : rc;
 }
 

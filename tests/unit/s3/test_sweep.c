@@ -208,6 +208,30 @@ static void a_full_store_gives_up_its_oldest_trash_gradually(void **state)
     rig_audit(true);
 }
 
+static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4; i++)
+        RIG_CALL(bucket, PUT_OBJECT, rig_put_message(numbered_key(i), rig_part(0, 1, i == 2 ? S3_CHUNK_BYTES : 1000)));
+    memory_map.is_full = true;
+    delete_key(numbered_key(0));
+    assert_int_equal(rig_count(ROW_TRASH), 1);
+    assert_int_not_equal(rig.holder.reserve_bytes, 0);
+
+    rig.holder.reserve_bytes = 2u << 20;
+    delete_key(numbered_key(1));
+    assert_int_equal(rig_count(ROW_TRASH), 1);
+    assert_int_equal(retired_ids(), 1);
+    delete_key(numbered_key(2)); /* it is large */
+    assert_int_equal(rig_count(ROW_TRASH), 2);
+
+    memory_map.is_full = false;
+    delete_key(numbered_key(3));
+    assert_int_equal(rig_count(ROW_TRASH), 3);
+    assert_int_equal(rig.holder.reserve_bytes, 0);
+    rig_audit(true);
+}
+
 static void a_body_goes_with_its_last_reference(void **state)
 {
     (void)state;
@@ -795,6 +819,7 @@ int main(void)
         TEST(a_returned_grant_retires_only_what_was_tried),
         TEST(trash_stays_for_its_time),
         TEST(a_full_store_gives_up_its_oldest_trash_gradually),
+        TEST(deletions_do_not_fill_the_reserve_of_a_full_store),
         TEST(a_body_goes_with_its_last_reference),
         TEST(a_deleted_bucket_loses_its_uploads_in_several_steps),
         TEST(corrupt_entries_do_not_block_the_queue),
