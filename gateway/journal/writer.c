@@ -9,6 +9,7 @@
 #include "gateway/journal/timing.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/placement_error.h"
 #include "net/sys/log.h"
 
 /* Until the masters notice a silent server, they may have no volume without it.  A long timeout would outlast that moment. */
@@ -60,8 +61,12 @@ static int send_assign(struct writer_assign *a)
     return master_assign_start(w->client->masters, &a->result);
 }
 
-/* The masters reject an assign in the same way if the store is full and if its servers are down.  Only in the first case does the
- * reserve help. */
+/* The masters then reject an assign as if the store were full, but neither the reserve nor freeing space would help. */
+static bool lacks_servers(const struct writer *w, int rc)
+{
+    return rc == DFS_ENOSPC && placement_error_of(w->trouble) == PLACEMENT_TOO_FEW_SERVERS;
+}
+
 static void on_assigned(struct master_assign *result, int rc)
 {
     struct writer_assign *a = CONTAINER_OF(result, struct writer_assign, result);
@@ -77,12 +82,12 @@ static void on_assigned(struct master_assign *result, int rc)
         rc = assign_error(result, rc);
         snprintf(w->trouble, sizeof w->trouble, "cannot assign a file id: %s", result->reply.error);
     }
-    if (rc == DFS_ENOSPC && !a->uses_reserve && !a->avoids_reserve) {
+    if (rc == DFS_ENOSPC && !a->uses_reserve && !a->avoids_reserve && !lacks_servers(w, rc)) {
         a->uses_reserve = a->was_rejected = true;
         if (send_assign(a) == 0)
             return;
     }
-    w->is_full |= rc == 0 ? a->was_rejected : rc == DFS_ENOSPC && a->avoids_reserve;
+    w->is_full |= rc == 0 ? a->was_rejected : rc == DFS_ENOSPC && a->avoids_reserve && !lacks_servers(w, rc);
     a->is_running = false;
     a->done(a, rc);
 }
@@ -193,7 +198,7 @@ static void end_put(struct writer_put *p, int rc)
 
 static void put_failed(struct writer_put *p, int rc)
 {
-    bool is_final = (p->avoids_reserve && rc == DFS_ENOSPC && p->writer->is_full) ||
+    bool is_final = (p->avoids_reserve && rc == DFS_ENOSPC && (p->writer->is_full || lacks_servers(p->writer, rc))) ||
                     (p->fails_if_denied && (rc == DFS_EDENIED || rc == DFS_EINVAL));
 
     if (is_final || (p->patience_ms != 0 && loop_now_ms(p->writer->client->loop) - p->started_ms >= p->patience_ms))

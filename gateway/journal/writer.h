@@ -12,7 +12,7 @@ struct writer {
     char replication[4];
 
     bool is_full;                    /* set here; requests use the reserve until the owner clears it */
-    char trouble[JOURNAL_ERROR_MAX]; /* the last failure */
+    char trouble[JOURNAL_ERROR_MAX]; /* the last failure; placement_error_of() tells the causes of DFS_ENOSPC apart */
 
     /* private */
     uint32_t rejected_for_space; /* writes in a row */

@@ -288,7 +288,7 @@ static void on_response(struct background_call *call, struct background_outcome 
     const S3__Result *result = outcome->result;
 
     if (outcome->rc != 0)
-        fail_fetch(e, s3_error_of(outcome->rc), outcome->error);
+        fail_fetch(e, s3_error_of_cause(outcome->rc, outcome->error), outcome->error);
     else if (result->error == (e->kind == KEY ? S3_INVALID_ACCESS_KEY_ID : S3_NO_SUCH_BUCKET))
         finish_fetch(e, NULL, S3_OK);
     else if (result->error != S3_OK)

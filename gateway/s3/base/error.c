@@ -1,6 +1,7 @@
 #include "gateway/s3/base/error.h"
 
 #include "needle/err.h"
+#include "net/health/placement_error.h"
 
 static const struct s3_error_info table[] = {
 #define X(name, code, status, text) [name] = {code, status, text},
@@ -20,4 +21,13 @@ enum s3_error s3_error_of(int rc)
     if (rc == DFS_ENOMEM || rc == DFS_EBUSY)
         return S3_SLOW_DOWN;
     return dfs_err_retryable(rc) || rc == DFS_ECHANGED || rc == DFS_ENOVOLUME ? S3_SERVICE_UNAVAILABLE : S3_INTERNAL_ERROR;
+}
+
+enum s3_error s3_error_of_cause(int rc, const char *why)
+{
+    enum placement_error cause = why != NULL ? placement_error_of(why) : PLACEMENT_OTHER;
+
+    if (cause == PLACEMENT_TOO_FEW_SERVERS)
+        return S3_TOO_FEW_SERVERS;
+    return cause == PLACEMENT_NO_SLOTS && rc == DFS_ENOSPC ? S3_NO_FREE_SLOTS : s3_error_of(rc);
 }

@@ -79,7 +79,9 @@
     X(S3_ENTITY_ALREADY_EXISTS, "EntityAlreadyExists", 409, "The name is taken.") \
     X(S3_MAX_POST_PRE_DATA_LENGTH_EXCEEDED, "MaxPostPreDataLengthExceededError", 400, \
       "The form has more than 128 fields or 64 KiB before its file.") \
-    X(S3_REQUEST_TIMEOUT, "RequestTimeout", 400, "The body has arrived too slowly.")
+    X(S3_REQUEST_TIMEOUT, "RequestTimeout", 400, "The body has arrived too slowly.") \
+    X(S3_TOO_FEW_SERVERS, "ServiceUnavailable", 503, "The cluster has too few volume servers for its replication. Try again.") \
+    X(S3_NO_FREE_SLOTS, "InsufficientStorage", 507, "The cluster has no free volume slots.")
 
 enum s3_error {
     S3_OK,
@@ -98,5 +100,7 @@ struct s3_error_info {
 const struct s3_error_info *s3_error_info(uint32_t error);
 /* The error for a DFS_E* code that has no more specific one. */
 enum s3_error s3_error_of(int rc);
+/* The same, but more specific if `why`, which may be NULL, quotes a master that could not place a volume. */
+enum s3_error s3_error_of_cause(int rc, const char *why);
 
 #endif

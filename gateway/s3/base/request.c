@@ -142,7 +142,7 @@ static void fail_call(struct request_call *c, int rc, const char *error)
 
     if (log_every(&gate, LOG_INTERVAL_MS, &more))
         log_warning("an S3 request to partition %u has failed: %s", c->call.index, error != NULL ? error : dfs_err_text(rc));
-    s3_fail(c->request, s3_error_of(rc));
+    s3_fail(c->request, s3_error_of_cause(rc, error));
 }
 
 static void on_call_done(struct partition_call *call, int rc, struct bytes response)

@@ -55,8 +55,10 @@ static void on_claimed(struct id_claim *c, int rc)
     struct chunk_put *p = CONTAINER_OF(c, struct chunk_put, claim);
 
     loop_timer_cancel(&p->timer);
-    if (rc != 0)
-        fail(p, rc == DFS_ENOSPC ? S3_INSUFFICIENT_STORAGE : rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_INTERNAL_ERROR);
+    if (rc == DFS_ENOSPC)
+        fail(p, s3_error_of_cause(rc, p->data->writer.trouble));
+    else if (rc != 0)
+        fail(p, rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_INTERNAL_ERROR);
     else if ((rc = writer_send_start(&p->data->writer, &p->send, &c->id.fid, c->id.server)) != 0)
         attempt_failed(p, rc);
 }
