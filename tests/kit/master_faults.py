@@ -144,6 +144,10 @@ class MasterNemesis(Nemesis):
     def fill_disk_of_leader(self, full, a, b):
         fill_until_felt(self.network, self.w, [full])
         self.go_on(a, b)
+        self.network.heal()
+        last = self.g.leader().group().get('LastIndex', 0)
+        self.g.wait(f'{full} to write its log again', lambda: move_log(self.w, a, 1) and full.group().get('LastIndex', 0) > last)
+        self.g.wait(f'space on {full}', lambda: [d['State'] for d in self.g.ask_leader(f'/disk/ls?node={full.volume}').get('Disks', [])] == ['ok'])
 
     @fault('all')
     def fill_disk_of_follower(self, leader, a, b):

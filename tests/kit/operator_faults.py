@@ -236,12 +236,6 @@ class OperatorNemesis(ReplicaNemesis):
         return [f for f in ReplicaNemesis.faults() if f.__name__ not in left_out] + own
 
     @fault()
-    def fill_disk(self):
-        with self.m.lock:
-            self.network.fill(self.pick(self.ours()))
-        yield
-
-    @fault()
     def cut_power_in_a_move(self):
         """The power fails during the copy of a local move, or around its switch."""
         node = self.pick(v for v, (_, types) in zip(self.s.volume_nodes, SERVERS) if len(types.split()) > 2)

@@ -261,8 +261,38 @@ class ReplicaNemesis(Nemesis):
     @fault()
     def fill_disk(self):
         node = self.pick(self.ours())
-        self.network.fill(node)
+        with self.m.lock:
+            self.network.fill(node)
         yield
+        self.afterwards.append(functools.partial(self.await_space, node))
+
+    def await_space(self, node):
+        """After a full disk, the server must accept writes, catch up, and return the space of deleted files."""
+        def volumes():
+            return {v['Id']: v for v in node.status().get('Volumes') or []}
+
+        def has_space():
+            disks = self.s.ask_leader(f'/disk/ls?node={node.volume}').get('Disks')
+            return disks and all(d['State'] != 'full' for d in disks)
+
+        def is_written():
+            return any(r.kind == 'write' and r.outcome == checker.DONE and r.began > began for r in self.caller.history.requests[-500:])
+
+        def is_vacuumed():
+            ask(self.s.leader().master, f'/vol/vacuum?garbageThreshold=0&volumeId={self.rng.choice(sorted(garbage))}', timeout=1)
+            time.sleep(0.3)
+            now = volumes()
+            return any(now.get(i, {}).get('CompactRevision') != revision for i, revision in garbage.items())
+        began = time.monotonic()
+        self.s.wait(f'space on {node}', has_space)
+        self.s.wait('an acknowledged write', is_written)
+        self.s.wait(f'{node} to catch up', lambda: not any(node.volume in x['Filling'] for x in self.s.sets().values()))
+        complete = {x['Id'] for x in self.s.sets().values() if node.volume in x['Full'] and not x['Awaited']}
+        complete &= {v['Id'] for v in self.s.ask_leader('/vol/ls?limit=1000').get('Volumes') or [] if 'Code' not in v}
+        garbage = {i: v['CompactRevision'] for i, v in volumes().items() if i in complete and v['DeletedByteCount'] and not v['ReadOnly']}
+        if garbage:
+            self.s.wait(f'a vacuum on {node}', is_vacuumed, explain=lambda: garbage)
+            self.counts['(full disks whose garbage was freed)'] += 1
 
     @fault()
     def slow_disk(self):

@@ -13,7 +13,8 @@ from kit.network import make_network
 
 o = arguments(__doc__)
 checks = Checks()
-FAULTS = {'2+1': ('kill_server', 'kill_master', 'corrupt_shards', 'remove_shards', 'corrupt_stubs', 'empty_disk', 'cut_all_power'),
+FAULTS = {'2+1': ('kill_server', 'kill_master', 'corrupt_shards', 'remove_shards', 'corrupt_stubs', 'empty_disk', 'fill_disk',
+                  'cut_all_power'),
           '4+2': ('kill_server', 'cut_off_server', 'truncate_shards', 'swap_shards', 'crash_in_a_step', 'restore_backup')}
 
 

@@ -12,7 +12,7 @@ from kit.operator_faults import OperatorNemesis, run_operator_nemesis
 
 o = arguments(__doc__)
 checks = Checks()
-FAULTS = ('kill_server', 'kill_master', 'cut_power_in_a_move', 'cut_off_server', 'fail_flushes', 'cut_all_power')
+FAULTS = ('kill_server', 'kill_master', 'cut_power_in_a_move', 'cut_off_server', 'fail_flushes', 'fill_disk', 'cut_all_power')
 
 
 def nemesis(c):
