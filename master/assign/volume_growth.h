@@ -68,8 +68,8 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
 int volume_growth_place_prompt(struct grower *g, struct replica_placement rp, uint8_t disk_type, const struct placement_filter *f,
                                struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count, char *reason, size_t cap);
 /* For when those two fail: the available servers of a placement whose other servers are down, stopping or unresponsive, or have
- * no room because a disk has failed.  They are at least as many as -minReplicas requires, and all support degraded writes.  Returns
- * false if there is no such placement. */
+ * no room because a disk has failed or is full.  They are at least as many as -minReplicas requires, and all support degraded
+ * writes.  Returns false if there is no such placement. */
 bool volume_growth_place_degraded(struct grower *g, struct replica_placement rp, uint8_t disk_type,
                                   const struct placement_filter *f, struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count);
 

@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "master/assign/volume_growth.h"
+#include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/placement_error.h"
 #include "net/sys/rand.h"
 
 /* Racks whose servers are tried as the main one: a bound on the work for a placement that no rack can meet. */
@@ -29,8 +31,16 @@ struct placing {
     uint32_t unseen_max, unseen;
 };
 
-/* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed disk has left it without
- * room.  One that is only full, drained or in maintenance is not absent: the operator has to make room for complete volumes. */
+static bool has_failed_or_full_disk(const struct data_node *n)
+{
+    for (uint32_t i = 0; i < n->disk_count; i++)
+        if (n->disks[i].state == DISK_REPORT_FULL)
+            return true;
+    return n->has_failed_disk;
+}
+
+/* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed or full disk has left it
+ * without room.  One that has used its slots, is drained or is in maintenance is not absent, because that is the operator's choice. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
 {
     if (p->absent_max == 0)
@@ -40,13 +50,13 @@ static bool is_absent(const struct placing *p, const struct data_node *n)
     if (n->draining || n->maintenance)
         return false;
     return n->avoided != NULL || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
-           (n->has_failed_disk && data_node_free_slots_on(n, p->disk_type) == 0);
+           (has_failed_or_full_disk(n) && data_node_free_slots_on(n, p->disk_type) == 0);
 }
 
-/* A failed disk reports only the slots that are in use, so a server whose disks were empty no longer shows their type. */
+/* Such a disk reports only the slots that are in use, so a server whose disks were empty no longer shows their type. */
 static bool had_slots(const struct placing *p, const struct data_node *n)
 {
-    return data_node_disks(n, p->disk_type).max_volumes > 0 || (n->has_failed_disk && n->max_volumes == 0);
+    return data_node_disks(n, p->disk_type).max_volumes > 0 || (has_failed_or_full_disk(n) && n->max_volumes == 0);
 }
 
 static bool has_failed(const struct placing *p, const struct data_node *n)
@@ -352,9 +362,9 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
     if (t->other_type > 0)
         add(out, "%s %u had no usable disk of type '%s'", comma(out), t->other_type, disk_type);
     if (t->full > 0)
-        add(out, "%s %u had no free slot", comma(out), t->full);
+        add(out, "%s %u " PLACEMENT_ERROR_SLOTS, comma(out), t->full);
     if (t->no_room > 0)
-        add(out, "%s %u had no room (", comma(out), t->no_room);
+        add(out, "%s %u " PLACEMENT_ERROR_SPACE " (", comma(out), t->no_room);
     for (uint32_t i = 0; i < t->no_room && i < NO_ROOM_SHOWN; i++)
         add(out, "%s: %.150s%s", t->no_room_at[i]->url, t->no_room_at[i]->no_room,
             i + 1 == t->no_room || i + 1 == NO_ROOM_SHOWN ? ")" : "; ");
@@ -381,7 +391,7 @@ static void explain(const struct placing *p, struct replica_placement rp, char *
 
     TOPOLOGY_FOREACH_NODE(n, p->grower->topology)
         tally_node(&t, p, n);
-    add(&out, "no free volumes: ");
+    add(&out, "no free volumes: %s", t.full + t.no_room == 0 ? PLACEMENT_ERROR_SERVERS ": " : "");
     if (t.up == 0) {
         add(&out, "no volume server is up");
         if (t.down > 0)

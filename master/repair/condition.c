@@ -26,6 +26,11 @@ bool replica_is_backfilling(const struct replica_view *c)
     return c->role == ROLE_BACKFILLING && c->node != NULL && c->heard;
 }
 
+bool replica_waits_for_space(const struct replica_view *c)
+{
+    return replica_is_backfilling(c) && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK && c->report->low_space;
+}
+
 bool replica_is_stray(const struct replica_view *c)
 {
     DfsPb__ReplicaState state = c->report->state;

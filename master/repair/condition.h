@@ -44,6 +44,8 @@ const struct replica_view *condition_replica_at(const struct condition *v, const
 /* A full member that serves reads; a backfilling member whose server is live. */
 bool replica_serves(const struct replica_view *c);
 bool replica_is_backfilling(const struct replica_view *c);
+/* Whether its backfill rests until its directory has space.  It applies deletes, and skips puts. */
+bool replica_waits_for_space(const struct replica_view *c);
 /* A replica that exists but is not a member. */
 bool replica_is_stray(const struct replica_view *c);
 /* A replica that can be neither retired nor backfilled until its disk is healthy.  A draining disk is not waited for. */

@@ -193,7 +193,7 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
             c->node->repair_node->now.to_drain += c->draining;
         if (c->node == NULL)
             continue;
-        if (replica_is_backfilling(c)) {
+        if (replica_is_backfilling(c) && !replica_waits_for_space(c)) { /* one that rests must not hold up other repairs */
             planner_book(v, c->node, c->report->done_bytes);
             r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
         }

@@ -151,6 +151,32 @@ static int end_backfill(const struct step *s, const struct replica_view *c, bool
     return (kept ? controller_abandon : controller_retire)(s->repair->master->controller, s->id, c->location);
 }
 
+/* Like a replica that is offline, one that waits for space is replaced only after the repair delay, and if another server can take
+ * it.  A new replica that has turned out not to fit has nothing worth keeping. */
+static bool may_wait_for_space(const struct step *s, const struct replica_view *c)
+{
+    struct choice elsewhere = {.volume = s->volume, .work_item = s->work_item, .without = c->node};
+    struct placement goal;
+
+    if (!replica_waits_for_space(c) || c->draining || s->volume->full >= s->volume->set_view.wanted ||
+        (c->node == s->work_item->asked && c->report->agreed_ns == 0))
+        return false;
+    return waits(s, s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms) ||
+           s->repair->round.searches++ >= SEARCHES_MAX || choice_target(s->repair, &elsewhere, &goal) == NULL;
+}
+
+static unsigned report_waiting_for_space(const struct step *s)
+{
+    FOREACH_REPLICA (c, &s->volume->set_view) {
+        if (replica_waits_for_space(c)) {
+            reportf(&s->blocked, "Volume %u has a stale replica on %s, which is low on space. It catches up when space is freed.",
+                    s->id, c->url);
+            return TRAIT(BLOCKED);
+        }
+    }
+    return 0;
+}
+
 /* A backfilling replica that accepts no writes blocks those of the whole set, so this does not wait for any delay or lock. */
 static bool abandon_stuck_backfill(const struct step *s)
 {
@@ -159,6 +185,8 @@ static bool abandon_stuck_backfill(const struct step *s)
             c->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK && c->report->generation == s->volume->set_view.set.generation;
 
         if (!replica_is_backfilling(c) || (!stuck && planner_now_ms(s->repair) - c->node->repair_node->progress_ms < STALL_MS))
+            continue;
+        if (may_wait_for_space(s, c))
             continue;
         if (end_backfill(s, c, stuck) == 0)
             planner_failed(s->repair, s->work_item, c->node, stuck ? c->report->why : "it made no progress");
@@ -488,7 +516,7 @@ static unsigned decide(const struct step *s)
     if (v->full + v->backfilling < wanted)
         return repair_can_wait(s) ? TRAIT(WAITING) : improve(s, &choice, &now);
     if (v->full < wanted)
-        return 0;
+        return report_waiting_for_space(s);
     if (v->unmanaged && v->full < set_record_count(&v->set_view.set, ROLE_FULL))
         return forget_absent_member(s);
     held = (v->brought && waits(s, s->work_item->held_ms, BROUGHT_MS)) || (!is_being_moved(v) && is_held(s));

@@ -69,6 +69,35 @@ static bool is_degraded(const struct controller *k, const struct topo_volume *v,
     return (v->incomplete || avoided > 0) && required < wanted && usable >= required;
 }
 
+static bool is_low_on_space(const struct session *a, uint32_t volume_id)
+{
+    const struct replica_note *note = a != NULL ? soft_state_find(a, volume_id) : NULL;
+
+    return note != NULL && note->report.low_space;
+}
+
+/* For new data, a member that is low on space counts like one that is down. */
+static void judge_space(struct controller *k, struct topo_volume *v, const struct set_record *set, uint32_t members)
+{
+    uint32_t wanted = set_coding_replicas(&set->coding, set->replication);
+    uint32_t required = min_replicas_required(k->fsm->min_replicas, wanted);
+    uint32_t low = 0, with_space = 0;
+
+    for (const struct set_member *m = set->members; m < set->members + set->count; m++)
+        low += m->role != ROLE_EXPECTED && is_low_on_space(soft_state_location(k, m->location)->owner, v->id);
+    if (low == 0)
+        return;
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
+        with_space += !r->outside && r->node->avoided == NULL && !is_low_on_space(r->node->session, v->id);
+    if ((set->flags & (SET_MAY_DEGRADE | SET_IS_UNCONFIRMED)) != SET_MAY_DEGRADE || required == wanted || with_space < required) {
+        v->lacks_space = members < wanted + low;
+        return;
+    }
+    v->degraded = true;
+    for (struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
+        r->bypassed = is_low_on_space(r->node->session, v->id);
+}
+
 void listing_judge(void *arg, struct topo_volume *v)
 {
     struct controller *k = arg;
@@ -76,8 +105,11 @@ void listing_judge(void *arg, struct topo_volume *v)
     uint32_t wanted, members = 0, present = 0;
 
     v->by_set = fsm_sets_find(&k->fsm->sets, v->id, &set) && (set.flags & (SET_WAS_MANAGED | SET_IS_DELETED));
-    for (uint32_t i = 0; i < v->replica_count; i++)
+    for (uint32_t i = 0; i < v->replica_count; i++) {
         v->replicas[i].outside = v->by_set;
+        v->replicas[i].bypassed = false;
+    }
+    v->lacks_space = false;
     v->coded = set_record_is_coded(&set);
     v->degraded = set.generation == 0 && is_created_degraded(k, v);
     if (!v->by_set)
@@ -91,6 +123,8 @@ void listing_judge(void *arg, struct topo_volume *v)
     }
     v->incomplete = present < members || members < wanted;
     v->degraded = is_degraded(k, v, &set, members);
+    if (k->rules && !(set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)))
+        judge_space(k, v, &set, members);
 }
 
 static void put_members(const struct fsm *a, const struct set_record *set, enum replica_role role, const char *key, struct jsonw *w)

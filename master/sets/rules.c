@@ -574,6 +574,22 @@ static bool can_be_backfilled(const struct set_view *s, const struct replica_vie
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
 }
 
+/* Members that are low on space stay in sync until a put waits for them and the others are enough for it.  So when all servers
+ * fill up, as many members as a put needs remain in sync. */
+static void order_full_disks_out(const struct set_view *s, struct decision *v)
+{
+    uint32_t with_space = 0;
+    bool put_waits = false;
+
+    FOREACH_REPLICA (c, s) {
+        with_space += stays(s, c) && !c->report->low_space;
+        put_waits |= c->heard && put_needs_out(s, c);
+    }
+    FOREACH_REPLICA (c, s)
+        if (put_waits && with_space >= s->required && stays(s, c) && c->report->low_space)
+            v->orders[c - s->replicas] = ORDER(STEP_DOWN);
+}
+
 static void judge_members(const struct set_view *s, struct decision *v, uint32_t staying)
 {
     FOREACH_REPLICA (c, s) {
@@ -667,6 +683,7 @@ static void judge_managed(const struct set_view *s, struct decision *v)
             put(s, v, c, ROLE_FULL, CAUSE_BACKFILLED);
     if (staying > 0) {
         judge_members(s, v, staying);
+        order_full_disks_out(s, v);
         return;
     }
     judge_no_live_member(s, v);

@@ -247,7 +247,9 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 {
     if (r->volume_id == 0 || r->dir_index >= DATA_NODE_UUIDS_MAX)
         return;
-    bool is_new = soft_state_find(a, r->volume_id) == NULL;
+    const struct replica_note *before = soft_state_find(a, r->volume_id);
+    bool is_new = before == NULL, space_changed = (r->low_space != 0) != (!is_new && before->report.low_space);
+    struct topo_volume *v = space_changed ? topology_find(a->controller->topology, r->volume_id) : NULL;
 
     if (r->generation != 0) /* a log that had sets was lost */
         raft_cluster_want_sets(a->controller->raft);
@@ -257,6 +259,8 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
         soft_state_forget(soft_state_find(a, r->volume_id));
     else
         member_history_note(soft_state_find(a, r->volume_id));
+    if (v != NULL)
+        topology_relist(a->controller->topology, v);
     updates_add_set(a, r->volume_id);
     if (is_new)
         updates_add_shard_volume(a, r->volume_id);

@@ -55,7 +55,8 @@ struct replica {
     uint32_t disk_type : 8;
     uint32_t modified_s;
     uint16_t compact_revision; /* as wide as in a superblock */
-    uint16_t disk_id;
+    uint16_t disk_id : 15;
+    bool bypassed : 1;  /* it is low on space, and puts go on without it */
     uint32_t digest;    /* of its last report, while that is what we hold */
     uint32_t seen_seq;  /* node->heartbeat_seq of the last full heartbeat that listed it or may omit it */
     struct replica_placement placement; /* this replica's setting: replicas are reconfigured one by one */
@@ -96,6 +97,7 @@ struct topo_volume {
     bool by_set : 1;                /* its replica set says which replicas count, not their sizes */
     bool incomplete : 1;            /* by_set: a member is missing, or there are fewer members than the volume wants */
     bool degraded : 1;              /* it accepts puts although replicas are missing, or are on servers that assigns avoid */
+    bool lacks_space : 1;           /* by_set: a member is low on space, and puts cannot do without it */
     bool coded : 1;                 /* the log lists a shard set for it */
     struct volume_layout *layout;
     struct replica *replicas;       /* inline_replicas, until there are more */
@@ -106,7 +108,7 @@ struct topo_volume {
 
 /* The replica sets; zeroed without any. */
 struct topology_sets {
-    /* Sets by_set, incomplete, degraded, coded, and each replica's outside. */
+    /* Sets by_set, incomplete, degraded, lacks_space, coded, and each replica's outside and bypassed. */
     void (*judge)(void *arg, struct topo_volume *v);
     /* A replica was added, removed or has changed its kind.  Must only record that. */
     void (*on_replicas)(void *arg, uint32_t volume_id);

@@ -107,7 +107,7 @@ uint32_t volume_layout_write_targets(const struct topo_volume *v, uint32_t out[L
     uint32_t listed = (uint32_t)min_u64(topo_volume_named(v), LAYOUT_TARGETS_MAX), count = 0;
 
     for (uint32_t i = 0; i < listed; i++)
-        if (v->replicas[i].node->avoided == NULL)
+        if (v->replicas[i].node->avoided == NULL && !v->replicas[i].bypassed)
             out[count++] = i;
     return has_enough_replicas(v) && (v->degraded || count == listed) ? count : 0;
 }
@@ -154,9 +154,9 @@ const char *volume_layout_why_not(const struct topology *t, const struct topo_vo
     if (why != NULL)
         return why;
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (v->replicas[i].read_only)
+        if (v->replicas[i].read_only && !v->replicas[i].bypassed)
             return size >= t->size_limit_bytes ? "full" : "read-only";
-    return size >= t->size_limit_bytes ? "full" : NULL;
+    return size >= t->size_limit_bytes ? "full" : v->lacks_space ? "read-only" : NULL;
 }
 
 static uint64_t almost_full_bytes(const struct volume_layout *l)

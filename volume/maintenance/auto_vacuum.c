@@ -213,14 +213,15 @@ struct run {
     struct note *note;
 };
 
-/* The source of a backfill is not vacuumed. Only the leader knows the state of the other replicas in an unmanaged set. */
+/* A backfill may wait for space indefinitely, so neither side waits for its end; the engine protects the passes that are running.
+ * Only the leader knows the state of the other replicas in an unmanaged set. */
 static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
 {
     struct set_view set;
 
     sets_view(w->deps.sets, volume_id, &set);
     if (set.role != SET_UNMANAGED)
-        return set.role == SET_IN_SYNC && set.full == set.count;
+        return set.role == SET_IN_SYNC || set.role == SET_BACKFILLING;
     for (size_t i = 0; i < w->left_alone_count; i++)
         if (w->left_alone[i] == volume_id)
             return false;

@@ -28,6 +28,7 @@ struct pair {
     uint64_t watermark_ns;            /* the last watermark that both have closed */
     bool walking;                     /* the peer has more pages to list */
     bool rejected;                    /* the peer did not accept the versions that it was offered */
+    bool out_of_space;                /* a backfill could not store a record, and goes on with tombstones only */
     bool salvages;                    /* ask the peer for the remains of records that it cannot read */
     bool shards_offline;              /* in this pass, a peer could not reach the shards of a record that it was asked for */
 

@@ -183,7 +183,12 @@ static int pull_on_terms(struct pull *u, struct replica_entry *rows, uint32_t co
             rows[live++] = rows[i];
     }
     int rc = merge(u, u->versions, dead);
-    return rc == 0 ? fetch_records(u->pair, rows, live, u->now_s, store_fetched, u) : rc;
+    if (rc != 0 || u->pair->out_of_space)
+        return rc;
+    rc = fetch_records(u->pair, rows, live, u->now_s, store_fetched, u);
+    /* The deletes that follow may be what frees the space. */
+    u->pair->out_of_space = rc == DFS_ENOSPC && u->pair->view.role == SET_BACKFILLING;
+    return u->pair->out_of_space ? 0 : rc;
 }
 
 static int pull(struct pair *p, struct replica_entry *rows, uint32_t count, uint64_t yields_ns)

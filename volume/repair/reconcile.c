@@ -153,8 +153,11 @@ int reconcile_replicas(struct pair *p, bool equal)
         int rc = reconcile_tail(p, &rules, since_ns);
         if (rc != 0 || (equal && repaired(p) == before))
             return rc;
-        if (repaired(p) == before || pass >= TAIL_PASSES)
+        bool tail_has_all_deletes = since_ns != 0 && p->theirs.forgot_ns <= since_ns;
+        if (p->out_of_space ? !tail_has_all_deletes : repaired(p) == before || pass >= TAIL_PASSES)
             rc = reconcile_buckets(p, &rules);
+        if (rc == 0 && p->out_of_space)
+            return DFS_ENOSPC;
         since_ns = p->watermark_ns;
         if (rc == 0)
             rc = digest_compare_step(p, STEP(LOOK), 0);

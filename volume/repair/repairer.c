@@ -33,7 +33,7 @@ static enum task task_for(struct repair_volume *t, const struct set_view *view, 
     if (!facts->summed || atomic_load(&t->sum_unverified))
         return unchecked && !t->notes.check_needs_sum ? TASK_CHECK : TASK_SUM;
     if (view->role == SET_BACKFILLING)
-        return t->notes.backfilled ? TASK_NONE : TASK_BACKFILL;
+        return t->notes.backfilled || t->notes.waits_for_space ? TASK_NONE : TASK_BACKFILL;
     if (unchecked)
         return TASK_CHECK;
     if (t->notes.differs || view->must_compare)
@@ -71,9 +71,12 @@ static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey 
         s->again_ms = min_u64(s->again_ms, s->now_ms + LOADING_PAUSE_MS);
 
     struct repair_volume *t = rc == 0 ? repair_volume_get(m, volume_id) : NULL;
+    bool is_low = view.role == SET_BACKFILLING && repair_is_low_on_space(m, volume_id);
     pthread_mutex_lock(&m->lock);
-    if (t != NULL && !t->running)
+    if (t != NULL && !t->running) {
+        t->notes.waits_for_space &= is_low;
         plan_locked(t, &view, &facts, s);
+    }
     pthread_mutex_unlock(&m->lock);
 }
 

@@ -66,6 +66,13 @@ void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t ge
     sets_await(m->deps.sets, &t->wait);
 }
 
+bool repair_is_low_on_space(struct repairer *m, uint32_t volume_id)
+{
+    struct volume_facts v;
+
+    return store_volume_facts(m->deps.store, volume_id, &v) && (v.no_write & VOLUME_DISK_LOW) != 0;
+}
+
 bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue)
 {
     static const uint32_t width[QUEUES] = {

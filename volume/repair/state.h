@@ -29,6 +29,8 @@ struct repair_notes {
     uint32_t waits, failures; /* consecutive tasks that had to wait, or that failed */
     uint64_t retry_ms;
     bool backfilled, differs, check_needs_sum;
+    bool waits_for_space; /* the backfill has applied the deletes, and rests while the directory is low on space */
+    uint64_t skipped_ns;  /* the backfill must reach this watermark: sets_report_backfilled() */
     bool source_lost; /* versions were copied back to the source of the backfill */
     bool scrubbed;    /* both sides were asked to scrub, because the digests differed and the index entries did not */
 
@@ -81,6 +83,9 @@ struct repairer {
 struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id);
 /* Requests a newer generation of the set, which a peer has reported. Does not block. */
 void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t generation);
+
+/* Whether the directory of the volume is low on space. Not under the lock. */
+bool repair_is_low_on_space(struct repairer *m, uint32_t volume_id);
 
 /* Whether one more task may run in that queue. */
 bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue);

@@ -273,6 +273,7 @@ static int seed_and_compare(struct pair *p, bool *equal)
 
 int task_backfill(struct pair *p)
 {
+    struct repair_notes *notes = &p->repair_volume->notes;
     uint64_t began_ms = clock_mono_ms();
     bool equal, inherited = false;
 
@@ -286,6 +287,7 @@ int task_backfill(struct pair *p)
     p->long_queue = p->mine.agreed_ns == 0 ? QUEUE_FULL_BACKFILL : QUEUE_CATCH_UP;
     p->done_bytes = p->mine.live_bytes;
     p->total_bytes = p->theirs.live_bytes;
+    p->watermark_ns = notes->skipped_ns;
     rc = digest_compare_at_watermark(p, &equal);
     if (rc == 0 && !equal)
         rc = reject_another_volume(p);
@@ -307,10 +309,12 @@ int task_backfill(struct pair *p)
         rc = take_over_mark(p);
     if (rc != 0)
         return rc;
+    notes->skipped_ns = sets_report_backfilled(p->repairer->deps.sets, p->id, p->view.generation, p->watermark_ns);
+    if (notes->skipped_ns != 0)
+        return pair_fail(p, DFS_EAGAIN, "it has had no space for a recent write");
     log_at(p->stored > 0 ? LOG_INFO : LOG_DEBUG, "volume %u was backfilled from %s: %" PRIu64 " versions in %" PRIu64 " ms", p->id,
            pair_url(p), p->stored, clock_mono_ms() - began_ms);
-    p->repair_volume->notes.backfilled = true;
+    notes->backfilled = true;
     metric_add(&p->repairer->backfills, 1);
-    report(p, REPLICA_STATE(BACKFILLED), NULL);
     return 0;
 }

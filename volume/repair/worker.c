@@ -16,6 +16,8 @@
 /* After this many consecutive waits or failures, the reason is reported to the leader. */
 #define WAITS_TOLD 10u
 #define FAILURES_STUCK 4u
+/* These outlast the interval at which a directory is checked for space. */
+#define FAILURES_STUCK_FOR_SPACE 6u
 #define LOG_EVERY_MS 5000u
 
 struct job {
@@ -82,15 +84,20 @@ static void note_outcome(struct pair *p, enum task task, struct repair_notes *no
         (void)pair_fail(p, rc, "%s", dfs_err_text(rc));
     if (rc == 0) {
         notes->waits = notes->failures = 0;
+    } else if (rc == DFS_ENOSPC && task == TASK_BACKFILL && repair_is_low_on_space(p->repairer, p->id)) {
+        notes->waits = notes->failures = 0;
+        notes->waits_for_space = true;
+        tell_trouble(p, task, true);
     } else if (dfs_err_retryable(rc) && !no_room) {
         notes->retry_ms = clock_mono_ms() + (WAIT_FIRST_MS << min_u64(notes->waits++, WAIT_DOUBLINGS));
         if (notes->waits == WAITS_TOLD)
             tell_trouble(p, task, false);
     } else {
         uint32_t doublings = rc == DFS_ECORRUPT ? FAILURE_DOUBLINGS : FAILURE_DOUBLINGS / 2; /* corruption is not transient */
+        uint32_t limit = rc == DFS_ENOSPC ? FAILURES_STUCK_FOR_SPACE : FAILURES_STUCK;
 
         notes->retry_ms = clock_mono_ms() + (FAILURE_FIRST_MS << min_u64(notes->failures++, doublings));
-        tell_trouble(p, task, p->view.role == SET_BACKFILLING && (no_room || notes->failures >= FAILURES_STUCK));
+        tell_trouble(p, task, p->view.role == SET_BACKFILLING && (rc == DFS_EFULL || notes->failures >= limit));
     }
 }
 

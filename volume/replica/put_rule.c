@@ -38,3 +38,12 @@ enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, u
         return unreachable == 0 ? PUT_SEND : PUT_AWAIT_OUT;
     return members >= required ? PUT_AWAIT_IN : PUT_REJECT;
 }
+
+bool put_rule_can_exclude(const struct set_view *set, uint32_t wanted, uint32_t excluded, bool with_local)
+{
+    uint32_t in_sync = with_local;
+
+    for (uint32_t i = 0; i < set->full; i++)
+        in_sync += (excluded >> i & 1) == 0;
+    return in_sync >= min_replicas_required(set->min_replicas, wanted);
+}

@@ -20,4 +20,8 @@ uint32_t put_rule_duplicates(const struct set_view *set, const char *self_url);
  * `unreachable` has a bit for each of set->peers that is known to be stopped, is a duplicate, or has just failed to respond. */
 enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable);
 
+/* Whether enough in-sync members remain for a put without the peers in `excluded`, and without the local replica unless
+ * `with_local`. */
+bool put_rule_can_exclude(const struct set_view *set, uint32_t wanted, uint32_t excluded, bool with_local);
+
 #endif

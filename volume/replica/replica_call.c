@@ -58,7 +58,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->absent = head->status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
     s->lags = bytes_eq(reason, BYTES_LIT("member"));
     s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
-    s->no_space = bytes_eq(reason, BYTES_LIT("space"));
+    s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
+    s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
     if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
@@ -282,6 +283,7 @@ static int call_now(struct replica_call *s, bool fresh)
     struct http_call_request req;
     s->rc = 0;
     s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
+    s->no_space = s->skipped = false;
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};

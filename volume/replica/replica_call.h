@@ -36,6 +36,7 @@ struct replica_call {
     bool absent;             /* it cannot serve the volume at present */
     bool lags;               /* it has not stored the named generation yet */
     bool wrong_cookie, no_space;
+    bool skipped;   /* with no_space: it is being backfilled, and will fetch the put later */
     bool replaced;  /* the write replaced another version there */
     bool touched;   /* one of the rounds may have changed this replica */
     bool had_other; /* it had another version before the first such round */

@@ -334,7 +334,7 @@ static void round_start(struct replicated_write *w)
 /* ---- judging ---- */
 
 /* The greatest value in a round decides. OTHER_SET outranks a failure, because the new set may not include the failed replica. */
-enum verdict { STORED, TOO_OLD, LAGS, AWAY, REJECTED, OTHER_SET };
+enum verdict { STORED, TOO_OLD, LAGS, NO_SPACE, AWAY, REJECTED, OTHER_SET };
 
 static enum verdict verdict_of(int rc)
 {
@@ -368,6 +368,30 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REJECTED;
 }
 
+/* The verdict on the members that have no space for a put, or STORED if there are none.  If the others are enough, the put waits
+ * until the leader has taken such a member OUT.  It is then backfilled, and skips puts until it has space. */
+static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
+{
+    bool is_full_here = w->local_rc == DFS_ENOSPC;
+    uint32_t full = 0;
+    struct set_view set;
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        const struct replica_call *t = &w->replicas[i];
+        full |= (uint32_t)(t->rc != 0 && t->no_space) << i % SET_MEMBERS_MAX;
+        *skipped |= (uint32_t)(t->rc != 0 && t->skipped) << i % SET_MEMBERS_MAX;
+    }
+    if (full == 0 && !is_full_here)
+        return STORED;
+    if (w->is_delete || w->generation == 0)
+        return REJECTED;
+    bool may_wait = may_degrade(w, &set);
+    if (set.generation != w->generation)
+        return OTHER_SET;
+    if (!put_rule_can_exclude(&set, replicas_wanted(w), full | set.stopped | w->duplicates, !is_full_here))
+        return REJECTED;
+    return !is_full_here && full == *skipped && (*skipped & ((1ull << set.full) - 1)) == 0 ? STORED : may_wait ? NO_SPACE : REJECTED;
+}
+
 /* The response of the in-sync member becomes the client's. */
 static void finish_relayed(struct replicated_write *w, const struct replica_call *t)
 {
@@ -395,16 +419,18 @@ static void fail_rejected(struct replicated_write *w, int rc)
 static void judge(struct replicated_write *w)
 {
     struct server_metrics *m = &data_of(w)->metrics;
-    enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc), all = here;
+    enum verdict here = w->is_delete && w->local_rc == DFS_ENOTFOUND ? STORED : verdict_of(w->local_rc);
     uint64_t took_ns = clock_mono_ns() - w->started_ns;
-    uint32_t away = 0;
+    uint32_t away = 0, skipped = 0;
+    enum verdict of_full = space_verdict(w, &skipped), all = w->local_rc == DFS_ENOSPC ? of_full : here;
     w->peers_ns += took_ns - w->local_ns;
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
         finish_relayed(w, w->replicas);
         return;
     }
     for (uint32_t i = 0; i < w->replica_count; i++) {
-        enum verdict v = replica_verdict(w, &w->replicas[i]);
+        const struct replica_call *t = &w->replicas[i];
+        enum verdict v = t->rc != 0 && t->no_space && of_full != REJECTED ? of_full : replica_verdict(w, t);
         if (v == AWAY && injected_bug == BUG_SILENT_PEER_COUNTS)
             v = STORED;
         all = v > all ? v : all;
@@ -419,7 +445,7 @@ static void judge(struct replicated_write *w)
     }
     switch (all) {
     case STORED:
-        w->stored_on = w->replica_count + 1 - (uint32_t)__builtin_popcount(w->duplicates);
+        w->stored_on = w->replica_count + 1 - (uint32_t)__builtin_popcount(w->duplicates | skipped);
         finish(w, w->local_rc);
         return;
     case TOO_OLD:
@@ -428,6 +454,10 @@ static void judge(struct replicated_write *w)
         return;
     case LAGS: /* the peer has already waited before it responded */
         choose(w);
+        return;
+    case NO_SPACE:
+        snprintf(w->error, sizeof w->error, "cannot write to volume %u: one of its replicas has no space left", w->fid.volume_id);
+        await_members(w, PUT_AWAIT_OUT);
         return;
     case AWAY:
         replica_is_away(w, away);

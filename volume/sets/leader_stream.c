@@ -95,6 +95,7 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
     r->put_needs_out = c->put_needs_out_until_ms != 0;
     r->why = c->why;
     r->disk_failed = c->disk_failed;
+    r->low_space = c->low_space;
     r->stalled = c->stalled;
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
@@ -255,7 +256,8 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
     else if (order->generation < local_replica_generation(c))
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
-        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN, "the leader requested it");
+        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN,
+                                c->low_space ? "its directory is low on space" : "the leader requested it");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_GIVE_UP)
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)

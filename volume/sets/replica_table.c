@@ -285,7 +285,10 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     c->partial = local_replica_is_partial(c, m);
     c->brought &= members_ours(m) == NOT_OURS;
     c->deleted &= !is_backfilling(m);
-    c->stepped_down = c->compared = false;
+    /* An IN that was in flight during a restart does not cover the puts that were skipped since. */
+    c->stepped_down = c->skipped_ns != 0 && is_full(m) && m->full > 1;
+    c->skipped_ns = 0;
+    c->compared = false;
     c->reported_state = STATE(HEALTHY);
     c->done_bytes = c->total_bytes = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
@@ -329,7 +332,7 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
 static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
-    c->compared = false;
+    c->compared = c->low_space = false;
     c->uses = (struct shard_set_uses){0};
     c->move.state = MOVE(NONE);
     c->since_ms = clock_mono_ms();
@@ -409,6 +412,19 @@ static void note_disk(const struct replica_table *t, struct local_replica *c, un
     c->stalled = stalled;
 }
 
+/* The leader abandons a backfill that is STUCK for any other reason than space, so both must change in one report. */
+static void note_space(struct replica_table *t, struct local_replica *c, unsigned no_write)
+{
+    bool low_space = c->partial ? (no_write & VOLUME_DISK_LOW) != 0 : no_write == VOLUME_DISK_LOW;
+    if (low_space == c->low_space)
+        return;
+    if (!low_space && c->reported_state == STATE(STUCK))
+        c->reported_state = STATE(BACKFILLING);
+    c->low_space = low_space;
+    c->unreported = true;
+    t->changed(t);
+}
+
 bool local_replica_read_uses(struct replica_table *t, struct local_replica *c)
 {
     struct shard_set_uses uses;
@@ -443,6 +459,7 @@ static void look(struct replica_table *t, struct local_replica *c)
         /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
         note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
+        note_space(t, c, no_write);
         c->broken = (no_write & OF_NO_USE) != 0;
         if (c->broken)
             snprintf(c->why, sizeof c->why, "%s", v.reason);

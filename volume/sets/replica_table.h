@@ -64,6 +64,7 @@ struct local_replica {
     /* the state of the volume in the store */
     bool present, open, broken, replicated, deleted, arriving, brought;
     bool disk_failed;
+    bool low_space;       /* see ReplicaReport */
     bool stalled;         /* its only fault is a disk that hangs or has hung; lasts until it may serve again */
     bool reported_broken; /* lasts as long as these files exist */
     uint32_t dir_index;
@@ -77,6 +78,7 @@ struct local_replica {
     DfsPb__ReplicaState reported_state;
     char why[REPLICA_WHY_MAX];
     uint64_t done_bytes, total_bytes;
+    uint64_t skipped_ns; /* no put that it has skipped is later; 0 = it has them all: sets_skip_put() */
     struct scrub_report scrub;
 
     /* reporting to the leader */

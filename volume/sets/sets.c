@@ -212,6 +212,28 @@ void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb_
     unlock(s);
 }
 
+bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns)
+{
+    struct local_replica *c = lock_replica(s, volume_id);
+    bool skips = c != NULL && c->shown.role == SET_BACKFILLING && c->reported_state != DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED;
+    if (skips)
+        c->skipped_ns = max_u64(c->skipped_ns, time_ns);
+    unlock(s);
+    return skips;
+}
+
+uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns)
+{
+    struct local_replica *c = lock_replica(s, volume_id);
+    uint64_t skipped_ns = c != NULL && c->skipped_ns > watermark_ns ? c->skipped_ns : 0;
+    if (c != NULL && local_replica_generation(c) == generation && skipped_ns == 0) {
+        c->skipped_ns = 0;
+        local_replica_set_state(&s->table, c, DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED, "");
+    }
+    unlock(s);
+    return skipped_ns;
+}
+
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes)
 {
     struct local_replica *c = lock_replica(s, volume_id);

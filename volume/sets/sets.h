@@ -78,6 +78,12 @@ void sets_await(struct sets *s, struct set_wait *w);
 /* Reports the state of the replica, unless the set has a different generation by now. STEPPED_DOWN and BROKEN change the role to
  * SET_OUTSIDE before the leader learns of them. why may be NULL. */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__ReplicaState state, const char *why);
+/* For a put that the replica has no space for, with a timestamp of at most time_ns.  Returns true if the put may be acknowledged
+ * without this replica: it is being backfilled, and will not report BACKFILLED for a watermark before time_ns. */
+bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns);
+/* Reports BACKFILLED for a replica that equals its source at the watermark, and returns 0.  If it has skipped a later put, reports
+ * nothing, and returns the watermark that it must reach. */
+uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
 /* Call these before and after an operator's VolumeCopy mounts a replica, which would otherwise be quarantined as
  * over-replicated. Deletions by the store are reported automatically. */
@@ -98,7 +104,8 @@ struct scrub_report {
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
 /* Reports that a delete cannot reach a member of that generation. For a few seconds the leader then marks stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
-/* The same for a put.  The leader complies only if as many in-sync members remain as a put needs. */
+/* The same for a put, which may also be waiting for a member that is low on space.  The leader complies only if as many in-sync
+ * members remain as a put needs. */
 void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* As sets_report_needs_out(), after an admin request has changed this replica alone: a stopped member has missed that. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);

@@ -521,7 +521,7 @@ static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc, uint
 
 static void reply_failed(struct write_op *op, int rc)
 {
-    vs_reply_write_failed(op->u.r, op->u.path.fid.volume_id, rc, op->u.replicate ? op->local.w.last_ns : 0);
+    upload_reply_failed(&op->u, rc, op->u.replicate ? op->local.w.last_ns : 0);
 }
 
 static void on_local(struct late_write *late, int rc)

@@ -18,6 +18,7 @@
 #include "volume/base/collection_limits.h"
 #include "volume/http/phases.h"
 #include "volume/replica/replica_body.h"
+#include "volume/sets/sets.h"
 
 /* What stands behind the last dot of a name and is longer is no extension. */
 #define NAME_EXT_MAX 32u
@@ -311,6 +312,16 @@ static int apply_limits(struct upload *u, const struct volume_facts *v)
     return DFS_EDENIED;
 }
 
+void upload_reply_failed(struct upload *u, int rc, uint64_t last_ns)
+{
+    struct data_path *s = u->l->data;
+    uint32_t id = u->path.fid.volume_id;
+    if (rc == DFS_ENOSPC && u->replicate && u->terms.generation != 0 && sets_skip_put(s->sets, id, stamps_next(s->stamps)))
+        vs_reply_refused(u->r, 507, "skipped", "no space left for volume %u, which is being backfilled", id);
+    else
+        vs_reply_write_failed(u->r, id, rc, last_ns);
+}
+
 static int check_volume(struct upload *u)
 {
     struct data_path *s = u->l->data;
@@ -490,7 +501,7 @@ static void reply_body_failed(struct upload *u, int rc)
             vs_reply_error(r, 400, "malformed multipart/form-data body");
         return;
     default:
-        vs_reply_write_failed(r, u->path.fid.volume_id, rc, 0);
+        upload_reply_failed(u, rc, 0);
     }
 }
 
@@ -668,7 +679,7 @@ int upload_begin(struct upload *u)
     rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
                    &u->stage);
     if (rc != 0) {
-        vs_reply_write_failed(r, u->path.fid.volume_id, rc, 0);
+        upload_reply_failed(u, rc, 0);
         return rc;
     }
     if (r->head.has_length)

@@ -66,6 +66,9 @@ uint64_t upload_predicted_rest(const struct upload *u, uint64_t taken);
 /* The body is here.  0: complete.  DFS_EAGAIN: on_stage_ready will be called, then call again.  Else the request has been
  * answered. */
 int upload_end(struct upload *u);
+/* Responds to an upload that could not be stored, like vs_reply_write_failed().  A backfilling replica that has no space for a
+ * replicated put tells the primary that it may go on. */
+void upload_reply_failed(struct upload *u, int rc, uint64_t last_ns);
 /* What the body may have at most, as it is sent and inflated. */
 uint64_t upload_limit_bytes(const struct upload *u);
 /* Frees what is not the request's. */

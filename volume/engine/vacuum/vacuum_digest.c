@@ -8,12 +8,15 @@
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
-/* Like a fetched record, a seed is valid only in the generation in which it was begun. */
+/* Like a fetched record, a seed is valid only in the generation in which it was begun.  A backfilling replica is vacuumed only for
+ * space, without which its backfill could not end. */
 bool vacuum_is_in_wrong_role(const struct vacuum *r)
 {
     struct replica_guard guard = digest_state_guard(r->volume->digest_state);
 
-    return vacuum_seeds(r) ? !guard.backfilling || guard.generation != r->conversion->generation : guard.backfilling;
+    if (vacuum_seeds(r))
+        return !guard.backfilling || guard.generation != r->conversion->generation;
+    return guard.backfilling && !r->frees_space;
 }
 
 bool vacuum_is_blocked(const struct vacuum *r)
@@ -25,6 +28,7 @@ int vacuum_digest_start(struct vacuum *r)
 {
     struct digest_state *l = r->volume->digest_state;
 
+    r->frees_space = r->conversion == NULL && (atomic_load(&r->volume->no_write) & VOLUME_DISK_LOW) != 0;
     if (vacuum_is_blocked(r))
         return DFS_EBUSY;
     r->reader.gen = r->gen;

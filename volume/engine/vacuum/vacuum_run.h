@@ -70,6 +70,7 @@ struct vacuum {
 
     /* for the digest state */
     struct version_reader reader;
+    bool frees_space;        /* it is no conversion, and began while the directory was low on space */
     uint64_t inherited_ns;   /* of the hashes in `expired` */
     uint64_t keep_after_ns;  /* later tombstones and expired needles stay */
     uint64_t forgot_ns;      /* none that was left out is later */
