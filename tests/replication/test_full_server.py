@@ -135,11 +135,13 @@ def errors_name_their_cause(c):
         with server.client() as s3:
             s3.put('photos')
         c.ok('an assign', 'too few usable volume servers' in server.assign('replication=002').get('error', ''))
-        server.restart('-defaultReplication=002').wait_serving()
+        server.end()
+        server.start('-defaultReplication=002').wait_serving()
         status, text = upload(server)
         c.ok('too few servers', status == 503 and 'too few volume servers' in text, (status, text))
         server.options.append(f'-volume.max={len(server.dats())}')
-        server.restart().wait_serving()
+        server.end()
+        server.up()
         status, text = upload(server)
         c.ok('no free slots', status == 507 and 'volume slots' in text, (status, text))
 
