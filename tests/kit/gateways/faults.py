@@ -3,6 +3,7 @@ import contextlib
 import shutil
 import time
 
+from kit.client import ask, json_of
 from kit.cluster import ReplicaCluster
 from kit.machines import Machines
 from kit.nemesis import Nemesis, fault, may_overlap, say
@@ -116,6 +117,20 @@ class GatewayNemesis(Nemesis):
     def cut_power_of_servers(self):
         yield from self.without_power([self.any_server() for _ in range(self.rng.choice([1, 1, 2]))])
 
+    @fault('server')
+    def fill_disks(self):
+        """Another program takes all free space of one volume server or of all, until the round ends."""
+        for _ in range(self.rng.choice([1, len(self.s.volume_nodes)])):
+            self.network.fill(self.any_server())
+
+    def wait_for_space(self):
+        """The round has ended with acknowledged writes.  Those may have gone to the reserve, or to the other servers."""
+        def has_space(node):
+            disks = json_of(ask(node.volume, '/status')[2]).get('DiskStatuses')
+            return disks and not any(d.get('low_space') for d in disks)
+        self.s.wait('free space on every volume server', lambda: all(map(has_space, self.s.volume_nodes)))
+        self.s.wait('an assign without the reserve', lambda: ask(self.s.leader().master, '/dir/assign?collection=dfs-data')[0] == 200)
+
     @fault('master')
     def kill_masters(self):
         yield from self.killed([self.any_master() for _ in range(self.rng.choice([1, 1, 2]))])
@@ -147,6 +162,8 @@ class GatewayNemesis(Nemesis):
             second = self.plan.choices(others, [1 + (f in queue) * 9 for f in others]) if others and self.plan.random() < 0.8 else []
             queue = [f for f in queue if f not in second]
             self.strike(self.plan.sample([first, *second], 1 + len(second)))
+            if GatewayNemesis.fill_disks in [first, *second]:
+                self.wait_for_space()
 
     def report(self, c, faults, rounds, evidence):
         """Runs the rounds, and prints the counts of events.  After a failure, the directory `evidence` has the logs, disks and requests."""
