@@ -25,8 +25,9 @@
 #define EXTENTS_MAX 1024u /* in one reply */
 #define LOOKUPS_MAX 4096u /* in the block map for one reply, so that it does not delay the loop */
 #define WATCH_MS 100u     /* how often a connection that is not being read is checked */
-/* A client that holds memory for which others wait must send or receive something within this time. */
-#define STALLED_CLIENT_MS 30000u
+/* A client that holds memory for which others wait must send or receive so many bytes within this time. */
+#define PROGRESS_BYTES (64u << 10)
+#define STALLED_CLIENT_MS 1000u
 #define LINGER_MS 1000u /* how long the last replies may take to reach the client */
 
 _Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
@@ -65,6 +66,9 @@ struct connection {
     struct loop_msg step;
     struct loop_timer watch;
     uint64_t progress_ms; /* when the client last made progress, or began to be waited for */
+    size_t moved_bytes;   /* since then */
+    bool seems_stalled;   /* a check has found no progress since then */
+    bool is_proven;       /* the client has completed a request that needed the gateway's memory */
     char client[SOCK_ADDRESS_TEXT_MAX];
 
     uint32_t request_count;
@@ -90,6 +94,15 @@ static void schedule(struct connection *c)
 static void note_progress(struct connection *c)
 {
     c->progress_ms = loop_now_ms(c->set->loop);
+    c->moved_bytes = 0;
+    c->seems_stalled = false;
+}
+
+static void note_transfer(struct connection *c, size_t bytes)
+{
+    c->moved_bytes += bytes;
+    if (c->moved_bytes >= PROGRESS_BYTES)
+        note_progress(c);
 }
 
 /* ---- memory ---- */
@@ -100,6 +113,22 @@ static void wake_next_waiter(struct connections *set)
         schedule(TAILQ_FIRST(&set->waiting));
 }
 
+/* Proven clients take turns in the order of their arrival.  The others follow, the newest first: a client that is about to stall
+ * cannot be told from any other, and each of them would delay all behind it until it is dropped. */
+static void enqueue(struct connection *c)
+{
+    struct connections *set = c->set;
+    struct connection *other;
+
+    TAILQ_FOREACH(other, &set->waiting, waiting_entry) {
+        if (!other->is_proven) {
+            TAILQ_INSERT_BEFORE(other, c, waiting_entry);
+            return;
+        }
+    }
+    TAILQ_INSERT_TAIL(&set->waiting, c, waiting_entry);
+}
+
 static void set_waiting(struct connection *c, bool is_waiting)
 {
     struct connections *set = c->set;
@@ -108,7 +137,7 @@ static void set_waiting(struct connection *c, bool is_waiting)
         return;
     c->is_waiting = is_waiting;
     if (is_waiting) {
-        TAILQ_INSERT_TAIL(&set->waiting, c, waiting_entry);
+        enqueue(c);
         set->metrics->waiting_connections++;
     } else {
         TAILQ_REMOVE(&set->waiting, c, waiting_entry);
@@ -118,20 +147,38 @@ static void set_waiting(struct connection *c, bool is_waiting)
 }
 
 /* Whether another request may start.  Connections get the gateway's memory in turn, so a large request is not starved.  One that
- * already holds memory takes no turn and leaves a quarter free, because its disk may be stalled and never return what it takes. */
+ * already holds memory takes no turn and leaves a quarter free, because its disk may be stalled and never return what it takes.
+ * A client that is not proven leaves an eighth free for those that are. */
 static bool has_room(struct connection *c, uint32_t capacity)
 {
     const struct connections *set = c->set;
 
     if (c->request_count == REQUESTS_MAX || c->buffer_bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
         return false;
+    if (capacity == 0 || c->buffer_bytes + capacity <= CONNECTION_BUFFER_MIN) {
+        set_waiting(c, false);
+        return true;
+    }
     bool holds_memory = c->buffer_bytes > CONNECTION_BUFFER_MIN;
-    uint64_t limit_bytes = holds_memory ? set->buffer_limit_bytes / 4 * 3 : set->buffer_limit_bytes;
-    bool has_turn = TAILQ_EMPTY(&set->waiting) || TAILQ_FIRST(&set->waiting) == c;
-    bool fits = capacity == 0 || c->buffer_bytes + capacity <= CONNECTION_BUFFER_MIN ||
-                (has_turn && set->buffer_bytes + capacity <= limit_bytes);
+    uint64_t limit_bytes = set->buffer_limit_bytes / 8 * (holds_memory ? 6 : c->is_proven ? 8 : 7);
+    const struct connection *first = TAILQ_FIRST(&set->waiting);
+    bool has_turn = first == NULL || first == c || (!c->is_waiting && !first->is_proven && c->is_proven);
+    bool fits = has_turn && (set->shared_bytes == 0 || set->shared_bytes + capacity <= limit_bytes);
+
     set_waiting(c, !fits && !holds_memory);
+    if (!fits && TAILQ_FIRST(&set->waiting) == c && !has_turn)
+        schedule(c);
     return fits;
+}
+
+static void set_buffer_bytes(struct connection *c, uint64_t bytes)
+{
+    struct connections *set = c->set;
+
+    set->shared_bytes -= c->buffer_bytes > CONNECTION_BUFFER_MIN ? c->buffer_bytes : 0;
+    set->shared_bytes += bytes > CONNECTION_BUFFER_MIN ? bytes : 0;
+    set->metrics->buffer_bytes += bytes - c->buffer_bytes;
+    c->buffer_bytes = bytes;
 }
 
 static struct request *request_new(struct connection *c, uint32_t capacity)
@@ -146,9 +193,7 @@ static struct request *request_new(struct connection *c, uint32_t capacity)
         return NULL;
     }
     c->request_count++;
-    c->buffer_bytes += capacity;
-    c->set->buffer_bytes += capacity;
-    c->set->metrics->buffer_bytes = c->set->buffer_bytes;
+    set_buffer_bytes(c, c->buffer_bytes + capacity);
     return r;
 }
 
@@ -157,9 +202,7 @@ static void request_free(struct request *r)
     struct connection *c = r->connection;
 
     c->request_count--;
-    c->buffer_bytes -= r->capacity;
-    c->set->buffer_bytes -= r->capacity;
-    c->set->metrics->buffer_bytes = c->set->buffer_bytes;
+    set_buffer_bytes(c, c->buffer_bytes - r->capacity);
     if (r->data != NULL) {
         buffer_pool_put(&c->set->pool, r->data, r->capacity);
         wake_next_waiter(c->set);
@@ -269,7 +312,7 @@ static void queue_reply(struct request *r)
     if (r->error == NBD_OK)
         count_success(c->set->metrics, r);
     r->reply_header_bytes = (uint32_t)nbd_reply_header(r->reply_header, &r->wire, &c->session, r->error, r->reply_data_bytes);
-    if (TAILQ_EMPTY(&c->replies))
+    if (TAILQ_EMPTY(&c->replies) && c->receiving == NULL)
         note_progress(c);
     TAILQ_INSERT_TAIL(&c->replies, r, entry);
     schedule(c);
@@ -294,6 +337,7 @@ static void free_sent_replies(struct connection *c, size_t sent)
     for (; r != NULL && c->sent_bytes >= r->reply_header_bytes + r->reply_data_bytes; r = next) {
         next = TAILQ_NEXT(r, entry);
         c->sent_bytes -= r->reply_header_bytes + r->reply_data_bytes;
+        c->is_proven |= c->buffer_bytes > CONNECTION_BUFFER_MIN;
         TAILQ_REMOVE(&c->replies, r, entry);
         request_free(r);
     }
@@ -313,7 +357,7 @@ static void send_replies(struct connection *c)
     }
     ssize_t sent = sock_sendv(&c->sock, iov, count, false);
     if (sent > 0) {
-        note_progress(c);
+        note_transfer(c, (size_t)sent);
         free_sent_replies(c, (size_t)sent);
     }
     if ((sent == -1 && errno != EAGAIN) || !sock_wait_send(&c->sock, !TAILQ_EMPTY(&c->replies)))
@@ -465,7 +509,8 @@ static void take_request(struct connection *c)
     c->expects_large_write = wire.length >= INPUT_BYTES;
     c->receiving = r;
     c->received_bytes = 0;
-    note_progress(c);
+    if (TAILQ_EMPTY(&c->replies))
+        note_progress(c);
     take_payload(c);
 }
 
@@ -501,7 +546,7 @@ static size_t receive(struct connection *c)
             close_now(c);
         return 0;
     }
-    note_progress(c);
+    note_transfer(c, (size_t)got);
     if (is_direct) {
         add_payload(c, (uint32_t)got);
     } else {
@@ -555,14 +600,19 @@ static void run_step(struct loop_msg *msg)
         connection_free(c);
 }
 
+/* It takes two checks, because the gateway itself may have been held up before the first. */
 static void drop_stalled_clients(struct connections *set)
 {
     struct connection *c;
 
-    LIST_FOREACH(c, &set->all, entry)
-        if (c->buffer_bytes > CONNECTION_BUFFER_MIN && (c->receiving != NULL || !TAILQ_EMPTY(&c->replies)) &&
-            loop_now_ms(set->loop) - c->progress_ms >= STALLED_CLIENT_MS)
+    LIST_FOREACH(c, &set->all, entry) {
+        if (c->buffer_bytes <= CONNECTION_BUFFER_MIN || (c->receiving == NULL && TAILQ_EMPTY(&c->replies)) ||
+            loop_now_ms(set->loop) - c->progress_ms < STALLED_CLIENT_MS)
+            continue;
+        if (c->seems_stalled)
             drop(c, NBD_DROP_TIMEOUT, "the client has stalled, and holds memory for which other clients wait");
+        c->seems_stalled = true;
+    }
 }
 
 static void on_watch(void *arg)

@@ -18,7 +18,8 @@
 struct connections {
     struct loop *loop;
     struct nbd_metrics *metrics;
-    uint64_t buffer_bytes, buffer_limit_bytes;
+    uint64_t shared_bytes; /* of the connections that hold more than each is guaranteed */
+    uint64_t buffer_limit_bytes;
     struct buffer_pool pool;
     LIST_HEAD(, connection) all;
     TAILQ_HEAD(, connection) waiting; /* for the gateway's memory, in the order of their turns */
