@@ -34,7 +34,8 @@ static void acknowledge(struct journal *j)
         a->acked++;
         a->acked_bytes += user->needle.bytes;
         a->in_flight[w->kind]--;
-        if (a->acked % RECORDS_PER_STEP == 0 || w->kind == RANGE_LARGE_RECORDS || j->goal != GOAL_SERVE)
+        if (a->acked % RECORDS_PER_STEP == 0 || w->kind == RANGE_LARGE_RECORDS || j->goal != GOAL_SERVE ||
+            (j->checkpoint.state == CHECKPOINT_IDLE && checkpoint_is_due(j)))
             journal_wake(j);
         user->done(user);
     }

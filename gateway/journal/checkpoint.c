@@ -181,7 +181,7 @@ bool checkpoint_is_due(const struct journal *j)
         return true;
     if (j->checkpoint.is_wanted || pins_need_checkpoint(j))
         return j->goal != GOAL_REMOVE;
-    return has_tail && (a->acked - a->covered >= TAIL_RECORDS || a->acked_bytes - a->covered_bytes >= TAIL_BYTES ||
+    return has_tail && (a->acked - a->covered >= TAIL_RECORDS || a->acked_bytes - a->covered_bytes >= journal_tail_limit_bytes(j) ||
                         ranges_are_many(j) || journal_now_ms(j) - a->last_ms >= clock_interval_ms(IDLE_MS));
 }
 
@@ -260,6 +260,9 @@ void checkpoint_committed(struct journal *j)
     j->appends.covered = c->last_record;
     j->appends.covered_bytes = c->last_bytes;
     j->has_progress = true;
+    if (j->ranges.has_unread_tail)
+        j->phase = PHASE_REPLAYING;
+    j->ranges.has_unread_tail = false;
     j->ops->committed(j->arg);
 }
 

@@ -14,6 +14,7 @@ static void committed(struct journal *j)
 
     j->reg.version++;
     j->reg.root = c->call.request.reg.root;
+    j->reg.usage = c->call.request.reg.usage;
     if (c->has_pins) {
         free(j->root.pins.v);
         j->root.pins = c->pins;
@@ -80,7 +81,7 @@ static void on_root_stored(struct writer_put *p, int rc)
     call->request = (struct register_call){
         .op = REGISTER_COMMIT, .reg = j->reg, .release = j->phase == PHASE_RELEASING, .drop_name = j->root.is_removed};
     call->request.reg.root = p->fid;
-    call->request.reg.usage = j->root.usage;
+    call->request.reg.usage = report_usage(j);
     call->is_persistent = true;
     call->done = on_response;
     repeated_call_start(j->client->objects, call, 0);

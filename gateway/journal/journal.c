@@ -112,7 +112,7 @@ void journal_close(struct journal *j)
 
 void journal_remove(struct journal *j)
 {
-    CHECK(journal_has_user(j));
+    CHECK(journal_has_user(j) && !j->ranges.has_unread_tail);
     j->goal = GOAL_REMOVE;
     journal_wake(j);
 }

@@ -40,6 +40,7 @@ struct journal_needle {
 struct journal;
 
 /* The user's side.  Opening calls load(), replay() for each record of the tail, checkpoint() if there was a tail, and opened().
+ * A disk may also get checkpoints between two records of the tail.
  *
  * A tool that only changes pins or finishes a removal sets nothing but opened() and closed().  The journal then leaves checkpoint
  * and tail as they are, and accepts no appends.  A removed journal is opened by its id, and its manifest is empty. */
@@ -86,7 +87,7 @@ void journal_loaded(struct journal *j, int rc, const char *error);
 void journal_close(struct journal *j);
 /* Like journal_close(), but removes the name and deletes all that no pin keeps.  The user's last checkpoint() retires every needle
  * that it has, and finishes with an empty manifest.  The register goes when the last pin does, and so does a
- * clone's pin in its parent. */
+ * clone's pin in its parent.  Call it before load(), or after opened(). */
 void journal_remove(struct journal *j);
 /* Stops at once, as a crash would, and calls closed().  Allowed in every state. */
 void journal_abort(struct journal *j);
@@ -100,10 +101,18 @@ uint64_t journal_epoch(const struct journal *j);
 bool journal_has_lease(const struct journal *j);
 /* Whether the store is out of space.  The journal then writes to the reserve, so the user appends only records that free space. */
 bool journal_is_full(const struct journal *j);
+/* The estimated free space for new data: 0 while the store is full, and UINT64_MAX if the masters have not reported it. */
+uint64_t journal_room_bytes(const struct journal *j);
+/* The size of the tail at which a checkpoint begins.  The reserve of a full store holds several times as much. */
+uint64_t journal_tail_limit_bytes(const struct journal *j);
+/* Whether the tail has twice that size.  Records with new data should then wait for progress(). */
+bool journal_tail_is_long(const struct journal *j);
 /* The `born` of a needle that a record appended from now on begins to use. */
 uint64_t journal_born(const struct journal *j);
 /* The pins in the committed root. */
 uint32_t journal_pin_count(const struct journal *j);
+/* The newest checkpoint that one of them names, or 0.  Retiring a needle that was born at or before it frees no space. */
+uint64_t journal_newest_pin(const struct journal *j);
 /* Drops the pins whose names begin with `prefix` and that are at least this old. */
 void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s);
 /* Handles a request as if a tool had sent it.  journal_close() waits for its effect. */
@@ -116,6 +125,9 @@ struct journal_write {
     /* Only for a record of at least JOURNAL_LARGE_BYTES: its needle becomes the user's at done(), like a blob.  Any other record is
      * deleted after the checkpoint that covers it. */
     bool keep;
+    /* Only for a blob: if the reserve has no room for it, done() is called with is_rejected set, and nothing is stored. */
+    bool is_optional;
+    bool is_rejected;
     void *arg;
     void (*done)(struct journal_write *w); /* the payload is durable, under `needle`; for appends in their order */
     struct journal_needle needle;

@@ -50,6 +50,7 @@ static void renewed(struct journal *j, const struct register_call *call)
     /* The masters count from a later moment than the sending.  Requests may be waiting for the lease even if it ends only now. */
     l->ends_ms = l->sent_ms + lease_ms * (100 - DRIFT_PERCENT) / 100;
     j->has_progress = true;
+    space_update(j, &call->space);
     if (call->request_count > 0)
         l->eager_until_ms = now_ms + EAGER_MS;
     l->next_ms = l->sent_ms + (now_ms < l->eager_until_ms ? EAGER_RENEW_MS : min_u64(RENEW_MS, lease_ms / RENEWALS_PER_LEASE));

@@ -188,20 +188,36 @@ bool ranges_need_commit(const struct journal *j)
     return false;
 }
 
+/* Removes the ids of the records up to `last`. */
+static void close_records(struct root_range *ids, uint64_t last)
+{
+    uint64_t closed = min_u64(max_u64(last + 1, ids->first_number) - ids->first_number, ids->count);
+
+    ids->first.key += closed;
+    ids->count -= (uint32_t)closed;
+    ids->first_number += closed;
+}
+
 void ranges_apply_checkpoint(struct journal *j)
 {
+    struct ranges *ranges = &j->ranges;
     struct range *r;
+    uint32_t kept = 0;
 
-    j->ranges.inherited_count = 0;
-    TAILQ_FOREACH(r, &j->ranges.own, link) {
-        uint64_t closed = min_u64(position(r, max_u64(j->root.last_record + 1, r->ids.first_number)), r->ids.count);
-
-        r->ids.first.key += closed;
-        r->ids.count -= (uint32_t)closed;
-        if (r->ids.kind == RANGE_BLOBS)
-            r->last_stored = r->used = 0;
-        else
-            r->ids.first_number += closed;
+    for (uint32_t i = 0; ranges->has_unread_tail && i < ranges->inherited_count; i++) {
+        close_records(&ranges->inherited[i], j->root.last_record);
+        if (ranges->inherited[i].count > 0)
+            ranges->inherited[kept++] = ranges->inherited[i];
+    }
+    ranges->inherited_count = kept;
+    TAILQ_FOREACH(r, &ranges->own, link) {
+        if (r->ids.kind != RANGE_BLOBS) {
+            close_records(&r->ids, j->root.last_record);
+            continue;
+        }
+        r->ids.first.key += r->used;
+        r->ids.count -= r->used;
+        r->last_stored = r->used = 0;
     }
 }
 
@@ -309,6 +325,12 @@ static void on_sent(struct writer_send *s, int rc)
         j->appends.last_failed = max_u64(j->appends.last_failed, w->number);
     }
     ranges_give_up(j, r->ids.first.volume_id, r->server);
+    if (rc == DFS_ENOSPC && s->uses_reserve && w->user->is_optional) {
+        CHECK(w->kind == RANGE_BLOBS);
+        w->user->is_rejected = true;
+        w->stored(w);
+        return;
+    }
     uint64_t pause_ms = retry_pause_ms(s->failures), now_ms = journal_now_ms(j);
     if (rc == DFS_ENOSPC && j->writer.is_full) /* each attempt costs a root, which is written to the last of the reserve */
         pause_ms = max_u64(pause_ms, min_u64((now_ms - w->started_ms) / FULL_PAUSE_DIVISOR, FULL_PAUSE_MAX_MS));

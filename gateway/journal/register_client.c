@@ -64,6 +64,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     call->page_count = m.page_count;
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
         call->collections = m.collections;
+    call->space = m.space;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
     return m.rc;

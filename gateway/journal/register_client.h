@@ -24,6 +24,7 @@ struct register_call {
     void (*done)(struct register_call *call, int rc); /* once, never inside register_call_start(); may free or restart the call */
 
     struct journal_collections collections;
+    struct journal_space space;
     uint64_t lease_left_ms; /* 0: nobody holds the journal, or the lease has ended */
     int status;             /* the HTTP status of the response; 0: there was none */
     char error[REGISTER_ERROR_MAX];

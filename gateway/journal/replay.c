@@ -1,7 +1,8 @@
 /* Reads the tail that an earlier holder has left, and works out which of that holder's ids must be deleted.
  *
  * A record may be in any range that covers its number.  The tail ends before the first record that all of them lack.  Many records
- * are looked for at once, and the user gets them in order. */
+ * are looked for at once, and the user gets them in order.  If the copy of a disk's tail may not fit in the store, the tail is read
+ * in parts: each gets a checkpoint, which frees its records, and then the replay begins again behind it. */
 #include "gateway/journal/state.h"
 
 #include <inttypes.h>
@@ -35,6 +36,7 @@ struct replay {
     uint64_t last_failed;             /* as the last record says */
     uint32_t *found_in;               /* the range of each record of the tail */
     uint64_t found_cap;
+    uint64_t bytes;                   /* of the records that were replayed */
 };
 
 static bool covers(const struct root_range *range, uint64_t number)
@@ -180,6 +182,34 @@ static void end_replay(struct journal *j, const struct search *absent)
     j->phase = PHASE_RECOVERING;
 }
 
+/* A takeover that runs while the volume servers start may not know the free space yet. */
+static bool is_part_complete(const struct journal *j)
+{
+    const struct journal_space *space = &j->space.reported;
+    uint64_t limit_bytes = space->smallest_disk_bytes != 0 ? journal_tail_limit_bytes(j) : TAIL_BYTES_MIN;
+
+    return j->root.kind == JOURNAL_KIND_DISK && j->goal != GOAL_REMOVE &&
+           j->replay->bytes >= max_u64(limit_bytes, space->room_bytes / 2);
+}
+
+/* The last record of the tail is not known yet, so any id of these records may have a failed write. */
+static void end_part(struct journal *j)
+{
+    for (const struct root_range *range = j->ranges.inherited; range < j->ranges.inherited + j->ranges.inherited_count; range++) {
+        uint64_t first = max_u64(j->appends.covered + 1, range->first_number);
+        uint64_t end = min_u64(j->appends.acked + 1, range->first_number + range->count);
+
+        if (first >= end)
+            continue;
+        struct dead_run run = {id_of(range, first), .count = (uint32_t)(end - first), .is_doubtful = true};
+        if (!journal_allocated(j, dead_runs_add(&j->appends.dead, &run)))
+            return;
+    }
+    j->ranges.has_unread_tail = j->checkpoint.is_wanted = true;
+    replay_stop(j);
+    j->phase = PHASE_RECOVERING;
+}
+
 /* ---- replaying ---- */
 
 static void replay_record(struct journal *j, const struct search *s)
@@ -191,6 +221,7 @@ static void replay_record(struct journal *j, const struct search *s)
         return;
     r->found_in[index] = s->range;
     r->last_failed = s->header.last_failed;
+    r->bytes += s->payload.n;
     j->appends.last = j->appends.acked = s->number;
 
     int rc = j->ops->replay(j->arg, s->payload);
@@ -225,6 +256,10 @@ void replay_step(struct journal *j)
     }
     struct search *s = next_search(j);
     for (; s->state == SEARCH_FOUND && !j->is_ending; s = next_search(j)) {
+        if (is_part_complete(j)) {
+            end_part(j);
+            return;
+        }
         replay_record(j, s);
         start_search(j, s->number + SEARCHES);
     }

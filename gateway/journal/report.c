@@ -58,6 +58,21 @@ static void find_reason(const struct journal *j, struct journal_report *out)
     consider_read(j, out, reads_oldest(j), "a read");
 }
 
+/* The root describes only its checkpoint.  Until the user has the predecessor's tail, the register has the better figures. */
+struct journal_usage report_usage(struct journal *j)
+{
+    struct journal_usage usage = j->root.usage;
+    struct journal_report now = {.usage = j->ranges.inherited_count > 0 ? j->reg.usage : usage};
+
+    if (j->phase == PHASE_SERVING && journal_has_user(j) && !j->root.is_removed) {
+        now = (struct journal_report){0};
+        j->ops->report(j->arg, &now);
+    }
+    usage.live_bytes = now.usage.live_bytes;
+    usage.stored_bytes = now.usage.stored_bytes;
+    return usage;
+}
+
 void report_fill(struct journal *j, struct journal_report *out)
 {
     struct journal_report own = {0};
@@ -66,7 +81,7 @@ void report_fill(struct journal *j, struct journal_report *out)
     if (j->phase == PHASE_SERVING && journal_has_user(j))
         j->ops->report(j->arg, out);
     else
-        out->usage = j->phase <= PHASE_LOADING ? j->reg.usage : j->root.usage;
+        out->usage = j->phase <= PHASE_LOADING ? j->reg.usage : report_usage(j);
     if (j->phase > PHASE_LOADING) {
         out->usage.pins = j->root.pins.count;
         out->usage.pinned_bytes = garbage_pinned_bytes(j);

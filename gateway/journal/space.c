@@ -1,4 +1,5 @@
-/* Finds out when a full store has space again, by writing a tiny needle to each of the two collections without the reserve. */
+/* Keeps track of the store's free space.  The masters report an estimate.  A journal finds out when a full store has space again by
+ * writing a tiny needle to each of the two collections without the reserve. */
 #include "gateway/journal/state.h"
 
 #include <stdlib.h>
@@ -6,11 +7,37 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define PROBE_MS 500u
+#define PROBE_MS 250u
+#define TAIL_DISK_DIVISOR 128u /* so that the copy of a tail fits in the reserve of the smallest disk */
 
 bool journal_is_full(const struct journal *j)
 {
     return j->writer.is_full;
+}
+
+void space_update(struct journal *j, const struct journal_space *space)
+{
+    if (space->smallest_disk_bytes != 0)
+        j->space.reported = *space;
+}
+
+uint64_t journal_room_bytes(const struct journal *j)
+{
+    if (j->writer.is_full)
+        return 0;
+    return j->space.reported.smallest_disk_bytes != 0 ? j->space.reported.room_bytes : UINT64_MAX;
+}
+
+uint64_t journal_tail_limit_bytes(const struct journal *j)
+{
+    uint64_t disk_bytes = j->space.reported.smallest_disk_bytes;
+
+    return disk_bytes != 0 ? min_u64(max_u64(disk_bytes / TAIL_DISK_DIVISOR, TAIL_BYTES_MIN), TAIL_BYTES) : TAIL_BYTES;
+}
+
+bool journal_tail_is_long(const struct journal *j)
+{
+    return j->appends.last_bytes - j->appends.covered_bytes >= 2 * journal_tail_limit_bytes(j);
 }
 
 static void on_abandoned(struct writer_put *p, const struct fid *fid)

@@ -21,8 +21,9 @@
 #define LARGE_RECORDS_IN_FLIGHT 8u
 #define RECORDS_IN_FLIGHT (SMALL_RECORDS_IN_FLIGHT + LARGE_RECORDS_IN_FLIGHT)
 
-/* A checkpoint begins at this size of the tail, and appends wait at twice the size. */
+/* A checkpoint begins at this size of the tail, or earlier on small disks, and appends wait at twice the size. */
 #define TAIL_BYTES (64u << 20)
+#define TAIL_BYTES_MIN (2u << 20)
 #define TAIL_RECORDS 16384u
 
 #define INLINE_RUNS_MAX 1024u /* more dead runs than these move from the root to a dead list */
@@ -78,6 +79,7 @@ struct ranges {
     uint32_t own_count;
     struct root_range *inherited; /* the record ranges of an earlier epoch */
     uint32_t inherited_count;
+    bool has_unread_tail; /* they have records beyond those that the next checkpoint covers */
     struct range_order {
         struct journal *journal;
         struct writer_assign assign;
@@ -151,6 +153,7 @@ struct garbage {
 };
 
 struct space_probe {
+    struct journal_space reported; /* by the masters */
     struct writer_put put;
     uint64_t next_ms;
     uint64_t full_since_ms; /* 0: the user was told that there is space */
@@ -311,6 +314,8 @@ uint64_t garbage_pinned_bytes(const struct journal *j);
 /* Cancels the work in progress. */
 void garbage_stop(struct journal *j);
 
+/* Takes note of the free space in a response of the masters. */
+void space_update(struct journal *j, const struct journal_space *space);
 /* While the store is full, tests whether it still is. */
 void space_step(struct journal *j);
 
@@ -321,6 +326,8 @@ const struct fetch *reads_oldest(const struct journal *j);
 /* Cancels the reads that name this journal. */
 void reads_stop(struct journal *j);
 
+/* The usage for the next commit: that of the root, with the live and stored bytes of the tail included. */
+struct journal_usage report_usage(struct journal *j);
 /* The present usage, and why requests wait. */
 void report_fill(struct journal *j, struct journal_report *out);
 /* Logs why requests wait. */

@@ -59,6 +59,7 @@ static void read_root(struct journal *j, const struct register_call *taken)
     j->reg = taken->reg;
     j->writer.client = j->client->objects;
     j->writer.collections = taken->collections;
+    space_update(j, &taken->space);
     j->phase = PHASE_LOADING;
     *r = (struct root_read){.known = &j->reg, .arg = j, .done = on_root};
     r->wants_manifest = journal_has_user(j) && !j->skips_manifest;

@@ -153,9 +153,11 @@ static void on_sent(struct object_op *op, int rc)
 
 int writer_send_start(struct writer *w, struct writer_send *s, const struct fid *fid, const struct addr *server)
 {
-    struct bytes query = w->is_full && !s->avoids_reserve ? BYTES_LIT("?fsync=true&reserve=true") : BYTES_LIT("?fsync=true");
+    bool uses_reserve = w->is_full && !s->avoids_reserve;
+    struct bytes query = uses_reserve ? BYTES_LIT("?fsync=true&reserve=true") : BYTES_LIT("?fsync=true");
     uint64_t bytes = 0;
 
+    s->uses_reserve = uses_reserve;
     s->writer = w;
     s->is_cancelled = false;
     s->op.req = (struct object_request){

@@ -56,6 +56,7 @@ struct writer_send {
     void (*done)(struct writer_send *s, int rc);
 
     uint32_t failures; /* of the earlier sends of this body; they lengthen the timeout */
+    bool uses_reserve; /* set by the start */
 
     /* private */
     struct writer *writer;

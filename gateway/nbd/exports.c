@@ -242,6 +242,16 @@ static struct export *find_among(struct export *first, const struct export_name 
     return NULL;
 }
 
+bool exports_have_disk(const struct exports *x, uint64_t id)
+{
+    const struct export *e;
+
+    LIST_FOREACH(e, &x->open, entry)
+        if (e->id == id && !is_snapshot(&e->name))
+            return true;
+    return false;
+}
+
 static bool stays_busy(const struct export_user *u, const struct catalog_entry *found)
 {
     uint64_t since_ms = u->attempt->busy_since_ms;

@@ -56,6 +56,9 @@ void export_share(struct export_user *u, const struct export_user *first);
 /* All requests of the user must have ended.  No callback follows. */
 void export_detach(struct export_user *u);
 
+/* Whether the journal with this id is an export, in any state. */
+bool exports_have_disk(const struct exports *x, uint64_t id);
+
 /* Closes each export as soon as it has no user. */
 void exports_stop(struct exports *x);
 /* Ends all exports as a crash would. */

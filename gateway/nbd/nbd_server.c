@@ -9,6 +9,7 @@
 #include "gateway/journal/read_cache.h"
 #include "gateway/nbd/client_hints.h"
 #include "gateway/nbd/handshake.h"
+#include "gateway/nbd/idle_cleaner.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
@@ -28,6 +29,7 @@ struct nbd_server {
     struct gateway_core core;
 
     struct exports exports;
+    struct idle_cleaner *idle_cleaner;
     struct connections connections;
     struct handshakes handshakes;
     struct whitelist allowlist;
@@ -81,7 +83,7 @@ static void on_stop_poll(void *arg)
 {
     struct nbd_server *s = arg;
 
-    if (s->metrics.connections == 0 && s->metrics.exports == 0) {
+    if (s->metrics.connections == 0 && s->metrics.exports == 0 && !idle_cleaner_is_busy(s->idle_cleaner)) {
         gateway_core_stopped(&s->core);
         return;
     }
@@ -89,6 +91,7 @@ static void on_stop_poll(void *arg)
         s->abort_ms = UINT64_MAX;
         connections_abort(&s->connections);
         exports_abort(&s->exports);
+        idle_cleaner_stop(s->idle_cleaner, true);
     }
     loop_timer_set(&s->stop_poll, STOP_POLL_MS);
 }
@@ -111,6 +114,7 @@ static void on_stop(struct gateway_core *core)
     handshakes_close(&s->handshakes);
     connections_stop(&s->connections);
     exports_stop(&s->exports);
+    idle_cleaner_stop(s->idle_cleaner, false);
     on_stop_poll(s);
 }
 
@@ -196,7 +200,9 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     whitelist_init(&s->allowlist);
     loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
 
-    rc = create_cache(s);
+    rc = idle_cleaner_new(&s->exports, &s->idle_cleaner);
+    if (rc == 0)
+        rc = create_cache(s);
     if (rc == 0)
         rc = listen_on_tcp(s);
     if (rc == 0)
@@ -222,6 +228,7 @@ void nbd_server_free(struct nbd_server *s)
     gateway_core_join(&s->core);
     close_listeners(s);
     connections_release(&s->connections);
+    idle_cleaner_free(s->idle_cleaner);
     exports_release(&s->exports);
     read_cache_free(s->exports.cache);
     whitelist_release(&s->allowlist);

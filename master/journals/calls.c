@@ -9,6 +9,7 @@
 #include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/journals/collection_names.h"
+#include "master/journals/free_space.h"
 #include "master/journals/lease.h"
 #include "master/lookup.h"
 #include "master/master.h"
@@ -67,6 +68,7 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.log, j->log_collection, sizeof response->collections.log);
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
+    response->space = journal_free_space(call->master);
     response->rc = rc;
     if (rc == 0)
         response->error[0] = '\0';

@@ -52,6 +52,12 @@ struct journal_collections {
     char s3[JOURNAL_NAME_MAX];   /* the content of S3 objects; "" until the first partition is created */
 };
 
+/* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk, or are too old to report it. */
+struct journal_space {
+    uint64_t room_bytes;          /* for new data with the default replication, counting one replica */
+    uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
+};
+
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it
  * rejects them. */
 struct journal_message {
@@ -69,6 +75,7 @@ struct journal_message {
     int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT or DFS_EDENIED */
     char error[REGISTER_ERROR_MAX];
     uint64_t lease_left_ms;
+    struct journal_space space;
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller, or NULL */
     uint32_t page_count;
 };

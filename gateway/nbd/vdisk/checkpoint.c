@@ -20,7 +20,7 @@ void vdisk_checkpoint_init(struct vdisk_checkpoint *k, struct vdisk_context *con
         .context = context,
         .map_writer.context = context,
         .merge = {.context = context, .map_writer = &k->map_writer},
-        .cleaner.context = context,
+        .cleaner = {.context = context, .room_bytes = UINT64_MAX, .allowed_blocks = UINT64_MAX},
     };
 }
 
@@ -48,10 +48,14 @@ void vdisk_checkpoint_begin(struct vdisk_checkpoint *k, uint64_t size_bytes)
 
 static int merge_frozen(struct vdisk_checkpoint *k)
 {
-    int rc = layer_merge_step(&k->merge);
+    int rc;
 
-    if (rc != 0)
+    k->merge.is_optional = k->phase == CHECKPOINT_MERGE_CLEANED;
+    if ((rc = layer_merge_step(&k->merge)) != 0)
         return rc;
+    if (k->merge.was_rejected)
+        segment_cleaner_back_off(&k->cleaner);
+    k->merge.was_rejected = false;
     if (k->phase == CHECKPOINT_MERGE_TAIL)
         segment_cleaner_begin(&k->cleaner);
     k->phase = CHECKPOINT_CLEAN;

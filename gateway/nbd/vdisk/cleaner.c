@@ -16,28 +16,125 @@
 #define SEGMENT_BUDGET_MIN_BLOCKS 32u
 /* This much waste is always allowed.  Otherwise a nearly empty disk would rewrite its one small segment for ever. */
 #define SLACK_BLOCKS (1 * BLOCKS_PER_MIB)
+/* While space is short, a checkpoint moves up to this many times the tail limit, which keeps up with a store that is 85 % live. */
+#define SHORT_BUDGET_TAILS 4u
+#define FULL_REVIEW_MS 2000u /* for as long as the store stays full, the allowed waste shrinks this often */
+#define BACK_OFF_MS 250u
 
-/* Whether the disk's own segments, once the chosen ones are packed, cost more than `percent` of their live blocks.  The
- * last new segment may be small.  Without its cost the cleaner could stop early, gain nothing, and begin again. */
-static bool exceeds(const struct segment_cleaner *cl, uint64_t percent)
+/* Whether the disk's own segments, once the chosen ones are packed, cost more than their live blocks plus `percent` of them, or
+ * plus what the free space allows.  The last new segment may be small.  Without its cost the cleaner could stop early, gain
+ * nothing, and begin again. */
+static bool exceeds(const struct segment_cleaner *cl, uint64_t percent, uint64_t allowed_blocks)
 {
     const struct segment_table *t = &cl->context->layers.segments;
     uint64_t packed_cost = cl->chosen_blocks > 0 ? cl->chosen_blocks + SEGMENT_COST_MIN_BLOCKS : 0;
+    uint64_t live = t->live_blocks + cl->chosen_blocks;
+    uint64_t waste = max_u64(min_u64(live * percent / 100, allowed_blocks), live / CLEANER_WASTE_MIN_DIVISOR);
 
-    return t->cost_blocks + packed_cost > (t->live_blocks + cl->chosen_blocks) * percent / 100 + SLACK_BLOCKS;
+    return t->cost_blocks + packed_cost > live + waste + SLACK_BLOCKS;
 }
 
-/* Cleaning needs space before it frees any, and frees none that a pin holds, so it must not use the reserve of a full store. */
+/* Whether a second copy of the disk would not fit.  Cleaning must then free more than it takes. */
+static bool is_space_short(const struct segment_cleaner *cl)
+{
+    return journal_room_bytes(cl->context->journal) < cl->context->layers.segments.own_bytes;
+}
+
+/* The waste may take two thirds of the space that live data leaves.  That space is the sum of the free space and the waste, which
+ * neither overwrites nor cleaning change, so the result stays valid although the masters' figure is seconds old. */
+static void review_room(struct segment_cleaner *cl)
+{
+    const struct segment_table *t = &cl->context->layers.segments;
+    uint64_t room_bytes = journal_room_bytes(cl->context->journal), now_ms = loop_now_ms(cl->context->loop);
+
+    if (room_bytes == cl->room_bytes && (room_bytes != 0 || now_ms < cl->room_ms + FULL_REVIEW_MS))
+        return;
+    cl->room_bytes = room_bytes;
+    cl->room_ms = now_ms;
+    cl->allowed_blocks = (room_bytes / VDISK_BLOCK_BYTES + t->cost_blocks - t->live_blocks) / 3 * 2;
+}
+
+void segment_cleaner_adapt(struct segment_cleaner *cl)
+{
+    struct segment_table *t = &cl->context->layers.segments;
+    uint32_t slot;
+
+    cl->has_stale_deferrals |= cl->pinned_through > (is_space_short(cl) ? journal_newest_pin(cl->context->journal) : 0);
+    for (uint32_t i = 0; cl->has_stale_deferrals && (slot = segment_table_first_deferred(t)) != 0; i++) {
+        if (i == RUNS_PER_STEP) {
+            vdisk_wake(cl->context);
+            return;
+        }
+        segment_table_set_state(t, slot, SEGMENT_IN_MAP);
+    }
+    if (cl->has_stale_deferrals)
+        cl->pinned_through = 0;
+    cl->has_stale_deferrals = false;
+    review_room(cl);
+}
+
+bool segment_cleaner_is_behind(const struct segment_cleaner *cl)
+{
+    return exceeds(cl, 50, cl->allowed_blocks);
+}
+
 bool segment_cleaner_has_work(const struct segment_cleaner *cl)
 {
-    const struct vdisk_context *c = cl->context;
-
-    return !cl->is_stopped && exceeds(cl, 150) && !journal_is_full(c->journal) && loop_now_ms(c->loop) >= cl->paused_until_ms;
+    return !cl->is_stopped && segment_cleaner_is_behind(cl) && loop_now_ms(cl->context->loop) >= cl->paused_until_ms;
 }
 
 void segment_cleaner_begin(struct segment_cleaner *cl)
 {
-    cl->budget_blocks = exceeds(cl, 200) ? URGENT_BUDGET_BLOCKS : BUDGET_BLOCKS;
+    uint64_t tail_blocks = journal_tail_limit_bytes(cl->context->journal) / VDISK_BLOCK_BYTES;
+
+    segment_cleaner_adapt(cl);
+    cl->moved_blocks = 0;
+    if (is_space_short(cl))
+        cl->budget_blocks = min_u64(SHORT_BUDGET_TAILS * tail_blocks, URGENT_BUDGET_BLOCKS);
+    else
+        cl->budget_blocks = exceeds(cl, 100, UINT64_MAX) ? URGENT_BUDGET_BLOCKS : BUDGET_BLOCKS;
+}
+
+void segment_cleaner_back_off(struct segment_cleaner *cl)
+{
+    cl->budget_blocks = 0;
+    cl->paused_until_ms = max_u64(cl->paused_until_ms, loop_now_ms(cl->context->loop) + BACK_OFF_MS);
+    cl->has_stale_deferrals = true;
+}
+
+/* A batch that is stored only in part frees nothing.  In a full store, the first batch therefore fills one segment, and no later
+ * one is larger than those before it together.  The checkpoint then frees more than it takes, wherever the reserve ends. */
+static bool fits_in_batch(const struct segment_cleaner *cl, uint32_t live)
+{
+    const struct journal *j = cl->context->journal;
+    uint64_t first_blocks = journal_is_full(j) ? SEGMENT_BLOCKS_MAX : journal_tail_limit_bytes(j) / VDISK_BLOCK_BYTES;
+
+    return cl->chosen_blocks + live <= min_u64(max_u64(first_blocks, cl->moved_blocks), BATCH_BLOCKS);
+}
+
+/* Sets *out to the segment to read next, or to 0.  DFS_EAGAIN: it has deferred as many pinned segments as one step may. */
+static int choose(struct segment_cleaner *cl, uint32_t *out)
+{
+    struct segment_table *t = &cl->context->layers.segments;
+    uint64_t pin = is_space_short(cl) ? journal_newest_pin(cl->context->journal) : 0;
+
+    *out = 0;
+    for (uint32_t i = 0; cl->budget_blocks > 0 && segment_cleaner_has_work(cl); i++) {
+        uint32_t slot = segment_table_emptiest(t);
+
+        CHECK(slot != 0);
+        if (t->slots[slot].needle.stored.born > pin) {
+            *out = fits_in_batch(cl, t->slots[slot].live) ? slot : 0;
+            break;
+        }
+        if (i == RUNS_PER_STEP) {
+            vdisk_wake(cl->context);
+            return DFS_EAGAIN;
+        }
+        segment_table_set_state(t, slot, SEGMENT_DEFERRED);
+        cl->pinned_through = max_u64(cl->pinned_through, pin);
+    }
+    return 0;
 }
 
 static void on_read(struct journal_read *read, int rc)
@@ -55,14 +152,15 @@ static void release_read(struct segment_cleaner *cl, struct cleaner_read *r)
     *r = (struct cleaner_read){0};
 }
 
-static int read_emptiest(struct segment_cleaner *cl, struct cleaner_read *r)
+static int read_next(struct segment_cleaner *cl, struct cleaner_read *r)
 {
     struct vdisk_context *c = cl->context;
-    uint32_t slot = segment_table_emptiest(&c->layers.segments);
-    const struct segment_slot *s = &c->layers.segments.slots[slot];
-    int rc;
+    uint32_t slot;
+    int rc = choose(cl, &slot);
 
-    CHECK(slot != 0);
+    if (slot == 0)
+        return rc;
+    const struct segment_slot *s = &c->layers.segments.slots[slot];
     r->read = (struct journal_read){.fid = s->needle.stored.fid, .length = s->needle.stored.bytes, .verify = true,
                                     .buffer = buffer_pool_get(&c->pool, POOL_BUFFER_BYTES), .arg = c, .done = on_read};
     rc = r->read.buffer != NULL ? journal_read_start(c->client, c->journal, &r->read) : DFS_ENOMEM;
@@ -113,7 +211,10 @@ static int take_read(struct segment_cleaner *cl, struct cleaner_read *r)
 
     if (r->rc == 0 && segment_decode(bytes_of(r->read.buffer, r->read.length), DISK_BLOCKS_MAX, &segment) == 0)
         rc = copy_live_blocks(&c->layers, r->slot, &segment, &copied);
-    if (rc == 0 && copied < c->layers.segments.slots[r->slot].live && log_every(&gate, 1000, &suppressed)) {
+    if (rc == 0 && copied == c->layers.segments.slots[r->slot].live) {
+        segment_table_set_state(&c->layers.segments, r->slot, SEGMENT_DEFERRED); /* in case the batch is rejected */
+        cl->has_found_waste = true;
+    } else if (rc == 0 && log_every(&gate, 1000, &suppressed)) {
         char fid[FID_TEXT_MAX];
 
         fid_format(&r->read.fid, fid);
@@ -148,8 +249,7 @@ int segment_cleaner_step(struct segment_cleaner *cl)
             vdisk_wake(cl->context);
             return (rc = take_read(cl, r)) != 0 ? rc : DFS_EAGAIN;
         }
-        if (r->slot == 0 && cl->budget_blocks > 0 && cl->chosen_blocks < BATCH_BLOCKS && segment_cleaner_has_work(cl) &&
-            (rc = read_emptiest(cl, r)) != 0)
+        if (r->slot == 0 && (rc = read_next(cl, r)) != 0)
             return rc;
         is_reading |= r->slot != 0;
     }
@@ -161,6 +261,7 @@ int segment_cleaner_step(struct segment_cleaner *cl)
         cl->paused_until_ms = now_ms + CLEANER_PAUSE_MS;
     }
     segment_cleaner_release(cl);
+    cl->moved_blocks += cl->chosen_blocks;
     cl->chosen_blocks = 0;
     return 0;
 }

@@ -1,5 +1,5 @@
 /* Chooses the disk's least utilized segments, and copies their live blocks into the frozen layer.  The merge that follows packs
- * them into new segments, and leaves the old ones without live blocks.  Only during a checkpoint; the client's loop. */
+ * them into new segments, and leaves the old ones without live blocks.  The client's loop. */
 #ifndef DFS_GATEWAY_NBD_VDISK_CLEANER_H
 #define DFS_GATEWAY_NBD_VDISK_CLEANER_H
 
@@ -9,6 +9,8 @@
 /* A checkpoint waits this long for the cleaner's reads.  Then it goes on without them, and the cleaner pauses. */
 #define CLEANER_TIMEOUT_MS 3000u
 #define CLEANER_PAUSE_MS 30000u
+/* However full the store is, a disk may waste this fraction of its live bytes.  Freeing less would cost over 30 writes per byte. */
+#define CLEANER_WASTE_MIN_DIVISOR 32u
 
 struct cleaner_read {
     struct journal_read read;
@@ -17,16 +19,27 @@ struct cleaner_read {
     int rc;
 };
 
-/* It is ready once `context` is set in a zeroed struct. */
+/* It is ready once `context` is set in a zeroed struct, and `room_bytes` and `allowed_blocks` are UINT64_MAX. */
 struct segment_cleaner {
     struct vdisk_context *context;
     bool is_stopped;        /* the disk is closing; the owner sets it */
+    bool has_found_waste;
     uint64_t budget_blocks; /* that this checkpoint may still move */
     uint64_t chosen_blocks; /* live in the segments that were chosen since the last merge */
+    uint64_t moved_blocks;  /* by the earlier batches of this checkpoint */
     uint64_t deadline_ms, paused_until_ms;
+
+    uint64_t room_bytes, room_ms; /* the store's free space, and when that figure was taken */
+    uint64_t allowed_blocks;      /* the waste that this free space permits */
+    uint64_t pinned_through;      /* segments that were born up to this checkpoint are deferred */
+    bool has_stale_deferrals;     /* the deferred segments must be considered again */
     struct cleaner_read reads[CLEANER_READS_MAX];
 };
 
+/* Adapts to the store's free space and to the pins.  Call it in each step in which no checkpoint is being written. */
+void segment_cleaner_adapt(struct segment_cleaner *cl);
+/* Whether the disk wastes more space than it may. */
+bool segment_cleaner_is_behind(const struct segment_cleaner *cl);
 /* Whether a checkpoint would clean now. */
 bool segment_cleaner_has_work(const struct segment_cleaner *cl);
 /* Sets the budget of a checkpoint, once its records are in the map. */
@@ -34,6 +47,8 @@ void segment_cleaner_begin(struct segment_cleaner *cl);
 /* Collects a batch of blocks.  Returns 0 when it is complete; the frozen layer is then empty if this checkpoint has no more to
  * clean.  DFS_EAGAIN: a step follows, at the latest at the disk's next tick.  DFS_ENOMEM. */
 int segment_cleaner_step(struct segment_cleaner *cl);
+/* The store had no room for the last batch.  The cleaner pauses, and then considers its segments again. */
+void segment_cleaner_back_off(struct segment_cleaner *cl);
 /* Cancels the reads. */
 void segment_cleaner_release(struct segment_cleaner *cl);
 

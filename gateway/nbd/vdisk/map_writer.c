@@ -6,6 +6,9 @@
 
 _Static_assert(MAP_BLOB_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a map blob");
 
+/* In a full store a blob ends at this size, so that it may use the last part of the reserve. */
+#define FULL_BLOB_BYTES (JOURNAL_LARGE_BYTES - (32u << 10))
+
 void map_writer_release(struct map_writer *w)
 {
     buffer_pool_put(&w->context->pool, w->blob.buffer, POOL_BUFFER_BYTES);
@@ -42,12 +45,17 @@ int map_writer_flush(struct map_writer *w)
     return DFS_EAGAIN;
 }
 
+static bool has_room(const struct map_writer *w, uint32_t extents)
+{
+    return map_blob_room(&w->blob) >= extents && (w->blob.bytes < FULL_BLOB_BYTES || !journal_is_full(w->context->journal));
+}
+
 int map_writer_reserve(struct map_writer *w, uint32_t extents)
 {
     char *buffer;
 
     if (w->blob.buffer != NULL)
-        return !w->is_writing && map_blob_room(&w->blob) >= extents ? 0 : map_writer_flush(w);
+        return !w->is_writing && has_room(w, extents) ? 0 : map_writer_flush(w);
     if ((buffer = buffer_pool_get(&w->context->pool, POOL_BUFFER_BYTES)) == NULL)
         return DFS_ENOMEM;
     map_blob_begin(&w->blob, buffer);

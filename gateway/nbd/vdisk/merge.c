@@ -36,8 +36,14 @@ static void on_stored(struct journal_write *write)
 static int write_pack(struct layer_merge *m, struct pack *p)
 {
     p->payload = segment_finish(&p->segment);
-    p->write = (struct journal_write){.pieces = &p->payload, .piece_count = 1, .arg = m->context, .done = on_stored};
-    p->state = PACK_WRITING;
+    p->write = (struct journal_write){.pieces = &p->payload, .piece_count = 1, .is_optional = m->is_optional, .arg = m->context,
+                                      .done = on_stored};
+    p->write.is_rejected = m->was_rejected;
+    p->state = m->was_rejected ? PACK_STORED : PACK_WRITING;
+    if (m->was_rejected) {
+        vdisk_wake(m->context);
+        return 0;
+    }
     return journal_write_blob(m->context->journal, &p->write);
 }
 
@@ -65,6 +71,20 @@ static int install_pack(struct layer_merge *m, struct pack *p)
             rc = remove_from_frozen(l, run);
         position += (uint32_t)e.count;
     }
+    release_pack(m, p);
+    return rc;
+}
+
+static int drop_pack(struct layer_merge *m, struct pack *p)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < p->segment.view.extent_count; i++) {
+        struct segment_extent e = segment_extent_at(&p->segment.view, i);
+
+        rc = remove_from_frozen(&m->context->layers, (struct block_run){e.block, e.count, LOCATION_NONE});
+    }
+    m->was_rejected = true;
     release_pack(m, p);
     return rc;
 }
@@ -136,7 +156,7 @@ static int end_merge(struct layer_merge *m)
 
     if (rc != 0)
         return rc;
-    if (find_pack(m, PACK_WRITING) != NULL)
+    if (find_pack(m, PACK_WRITING) != NULL || find_pack(m, PACK_STORED) != NULL)
         return DFS_EAGAIN;
     layers_end_merge(&m->context->layers);
     m->next_block = 0;
@@ -151,7 +171,9 @@ int layer_merge_step(struct layer_merge *m)
     int rc = 0;
 
     if (stored != NULL) {
-        if ((rc = map_writer_reserve(m->map_writer, stored->segment.view.extent_count)) == 0)
+        if (stored->write.is_rejected)
+            rc = drop_pack(m, stored);
+        else if ((rc = map_writer_reserve(m->map_writer, stored->segment.view.extent_count)) == 0)
             rc = install_pack(m, stored);
         budget = 0;
     }

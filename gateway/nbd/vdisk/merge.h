@@ -24,6 +24,9 @@ struct layer_merge {
     struct block_run run;  /* the last run that it found outside memory, */
     struct block_run rest; /* and the part of it that is not in the map yet */
     struct pack packs[PACKS_MAX];
+    /* The owner sets the first while the blocks in memory are also in the map's segments, and clears the second.  Once the store
+     * has rejected a pack of such blocks, the merge drops the rest of them. */
+    bool is_optional, was_rejected;
 };
 
 /* Returns 0 once the frozen layer is empty.  DFS_EAGAIN: a step follows.  DFS_ENOMEM. */

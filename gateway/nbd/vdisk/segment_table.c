@@ -5,7 +5,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-enum { LIST_NONE, LIST_FREE, LIST_DEAD, LIST_EMPTIEST };
+enum { LIST_NONE, LIST_FREE, LIST_DEAD, LIST_DEFERRED, LIST_EMPTIEST };
 
 _Static_assert(LIST_EMPTIEST + UTILIZATION_LISTS == ARRAY_LEN(((struct segment_table *)NULL)->heads), "a head for each list");
 
@@ -22,6 +22,8 @@ static uint8_t list_for(const struct segment_table *t, const struct segment_slot
         return LIST_NONE;
     if (s->live == 0)
         return LIST_DEAD;
+    if (s->state == SEGMENT_DEFERRED)
+        return LIST_DEFERRED;
     if (s->state == SEGMENT_EXCLUDED || s->needle.depth != t->depth)
         return LIST_NONE;
     return (uint8_t)(LIST_EMPTIEST + (s->live - 1u) * UTILIZATION_LISTS / cost_of(s));
@@ -112,13 +114,18 @@ void segment_table_set_state(struct segment_table *t, uint32_t slot, enum segmen
 
 void segment_table_set_live(struct segment_table *t, uint32_t slot, uint32_t live)
 {
-    CHECK(t->slots[slot].state == SEGMENT_IN_MAP || t->slots[slot].state == SEGMENT_EXCLUDED);
+    CHECK(t->slots[slot].state != SEGMENT_FREE && t->slots[slot].state != SEGMENT_IN_TAIL);
     update(t, slot, t->slots[slot].state, live);
 }
 
 uint32_t segment_table_first_dead(const struct segment_table *t)
 {
     return t->heads[LIST_DEAD];
+}
+
+uint32_t segment_table_first_deferred(const struct segment_table *t)
+{
+    return t->heads[LIST_DEFERRED];
 }
 
 uint32_t segment_table_emptiest(const struct segment_table *t)

@@ -14,6 +14,7 @@ enum segment_state {
     SEGMENT_IN_TAIL,  /* a large record that no checkpoint covers yet */
     SEGMENT_IN_MAP,
     SEGMENT_EXCLUDED, /* in the map, but not for the cleaner to choose: it is being cleaned, or cannot be */
+    SEGMENT_DEFERRED, /* likewise, but on a list from which the cleaner can take it back */
 };
 
 struct segment_slot {
@@ -30,7 +31,7 @@ struct segment_table {
     struct segment_slot *slots; /* they move when a segment is added */
     uint32_t slot_count, slot_cap;
     uint32_t depth; /* of the disk; set before the first segment is added */
-    uint32_t heads[UTILIZATION_LISTS + 3];
+    uint32_t heads[UTILIZATION_LISTS + 4];
     uint64_t own_bytes;                /* of the disk's own segments */
     uint64_t cost_blocks, live_blocks; /* of those that the cleaner may choose */
 };
@@ -50,6 +51,8 @@ void segment_table_set_live(struct segment_table *t, uint32_t slot, uint32_t liv
 
 /* Returns a segment of the map without live blocks, or 0. */
 uint32_t segment_table_first_dead(const struct segment_table *t);
+/* Returns a deferred segment with live blocks, or 0. */
+uint32_t segment_table_first_deferred(const struct segment_table *t);
 /* Returns one of the least utilized segments that the cleaner may choose, or 0. */
 uint32_t segment_table_emptiest(const struct segment_table *t);
 

@@ -224,13 +224,6 @@ static void on_checkpoint(void *arg)
         vdisk_checkpoint_begin(&d->checkpoint, removes ? 0 : next_size(d));
 }
 
-static void clean_if_needed(struct vdisk *d)
-{
-    if (d->state == DISK_OPEN && !d->is_read_only && !d->checkpoint.is_uncommitted &&
-        segment_cleaner_has_work(&d->checkpoint.cleaner))
-        journal_want_checkpoint(d->context.journal);
-}
-
 /* The disk grows only now, so no record lies beyond the size of the checkpoint before it. */
 static void on_committed(void *arg)
 {
@@ -238,7 +231,7 @@ static void on_committed(void *arg)
 
     d->size_bytes = max_u64(d->size_bytes, d->context.manifest.size_bytes);
     d->checkpoint.is_uncommitted = false;
-    clean_if_needed(d);
+    vdisk_wake(&d->context);
 }
 
 static void on_progress(void *arg)
@@ -340,6 +333,24 @@ static bool is_working(const struct vdisk *d)
     return d->state <= DISK_CLOSING && d->context.failure == 0;
 }
 
+/* Only a checkpoint frees the blocks that the tail has overwritten, so a full store asks for one too. */
+static bool can_free_space(const struct vdisk *d)
+{
+    const struct overlay *tail = &d->context.layers.active;
+
+    return segment_cleaner_has_work(&d->checkpoint.cleaner) ||
+           (journal_is_full(d->context.journal) && (tail->buffered_blocks > 0 || tail->segment_count > 0));
+}
+
+static void clean_if_needed(struct vdisk *d)
+{
+    if (d->state != DISK_OPEN || d->is_read_only || d->checkpoint.is_uncommitted)
+        return;
+    segment_cleaner_adapt(&d->checkpoint.cleaner);
+    if (can_free_space(d))
+        journal_want_checkpoint(d->context.journal);
+}
+
 /* Requests go first, and background work last. */
 static void step(struct loop_msg *msg)
 {
@@ -362,8 +373,10 @@ static void step(struct loop_msg *msg)
         free_if_idle(d);
         return;
     }
-    if (is_working(d))
+    if (is_working(d)) {
+        clean_if_needed(d);
         vdisk_checkpoint_step(&d->checkpoint);
+    }
     if (is_working(d) && d->goal != GOAL_SERVE && is_idle(d) && d->state != DISK_CLOSING)
         close_journal(d);
     if (buffer_pool_shrink(&c->pool))
@@ -376,7 +389,6 @@ static void on_tick(void *arg)
 
     if (++d->ticks % TICKS_PER_POOL_PERIOD == 0)
         buffer_pool_end_period(&d->context.pool, false);
-    clean_if_needed(d);
     vdisk_wake(&d->context);
     loop_timer_set(&d->tick, TICK_MS);
 }
@@ -470,6 +482,16 @@ uint64_t vdisk_size(const struct vdisk *d)
 struct journal *vdisk_journal(struct vdisk *d)
 {
     return d->context.journal;
+}
+
+bool vdisk_is_cleaning(const struct vdisk *d)
+{
+    return d->state == DISK_OPEN && (d->checkpoint.is_uncommitted || segment_cleaner_is_behind(&d->checkpoint.cleaner));
+}
+
+bool vdisk_has_found_waste(const struct vdisk *d)
+{
+    return d->checkpoint.cleaner.has_found_waste;
 }
 
 void vdisk_set_clients(struct vdisk *d, uint32_t clients)

@@ -48,6 +48,11 @@ uint64_t vdisk_size(const struct vdisk *d); /* bytes; it may grow */
 /* For journal_id() and journal_apply_request(); NULL for a snapshot, and once the journal has ended, shortly before closed(). */
 struct journal *vdisk_journal(struct vdisk *d);
 
+/* Whether a checkpoint is under way, or the disk wastes more space than the cleaner allows. */
+bool vdisk_is_cleaning(const struct vdisk *d);
+/* Whether the cleaner has read a segment since the disk was opened.  Also valid inside closed(). */
+bool vdisk_has_found_waste(const struct vdisk *d);
+
 /* VDISK_SYNC completes once the lease is known to be valid; vdisk_extent() is current inside its done(). */
 enum vdisk_op { VDISK_READ, VDISK_WRITE, VDISK_ZERO, VDISK_SYNC };
 

@@ -15,6 +15,7 @@
 /* Of the active and the frozen layer.  A checkpoint is requested at the first size, and writes wait at the second. */
 #define OVERLAY_CHECKPOINT_BYTES (66u << 20)
 #define OVERLAYS_BYTES_MAX (96u << 20)
+#define TRIMS_BYTES_MAX (8u << 20) /* that trims may add while the store is full */
 /* A checkpoint is requested when trims have unmapped this much, so that the space is freed soon. */
 #define FREED_CHECKPOINT_BLOCKS ((64u << 20) / VDISK_BLOCK_BYTES)
 #define PASSED_MAX 64u /* requests that one record may pass, not counting the writes that a full store stalls */
@@ -332,12 +333,12 @@ static void build_if_possible(struct vdisk_writer *w)
     bool is_full = journal_is_full(c->journal);
 
     /* The step that ends a merge makes room, and is followed by another. */
-    if (overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= OVERLAYS_BYTES_MAX) {
+    if (overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0)) {
         set_stall(w, STALL_MEMORY);
         return;
     }
     set_stall(w, is_full && bytes > 0 ? STALL_STORE_FULL : STALL_NONE);
-    if (journal_can_append(c->journal, is_full ? 0 : bytes))
+    if (is_full ? journal_can_append(c->journal, 0) : journal_can_append(c->journal, bytes) && !journal_tail_is_long(c->journal))
         build_record(w, is_full);
 }
 

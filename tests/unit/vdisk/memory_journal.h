@@ -95,6 +95,8 @@ static struct {
     uint32_t operation_count;
 
     bool is_full, lacks_lease, stalls_reads, stalls_blobs;
+    uint64_t room_bytes;    /* that the masters report; 0: unknown */
+    uint32_t reserve_blobs; /* the optional ones that a full store still accepts */
     uint32_t flips_per_mille; /* of the reads without verification, and of those from the cache */
     uint64_t appends, reads, verified_reads, cache_reads, blob_bytes;
 } store;
@@ -362,7 +364,10 @@ static bool complete_operation(uint32_t i)
     if (op.kind == BLOB_WRITE) {
         struct journal_write *w = op.user;
 
-        store_needle(op.journal, w, 0);
+        w->is_rejected = w->is_optional && store.is_full && store.reserve_blobs == 0;
+        store.reserve_blobs -= w->is_optional && store.is_full && !w->is_rejected;
+        if (!w->is_rejected)
+            store_needle(op.journal, w, 0);
         w->done(w);
     } else if (op.kind == READ) {
         complete_read(op.user);
@@ -577,6 +582,32 @@ bool journal_is_full(const struct journal *j)
 {
     CHECK(j->state != CLOSED);
     return store.is_full;
+}
+
+uint64_t journal_room_bytes(const struct journal *j)
+{
+    return journal_is_full(j) ? 0 : store.room_bytes != 0 ? store.room_bytes : UINT64_MAX;
+}
+
+uint64_t journal_tail_limit_bytes(const struct journal *j)
+{
+    CHECK(j->state != CLOSED);
+    return 64u << 20;
+}
+
+bool journal_tail_is_long(const struct journal *j)
+{
+    CHECK(j->state != CLOSED);
+    return false;
+}
+
+uint64_t journal_newest_pin(const struct journal *j)
+{
+    uint64_t newest = 0;
+
+    for (const struct pin *p = j->pins; p < j->pins + PINS_MAX; p++)
+        newest = max_u64(newest, p->name[0] != '\0' ? p->checkpoint : 0);
+    return newest;
 }
 
 bool journal_can_append(const struct journal *j, uint32_t bytes)

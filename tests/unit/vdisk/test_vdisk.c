@@ -629,6 +629,8 @@ static void run_history(uint64_t seed)
         } else if (event < 17) {
             bool *const flags[] = {&store.lacks_lease, &store.stalls_reads, &store.stalls_blobs, &store.is_full};
 
+            store.reserve_blobs = (uint32_t)pick(4);
+            store.room_bytes = pick(2) * pick(MIB);
             have_outage(d, flags[event - 13]);
         } else if (event == 17) {
             grow(d);
@@ -843,6 +845,85 @@ static void the_cleaner_bounds_the_space(void **state)
     finish();
 }
 
+static void let_time_pass(uint32_t seconds)
+{
+    for (uint32_t i = 0; i < seconds; i++) {
+        store_tick();
+        store_settle();
+    }
+}
+
+/* Overwrites a quarter of every segment of a disk of 32 MiB, which is too little waste for a store with space. */
+static struct disk *begin_with_waste(uint64_t seed, bool has_snapshot)
+{
+    struct disk *d = begin(seed, 32 * MIB, 0, 32 * MIB);
+
+    for (uint64_t at = 0; at < 32 * MIB; at += MIB)
+        write_at(d, at, MIB);
+    checkpoint(d);
+    if (has_snapshot)
+        add_pin(d->journal, "kept", d->journal->checkpoint, d->journal->manifest);
+    for (uint64_t at = 0; at < 32 * MIB; at += MIB)
+        write_at(d, at, MIB / 4);
+    checkpoint(d);
+    let_time_pass(3);
+    assert_true(report_of(d).usage.stored_bytes > 40 * MIB);
+    return d;
+}
+
+static void the_cleaner_follows_the_free_space(void **state)
+{
+    struct disk *d = begin_with_waste(20, false);
+
+    (void)state;
+    store.room_bytes = MIB;
+    let_time_pass(3);
+    assert_in_range(report_of(d).usage.stored_bytes, 36 * MIB, 39 * MIB + MIB / 2);
+    store.is_full = true;
+    store.reserve_blobs = UINT32_MAX;
+    let_time_pass(20);
+    assert_in_range(report_of(d).usage.stored_bytes, 32 * MIB, 34 * MIB + MIB / 2);
+    check_disk(d);
+    check_needles(d);
+    finish();
+}
+
+static void cleaning_in_a_full_store_frees_more_than_it_takes(void **state)
+{
+    struct disk *d = begin_with_waste(21, false);
+
+    (void)state;
+    store.is_full = true;
+    for (uint32_t blobs = 0; blobs < 6; blobs++) {
+        uint64_t before = report_of(d).usage.stored_bytes;
+
+        store.reserve_blobs = blobs;
+        let_time_pass(1);
+        assert_int_equal(d->journal->checkpoint_state, NO_CHECKPOINT);
+        assert_true(report_of(d).usage.stored_bytes < before + (blobs == 0));
+    }
+    check_disk(d);
+    check_needles(d);
+    finish();
+}
+
+static void a_full_store_does_not_clean_what_a_snapshot_keeps(void **state)
+{
+    struct disk *d = begin_with_waste(22, true);
+    uint64_t before = store.blob_bytes;
+
+    (void)state;
+    store.is_full = true;
+    store.reserve_blobs = UINT32_MAX;
+    let_time_pass(5);
+    assert_int_equal(store.blob_bytes, before);
+    unpin(d->journal, find_pin(d->journal, "kept"));
+    let_time_pass(20);
+    assert_in_range(report_of(d).usage.stored_bytes, 32 * MIB, 34 * MIB + MIB / 2);
+    check_disk(d);
+    finish();
+}
+
 static void small_segments_are_merged(void **state)
 {
     struct disk *d = begin(6, 4 * MIB, 0, 4 * MIB);
@@ -974,6 +1055,9 @@ int main(void)
         cmocka_unit_test(a_full_store_stalls_only_writes),
         cmocka_unit_test(a_cancelled_write_without_a_record_has_no_effect),
         cmocka_unit_test(the_cleaner_bounds_the_space),
+        cmocka_unit_test(the_cleaner_follows_the_free_space),
+        cmocka_unit_test(cleaning_in_a_full_store_frees_more_than_it_takes),
+        cmocka_unit_test(a_full_store_does_not_clean_what_a_snapshot_keeps),
         cmocka_unit_test(small_segments_are_merged),
         cmocka_unit_test(slices_replace_old_blobs),
         cmocka_unit_test(a_large_thin_disk_is_cheap),

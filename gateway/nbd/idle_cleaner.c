@@ -1,0 +1,243 @@
+/* Goes through the registers in rounds.  They show each disk's live and stored bytes, and the same response has the free space. */
+#include "gateway/nbd/idle_cleaner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/journal/holder_id.h"
+#include "gateway/nbd/vdisk/cleaner.h"
+#include "needle/array.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define ADDRESS_PREFIX TOOL_ADDRESS_PREFIX "nbd cleaner at "
+#define ROUND_MS 3000u
+#define POLL_MS 100u
+#define OPENING_MS 60000u
+#define VISIT_MS 4000u /* a client waits for the disk meanwhile */
+#define WASTE_MIN_BYTES (2u << 20)
+#define SKIP_AFTER_ERROR_MS 30000u
+#define SKIP_MS 600000u
+
+/* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
+struct skipped_disk {
+    uint64_t id, stored_bytes, room_bytes, until_ms;
+    uint32_t pins;
+};
+
+struct idle_cleaner {
+    const struct exports *exports;
+    struct journal_client client;
+    struct loop_timer timer;
+    bool is_stopping;
+
+    struct register_call call;
+    struct journal_register page[REGISTER_PAGE_MAX];
+    uint32_t next;    /* in the page */
+    uint64_t last_id; /* of the registers that this round has passed */
+    bool is_page_last, has_cleaned;
+
+    struct vdisk *disk;
+    bool is_open;
+    uint64_t deadline_ms;
+
+    struct skipped_disk *skipped;
+    uint32_t skipped_count, skipped_cap;
+};
+
+static uint64_t now_ms(const struct idle_cleaner *ic)
+{
+    return loop_now_ms(ic->exports->loop);
+}
+
+/* ---- choosing a disk ---- */
+
+/* Another gateway that is silent may only be cut off, and would lose its guests.  This one knows whether it serves the disk. */
+static bool is_unused(const struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    if (reg->holder == ic->exports->client->holder)
+        return !exports_have_disk(ic->exports, reg->id);
+    return reg->holder == 0 || strncmp(reg->address, ADDRESS_PREFIX, strlen(ADDRESS_PREFIX)) == 0;
+}
+
+/* This anticipates the rule of the disk's cleaner.  The live bytes of a clone include its parent's, so its waste is unknown. */
+static bool wastes_needed_space(const struct journal_usage *usage, const struct journal_space *space)
+{
+    uint64_t waste_bytes = usage->stored_bytes - (usage->live_bytes <= usage->stored_bytes ? usage->live_bytes : 0);
+    uint64_t allowed_bytes = max_u64(2 * space->room_bytes, usage->stored_bytes / CLEANER_WASTE_MIN_DIVISOR);
+
+    return space->smallest_disk_bytes != 0 && waste_bytes > allowed_bytes + WASTE_MIN_BYTES;
+}
+
+static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    for (uint32_t i = ic->skipped_count; i-- > 0;) {
+        struct skipped_disk *s = &ic->skipped[i];
+        bool has_changed = s->stored_bytes != reg->usage.stored_bytes || s->pins != reg->usage.pins;
+
+        if (now_ms(ic) >= s->until_ms || ic->call.space.room_bytes < s->room_bytes / 2 || (s->id == reg->id && has_changed))
+            *s = ic->skipped[--ic->skipped_count];
+        else if (s->id == reg->id)
+            return true;
+    }
+    return false;
+}
+
+static void skip(struct idle_cleaner *ic, const struct journal_register *reg, uint32_t ms)
+{
+    if (ARRAY_RESERVE(ic->skipped, ic->skipped_cap, ic->skipped_count + 1ull))
+        ic->skipped[ic->skipped_count++] =
+            (struct skipped_disk){reg->id, reg->usage.stored_bytes, ic->call.space.room_bytes, now_ms(ic) + ms, reg->usage.pins};
+}
+
+/* ---- a visit ---- */
+
+static void on_opened(void *arg)
+{
+    struct idle_cleaner *ic = arg;
+
+    ic->is_open = true;
+    ic->deadline_ms = now_ms(ic) + VISIT_MS;
+}
+
+static void on_release_requested(void *arg)
+{
+    struct idle_cleaner *ic = arg;
+
+    vdisk_close(ic->disk);
+}
+
+static void on_closed(void *arg, int rc, const char *error)
+{
+    struct idle_cleaner *ic = arg;
+    const struct journal_register *reg = &ic->page[ic->next - 1];
+
+    if (rc != 0 && rc != DFS_EBUSY && !ic->is_stopping)
+        log_warning("cannot clean the unused disk '%s': %s", reg->name, error);
+    if (rc == 0 && vdisk_has_found_waste(ic->disk))
+        ic->has_cleaned = true;
+    else
+        skip(ic, reg, rc != 0 ? SKIP_AFTER_ERROR_MS : SKIP_MS);
+    ic->disk = NULL;
+}
+
+static void start_visit(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    const struct vdisk_options options = {
+        .client = &ic->client,
+        .journal = {.name = reg->name, .id = reg->id},
+        .arg = ic,
+        .opened = on_opened,
+        .release_requested = on_release_requested,
+        .closed = on_closed,
+    };
+
+    log_info("cleaning the unused disk '%s', because the cluster is low on space", reg->name);
+    ic->is_open = false;
+    ic->deadline_ms = now_ms(ic) + OPENING_MS + reg->lease_ms;
+    if (vdisk_open(&options, &ic->disk) != 0)
+        skip(ic, reg, SKIP_AFTER_ERROR_MS);
+}
+
+static void continue_visit(struct idle_cleaner *ic)
+{
+    bool is_late = now_ms(ic) >= ic->deadline_ms;
+
+    if (ic->is_open && (is_late || !vdisk_is_cleaning(ic->disk)))
+        vdisk_close(ic->disk);
+    else if (is_late)
+        vdisk_abort(ic->disk);
+}
+
+/* ---- a round ---- */
+
+static void on_page(struct register_call *call, int rc)
+{
+    struct idle_cleaner *ic = call->arg;
+
+    if (rc != 0)
+        call->page_count = 0;
+    ic->is_page_last = call->page_count < REGISTER_PAGE_MAX;
+    loop_timer_set(&ic->timer, 0);
+}
+
+static void read_page(struct idle_cleaner *ic)
+{
+    const struct object_client *objects = ic->client.objects;
+
+    ic->next = 0;
+    ic->call = (struct register_call){.op = REGISTER_LIST, .reg.id = ic->last_id, .page = ic->page, .arg = ic, .done = on_page};
+    /* The gateway opens its client only when the masters' names resolve. */
+    int rc = objects->masters != NULL ? register_call_start(objects, &ic->call) : DFS_EUNAVAILABLE;
+    if (rc != 0)
+        on_page(&ic->call, rc);
+}
+
+static void step(void *arg)
+{
+    struct idle_cleaner *ic = arg;
+
+    if (ic->disk != NULL)
+        continue_visit(ic);
+    while (ic->disk == NULL && ic->next < ic->call.page_count) {
+        const struct journal_register *reg = &ic->page[ic->next++];
+
+        ic->last_id = reg->id;
+        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && wastes_needed_space(&reg->usage, &ic->call.space) &&
+            is_unused(ic, reg) && !is_skipped(ic, reg))
+            start_visit(ic, reg);
+    }
+    if (ic->disk != NULL) {
+        loop_timer_set(&ic->timer, POLL_MS);
+    } else if (!ic->is_page_last) {
+        read_page(ic);
+    } else {
+        loop_timer_set(&ic->timer, ic->has_cleaned ? ROUND_MS / 3 : ROUND_MS);
+        ic->last_id = 0;
+        ic->is_page_last = ic->has_cleaned = false;
+    }
+}
+
+int idle_cleaner_new(const struct exports *exports, struct idle_cleaner **out)
+{
+    struct idle_cleaner *ic = calloc(1, sizeof *ic);
+
+    if (ic == NULL)
+        return DFS_ENOMEM;
+    ic->exports = exports;
+    ic->client = *exports->client;
+    ic->client.holder = holder_id_random();
+    snprintf(ic->client.address, sizeof ic->client.address, ADDRESS_PREFIX "%.*s",
+             (int)(sizeof ic->client.address - sizeof ADDRESS_PREFIX), exports->client->address);
+    loop_timer_init(&ic->timer, exports->loop, step, ic);
+    loop_timer_set(&ic->timer, ROUND_MS);
+    *out = ic;
+    return 0;
+}
+
+void idle_cleaner_stop(struct idle_cleaner *ic, bool aborts)
+{
+    ic->is_stopping = true;
+    loop_timer_cancel(&ic->timer);
+    register_call_cancel(&ic->call);
+    if (ic->disk != NULL && ic->is_open && !aborts)
+        vdisk_close(ic->disk);
+    else if (ic->disk != NULL)
+        vdisk_abort(ic->disk);
+}
+
+bool idle_cleaner_is_busy(const struct idle_cleaner *ic)
+{
+    return ic->disk != NULL;
+}
+
+void idle_cleaner_free(struct idle_cleaner *ic)
+{
+    if (ic == NULL)
+        return;
+    CHECK(ic->disk == NULL);
+    loop_timer_release(&ic->timer);
+    free(ic->skipped);
+    free(ic);
+}

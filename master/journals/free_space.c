@@ -1,0 +1,46 @@
+/* The estimate only steers background work.  Whether a write fits is decided by the volume server that receives it. */
+#include "master/journals/free_space.h"
+
+#include "master/master.h"
+#include "master/topology/disk_report.h"
+
+/* What a volume server keeps free by default; see location_reserve.c. */
+static uint64_t reserve_of(uint64_t total_bytes)
+{
+    return max_u64(min_u64(total_bytes / 8, 64u << 20), min_u64(total_bytes / 20, 1u << 30));
+}
+
+static bool is_in_service(const struct disk_report *d)
+{
+    return d->total_bytes != 0 && (d->state == DISK_REPORT_OK || d->state == DISK_REPORT_LOADING || d->state == DISK_REPORT_FULL);
+}
+
+static uint64_t room_of(const struct disk_report *d)
+{
+    uint64_t free_bytes = d->free_bytes + min_u64(d->trash_bytes, d->total_bytes);
+
+    if (d->state == DISK_REPORT_FULL || d->device != d->number) /* directories on one device share its space */
+        return 0;
+    return free_bytes - min_u64(free_bytes, reserve_of(d->total_bytes));
+}
+
+struct journal_space journal_free_space(const struct master_server *m)
+{
+    uint64_t room_bytes = 0, smallest_bytes = JOURNAL_NUMBER_END, servers = 0;
+
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        if (!n->up || n->maintenance || n->draining)
+            continue;
+        servers++;
+        for (uint32_t i = 0; i < n->disk_count; i++) {
+            if (!is_in_service(&n->disks[i]))
+                continue;
+            room_bytes += room_of(&n->disks[i]);
+            smallest_bytes = min_u64(smallest_bytes, n->disks[i].total_bytes);
+        }
+    }
+    if (smallest_bytes == JOURNAL_NUMBER_END)
+        return (struct journal_space){0};
+    room_bytes /= min_u64(replica_placement_copies(m->default_placement), servers);
+    return (struct journal_space){min_u64(room_bytes, JOURNAL_NUMBER_END - 1), smallest_bytes};
+}

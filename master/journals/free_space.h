@@ -1,0 +1,12 @@
+/* Estimates the cluster's free space for the holders of journals, which pace their checkpoints and their cleaning by it. */
+#ifndef DFS_MASTER_JOURNALS_FREE_SPACE_H
+#define DFS_MASTER_JOURNALS_FREE_SPACE_H
+
+#include "net/cluster/journal_message.h"
+
+struct master_server;
+
+/* Adds up the file systems of the volume servers that take new data.  The master's loop. */
+struct journal_space journal_free_space(const struct master_server *m);
+
+#endif
