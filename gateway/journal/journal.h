@@ -125,12 +125,12 @@ struct journal_write {
     /* Only for a record of at least JOURNAL_LARGE_BYTES: its needle becomes the user's at done(), like a blob.  Any other record is
      * deleted after the checkpoint that covers it. */
     bool keep;
-    /* Only for a blob: if the reserve has no room for it, done() is called with is_rejected set, and nothing is stored. */
-    bool is_optional;
-    bool is_rejected;
     void *arg;
     void (*done)(struct journal_write *w); /* the payload is durable, under `needle`; for appends in their order */
     struct journal_needle needle;
+    /* Only for a blob: if the reserve has no room for it, done() is called with is_rejected set, and nothing is stored. */
+    bool is_optional;
+    bool is_rejected;
 };
 #define JOURNAL_PIECES_MAX 4u
 

@@ -29,9 +29,9 @@ static bool exceeds(const struct segment_cleaner *cl, uint64_t percent, uint64_t
     const struct segment_table *t = &cl->context->layers.segments;
     uint64_t packed_cost = cl->chosen_blocks > 0 ? cl->chosen_blocks + SEGMENT_COST_MIN_BLOCKS : 0;
     uint64_t live = t->live_blocks + cl->chosen_blocks;
-    uint64_t waste = max_u64(min_u64(live * percent / 100, allowed_blocks), live / CLEANER_WASTE_MIN_DIVISOR);
+    uint64_t waste = min_u64(live * percent / 100 + SLACK_BLOCKS, allowed_blocks);
 
-    return t->cost_blocks + packed_cost > live + waste + SLACK_BLOCKS;
+    return t->cost_blocks + packed_cost > live + max_u64(waste, live / CLEANER_WASTE_MIN_DIVISOR + SLACK_BLOCKS);
 }
 
 /* Whether a second copy of the disk would not fit.  Cleaning must then free more than it takes. */
