@@ -19,6 +19,7 @@
 #include "volume/sets/sets.h"
 
 #define LOOK_MS 1000u
+#define PRESSED_LOOK_MS 200u /* for the volumes of journals on a nearly full disk, whose cleaning waits for the holes */
 /* How long a compaction that a master requested waits for its commit. After that, the master is assumed to be gone. */
 #define COMMIT_AWAITED_MS 600000u
 #define TOLD_MAX 128u
@@ -402,16 +403,21 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     struct auto_vacuum *w = arg;
     struct volume_info *all = NULL;
     uint32_t count = 0;
+    bool is_pressed = false;
 
-    for (uint32_t dir = 0; dir < store_location_count(w->deps.store); dir++)
-        if (store_disk_of(w->deps.store, dir) == disk)
-            note_free_space(w, dir);
     (void)store_journal_volumes(w->deps.store, disk, COLLECTION_JOURNAL_DATA, &all, &count);
     for (uint32_t i = 0; i < count && may_free_space(w); i++)
         punch_holes(w, all[i].id);
     free(all);
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_LOG, &w->log_round_ms[disk]);
-    return LOOK_MS;
+    for (uint32_t dir = 0; dir < store_location_count(w->deps.store); dir++) {
+        if (store_disk_of(w->deps.store, dir) != disk)
+            continue;
+        note_free_space(w, dir);
+        store_review_space(w->deps.store, dir);
+        is_pressed |= is_nearly_full(w, dir);
+    }
+    return is_pressed && count > 0 ? PRESSED_LOOK_MS : LOOK_MS;
 }
 
 static uint32_t step(void *arg, uint32_t disk)

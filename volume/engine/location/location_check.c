@@ -138,3 +138,15 @@ void disk_location_check(struct disk_location *loc)
     loc->identity_cursor = loc->identity_cursor + IDENTITY_CHECKS < at ? loc->identity_cursor + IDENTITY_CHECKS : 0;
     store_volumes_free(list, count);
 }
+
+void store_review_space(struct store *s, uint32_t dir_index)
+{
+    struct disk_location *loc = s->locations[dir_index];
+    struct disk_space space;
+
+    if (!atomic_load(&loc->low_space) || disk_location_no_write(loc) != 0 || disk_space(loc->dir, &space) != 0 ||
+        space.free_bytes < low_below_bytes(loc, space.total_bytes) || atomic_exchange(&loc->maintaining, true))
+        return;
+    disk_location_check(loc);
+    atomic_store(&loc->maintaining, false);
+}
