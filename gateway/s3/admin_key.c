@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "gateway/s3/base/background_call.h"
+#include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/ui/ui.h"
@@ -51,6 +52,7 @@ static void retry(struct admin_key *a, const char *why)
 
     if (log_every(&gate, LOG_INTERVAL_MS, &more))
         log_warning("the S3 gateway is not ready yet: %s", why);
+    s3_catalog_explain_wait(a->gateway->catalog, why);
     loop_timer_set(&a->retry, RETRY_MS);
 }
 

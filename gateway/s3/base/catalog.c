@@ -63,6 +63,7 @@ LIST_HEAD(chain, entry);
 struct s3_catalog {
     struct s3_gateway *gateway;
     bool is_open;
+    bool lacks_servers; /* why it is not open */
     uint64_t seed, cached_bytes;
     uint32_t entry_count;
     struct loop_timer evict;
@@ -390,7 +391,7 @@ static void on_evict(void *arg)
     }
     if (c->entry_count > 0)
         loop_timer_set(&c->evict, EVICT_INTERVAL_MS);
-    resume_all(&overdue, NULL, S3_SERVICE_UNAVAILABLE);
+    resume_all(&overdue, NULL, !c->is_open && c->lacks_servers ? S3_TOO_FEW_SERVERS : S3_SERVICE_UNAVAILABLE);
 }
 
 int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out)
@@ -404,6 +405,11 @@ int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out)
     loop_timer_init(&c->evict, g->loop, on_evict, c);
     *out = c;
     return 0;
+}
+
+void s3_catalog_explain_wait(struct s3_catalog *c, const char *why)
+{
+    c->lacks_servers = s3_error_of_cause(DFS_EUNAVAILABLE, why) == S3_TOO_FEW_SERVERS;
 }
 
 void s3_catalog_open(struct s3_catalog *c)

@@ -12,6 +12,8 @@
 int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out);
 /* Lookups of keys wait for this call, so that none of them misses the admin key that the gateway stores at its start. */
 void s3_catalog_open(struct s3_catalog *c);
+/* Until then, lookups that have waited too long fail with the error for this cause. */
+void s3_catalog_explain_wait(struct s3_catalog *c, const char *why);
 /* After all requests have ended.  NULL is allowed. */
 void s3_catalog_free(struct s3_catalog *c);
 
