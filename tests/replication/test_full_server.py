@@ -14,7 +14,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.majority import put, put_until_acknowledged, stored
 from kit.s3.servers import S3Gateway, S3Server
-from kit.system import small_disk
+from kit.system import run, small_disk
 
 o = arguments(__doc__)
 checks = Checks()
@@ -102,6 +102,21 @@ def deletes_free_a_cluster_with_a_stale_replica(c):
         s.wait('a put on all replicas', lambda: put(a, fids[0], b'again') == (201, 3))
 
 
+def a_purge_frees_a_stale_replica(c):
+    with on_small_disks('-minReplicas=majority', '-vacuumIntervalSeconds=0') as s:
+        a, _, stale = s.requires('majority').volume_nodes
+        fids = [s.put(random.Random(i).randbytes(MB), '002') for i in range(24)]
+        fids = [fid for fid in fids if volume_of(fid) == volume_of(fids[0])]
+        s.converge()
+        fill(s, stale, 15 * MB)
+        put_until_acknowledged(s, a, fids[0], b'missed')
+        s.wait('the backfill to rest', lambda: waits_for_space(s, volume_of(fids[0]), stale))
+        c.equal('the deletes', {a.delete(fid) for fid in fids[1:]}, {202})
+        status, text = run([o.dfs, 'purge', '-all', '-master=' + s.masters])
+        c.ok('the purge succeeds', status == 0, text)
+        c.equal('it has caught up', stored(stale, fids[0]), b'missed')
+
+
 def all_replicas_are_required(c):
     with on_small_disks('-minReplicas=all') as s:
         fid = s.put(b'old', '002')
@@ -146,6 +161,6 @@ def errors_name_their_cause(c):
         c.ok('no free slots', status == 507 and 'volume slots' in text, (status, text))
 
 
-run_cases(checks, [writes_go_on_and_the_server_catches_up, deletes_free_a_cluster_with_a_stale_replica, all_replicas_are_required,
-                   s3_goes_on, errors_name_their_cause], at_once=3)
+run_cases(checks, [writes_go_on_and_the_server_catches_up, deletes_free_a_cluster_with_a_stale_replica, a_purge_frees_a_stale_replica,
+                   all_replicas_are_required, s3_goes_on, errors_name_their_cause], at_once=3)
 checks.done()

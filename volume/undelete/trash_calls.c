@@ -29,6 +29,8 @@
 /* A holder learns of a retirement a little later than the caller of a purge. */
 #define RETIREMENT_TRIES    150
 #define RETIREMENT_PAUSE_MS 200u
+#define BACKFILL_TRIES    150
+#define BACKFILL_PAUSE_MS 200u
 
 static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows))
 {
@@ -346,6 +348,20 @@ static int await_retirement(struct rpc *c, const DfsPb__TrashRequest *q)
     return rc == DFS_EEXIST ? rpc_fail(c, DFS_EBUSY, "volume %u still has earlier shards here: purge again", q->volume_id) : rc;
 }
 
+/* A stale replica on a full disk can catch up only with the space that this purge, or an automatic vacuum, frees. */
+static int await_backfill(struct rpc *c, const struct volume_info *info)
+{
+    struct set_view set;
+    int rc = 0;
+
+    sets_view(deps_of(c)->sets, info->id, &set);
+    if (set.role == SET_BACKFILLING && (info->no_write & VOLUME_DISK_LOW) != 0 && info->shard_set == 0)
+        rc = vacuum(c, info->id);
+    for (int i = 0; i < BACKFILL_TRIES && rc == 0 && set.role == SET_BACKFILLING && rpc_sleep(c, BACKFILL_PAUSE_MS) == 0; i++)
+        sets_view(deps_of(c)->sets, info->id, &set);
+    return rc;
+}
+
 /* A replica that is not complete may still have the file as live, or be about to fetch it. */
 static int purge_served(struct rpc *c, uint32_t volume_id)
 {
@@ -354,7 +370,9 @@ static int purge_served(struct rpc *c, uint32_t volume_id)
 
     if (!store_volume_info(deps_of(c)->store, volume_id, &info))
         return store_has_unserved(deps_of(c)->store, volume_id) ? rpc_fail(c, DFS_EBUSY, "volume %u is not mounted", volume_id) : 0;
-    int rc = access_whole(c, volume_id, &generation);
+    int rc = await_backfill(c, &info);
+    if (rc == 0)
+        rc = access_whole(c, volume_id, &generation);
     if (rc != 0 || info.shard_set == 0)
         return rc != 0 ? rc : vacuum(c, volume_id);
     /* The conversion to a fresh shard set has done what a vacuum does. */

@@ -25,10 +25,10 @@
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
- *   v  it has been vacuumed
+ *   v  it has been vacuumed         L  it is low on space
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhPn%vw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhLPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -74,6 +74,7 @@ static void add_replica(const char *word)
     c->returned = strchr(word, 'R');
     reports[i].needs_out = strchr(word, 'D');
     reports[i].stalled = strchr(word, 'h');
+    reports[i].low_space = strchr(word, 'L');
     c->retiring = strchr(word, 'r');
     reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
     if ((s.set.flags & SET_IS_PUBLISHED) && strchr(word, '0') == NULL)
@@ -272,6 +273,34 @@ static void with_min_replicas(void **state)
             got[s.count] = *(v.set.flags & SET_MAY_DEGRADE ? "+" : v.set.flags & SET_IS_UNMANAGED ? "u" : "-");
         if (strcmp(got, rows[i].then) != 0)
             fail_msg("row %zu, '%s': %s, not %s", i, rows[i].replicas, got, rows[i].then);
+    }
+}
+
+static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
+{
+    static const struct {
+        uint8_t required, flags;
+        const char *replicas, *told; /* "s" for each member that is told to step down */
+    } rows[] = {
+        {2, DEGRADABLE, "F F FL", "..."},   {2, DEGRADABLE, "FP F FL", "..s"},  {2, DEGRADABLE, "F F FLP", "..s"},
+        {2, DEGRADABLE, "FP FL FL", "..."}, {2, DEGRADABLE, "FP F? FL", "..."}, {2, DEGRADABLE, "FP FL IL", "..."},
+        {3, DEGRADABLE, "FP F FL", "..."},  {1, DEGRADABLE, "FP FL FL", ".ss"}, {1, DEGRADABLE, "FLP FL FL", "..."},
+        {2, MANAGED, "FP F FL", "..."},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char got[REPLICAS + 1] = "";
+        struct decision v;
+
+        build_view(3, rows[i].flags, rows[i].replicas);
+        s.required = rows[i].required;
+        s.log_has_min_replicas = true;
+        rules_judge(&s, &v);
+        for (uint32_t k = 0; k < s.count; k++)
+            got[k] = v.orders[k] == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN ? 's' : '.';
+        if (strcmp(got, rows[i].told) != 0)
+            fail_msg("row %zu, '%s': %s, not %s", i, rows[i].replicas, got, rows[i].told);
     }
 }
 
@@ -496,6 +525,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(by_the_table),
                                        cmocka_unit_test(with_min_replicas),
+                                       cmocka_unit_test(a_full_disk_steps_down_only_for_a_put_that_can_succeed),
                                        cmocka_unit_test(a_joiner_of_a_short_set_is_listed),
                                        cmocka_unit_test(a_new_replica_settles_who_is_listed),
                                        cmocka_unit_test(a_replica_without_a_source_settles_nothing),

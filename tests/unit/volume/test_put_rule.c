@@ -78,9 +78,25 @@ static void test_a_server_counts_once(void **state)
     assert_int_equal(put_rule_duplicates(&set, "a:1"), 0);
 }
 
+static void test_only_in_sync_members_replace_a_full_one(void **state)
+{
+    struct set_view set = {.role = SET_IN_SYNC, .min_replicas = MAJORITY, .full = 2, .count = 2};
+
+    (void)state;
+    assert_true(put_rule_can_exclude(&set, 3, 2, true));
+    assert_true(put_rule_can_exclude(&set, 3, 0, false));
+    assert_false(put_rule_can_exclude(&set, 3, 2, false));
+    set.full = 1; /* the second peer is being backfilled */
+    assert_true(put_rule_can_exclude(&set, 3, 2, true));
+    assert_false(put_rule_can_exclude(&set, 3, 1, true));
+    set.min_replicas = ALL;
+    assert_false(put_rule_can_exclude(&set, 3, 2, true));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_by_the_table), cmocka_unit_test(test_a_server_counts_once)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_by_the_table), cmocka_unit_test(test_a_server_counts_once),
+                                       cmocka_unit_test(test_only_in_sync_members_replace_a_full_one)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
