@@ -252,6 +252,7 @@ static int finish_folders(struct config *c, const char *prefix)
                             "value '%s' of option '-dir' has an empty entry, or more than %d entries", c->common.dir,
                             STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
+    c->volume.is_quarantine_set = config_origin(c, "asideHours", IN(VOLUME))->value != NULL;
     finish_disk_types(c, prefix, dirs);
     rc = finish_max(c, prefix, dirs);
     return rc | finish_min_free(c, prefix, dirs);

@@ -341,7 +341,8 @@ const struct option option_table[] = {
      "How long deleted, overwritten or dropped data stays in the trash for `dfs undo`, if space allows; 0 disables the trash.",
      NULL},
     {"asideHours", NULL, IN(VOLUME), OPTION_DOUBLE, VOLUME(quarantine_hours), 0, 0, 87600, NULL, "24", "hours",
-     "How long a replica that is no longer needed stays in quarantine before it is deleted.", NULL},
+     "How long a replica that is no longer needed stays in quarantine before it is deleted. Unless this is set, one that was in "
+     "sync is deleted sooner if its disk is full.", NULL},
     {"slowMs", NULL, IN(VOLUME) | SHARED | LIVE, OPTION_U32, VOLUME(slow_ms), 0, 0, 86400000, NULL, "1000", "ms",
      "Requests that take at least this long are logged, with what they waited for; 0 disables this.", NULL},
     {"minFreeSpace", "minFreeSpacePercent", IN(VOLUME), OPTION_TEXT, COMMON(min_free), 0, 0, 0, NULL, "auto", "percent|size",

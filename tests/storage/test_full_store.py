@@ -5,16 +5,18 @@ By default it runs a sample.  ONLY selects from all cases on small file systems,
 number is the count of nodes.  DFS_TEST_WHOLE=1 runs them all, adds file systems of 8 GiB, and enforces the time limits.
 it waits"""
 import os
+import random
 import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, use_private_mounts
+from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, take_free_space, use_private_mounts
 from kit.release import released_program
 
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 LOADS = {'blobs': Blobs, 'objects': Objects, 'disk': Disk, 'coded': CodedBlobs}
+ORDERS = ['restart,undo,purge,rm,drop', 'rm,purge,restart,drop,undo', 'drop,undo,rm,restart,purge', 'purge,drop,restart,rm,undo']
 LIMIT_S = 60
 
 
@@ -68,15 +70,59 @@ def upgrade(c, kind, file_system, size):
         recover(c, load)
 
 
+def no_free_bytes(c, file_system, size, order):
+    """Another program takes the last block of the disk that the master, the volumes and the S3 gateway share."""
+    with SmallStore(o.dfs, file_system, size, 1, Objects).up() as s:
+        node, objects, rng = s[0], Objects(s), random.Random(1)
+        objects.write(2)
+        files = s.put_many(40, rng, '000', 'collection=kept', 200_000)
+        dropped = s.put(b'x' * 100, '000', 'collection=dropped')
+        purged, undone, *removed = list(files)[:12]
+        s.must('rm', purged, undone)
+        filler = take_free_space(node.disk)
+        s.wait('the directory to be low', s.is_low)
+
+        def rm():
+            s.must('rm', *removed)
+            objects.delete([objects.items.pop()])
+
+        def purge():
+            s.must('purge', purged)
+
+        def drop():
+            s.must('collection', 'rm', 'dropped')
+
+        def undo():
+            status, text = s.tool('undo', undone)
+            c.ok('undo works, or names the lack of space', status == 0 or 'space' in text, text)
+
+        def restart():
+            node.restart()
+            s.up()
+
+        steps = {step.__name__: step for step in (rm, purge, drop, undo, restart)}
+        for name in order.split(','):
+            steps[name]()
+        filler.unlink()
+        files[s.put(b'new', '000', 'collection=later')] = b'new'
+        node.wait_serving()
+        objects.write_again(1)
+        del files[undone]
+        expected = {**files, **dict.fromkeys([purged, dropped, *removed], 404)}
+        c.equal('the files that differ', [fid for fid, want in expected.items() if node.read(fid) != want], [])
+        c.equal('the objects that differ', objects.wrong_items(), [])
+
+
 def matrix(size):
     for file_system in ('ext4', 'xfs'):
         for nodes in (1, 3):
             yield from ((refill, kind, file_system, size, nodes) for kind in LOADS if kind != 'coded' or nodes == 3)
             yield overwrite, file_system, size, nodes
         yield from ((upgrade, kind, file_system, size) for kind in ('blobs', 'objects'))
+        yield from ((no_free_bytes, file_system, size, order) for order in ORDERS)
 
 
-SAMPLE = []
+SAMPLE = [(refill, 'blobs', 'ext4', '64m', 1), (refill, 'objects', 'xfs', '300m', 1), (no_free_bytes, 'ext4', '128m', ORDERS[0])]
 
 o = arguments(__doc__)
 checks = Checks()

@@ -89,6 +89,7 @@ struct volume_options {
     double scrub_days;               /* -scrubDays; 0 = never */
     double undo_days;                /* -undoDays; 0 = nothing is kept */
     double quarantine_hours;         /* -asideHours: how long a retired replica stays in quarantine */
+    bool is_quarantine_set;          /* the operator has set it, so a full disk does not shorten it */
 
     uint32_t slow_ms; /* -slowMs: requests that take this long are logged; 0 = none */
 

@@ -454,6 +454,8 @@ static int write_flight(struct stage *s)
     uint64_t left = s->flight_bytes;
     int rc = s->fd == -1 ? disk_open_unnamed(s->loc->dir, &s->fd) : 0;
 
+    if (rc == 0)
+        rc = location_reserve_admit_staging(s->loc, s->flight_bytes);
     if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < s->flight_count; i++) {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -17,6 +18,9 @@
 #define LINGER_MS 5000u
 #define LOOK_AGAIN_MS 250u
 #define RETRY_MS      1000u
+/* A replica that is retired this soon after it was last in sync was moved or was surplus. */
+#define REDUNDANT_WITHIN_MS 60000u
+#define REDUNDANT_LOOK_MS   clock_interval_ms(5000u)
 
 /* ---- on the task thread ---- */
 static bool has_a_use(struct set_tasks *h)
@@ -77,6 +81,65 @@ static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
     return needed;
 }
 
+/* Must be asked before finish(), which forgets the replica. */
+static bool was_just_in_sync(struct set_tasks *h)
+{
+    pthread_mutex_lock(&h->table->lock);
+    const struct local_replica *c = replica_table_find(h->table, h->volume_id);
+    bool was = c != NULL && c->full_until_ms != 0 && clock_mono_ms() - c->full_until_ms < REDUNDANT_WITHIN_MS;
+    pthread_mutex_unlock(&h->table->lock);
+    return was;
+}
+
+static int quarantine(struct set_tasks *h)
+{
+    struct redundant_replica r = {.volume_id = h->volume_id, .from_s = clock_wall_s()};
+    struct volume_info v;
+    bool is_redundant = h->yields_to_writes && was_just_in_sync(h) && store_volume_info(h->table->store, h->volume_id, &v);
+    int rc = store_quarantine(h->table->store, h->volume_id);
+
+    if (rc == 0 && is_redundant && ARRAY_RESERVE(h->redundant, h->redundant_cap, h->redundant_count + 1)) {
+        r.dir_index = v.location_index;
+        r.until_s = clock_wall_s();
+        h->redundant[h->redundant_count++] = r;
+    }
+    return rc;
+}
+
+/* Any thread. */
+static bool is_low(struct store *store, uint32_t dir_index)
+{
+    struct location_info l;
+
+    store_location_info(store, dir_index, &l);
+    return l.low_space;
+}
+
+static struct redundant_replica *find_redundant(struct set_tasks *h, const struct quarantined *q)
+{
+    for (uint32_t i = 0; i < h->redundant_count; i++) {
+        struct redundant_replica *r = &h->redundant[i];
+
+        if (r->volume_id == q->volume_id && r->dir_index == q->dir_index && r->from_s <= q->since_s && q->since_s <= r->until_s)
+            return r;
+    }
+    return NULL;
+}
+
+/* Keeps the entries whose files the last purge has seen and left. */
+static void prune_redundant(struct set_tasks *h)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < h->redundant_count; i++) {
+        if (!h->redundant[i].is_present)
+            continue;
+        h->redundant[kept] = h->redundant[i];
+        h->redundant[kept++].is_present = false;
+    }
+    h->redundant_count = kept;
+}
+
 static void purge(struct set_tasks *h)
 {
     struct store *store = h->table->store;
@@ -87,9 +150,13 @@ static void purge(struct set_tasks *h)
     for (uint32_t i = 0; i < count; i++) {
         if (!h->purged) /* a crash may have left only some files renamed */
             (void)store_quarantine_leftovers(store, v[i].volume_id);
-        if (clock_wall_s() > v[i].since_s + h->quarantine_s && !is_still_needed(h->table, v[i].volume_id))
-            (void)store_remove_quarantined(store, &v[i]);
+        struct redundant_replica *r = find_redundant(h, &v[i]);
+        bool is_due = clock_wall_s() > v[i].since_s + h->quarantine_s || (r != NULL && is_low(store, r->dir_index));
+        bool is_removed = is_due && !is_still_needed(h->table, v[i].volume_id) && store_remove_quarantined(store, &v[i]) == 0;
+        if (r != NULL && !is_removed)
+            r->is_present = true;
     }
+    prune_redundant(h);
     h->purged = true;
     free(v);
 }
@@ -107,7 +174,7 @@ static void run_task(struct work *w)
         rc = create_replica(h, why);
         break;
     case SET_TASK_QUARANTINE:
-        rc = store_quarantine(h->table->store, h->volume_id);
+        rc = quarantine(h);
         break;
     case SET_TASK_DROP:
         rc = store_drop_volume(h->table->store, h->volume_id);
@@ -128,6 +195,8 @@ static void done_task(struct work *w)
     free(h->kind);
     h->kind = NULL;
     h->busy = false;
+    if (h->redundant_count > 0)
+        loop_timer_set(&h->space_timer, REDUNDANT_LOOK_MS);
     set_tasks_wake(h);
 }
 
@@ -202,12 +271,27 @@ static void on_purge(void *arg)
     loop_timer_set(&h->timer, 1000 * min_u64(PURGE_EVERY_S, 1 + h->quarantine_s / PURGES_PER_RETENTION));
 }
 
-int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s)
+/* While a task runs it owns the list, and done_task() sets the timer again. */
+static void on_space_timer(void *arg)
+{
+    struct set_tasks *h = arg;
+    if (h->busy)
+        return;
+    for (uint32_t i = 0; i < h->redundant_count; i++)
+        h->purge_due |= is_low(h->table->store, h->redundant[i].dir_index);
+    if (h->redundant_count > 0)
+        loop_timer_set(&h->space_timer, REDUNDANT_LOOK_MS);
+    set_tasks_wake(h);
+}
+
+int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s, bool yields_to_writes)
 {
     h->table = table;
     h->quarantine_s = quarantine_s;
+    h->yields_to_writes = yields_to_writes;
     h->work = (struct work){.loop = control, .run = run_task, .done = done_task};
     loop_timer_init(&h->timer, control, on_purge, h);
+    loop_timer_init(&h->space_timer, control, on_space_timer, h);
     loop_timer_init(&h->again, control, on_again, h);
     return work_pool_new("vs-set-tasks", 1, &h->pool);
 }
@@ -221,6 +305,10 @@ void set_tasks_stop(struct set_tasks *h)
 {
     loop_timer_release(&h->timer);
     loop_timer_release(&h->again);
+    loop_timer_release(&h->space_timer);
     work_pool_free(h->pool);
     h->pool = NULL;
+    free(h->redundant);
+    h->redundant = NULL;
+    h->redundant_count = h->redundant_cap = 0;
 }

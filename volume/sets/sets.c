@@ -462,7 +462,10 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     set_queries_init(&s->set_queries, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
     store_on_delete(deps->store, on_deleted, s);
-    return rc != 0 ? rc : set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.quarantine_hours * HOUR_S));
+    if (rc != 0)
+        return rc;
+    return set_tasks_init(&s->set_tasks, &s->table, s->control, (uint64_t)(deps->node->o.quarantine_hours * HOUR_S),
+                          !deps->node->o.is_quarantine_set);
 }
 
 void sets_start(struct sets *s)

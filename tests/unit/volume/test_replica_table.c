@@ -58,7 +58,7 @@ static void start(void)
     x.set_updates.taken = on_taken;
     x.set_updates.arg = &x.rc;
     assert_int_equal(set_updates_init(&x.set_updates, &x.table, x.loop, (DfsPb__Location)DFS_PB__LOCATION__INIT), 0);
-    assert_int_equal(set_tasks_init(&x.set_tasks, &x.table, x.loop, 3600), 0);
+    assert_int_equal(set_tasks_init(&x.set_tasks, &x.table, x.loop, 3600, true), 0);
     replica_table_scan(&x.table);
 }
 

@@ -87,7 +87,8 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
     count -= min_u64(count, coded);
     slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
-    some = space.free_bytes / LOCATION_SLOT_BYTES;
+    some = min_u64(space.total_bytes / LOCATION_SMALL_SLOT_BYTES, LOCATION_SMALL_SLOTS_MAX);
+    some = max_u64(some, space.free_bytes / LOCATION_SLOT_BYTES);
     if (some > count + LOCATION_SLOTS_MIN)
         some = count + LOCATION_SLOTS_MIN;
     if (slots < some)

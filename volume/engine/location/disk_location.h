@@ -42,11 +42,14 @@
 /* How old figures of the file system may be. */
 #define LOCATION_SPACE_AGE_MS 1000u
 /* A location whose -max is 0 has as many slots as whole volumes fit.  For collections to come, most of which stay small, it always
- * has so many in all, and so many free ones while it has no more volumes than its disk has free GiB. */
+ * has so many in all, and so many free ones while it has no more volumes than its disk has free GiB.  However little is free, that
+ * holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most LOCATION_SMALL_SLOTS_MAX. */
 #define LOCATION_SLOTS_MIN 8u
 #define LOCATION_SLOT_BYTES (1ull << 30)
+#define LOCATION_SMALL_SLOT_BYTES (16u << 20)
+#define LOCATION_SMALL_SLOTS_MAX 64u
 
-/* How much free space a write must leave, in the order of the table in location_reserve.c. */
+/* How much free space a write must leave: see the table in location_reserve.c. */
 enum reserve_level { RESERVE_BLOB, RESERVE_NONE, RESERVE_LARGE, RESERVE_SMALL, RESERVE_LEVELS };
 
 struct disk_location {
@@ -202,6 +205,8 @@ struct min_free disk_location_min_free(const struct disk_location *loc);
  * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
                            bool uses_reserve);
+/* The same for bytes that are added to a staging file. Never on a loop. */
+int location_reserve_admit_staging(struct disk_location *loc, uint64_t bytes);
 
 /* ---- location_ballast.c ---- */
 /* Gives the reserve back to the file system, for tombstones on a full disk.  True: there was one, try again.  It is set up again

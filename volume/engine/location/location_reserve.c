@@ -3,6 +3,7 @@
  *   A WRITE                          IS ACCEPTED WHILE IT LEAVES
  *   of a blob                        -minFreeSpace
  *   of S3 or a journal               the floor: the same, but at least what `auto` gives on a small disk
+ *   to a staging file                a quarter of -minFreeSpace, since the space returns when the upload ends
  *   with reserve=true, a large one   a quarter of the floor: checkpoints and takeovers, which copy a tail before they free it
  *   with reserve=true, a small one   a sixteenth of the floor, ballast included: roots, trims and removals
  *
@@ -22,6 +23,8 @@
 #define AUTO_BYTES_MIN ((uint64_t)64 << 20)
 #define AUTO_MIN_DISK_DIVISOR 8u
 #define AUTO_HYSTERESIS_BYTES ((uint64_t)8 << 20)
+#define LARGE_DIVISOR 4u
+#define SMALL_DIVISOR 16u
 #define SMALL_WRITE_BYTES ((uint64_t)256 << 10)
 #define CREDIT_BYTES_MAX ((uint64_t)2 << 20)
 
@@ -60,7 +63,9 @@ static uint64_t kept_bytes(const struct disk_location *loc, enum reserve_level l
 {
     uint64_t bytes = min_free_bytes(disk_location_min_free(loc), total_bytes), floor = max_u64(bytes, auto_bytes(total_bytes));
 
-    return level == RESERVE_BLOB ? bytes : level == RESERVE_NONE ? floor : level == RESERVE_LARGE ? floor / 4 : floor / 16;
+    if (level == RESERVE_BLOB)
+        return bytes;
+    return level == RESERVE_NONE ? floor : floor / (level == RESERVE_LARGE ? LARGE_DIVISOR : SMALL_DIVISOR);
 }
 
 static enum reserve_level level_of(enum collection_role role, uint64_t bytes, bool uses_reserve)
@@ -123,4 +128,14 @@ int location_reserve_admit(struct disk_location *loc, enum collection_role role,
     if (level <= RESERVE_NONE && room < usual)
         disk_location_set_low(loc, &space, usual + CREDIT_BYTES_MAX);
     return DFS_ENOSPC;
+}
+
+int location_reserve_admit_staging(struct disk_location *loc, uint64_t bytes)
+{
+    struct disk_space space;
+
+    if (disk_location_ask_space(loc, &space) != 0)
+        return 0;
+    uint64_t kept = min_free_bytes(loc->min_free, space.total_bytes) / LARGE_DIVISOR;
+    return kept == 0 || find_room(loc, &space, kept + bytes) >= kept + bytes ? 0 : DFS_ENOSPC;
 }
