@@ -3,9 +3,12 @@
 
 tier: quick
 scale: asan"""
+import contextlib
 import os
+import select
 import struct
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
@@ -181,6 +184,23 @@ def a_client_that_takes_no_replies_is_bounded(c):
     c.ok('the memory is freed', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') == 0))
 
 
+def stalled_clients_hold_up_only_themselves(c, request):
+    """They ask for many times the gateway's memory, so a client that queued behind them would wait until most were dropped."""
+    with contextlib.ExitStack() as stack:
+        stalled = [stack.enter_context(gateway.connect('large')) for _ in range(200)]
+        for client in stalled:
+            client.send(request_header(request, MIB, 32 * MIB) + b'part' * (request == nbd.WRITE))
+        c.ok('they take the memory', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') >= 128 * MIB))
+        other, began = stack.enter_context(gateway.connect('large')), time.monotonic()
+        for i in range(8):
+            other.write(0, bytes([i + 1]) * MIB)
+        c.equal('another client writes and reads', other.read(0, MIB), bytes([8]) * MIB)
+        print(f'# that took {time.monotonic() - began:.1f} s')
+        c.ok('before the stalled clients had their turns', not all(client.poll(select.POLLRDHUP, 0) for client in stalled[:100]))
+        other.trim(0, MIB)
+    c.ok('the memory is freed', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') == 0))
+
+
 o = arguments(__doc__)
 checks = Checks()
 server = Server(o.dfs)
@@ -196,7 +216,8 @@ with Gateway(o.dfs, server.master, [f'-metricsPort={metrics_port}']).start() as 
     run_cases(checks, [exports_are_listed_and_described, old_clients_choose_by_export_name, bad_options_are_rejected,
                        malformed_input_closes_the_connection, (bad_requests_get_errors, False), (bad_requests_get_errors, True),
                        a_snapshot_is_read_only, block_status_needs_the_context_of_its_export, every_command_works,
-                       a_client_that_takes_no_replies_is_bounded])
+                       a_client_that_takes_no_replies_is_bounded, (stalled_clients_hold_up_only_themselves, nbd.WRITE),
+                       (stalled_clients_hold_up_only_themselves, nbd.READ)])
     checks.equal('the gateway stops cleanly', gateway.end(), 0)
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()
