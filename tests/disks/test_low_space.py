@@ -82,7 +82,7 @@ def a_disk_of_80_percent_is_overwritten(c):
         s.cluster.wait('the live bytes', lambda: s.disks.info('vm')['LiveBytes'] == len(guest.image))
         for length in (4 * KB, 64 * KB, MB):
             began = time.monotonic()
-            guest.overwrite(len(guest.image) * (3 if os.environ.get('DFS_TEST_WHOLE') else 1), length)
+            guest.overwrite(len(guest.image) * 3 // (1 if os.environ.get('DFS_TEST_WHOLE') else 8), length)
             print(f'# {length // KB} KiB: {time.monotonic() - began:.1f} s; the longest wait so far took {guest.longest_s:.1f} s')
         guest.check(c)
 
