@@ -110,7 +110,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master/assign': {'master', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
     'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
-    'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h'},
+    'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h'},
     'master/policy': {'master', 'master/health/raft_findings.h', 'master/raft', 'master/sets/controller.h', 'master/topology'},
     'master/raft': {'master/raft/shards', 'master/restore/policy_file.h'},
     'master/raft/shards': {'master/raft/codec.h'},

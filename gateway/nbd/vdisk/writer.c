@@ -331,9 +331,10 @@ static void build_if_possible(struct vdisk_writer *w)
     struct vdisk_context *c = w->context;
     uint32_t bytes = estimate_bytes(w);
     bool is_full = journal_is_full(c->journal);
+    uint64_t memory_max = OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0);
 
     /* The step that ends a merge makes room, and is followed by another. */
-    if (overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0)) {
+    if (overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= memory_max) {
         set_stall(w, STALL_MEMORY);
         return;
     }
