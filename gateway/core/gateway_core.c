@@ -139,6 +139,8 @@ static int lock_directory(struct gateway_core *core)
 
     if (rc == 0)
         rc = holder_id_lock(path, &core->lock_fd, &core->journals.holder);
+    if (rc == 0 && (size_t)snprintf(path, sizeof path, "%s/..", dir) < sizeof path)
+        (void)disk_sync_folder(path); /* a new directory must survive a power cut, because it may get the only admin key */
     if (rc == DFS_EBUSY)
         log_error("another %s gateway uses the directory '%s': give each gateway its own -dir", name, dir);
     else if (rc != 0)

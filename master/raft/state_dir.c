@@ -89,6 +89,8 @@ int state_dir_open(struct state_dir *f, const char *dir)
     if (rc == 0)
         rc = disk_size(f->lock_fd, &lock_bytes);
     f->used = lock_bytes > 0;
+    if (rc == 0 && !f->used) /* a start that was killed may have created the directory, and not flushed its name */
+        (void)disk_sync_folder(path_of(f, "..", path));
     return rc != 0 ? cannot(rc, "open", path) : 0;
 }
 

@@ -50,8 +50,20 @@ static int set_aside(struct disk_location *loc, const char *base)
     return rc;
 }
 
-/* A creation writes the superblock before it makes any other file.  So an empty .dat beside one of those was truncated, and has to
- * be reported. */
+/* After a power cut, a superblock that was not flushed may be missing, zeros or garbage. */
+static bool lacks_superblock(const char *path)
+{
+    struct superblock sb;
+    char *content = NULL;
+    size_t n = 0;
+    bool lacks = disk_read_file(path, SUPERBLOCK_BYTES, &content, &n) == 0 && superblock_decode(bytes_of(content, n), &sb) != 0;
+
+    free(content);
+    return lacks;
+}
+
+/* A creation flushes the superblock before it makes any other file.  So a .dat without one beside such a file was damaged later,
+ * and has to be reported. */
 static bool is_unfinished_creation(const char *base)
 {
     static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VACUUM_COMMIT_SUFFIX};
@@ -59,7 +71,7 @@ static bool is_unfinished_creation(const char *base)
     struct stat st;
 
     (void)snprintf(path, sizeof path, "%s.dat", base);
-    if (disk_stat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size != 0)
+    if (disk_stat(path, &st) != 0 || !S_ISREG(st.st_mode) || (uint64_t)st.st_size > SUPERBLOCK_BYTES || !lacks_superblock(path))
         return false;
     for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
         (void)snprintf(path, sizeof path, "%s%s", base, suffixes[i]);
@@ -73,9 +85,9 @@ static bool is_unfinished_creation(const char *base)
 static void quarantine_creation(const char *base)
 {
     if (volume_quarantine_file(base, ".dat") == 0)
-        log_warning("'%s.dat' is empty, because its creation was interrupted: renamed to *" VOLUME_INCOMPLETE_SUFFIX, base);
+        log_warning("the creation of '%s.dat' was interrupted: the file is renamed to *" VOLUME_INCOMPLETE_SUFFIX, base);
     else
-        log_error("cannot rename the empty file '%s.dat': %s", base, strerror(errno));
+        log_error("cannot rename the unfinished file '%s.dat': %s", base, strerror(errno));
 }
 
 /* ---- one name ---- */

@@ -132,6 +132,15 @@ int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX])
     return rc;
 }
 
+/* Makes the name of a new directory durable, whoever has created it.  A failure is ignored: the parent may not be readable. */
+static void sync_parent(const struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+
+    if (disk_location_path(loc, "..", path) == 0)
+        (void)disk_sync_folder(path);
+}
+
 /* The master uses the directory's UUID to detect that one directory is served twice. */
 static void read_or_make_uuid(struct disk_location *loc)
 {
@@ -150,6 +159,7 @@ static void read_or_make_uuid(struct disk_location *loc)
         return;
     if (rc != DFS_ENOTFOUND)
         log_warning("'%s' does not contain an id: generating a new one", path);
+    sync_parent(loc);
     if (disk_replace_file(path, loc->uuid, UUID_BYTES) != 0) /* a full disk must not keep its volumes from being read */
         log_warning("cannot write '%s', so the directory keeps its id only until the next start: %s", path, strerror(errno));
 }

@@ -193,6 +193,8 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
         return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
     if (s->info.restored_id[0] == '\0' && disk_list(dir, find_unrelated_file, NULL) == DFS_EEXIST)
         console_say(c, "'%s' is not empty and is not a backup. A new backup is created next to the existing files.", dir);
+    if (s->info.restored_id[0] == '\0') /* the name of a new directory must be durable; the parent may not be readable */
+        (void)disk_sync_folder(path_of(s, "..", path));
     if (s->count > 0)
         qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
     return 0;
