@@ -96,7 +96,7 @@ static bool is_offline(const struct master_server *m, const struct search *s)
     const struct fsm *a = raft_cluster_fsm(m->raft);
 
     if (a->feature_version < FEATURE_SETS)
-        return s->offline && m->topology.nodes_away > 0;
+        return m->topology.nodes_away > 0 ? s->offline : lookup_lacks_directory(m);
     if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->repair_stats.with[TRAIT_UNAVAILABLE] == 0)
         return false;
     return fsm_sets_in_collection(&a->sets, fsm_collection_hash(s->name)) != 0;
@@ -268,6 +268,11 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
     log_info("collection '%s' is being deleted", d->name);
     if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS) {
         call_servers(d);
+        if (lookup_lacks_directory(m)) { /* nothing records the deletion for it */
+            d->rc = DFS_EUNAVAILABLE;
+            snprintf(d->why, sizeof d->why, "collection '%.80s' may remain in a data directory that is missing: see `dfs status`",
+                     d->name);
+        }
     } else {
         d->rc =
             raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged, d);

@@ -4,6 +4,7 @@
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
+#include "master/sets/soft_state.h"
 #include "master/topology/legacy_shards.h"
 #include "needle/err.h"
 #include "needle/fid.h"
@@ -32,6 +33,33 @@ bool lookup_may_miss(const struct master_server *m)
     return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->registration_queue.bytes > 0;
 }
 
+bool lookup_lacks_directory(const struct master_server *m)
+{
+    const struct locations *locations = &m->grower.plans.locations;
+    const struct fsm *a = raft_cluster_fsm(m->raft);
+
+    if (a->feature_version >= FEATURE_SETS || sequencer_max_volume_id(m->sequencer) == 0)
+        return false;
+    for (uint32_t i = 0; i < a->location_count; i++) {
+        const struct fsm_location *l = &a->locations[i];
+        const struct data_node *n = topology_node_at(locations->topology, bytes_str(l->server));
+
+        if (l->use != LOCATION_IN_USE || (n != NULL && !n->keeps_sets)) /* a legacy server's volumes leave with it */
+            continue;
+        if (locations_server(locations, l->number) == NULL || locations_is_lost(locations, l))
+            return true;
+    }
+    return a->location_count == 0 && m->topology.nodes_up == 0; /* the ids come from a backup, or from the state file */
+}
+
+bool lookup_may_exist_without_set(const struct master_server *m, uint32_t volume_id)
+{
+    for (const struct replica_note *c = soft_state_first(m->controller, volume_id); c != NULL; c = c->next)
+        if (c->report.state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN)
+            return true;
+    return volume_id <= sequencer_max_volume_id(m->sequencer) && lookup_lacks_directory(m);
+}
+
 /* Only the leader can tell that from a loss. */
 static bool has_expired(const struct master_server *m, uint32_t volume_id)
 {
@@ -48,7 +76,9 @@ static int why_not_served(const struct master_server *m, uint32_t volume_id, str
 
     if (lookup_may_miss(m))
         return DFS_EAGAIN;
-    if (!fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, volume_id, &set) || (set.flags & SET_IS_DELETED))
+    if (!fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, volume_id, &set))
+        return lookup_may_exist_without_set(m, volume_id) ? DFS_EUNAVAILABLE : DFS_ENOTFOUND;
+    if (set.flags & SET_IS_DELETED)
         return DFS_ENOTFOUND;
     if (collection.n != 0 && (collection_name_text(collection, name) != 0 || fsm_collection_hash(name) != set.collection))
         return DFS_ENOTFOUND;

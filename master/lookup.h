@@ -22,7 +22,7 @@ struct lookup_servers {
 
 /* text: a volume id, or a whole file id in any of these spellings.  0 and *out; DFS_EINVAL: no id; DFS_ENOTFOUND: no such volume,
  * or none in that collection (when one is named); DFS_EAGAIN instead, with *volume_id, while lookup_may_miss();
- * DFS_EUNAVAILABLE: the log has it, and no full member is up. */
+ * DFS_EUNAVAILABLE: the log has it, and no full member is up; or it cannot be opened, or may be in a directory that is offline. */
 int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct lookup_servers *out);
 
@@ -39,6 +39,11 @@ bool lookup_starting(const struct master_server *m);
  * volumes, or it does not lead: SeaweedFS's volume servers report to the leader alone.  One that is not known must not be answered
  * with "not found" then. */
 bool lookup_may_miss(const struct master_server *m);
+/* Whether a data directory with unknown volumes is offline or missing.  Until there are replica sets, as with a single volume
+ * server, the log records the directories but not their contents.  Only for the leader. */
+bool lookup_lacks_directory(const struct master_server *m);
+/* Whether a volume that has no replica set, and that no server lists, may be in such a directory, or is reported as broken. */
+bool lookup_may_exist_without_set(const struct master_server *m, uint32_t volume_id);
 
 /* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */
 #define LOOKUP_STARTING "the master has just started and may not know it yet: it is unavailable, try again"

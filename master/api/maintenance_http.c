@@ -36,7 +36,8 @@ static struct topo_volume *find_volume(struct master_req *q)
         return v;
     if (lookup_may_miss(q->master))
         master_reply_rejected(q, 503, "starting", "volume %u: " LOOKUP_STARTING, id);
-    else if (fsm_sets_find(&raft_cluster_fsm(q->master->raft)->sets, id, &set) && (set.flags & SET_IS_DELETED) == 0)
+    else if (fsm_sets_find(&raft_cluster_fsm(q->master->raft)->sets, id, &set) ? (set.flags & SET_IS_DELETED) == 0
+                                                                               : lookup_may_exist_without_set(q->master, id))
         http_reply_error(q->http, 409, "volume %u is unavailable: all its replicas are offline", id);
     else
         http_reply_error(q->http, 404, "there is no volume %u; `dfs volume ls` lists the volumes", id);

@@ -42,7 +42,7 @@ struct proxy {
     uint32_t journal_peers, peers_lacking;
     enum proxy_source next_source;
     bool has_share;
-    bool may_exist; /* volumes can move, and no master has just denied that this one exists */
+    bool may_exist; /* a master calls the volume unavailable; or volumes can move, and no master has denied that it exists */
     enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale is the last choice */
     struct addr stale_at;
 };
@@ -356,7 +356,7 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
 {
     struct proxy *p = w->arg;
     p->unknown = rc != 0;
-    p->may_exist = sets_may_move(p->l->data->sets) && (rc != 0 || !at->no_such_volume);
+    p->may_exist = rc != 0 || (!at->no_such_volume && (at->count == 0 || sets_may_move(p->l->data->sets)));
     if (rc != 0)
         p->next_source = FROM_NOWHERE;
     if (p->r->dead)

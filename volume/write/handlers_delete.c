@@ -64,7 +64,7 @@ static void on_looked_up(struct volume_lookup_wait *w, int rc, const struct volu
     struct http_req *r = op->r;
     if (r->dead) {
         ;
-    } else if (rc != 0 || (sets_may_move(vs_of(r)->sets) && !at->no_such_volume)) {
+    } else if (rc != 0 || (!at->no_such_volume && (at->count == 0 || sets_may_move(vs_of(r)->sets)))) {
         vs_reply_write_failed(r, op->fid.volume_id, DFS_ENOVOLUME, 0);
     } else {
         vs_reply_begin(r, 404);

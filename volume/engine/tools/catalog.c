@@ -124,6 +124,37 @@ static void query_health(struct catalog *k)
     json_decref(health);
 }
 
+static int compare_ids(const void *id, const void *volume)
+{
+    uint32_t a = *(const uint32_t *)id, b = ((const struct backup_volume *)volume)->id;
+
+    return (a > b) - (a < b);
+}
+
+/* Looks for volumes that the Raft log has and the list lacks.  The leader's counts and findings do not show these at once after a
+ * start, an election or the loss of a server. */
+static void find_unlisted(struct catalog *k)
+{
+    uint32_t after = 0;
+
+    do {
+        char target[sizeof "/vol/ls?state=unavailable&after=4294967295"];
+
+        snprintf(target, sizeof target, "/vol/ls?state=unavailable&after=%u", after);
+        json_t *page = sync_get_json(k->client, &k->leader.addr, target, NULL);
+        const json_t *volumes = json_object_get(page, "Volumes");
+
+        for (size_t i = 0; i < json_array_size(volumes) && !k->has_loss; i++) {
+            uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
+
+            k->has_loss = k->count == 0 || bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) == NULL;
+        }
+        uint32_t next = (uint32_t)strtoul(survey_text(page, "Next"), NULL, 10);
+        json_decref(page);
+        after = next > after ? next : 0;
+    } while (after != 0 && !k->has_loss);
+}
+
 void catalog_recheck_loss(struct catalog *k)
 {
     if (k->rechecked || k->has_sets)
@@ -152,7 +183,10 @@ int catalog_open(struct catalog *k, const char *masters)
     k->has_policies = feature_version >= VERSION_OF_POLICIES;
     k->starting = !has_heard_all(k);
     query_health(k);
-    return list_volumes(k);
+    rc = list_volumes(k);
+    if (rc == 0 && k->has_sets)
+        find_unlisted(k);
+    return rc;
 }
 
 void catalog_close(struct catalog *k)
