@@ -34,6 +34,7 @@ struct tool_options {
     const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */
     const char *survive, *domain, *quiet; /* the details of that code, or "" */
     bool purge_all;
+    bool raises_all, keeps_policies; /* collection set */
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */
     bool is_prefix;          /* undo, purge: of S3 keys */

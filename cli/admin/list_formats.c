@@ -49,7 +49,7 @@ static void put_percent(struct table *t, uint64_t part, uint64_t whole)
         table_text(t, "");
 }
 
-/* Three cells: the size of a file system, its free space, and the share that is used. */
+/* Four cells: the size of a file system, its free space, the share that is used, and what new data can use. */
 static void put_space(struct table *t, const struct list_entry *e)
 {
     uint64_t total_bytes = list_entry_number(e, "TotalBytes");
@@ -57,6 +57,7 @@ static void put_space(struct table *t, const struct list_entry *e)
     put_bytes(t, e, "TotalBytes");
     put_bytes(t, e, "FreeBytes");
     put_percent(t, total_bytes - min_u64(total_bytes, list_entry_number(e, "FreeBytes")), total_bytes);
+    put_bytes(t, e, "AvailableBytes");
 }
 
 static void append_comma(struct text_buffer *s)
@@ -103,7 +104,7 @@ static bool member_is(const struct list_entry *e, const char *name, const char *
 static const struct table_column node_columns[] = {
     {"NODE", TABLE_LEFT}, {"ROLE", TABLE_LEFT}, {"STATE", TABLE_LEFT}, {"VERSION", TABLE_LEFT}, {"DATACENTER", TABLE_LEFT},
     {"RACK", TABLE_LEFT}, {"DISKS", TABLE_RIGHT}, {"VOLUMES", TABLE_RIGHT}, {"STORED", TABLE_RIGHT}, {"SIZE", TABLE_RIGHT},
-    {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"PROBLEM", TABLE_LEFT},
+    {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"AVAILABLE", TABLE_RIGHT}, {"PROBLEM", TABLE_LEFT},
 };
 
 static void print_node(struct table *t, const struct list_entry *e, struct text_buffer *s)
@@ -132,7 +133,7 @@ const struct list_format node_format = {"Nodes", node_columns, ARRAY_LEN(node_co
 
 static const struct table_column disk_columns[] = {
     {"SERVER", TABLE_LEFT}, {"DISK", TABLE_RIGHT}, {"PATH", TABLE_LEFT}, {"TYPE", TABLE_LEFT}, {"STATE", TABLE_LEFT},
-    {"VOLUMES", TABLE_RIGHT}, {"SIZE", TABLE_RIGHT}, {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT},
+    {"VOLUMES", TABLE_RIGHT}, {"SIZE", TABLE_RIGHT}, {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"AVAILABLE", TABLE_RIGHT},
 };
 
 static void print_disk(struct table *t, const struct list_entry *e, struct text_buffer *s)

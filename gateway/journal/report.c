@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "net/sys/log.h"
+#include "net/text/reporter.h"
 
 #define STALL_MS 1000u /* a shorter wait is not reported */
 #define CHECK_MS 1000u
@@ -17,7 +18,8 @@ static void consider(const struct journal *j, struct journal_report *out, uint64
     if (out->waiting[0] != '\0' || now_ms < since_ms + STALL_MS)
         return;
     out->waiting_ms = now_ms - since_ms;
-    snprintf(out->waiting, sizeof out->waiting, "%.60s: %.190s", what, why[0] != '\0' ? why : "no response yet");
+    if (snprintf(out->waiting, sizeof out->waiting, "%s: %s", what, why[0] != '\0' ? why : "no response yet") > 0)
+        sentence_trim(out->waiting, sizeof out->waiting);
 }
 
 static void consider_read(const struct journal *j, struct journal_report *out, const struct fetch *f, const char *what)

@@ -89,6 +89,8 @@ void master_move(struct master_req *q);
 /* ---- policy_http.c ---- */
 /* /col/policy, on the leader. */
 void master_policy(struct master_req *q);
+/* Responds to /col/policy with that value of the parameter atLeast.  It changes nothing. */
+void master_policy_raise(struct master_req *q, struct bytes at_least);
 
 /* ---- coding_http.c ---- */
 /* /ec/status, /ec/encode and /ec/discard, on the leader. */

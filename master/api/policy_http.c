@@ -326,6 +326,12 @@ static void evaluate(struct policy_request *r)
 void master_policy(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
+    struct bytes at_least = http_params_get(&q->params, "atLeast");
+
+    if (at_least.p != NULL) {
+        master_policy_raise(q, at_least);
+        return;
+    }
     struct policy_request *r = http_req_alloc(q->http, sizeof *r);
 
     if (r == NULL) {

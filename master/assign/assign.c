@@ -144,6 +144,9 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
     if (rc == 0 && disk.n != 0)
         (*out)->type_requested = true;
+    if (rc == 0 && !policy_sets(policy, POLICY_REPLICATION) &&
+        replica_placement_to_byte(rp) != replica_placement_to_byte(m->default_placement))
+        (*out)->replication_requested = true;
     if (rc == DFS_ENOSPC)
         return refuse(a, rc, 503, "more than %u collections have been requested", TOPOLOGY_LAYOUTS_MAX);
     return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));

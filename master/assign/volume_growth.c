@@ -13,6 +13,7 @@
 #include "needle/err.h"
 #include "needle/superblock.h"
 #include "net/sys/log.h"
+#include "net/text/reporter.h"
 
 struct allocation;
 
@@ -229,8 +230,9 @@ static int call_allocate(struct allocation *a, uint32_t i)
 static void fail(struct allocation *a, int rc, const char *why)
 {
     a->failed = true;
-    snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot create volume %u: %.400s", a->volume_id,
+    snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot create volume %u: %s", a->volume_id,
              why != NULL && why[0] != '\0' ? why : dfs_err_text(rc));
+    sentence_trim(a->growth->trouble, sizeof a->growth->trouble);
 }
 
 /* The number or the plan is in the log.  With both, servers may be asked. */

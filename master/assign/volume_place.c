@@ -366,7 +366,7 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
     if (t->no_room > 0)
         add(out, "%s %u " PLACEMENT_ERROR_SPACE " (", comma(out), t->no_room);
     for (uint32_t i = 0; i < t->no_room && i < NO_ROOM_SHOWN; i++)
-        add(out, "%s: %.150s%s", t->no_room_at[i]->url, t->no_room_at[i]->no_room,
+        add(out, "%s: %s%s", t->no_room_at[i]->url, t->no_room_at[i]->no_room,
             i + 1 == t->no_room || i + 1 == NO_ROOM_SHOWN ? ")" : "; ");
     if (t->elsewhere > 0)
         add(out, "%s %u were outside the requested location", comma(out), t->elsewhere);

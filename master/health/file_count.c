@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/health/node_health.h"
+#include "master/master.h"
 #include "master/topology/volume_layout.h"
 
 /* The replicas of a volume that a client could read now. */
@@ -29,35 +30,58 @@ static struct present present_of(const struct topo_volume *v)
     return p;
 }
 
+void data_share_add(struct data_share *share, enum collection_role role, uint64_t needles)
+{
+    share->needles += needles;
+    share->files += role == COLLECTION_USER ? needles : 0;
+    share->has_s3_content |= role == COLLECTION_S3;
+    share->has_journals |= collection_holds_journals(role);
+}
+
 static void count_volume(struct topo_volume *v, void *arg)
 {
     struct file_count *c = arg;
     uint32_t wanted = replica_placement_copies(v->layout->placement);
+    enum collection_role role = volume_layout_role(v->layout);
     struct present p = present_of(v);
 
     if (p.files == 0)
         return;
-    c->files += p.files;
-    c->under_replicated += p.replicas < wanted ? p.files : 0;
+    data_share_add(&c->all, role, p.files);
+    if (p.replicas < wanted)
+        data_share_add(&c->under_replicated, role, p.files);
     c->under_replicated_volumes += p.replicas < wanted;
     if (p.replicas == 1) {
-        c->sole += p.files;
-        p.holder->counting.files += p.files;
+        c->sole_needles += p.files;
+        data_share_add(&p.holder->counting.data, role, p.files);
         p.holder->counting.by_choice += wanted == 1 ? p.files : 0;
         p.holder->counting.volume_id = v->id;
         return;
     }
+    data_share_add(&c->safe, role, p.files);
     c->least = c->least == 0 || p.replicas < c->least ? p.replicas : c->least;
     c->most = p.replicas > c->most ? p.replicas : c->most;
     c->has_legacy |= p.has_legacy;
 }
 
-bool file_count_step(struct file_count *c, struct topology *t, const struct loop *loop)
+static void begin(struct file_count *c, const struct master_server *m)
 {
-    if (c->cursor == 0) {
-        c->began_s = loop_wall_s(loop);
-        c->began_ms = loop_now_ms(loop);
+    const struct fsm_journals *j = &raft_cluster_fsm(m->raft)->journals;
+
+    c->began_s = loop_wall_s(m->loop);
+    c->began_ms = loop_now_ms(m->loop);
+    for (uint32_t i = 0; i < j->count; i++) {
+        c->has_vdisks |= j->all[i].reg.kind == JOURNAL_KIND_DISK;
+        c->has_s3 |= j->all[i].reg.kind == JOURNAL_KIND_MAP;
     }
+}
+
+bool file_count_step(struct file_count *c, struct master_server *m)
+{
+    struct topology *t = &m->topology;
+
+    if (c->cursor == 0)
+        begin(c, m);
     if (topology_scan(t, &c->cursor, count_volume, c) && c->cursor < t->bucket_count)
         return false;
     TOPOLOGY_FOREACH_NODE(n, t) {
@@ -72,48 +96,98 @@ bool file_count_step(struct file_count *c, struct topology *t, const struct loop
 
 /* ---- the description ---- */
 
-static void say_weakest(const struct topology *t, char *text)
+/* Joins those of the three texts that are not empty. */
+static struct data_phrase list_of(const char *files, const char *objects, const char *disks, bool is_each_singular)
+{
+    struct data_phrase out = {.is_singular = is_each_singular && (files[0] != '\0') + (objects[0] != '\0') + (disks[0] != '\0') == 1};
+    const char *before_objects = files[0] == '\0' || objects[0] == '\0' ? "" : disks[0] != '\0' ? ", " : " and ";
+    const char *before_disks = disks[0] == '\0' || (files[0] == '\0' && objects[0] == '\0') ? "" : " and ";
+
+    snprintf(out.text, sizeof out.text, "%.48s%s%.48s%s%.48s", files, before_objects, objects, before_disks, disks);
+    return out;
+}
+
+struct data_phrase data_share_phrase(const struct data_share *share, const struct file_count *c)
+{
+    bool has_s3 = share->has_s3_content || (share->has_journals && c->has_s3);
+    bool has_vdisks = share->has_journals && (c->has_vdisks || !c->has_s3);
+
+    return list_of(share->files > 0 || share->needles == 0 ? phrase_files(share->files).text : "", has_s3 ? "S3 data" : "",
+                   has_vdisks ? "virtual disk data" : "", share->files == 1 || (share->files == 0 && share->needles > 0));
+}
+
+static struct data_phrase phrase_everything(const struct file_count *c, const struct findings *report)
+{
+    const struct s3_summary *s3 = &report->s3;
+    char objects[64] = "";
+
+    if (s3->counted < s3->partitions || (c->has_s3 && s3->partitions == 0))
+        snprintf(objects, sizeof objects, "the S3 objects");
+    else if (c->has_s3)
+        snprintf(objects, sizeof objects, "%.32s S3 %s", phrase_number(s3->totals.objects).text,
+                 s3->totals.objects == 1 ? "object" : "objects");
+    return list_of(c->all.files > 0 ? phrase_files(c->all.files).text : "", objects,
+                   report->vdisks.count > 0 ? phrase_count(report->vdisks.count, "virtual disk", "virtual disks").text : "", false);
+}
+
+static void say_weakest(const struct file_count *c, const struct topology *t, char *text)
 {
     struct sole_files most = {0};
     const char *url = NULL, *why = "";
     uint32_t servers = 0;
 
     TOPOLOGY_FOREACH_NODE(n, t) {
-        if (!n->up || n->health == NULL || n->health->sole.files == 0)
+        if (!n->up || n->health == NULL || n->health->sole.data.needles == 0)
             continue;
         servers++;
-        if (n->health->sole.files > most.files) {
+        if (n->health->sole.data.needles > most.data.needles) {
             most = n->health->sole;
             url = n->url;
         }
     }
     if (url == NULL)
         return;
-    if (most.by_choice == most.files)
-        why = most.files == 1 ? ": it was written with replication 000" : ": they were written with replication 000";
-    finding_say(text, "If %s fails now, %s %s no replica left%s.", url, phrase_files(most.files).text,
-                most.files == 1 ? "has" : "have", why);
+    struct data_phrase data = data_share_phrase(&most.data, c);
+
+    if (most.by_choice == most.data.needles)
+        why = data.is_singular ? ": it was written with replication 000" : ": they were written with replication 000";
+    finding_say(text, "If %s fails now, %s %s no replica left%s.", url, data.text, data.is_singular ? "has" : "have", why);
     if (servers > 1)
         finding_say(text, "%s the only replica of some files.",
                     phrase_count(servers - 1, "more server has", "more servers have").text);
 }
 
-void file_count_say(const struct file_count *c, const struct topology *t, bool verified, char *text)
+/* The needles of the gateways mean nothing to a user, so their objects and disks are counted instead. */
+static void say_with_gateways(const struct file_count *c, const struct findings *report, const char *replicas, char *text)
 {
-    uint64_t safe = c->files - c->sole;
+    struct data_phrase all = phrase_everything(c, report), safe = data_share_phrase(&c->safe, c);
+
+    if (all.text[0] != '\0')
+        finding_say(text, "The cluster stores %s.", all.text);
+    if (c->safe.needles == 0 || c->sole_needles == 0)
+        finding_say(text, "All data has %s.", replicas);
+    else
+        finding_say(text, "Only a part of the data has %s: %s.", replicas, safe.text);
+}
+
+void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text)
+{
+    uint64_t files = c->all.files, safe = c->safe.files;
     char replicas[64] = "one replica";
 
-    if (safe > 0)
+    if (c->safe.needles > 0)
         snprintf(replicas, sizeof replicas, "%u%s%s replicas", c->least, c->most > c->least ? " or more" : "",
                  verified && !c->has_legacy ? " verified" : "");
-    if (c->files == 0)
+    if (c->all.needles == 0)
         finding_say(text, "The cluster is empty, or its first files have not been counted yet.");
-    else if (c->files == 1)
+    else if (c->all.needles > files)
+        say_with_gateways(c, report, replicas, text);
+    else if (files == 1)
         finding_say(text, "The one file has %s.", replicas);
-    else if (safe == 0 || c->sole == 0)
-        finding_say(text, "All %s have %s.", phrase_files(c->files).text, replicas);
+    else if (safe == 0 || safe == files)
+        finding_say(text, "All %s have %s.", phrase_files(files).text, replicas);
     else
-        finding_say(text, "Of %s, %s %s %s.", phrase_files(c->files).text, phrase_number(safe).text, safe == 1 ? "has" : "have",
+        finding_say(text, "Of %s, %s %s %s.", phrase_files(files).text, phrase_number(safe).text, safe == 1 ? "has" : "have",
                     replicas);
-    say_weakest(t, text);
+    say_weakest(c, t, text);
 }

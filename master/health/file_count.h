@@ -4,21 +4,44 @@
 #define DFS_MASTER_HEALTH_FILE_COUNT_H
 
 #include "master/topology/topology.h"
+#include "net/health/findings.h"
+
+struct master_server;
+
+/* A part of the cluster's data.  The masters know its needles, but not which S3 objects or virtual disks they belong to. */
+struct data_share {
+    uint64_t needles; /* of all collections */
+    uint64_t files;   /* those of users' collections */
+    bool has_s3_content, has_journals;
+};
 
 /* Zeroed, it is ready to start.  Files without any replica are not counted, because no server reports them. */
 struct file_count {
     uint32_t cursor;
-    uint64_t began_s, began_ms;    /* wall clock; loop time */
-    uint64_t files, under_replicated, sole; /* sole: they have exactly one replica */
+    uint64_t began_s, began_ms; /* wall clock; loop time */
+    bool has_s3, has_vdisks;    /* the cluster does */
+    struct data_share all, under_replicated;
+    struct data_share safe;     /* it has several replicas */
+    uint64_t sole_needles;      /* they have exactly one */
     uint32_t under_replicated_volumes;
-    uint32_t least, most;          /* replicas, among the files that have several */
-    bool has_legacy;               /* one of those is on a server that does not verify replicas */
+    uint32_t least, most;       /* replicas, among the files that have several */
+    bool has_legacy;            /* one of those is on a server that does not verify replicas */
 };
 
+struct data_phrase {
+    char text[160];
+    bool is_singular;
+};
+
+/* Adds needles of a collection with that role. */
+void data_share_add(struct data_share *share, enum collection_role role, uint64_t needles);
+/* "150 files", or "150 files, S3 data and virtual disk data". */
+struct data_phrase data_share_phrase(const struct data_share *share, const struct file_count *c);
+
 /* Counts about a thousand volumes.  True: the count is complete, and each server's node_health has its share. */
-bool file_count_step(struct file_count *c, struct topology *t, const struct loop *loop);
-/* Appends to a finding's text how many replicas the files have, and which server must not fail.  verified: the replicas were
- * compared. */
-void file_count_say(const struct file_count *c, const struct topology *t, bool verified, char *text);
+bool file_count_step(struct file_count *c, struct master_server *m);
+/* Appends to a finding's text how many replicas the data has, and which server must not fail.  `report` has the numbers of S3
+ * objects and virtual disks.  verified: the replicas were compared. */
+void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text);
 
 #endif

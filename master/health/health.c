@@ -209,11 +209,14 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_coding(&e);
         check_vdisks(&e);
         check_s3(&e, &h->shown.s3);
+        check_weak_replication(&e);
+        check_reclaimable(&e);
         check_settling(h, &e);
         check_slots(&e);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, &m->topology, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0, overview);
+        file_count_say(e.files, &m->topology, e.out, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0,
+                       overview);
     coding_say_summary(m, &in_overview);
     findings_summarize(e.out, overview);
 }
@@ -351,7 +354,7 @@ static void on_timer(void *arg)
 
     if (h->counting.cursor == 0 && update_presence(m))
         invalidate(h);
-    counted = file_count_step(&h->counting, &m->topology, m->loop);
+    counted = file_count_step(&h->counting, m);
     loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
     if (counted) {
         h->files = h->counting;
@@ -434,7 +437,7 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     if (!master_leads(m))
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Files with any current replica, with only one, and with too few.");
-    metric_put(f, LABELS("copies", "any"), c->files);
-    metric_put(f, LABELS("copies", "one"), c->sole);
-    metric_put(f, LABELS("copies", "too_few"), c->under_replicated);
+    metric_put(f, LABELS("copies", "any"), c->all.needles);
+    metric_put(f, LABELS("copies", "one"), c->sole_needles);
+    metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);
 }

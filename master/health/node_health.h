@@ -3,14 +3,15 @@
 #ifndef DFS_MASTER_HEALTH_NODE_HEALTH_H
 #define DFS_MASTER_HEALTH_NODE_HEALTH_H
 
+#include "master/health/file_count.h"
 #include "master/health/probes.h"
 #include "master/topology/data_node.h"
 #include "net/health/findings.h"
 
 /* Files that have no replica on another server. */
 struct sole_files {
-    uint64_t files;
-    uint64_t by_choice; /* of them: their replication is 000 */
+    struct data_share data;
+    uint64_t by_choice; /* of its needles: their replication is 000 */
     uint32_t volume_id; /* of some of them */
 };
 

@@ -9,6 +9,7 @@
 #include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
 #include "master/master.h"
+#include "master/topology/disk_report.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
@@ -23,7 +24,7 @@
 static const struct table_spec servers_spec = {
     "servers", "Servers", "Address, rack, state, version", VIEW_LOCATIONS,
     {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
-     {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Free", COLUMN_BYTES},
+     {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Available", COLUMN_BYTES},
      {"Disks used", COLUMN_PERCENT}, {"Version", COLUMN_TEXT}},
 };
 
@@ -77,13 +78,14 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
     table_init(out, &servers_spec, view);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct node_version_text version = node_version_describe(&n->version);
+        struct node_space space = data_node_space(n);
         char state[STATE_MAX];
         struct table_row row = {
             .severity = server_state(m, n, state),
             .unmeasured = !n->up,
             .cells = {{.text = n->url}, {.text = state}, {.text = n->data_center}, {.text = n->rack}, {.number = n->volume_count},
-                      {.number = data_node_free_slots(n)}, {.number = n->stored_bytes}, {.number = n->disk_free_bytes},
-                      {.number = percent_used(n->disk_free_bytes, n->disk_total_bytes)},
+                      {.number = data_node_free_slots(n)}, {.number = n->stored_bytes}, {.number = space.available_bytes},
+                      {.number = percent_used(space.free_bytes, space.total_bytes)},
                       {.text = n->up || n->away ? version.text : ""}},
         };
 

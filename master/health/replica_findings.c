@@ -82,9 +82,9 @@ static void check_under_replicated(const struct cluster_check *e)
 
     if (volumes == 0)
         return;
-    if (e->files->under_replicated > 0)
+    if (e->files->under_replicated.needles > 0)
         finding_say(f.what, "%s with %s %s under-replicated.", phrase_count(volumes, "volume", "volumes").text,
-                    phrase_files(e->files->under_replicated).text, volumes == 1 ? "is" : "are");
+                    data_share_phrase(&e->files->under_replicated, e->files).text, volumes == 1 ? "is" : "are");
     else
         say_count(f.what, volumes, "volume is", "volumes are", "under-replicated");
     if (e->stats != NULL) {

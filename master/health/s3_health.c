@@ -181,28 +181,6 @@ static void report_full_buckets(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-static int has_single_replicas(struct volume_layout *l, void *arg)
-{
-    (void)arg;
-    return l->volume_count > 0 && replica_placement_copies(l->placement) == 1 && volume_layout_role(l) != COLLECTION_USER;
-}
-
-static void check_replication(const struct cluster_check *e)
-{
-    const struct fsm_journals *j = registers_of(e->master);
-    struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
-
-    if (e->master->topology.nodes_up < 2 || volume_layout_each(&e->master->topology, has_single_replicas, NULL) == 0)
-        return;
-    finding_say(f.what,
-                "Volumes of the collections '%s', '%s' or '%s' have replication 000, so S3 objects, or the names in whole "
-                "buckets, are lost with any one of the servers that store them.",
-                j->log_collection, j->data_collection, j->s3_collection);
-    finding_say(f.advice, "Raise the replication of each, which also converts the existing volumes: %s",
-                advice_command("dfs collection set COLLECTION -replication 001 -master %s", e->master->self).text);
-    findings_add(e->out, &f);
-}
-
 /* A server that is known by a loopback address may still listen on others, but only the server itself knows that. */
 static bool is_exposed(const struct master_server *m)
 {
@@ -263,7 +241,6 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         report_overdue(e, &overdue);
     if (s->totals.full_buckets > 0)
         report_full_buckets(e);
-    check_replication(e);
     check_ports(e);
 }
 

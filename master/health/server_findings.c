@@ -3,6 +3,7 @@
 
 #include "master/health/node_health.h"
 #include "master/master.h"
+#include "master/topology/disk_report.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 
@@ -28,7 +29,7 @@ static bool holds_only_replicas(const struct cluster_check *e, const struct data
 {
     const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
 
-    return n->health->sole.files > 0 &&
+    return n->health->sole.data.needles > 0 &&
            (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
 }
 
@@ -37,7 +38,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
-    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated > 0;
+    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated.needles > 0;
     bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
 
     f.since_s = n->health->down_s;
@@ -45,7 +46,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     if (holds_only_replicas(e, n, missed)) {
         f.severity = SEVERITY_UNREADABLE;
         finding_say(f.what, "It has the only current replica of %s, which cannot be read.",
-                    phrase_files(n->health->sole.files).text);
+                    data_share_phrase(&n->health->sole.data, e->files).text);
     } else if (!n->up && !missed && !expected_back) {
         f.severity = SEVERITY_FINE;
         finding_say(f.what, "No file depends on it.");
@@ -114,11 +115,16 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
 {
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
-    struct capacity c = current ? h->capacity : (struct capacity){n->disk_total_bytes, n->disk_free_bytes, 0};
+    struct node_space space = data_node_space(n);
+    struct capacity c = {.total_bytes = space.total_bytes, .available_bytes = space.available_bytes, .free_bytes = space.free_bytes};
 
-    e->out->capacity.total_bytes += c.total_bytes;
-    e->out->capacity.free_bytes += n->draining ? 0 : c.free_bytes;
-    e->out->capacity.bytes_per_day += c.bytes_per_day;
+    if (current)
+        c = h->capacity;
+    if (n->draining) {
+        c.reserved_bytes += c.available_bytes;
+        c.available_bytes = 0;
+    }
+    capacity_add(&e->out->capacity, &c);
     for (uint32_t i = 0; current && i < h->count; i++)
         merge_finding(e, h->list[i]);
 }

@@ -95,30 +95,6 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     findings_add(e->out, &f);
 }
 
-static int has_single_replicas(struct volume_layout *l, void *arg)
-{
-    const struct fsm_journals *j = arg;
-
-    return l->volume_count > 0 && replica_placement_copies(l->placement) == 1 &&
-           (strcmp(l->collection, j->log_collection) == 0 || strcmp(l->collection, j->data_collection) == 0);
-}
-
-static void check_replication(const struct cluster_check *e)
-{
-    struct fsm_journals registers = *registers_of(e->master);
-    struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
-
-    if (e->master->topology.nodes_up < 2 || volume_layout_each(&e->master->topology, has_single_replicas, &registers) == 0)
-        return;
-    finding_say(f.what,
-                "Volumes of the collections '%s' and '%s' have replication 000, so a virtual disk in them is lost with any one "
-                "of the servers that store it.",
-                registers.log_collection, registers.data_collection);
-    finding_say(f.advice, "Raise the replication of both, which also converts the existing disks: %s",
-                advice_command("dfs collection set COLLECTION -replication 001 -master %s", e->master->self).text);
-    findings_add(e->out, &f);
-}
-
 void check_vdisks(const struct cluster_check *e)
 {
     struct vdisk_summary *s = &e->out->vdisks;
@@ -138,8 +114,6 @@ void check_vdisks(const struct cluster_check *e)
         report_waiting(e);
     if (s->lease_ended > 0)
         report_ended_lease(e, &first_ended);
-    if (s->count > 0)
-        check_replication(e);
 }
 
 /* ---- metrics ---- */

@@ -7,7 +7,7 @@
 #include "master/lookup.h"
 #include "needle/err.h"
 
-#define REASON_MAX 480u
+#define REASON_MAX 1024u
 /* A layout other than the default is an archive once it has had no write and no assign for so long. */
 #define IDLE_S (7u * 86400u)
 
@@ -146,6 +146,7 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
                     volume_growth_trouble(l)[0] != '\0' ? volume_growth_trouble(l) : "the creation of a volume has not finished");
     } else {
         volume_growth_explain_check(&e->master->grower, l, reason, sizeof reason);
+        sentence_trim(reason, sizeof reason);
         finding_say(f.advice, "Fix what prevents new volumes: %s.", reason);
     }
     if (check->retry != NULL)

@@ -194,20 +194,13 @@ static void put_shards(struct jsonw *w, struct shard_usage usage)
 
 static void put_space(struct jsonw *w, const struct data_node *n)
 {
-    uint64_t total_bytes = 0, free_bytes = 0;
+    struct node_space space = data_node_space(n);
 
-    for (const struct disk_report *d = n->disks; d != NULL && d < n->disks + n->disk_count; d++) {
-        const struct disk_report *first = n->disks;
-
-        while (first < d && (first->device != d->device || first->total_bytes == 0))
-            first++;
-        total_bytes += first == d ? d->total_bytes : 0;
-        free_bytes += first == d ? d->free_bytes : 0;
-    }
     if (n->disk_count == 0 && n->disk_total_bytes == 0) /* the server reports no sizes */
         return;
-    jsonw_put_u64(w, "TotalBytes", n->disk_count > 0 ? total_bytes : n->disk_total_bytes);
-    jsonw_put_u64(w, "FreeBytes", n->disk_count > 0 ? free_bytes : n->disk_free_bytes);
+    jsonw_put_u64(w, "TotalBytes", space.total_bytes);
+    jsonw_put_u64(w, "FreeBytes", space.free_bytes);
+    jsonw_put_u64(w, "AvailableBytes", space.available_bytes);
 }
 
 static void put_server(struct list_page *p, const char *url, const struct data_node *n)
@@ -295,6 +288,7 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
         jsonw_put_u64(w, "TotalBytes", d->total_bytes);
         jsonw_put_u64(w, "FreeBytes", d->free_bytes);
         jsonw_put_u64(w, "TrashBytes", d->trash_bytes);
+        jsonw_put_u64(w, "AvailableBytes", data_node_available_on(n, d));
     }
     jsonw_object_end(w);
 }

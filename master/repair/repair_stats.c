@@ -22,8 +22,10 @@ void repair_stats_keep_example(void *examples, const char *text)
 {
     struct stats_examples *e = examples;
 
-    if (e->count < STATS_EXAMPLES_MAX)
-        snprintf(e->first[e->count++], STATS_EXAMPLE_BYTES, "%s", text);
+    if (e->count == STATS_EXAMPLES_MAX)
+        return;
+    snprintf(e->first[e->count], STATS_EXAMPLE_BYTES, "%s", text);
+    sentence_trim(e->first[e->count++], STATS_EXAMPLE_BYTES);
 }
 
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s)

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "net/cluster/uuid.h"
+#include "net/health/findings.h"
 #include "net/pb/master.pb-c.h"
 
 /* Returns the size that holds the path as label_text() writes it, in which a byte takes up to three. */
@@ -51,6 +52,7 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
             .total_bytes = r->total_bytes,
             .free_bytes = min_u64(r->free_bytes, r->total_bytes),
             .trash_bytes = min_u64(r->trash_bytes, r->total_bytes),
+            .reserve_bytes = r->reserve_bytes,
             .draining = r->draining != 0,
             .holds_master = r->holds_master != 0,
             .unserved = r->unserved,
@@ -78,6 +80,37 @@ const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, cons
         if (strcmp(n->disks[i].uuid, uuid) == 0)
             return &n->disks[i];
     return NULL;
+}
+
+uint64_t data_node_available_on(const struct data_node *n, const struct disk_report *d)
+{
+    uint64_t trash_bytes = 0;
+
+    for (const struct disk_report *o = n->disks; o < n->disks + n->disk_count; o++)
+        trash_bytes += o->device == d->device ? o->trash_bytes : 0;
+    return d->draining || n->draining ? 0 : space_available(d->free_bytes, trash_bytes, d->reserve_bytes, d->state == DISK_REPORT_FULL);
+}
+
+struct node_space data_node_space(const struct data_node *n)
+{
+    struct node_space sum = {0};
+
+    if (n->disk_count == 0)
+        return (struct node_space){n->disk_total_bytes, n->disk_free_bytes, n->draining ? 0 : n->disk_free_bytes};
+    for (const struct disk_report *d = n->disks; d < n->disks + n->disk_count; d++) {
+        const struct disk_report *first = n->disks, *open = d;
+
+        while (first < d && (first->device != d->device || first->total_bytes == 0))
+            first++;
+        if (first != d)
+            continue;
+        while (open < n->disks + n->disk_count && (open->device != d->device || open->draining))
+            open++;
+        sum.total_bytes += d->total_bytes;
+        sum.free_bytes += d->free_bytes;
+        sum.available_bytes += open < n->disks + n->disk_count ? data_node_available_on(n, open) : 0;
+    }
+    return sum;
 }
 
 bool data_node_same_device(const struct data_node *n, uint32_t a, uint32_t b)

@@ -36,6 +36,7 @@ struct disk_report {
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes; /* of its file system */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
+    uint64_t reserve_bytes;           /* that new data must leave free; 0 from dfs 0.2.0 */
     bool draining;                    /* the server has learned of its drain */
     bool holds_master;                /* the master in its server's process has its directory on the same device */
     uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
@@ -46,6 +47,15 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, struct M
 /* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);
 const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid);
+/* The bytes of the directory's file system that new data can use: space_available(), or none while it is being drained. */
+uint64_t data_node_available_on(const struct data_node *n, const struct disk_report *d);
+
+struct node_space {
+    uint64_t total_bytes, free_bytes, available_bytes;
+};
+
+/* The sums over the server's file systems.  For a server that sends no reports, all free space counts as available. */
+struct node_space data_node_space(const struct data_node *n);
 /* Whether the directories with these numbers are known to share a file system. */
 bool data_node_same_device(const struct data_node *n, uint32_t a, uint32_t b);
 

@@ -52,6 +52,7 @@ struct volume_layout {
     struct ttl ttl;
     uint8_t disk_type; /* a number of topology.disk_types, or DISK_TYPE_ANY */
     bool type_requested; /* a client has named the type to this master; else the volumes may have come here by default */
+    bool replication_requested; /* a client has named the replication to this master, while the default was another */
     struct topology *topology;
     uint32_t volume_count; /* all of this layout */
     uint32_t writable_count;

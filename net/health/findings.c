@@ -38,7 +38,7 @@ struct finding finding_of(enum finding_kind kind, enum severity severity, const 
 
 static bool fits(const char *text, const char *sentence)
 {
-    return text[0] == '\0' || strlen(text) + 1 + strlen(sentence) < FINDING_TEXT_MAX;
+    return text[0] == '\0' || strlen(text) + 1 + strlen(sentence) < FINDING_TEXT_MAX - 1;
 }
 
 /* Replaces control characters: sentences contain paths and text from other servers, and are printed on terminals. */
@@ -56,6 +56,7 @@ static void append(void *arg, const char *sentence)
     for (; *sentence != '\0' && n + 1 < FINDING_TEXT_MAX; sentence++)
         text[n++] = (char)(ascii_is_control(*sentence) ? '?' : *sentence);
     text[n] = '\0';
+    sentence_trim(text, FINDING_TEXT_MAX);
 }
 
 void finding_say(char *text, const char *fmt, ...)
@@ -192,11 +193,27 @@ uint64_t findings_age_s(const struct findings *all, uint64_t now_s)
 
 /* ---- capacity ---- */
 
+uint64_t space_available(uint64_t free_bytes, uint64_t trash_bytes, uint64_t reserve_bytes, bool is_full)
+{
+    return is_full ? 0 : free_bytes + trash_bytes - min_u64(free_bytes + trash_bytes, reserve_bytes);
+}
+
+void capacity_add(struct capacity *sum, const struct capacity *c)
+{
+    sum->total_bytes += c->total_bytes;
+    sum->available_bytes += c->available_bytes;
+    sum->bytes_per_day += c->bytes_per_day;
+    sum->free_bytes += c->free_bytes;
+    sum->reserved_bytes += c->reserved_bytes;
+    sum->trash_bytes += c->trash_bytes;
+    sum->garbage_bytes += c->garbage_bytes;
+}
+
 double capacity_days_left(const struct capacity *c)
 {
-    if (c->total_bytes > 0 && c->free_bytes == 0)
+    if (c->total_bytes > 0 && c->available_bytes == 0)
         return 0;
-    return c->bytes_per_day > 0 ? (double)c->free_bytes / (double)c->bytes_per_day : (double)INFINITY;
+    return c->bytes_per_day > 0 ? (double)c->available_bytes / (double)c->bytes_per_day : (double)INFINITY;
 }
 
 const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
@@ -209,7 +226,13 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         finding_say(out, "No disk has been reported.");
         return out;
     }
-    finding_say(out, "%s of %s are free.", phrase_bytes(c->free_bytes).text, phrase_bytes(c->total_bytes).text);
+    if (c->available_bytes + c->reserved_bytes == c->free_bytes + c->trash_bytes)
+        finding_say(out, "%s of %s are available for new data: %s are free, plus %s of undo trash, minus %s reserved.",
+                    phrase_bytes(c->available_bytes).text, phrase_bytes(c->total_bytes).text, phrase_bytes(c->free_bytes).text,
+                    phrase_bytes(c->trash_bytes).text, phrase_bytes(c->reserved_bytes).text);
+    else /* an older server has not reported the details */
+        finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
+                    phrase_bytes(c->total_bytes).text);
     if (left_s > 0)
         finding_say(out, "At %s a day, the space lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
                     phrase_span(left_s).text, phrase_time(now_s + left_s).text);

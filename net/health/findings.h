@@ -13,7 +13,7 @@
 #include "net/text/reporter.h"
 
 #define FINDINGS_MAX 32u
-#define FINDING_TEXT_MAX 640u
+#define FINDING_TEXT_MAX 1536u /* a sentence and the longest command fit */
 /* A list with older information than this is reported as out of date. */
 #define FINDINGS_OLD_S 15u
 
@@ -48,6 +48,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SPACE, "space", "disk space is running out") \
     X(CERTIFICATE, "certificate", "a certificate expires soon") \
     X(SECURITY, "security", "the security settings have a weakness") \
+    X(WEAK_REPLICATION, "weak_replication", "existing data has too low a replication") \
     X(PLACEMENT, "placement", "a replica is misplaced") \
     X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet") \
     X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume") \
@@ -74,10 +75,15 @@ struct finding {
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */
 };
 
+/* The space of one or more file systems (docs/monitoring.md, "Space").  A server of 0.2.0 reports only the first three. */
 struct capacity {
     uint64_t total_bytes;
-    uint64_t free_bytes;    /* available for new files */
-    uint64_t bytes_per_day; /* the rate at which free_bytes falls; 0: it does not, or is not known yet */
+    uint64_t available_bytes; /* for new data: space_available(); in JSON "FreeBytes" */
+    uint64_t bytes_per_day;   /* the rate at which available_bytes falls; 0: it does not, or is not known yet */
+    uint64_t free_bytes;      /* as df reports it */
+    uint64_t reserved_bytes;  /* the part of the free space and the trash that new data cannot use */
+    uint64_t trash_bytes;
+    uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
 };
 
 /* Zeroed, it is empty.  Too large for a stack. */
@@ -107,8 +113,8 @@ void findings_clear(struct findings *all, uint64_t now_s);
 void findings_copy(struct findings *to, const struct findings *from);
 /* A finding without texts or time; server may be "". */
 struct finding finding_of(enum finding_kind kind, enum severity severity, const char *server);
-/* Appends a sentence to a text of FINDING_TEXT_MAX bytes.  The first is truncated to fit; later ones that do not fit are
- * dropped. */
+/* Appends a sentence to a text of FINDING_TEXT_MAX bytes.  The first is shortened to fit, as by sentence_trim(); later ones that
+ * do not fit are dropped. */
 void finding_say(char *text, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Appends a sentence to f->advice.  One that does not fit is added to `all` as a note, so that it is not lost. */
 void finding_advise(struct findings *all, struct finding *f, const char *sentence);
@@ -129,9 +135,14 @@ bool findings_differ(const struct findings *a, const struct findings *b);
 /* Seconds since made_s. */
 uint64_t findings_age_s(const struct findings *all, uint64_t now_s);
 
+/* The bytes of a file system that new data can use.  The trash counts, because it is emptied when its space is needed.  A full
+ * disk has none, even above its reserve, until it accepts writes again. */
+uint64_t space_available(uint64_t free_bytes, uint64_t trash_bytes, uint64_t reserve_bytes, bool is_full);
+/* Adds every figure of `c` to `sum`. */
+void capacity_add(struct capacity *sum, const struct capacity *c);
 /* Days until the space is used up at the current rate; infinite if usage is not growing. */
 double capacity_days_left(const struct capacity *c);
-/* "1.2 TiB of 4.0 TiB are free. At 10.0 GiB a day, the space lasts for 122 days, until 2027-04-26."  Returns out. */
+/* "1.2 TiB of 4.0 TiB are available for new data: 1.3 TiB are free, ...", and how long that lasts.  Returns out. */
 const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX]);
 
 #endif

@@ -31,7 +31,11 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
 
     jsonw_put_object(w, "Capacity");
     jsonw_put_u64(w, "TotalBytes", min_u64(c->total_bytes, INT64_MAX));
-    jsonw_put_u64(w, "FreeBytes", min_u64(c->free_bytes, INT64_MAX));
+    jsonw_put_u64(w, "FreeBytes", min_u64(c->available_bytes, INT64_MAX));
+    jsonw_put_u64(w, "DiskFreeBytes", min_u64(c->free_bytes, INT64_MAX));
+    jsonw_put_u64(w, "ReservedBytes", min_u64(c->reserved_bytes, INT64_MAX));
+    jsonw_put_u64(w, "TrashBytes", min_u64(c->trash_bytes, INT64_MAX));
+    jsonw_put_u64(w, "GarbageBytes", min_u64(c->garbage_bytes, INT64_MAX));
     jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
     jsonw_put_str(w, "Words", capacity_describe(c, now_s, words));
@@ -172,6 +176,19 @@ static void take_finding(const json_t *object, struct findings *out)
     findings_add(out, &f);
 }
 
+static struct capacity take_capacity(const json_t *object)
+{
+    return (struct capacity){
+        .total_bytes = number_at(object, "TotalBytes"),
+        .available_bytes = number_at(object, "FreeBytes"),
+        .bytes_per_day = number_at(object, "BytesPerDay"),
+        .free_bytes = number_at(object, "DiskFreeBytes"),
+        .reserved_bytes = number_at(object, "ReservedBytes"),
+        .trash_bytes = number_at(object, "TrashBytes"),
+        .garbage_bytes = number_at(object, "GarbageBytes"),
+    };
+}
+
 static struct journal_usage take_usage(const json_t *object)
 {
     return (struct journal_usage){number_at(object, "SizeBytes"), number_at(object, "LiveBytes"), number_at(object, "StoredBytes"),
@@ -256,7 +273,7 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
     out->left_out = (uint32_t)number_at(document, "LeftOut");
     for (enum finding_kind k = 0; k < FINDING_KINDS && out->left_out > 0; k++)
         out->of_kind[k] = (uint32_t)number_at(json_object_get(document, "Kinds"), finding_kind_name(k));
-    out->capacity = (struct capacity){number_at(room, "TotalBytes"), number_at(room, "FreeBytes"), number_at(room, "BytesPerDay")};
+    out->capacity = take_capacity(room);
     take_vdisks(json_object_get(document, "VirtualDisks"), &out->vdisks);
     take_s3(json_object_get(document, "S3"), &out->s3);
     json_decref(document);
@@ -274,7 +291,7 @@ void findings_metrics(const struct findings *all, const char *scope, uint64_t no
         {"health", "Overall health: 0 fine, 1 at risk, 2 some data cannot be read.", all->verdict},
         {"health_age_seconds", "Age of the oldest information in the health report.", (double)findings_age_s(all, now_s)},
         {"space_bytes", "Total size of the disks.", (double)all->capacity.total_bytes},
-        {"space_free_bytes", "Disk space that is available for new files.", (double)all->capacity.free_bytes},
+        {"space_free_bytes", "Disk space that is available for new files.", (double)all->capacity.available_bytes},
         {"space_days_left", "Days until the disks are full, at the rate of the last day.", capacity_days_left(&all->capacity)},
     };
     struct metric_family f;

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -9,6 +10,42 @@
 #include "needle/check.h"
 #include "net/text/jsonw.h"
 #include "net/text/number_text.h"
+
+#define OMISSION " [...]"
+#define COMMAND_START ": dfs "
+
+/* The length of the text up to the last complete sentence or clause within `most` bytes, or else up to the last word. */
+static size_t complete_length(const char *text, size_t most)
+{
+    size_t clause = 0, word = 0;
+
+    for (size_t i = 0; i < most; i++) {
+        if (strncmp(text + i, COMMAND_START, strlen(COMMAND_START)) == 0) { /* it is kept whole, or left out */
+            size_t end = i + strcspn(text + i, "\n");
+
+            if (end >= most)
+                return clause != 0 ? clause : i;
+            clause = i = end;
+        } else if (text[i] == '\n' || (text[i + 1] == ' ' && (text[i] == ';' || text[i] == '.'))) {
+            clause = i + (text[i] == '.');
+        } else if (text[i] == ' ') {
+            word = i;
+        }
+    }
+    return clause != 0 ? clause : word;
+}
+
+void sentence_trim(char *text, size_t cap)
+{
+    if (cap <= sizeof OMISSION || strlen(text) + 1 < cap)
+        return;
+    size_t n = complete_length(text, cap - sizeof OMISSION - 1);
+    bool ends_line = text[n] == '\n';
+
+    memcpy(text + n, OMISSION, sizeof OMISSION);
+    if (ends_line)
+        text[n] = '\n';
+}
 
 void reportf(const struct reporter *s, const char *fmt, ...)
 {
@@ -18,6 +55,7 @@ void reportf(const struct reporter *s, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
+    sentence_trim(text, sizeof text);
     s->say(s->arg, text);
 }
 

@@ -2,6 +2,7 @@
 #ifndef DFS_NET_TEXT_REPORTER_H
 #define DFS_NET_TEXT_REPORTER_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #define SENTENCE_MAX 2048u
@@ -16,8 +17,11 @@ struct phrase {
     char text[80];
 };
 
-/* Truncates to SENTENCE_MAX. */
+/* Shortens the text to SENTENCE_MAX, as sentence_trim() does. */
 void reportf(const struct reporter *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Call it after writing sentences into a buffer of `cap` bytes.  If they fill it, and so were probably truncated, it removes the
+ * incomplete sentence, clause or command at the end, and writes "[...]" instead. */
+void sentence_trim(char *text, size_t cap);
 /* As `say`: adds a text to the open array of a struct jsonw. */
 void report_to_json(void *jsonw, const char *text);
 

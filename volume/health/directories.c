@@ -15,8 +15,11 @@
 #define LOG_EVERY_MS 60000u
 
 struct visit {
+    struct store *store;
+    uint32_t index;
     struct location_info location;
     struct dir_health *health;
+    const struct dir_health *all; /* of all directories */
     const char *server, *masters;
     struct findings *out;
 };
@@ -117,24 +120,6 @@ static void report_cannot_create(const struct visit *v, int error)
     add(v, &f);
 }
 
-static void advise_more_space(const struct visit *v, struct finding *f)
-{
-    finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
-                advice_command("dfs balance -apply -master %s", v->masters).text);
-}
-
-static void report_full(const struct visit *v)
-{
-    struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
-
-    finding_say(f.what, "The disk of '%s' on %s is full: %s of %s are left, and it accepts no new files.", v->location.dir_as_given,
-                v->server, phrase_bytes(v->location.free_bytes).text, phrase_bytes(v->location.total_bytes).text);
-    finding_say(f.doing, "Reads and deletes still work. Writes resume when the free space reaches %s.",
-                phrase_bytes(min_free_resume_bytes(v->location.min_free, v->location.total_bytes)).text);
-    advise_more_space(v, &f);
-    add(v, &f);
-}
-
 /* Whether every directory on that disk is being drained, so that its free space takes no new files. */
 static bool disk_is_drained(struct store *s, uint32_t disk)
 {
@@ -148,29 +133,77 @@ static bool disk_is_drained(struct store *s, uint32_t disk)
     return true;
 }
 
-static void check_space(const struct visit *v, bool is_drained)
+/* The space of the directory's file system, which other directories may share. */
+static struct capacity capacity_of(const struct visit *v, uint64_t *stored_bytes)
 {
     const struct location_info *l = &v->location;
-    uint64_t room = l->free_bytes + l->trash_bytes;
-    uint64_t now_s = v->out->made_s;
-    struct capacity c = {
-        .total_bytes = l->total_bytes,
-        .free_bytes = l->low_space ? 0 : room - min_u64(room, min_free_bytes(l->min_free, l->total_bytes)),
-        .bytes_per_day = usage_trend_note(&v->health->fill, now_s, l->total_bytes - min_u64(l->total_bytes, room)),
-    };
-    struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
+    struct capacity c = {.total_bytes = l->total_bytes, .free_bytes = l->free_bytes};
+
+    *stored_bytes = 0;
+    for (uint32_t i = 0; i < store_location_count(v->store); i++) {
+        struct location_info other;
+
+        if (store_disk_of(v->store, i) != store_disk_of(v->store, v->index))
+            continue;
+        store_location_info(v->store, i, &other);
+        c.trash_bytes += other.trash_bytes;
+        c.garbage_bytes += v->all[i].garbage_bytes;
+        *stored_bytes += v->all[i].stored_bytes;
+    }
+    if (!l->draining || !disk_is_drained(v->store, store_disk_of(v->store, v->index)))
+        c.available_bytes = space_available(c.free_bytes, c.trash_bytes, min_free_bytes(l->min_free, l->total_bytes), l->low_space);
+    c.reserved_bytes = c.free_bytes + c.trash_bytes - c.available_bytes;
+    return c;
+}
+
+static void advise_more_space(const struct visit *v, const struct capacity *c, struct finding *f)
+{
+    if (c->garbage_bytes > 0)
+        finding_say(f->what, "Deleted files take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
+    finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
+                advice_command("dfs balance -apply -master %s", v->masters).text);
+}
+
+static void report_full(const struct visit *v)
+{
+    const struct location_info *l = &v->location;
+    struct finding f = finding_of(FINDING_DISK_FULL, SEVERITY_AT_RISK, v->server);
+    uint64_t stored_bytes, resume_bytes = min_free_resume_bytes(l->min_free, l->total_bytes);
+    struct capacity c = capacity_of(v, &stored_bytes);
     char words[FINDING_TEXT_MAX];
 
-    v->out->capacity.total_bytes += c.total_bytes;
-    if (is_drained)
+    finding_say(f.what, "The disk of '%s' on %s is full, and accepts no new files.", l->dir_as_given, v->server);
+    finding_say(f.what, "%s", capacity_describe(&c, v->out->made_s, words));
+    finding_say(f.doing, "Reads and deletes still work.");
+    if (resume_bytes > l->free_bytes)
+        finding_say(f.doing, "Writes resume when another %s have been freed.", phrase_bytes(resume_bytes - l->free_bytes).text);
+    advise_more_space(v, &c, &f);
+    add(v, &f);
+}
+
+static void check_space(const struct visit *v)
+{
+    const struct location_info *l = &v->location;
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
+    uint64_t now_s = v->out->made_s, stored_bytes;
+    struct capacity c = capacity_of(v, &stored_bytes);
+    uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes);
+    uint64_t bytes_per_day = usage_trend_note(&v->health->fill, now_s, used_bytes);
+    uint64_t bytes_per_s = recent_growth_note(&v->health->growth, now_s, stored_bytes);
+    bool is_drained = l->draining && disk_is_drained(v->store, store_disk_of(v->store, v->index));
+    char words[FINDING_TEXT_MAX];
+
+    c.bytes_per_day = is_drained ? 0 : bytes_per_day;
+    capacity_add(&v->out->capacity, &c);
+    bool lasts = !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS;
+
+    if (is_drained || l->low_space || (lasts && !space_is_short(c.total_bytes, stored_bytes, c.available_bytes, bytes_per_s)))
         return;
-    v->out->capacity.free_bytes += c.free_bytes;
-    v->out->capacity.bytes_per_day += c.bytes_per_day;
-    if (l->low_space || !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS)
-        return;
-    finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server,
-                capacity_describe(&c, now_s, words));
-    advise_more_space(v, &f);
+    finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server, capacity_describe(&c, now_s, words));
+    if (bytes_per_s > 0 && c.available_bytes / bytes_per_s < SPACE_SHORT_S)
+        finding_say(f.what, "At the %s/s of the last seconds, it is full in %s.", phrase_bytes(bytes_per_s).text,
+                    phrase_span(c.available_bytes / bytes_per_s + 1).text);
+    advise_more_space(v, &c, &f);
     add(v, &f);
 }
 
@@ -202,9 +235,11 @@ static void check_speed(const struct visit *v)
         log_warning("data directory '%s' is slow. %s", l->dir_as_given, times);
 }
 
-void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *h, struct findings *out)
+void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out)
 {
-    struct visit v = {.health = h, .server = s->node->self_url, .masters = s->node->o.masters, .out = out};
+    struct dir_health *h = &dirs[index];
+    struct visit v = {.store = s->store, .index = index, .health = h, .all = dirs, .server = s->node->self_url,
+                      .masters = s->node->o.masters, .out = out};
 
     store_location_info(s->store, index, &v.location);
     if (v.location.awaited)
@@ -224,7 +259,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     else if (h->disk.create_error != 0)
         report_cannot_create(&v, h->disk.create_error);
     if (store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
-        check_space(&v, v.location.draining && disk_is_drained(s->store, store_disk_of(s->store, index)));
+        check_space(&v);
     if (v.location.flush_seconds != NULL)
         check_speed(&v);
 }

@@ -15,7 +15,7 @@
 #include "volume/heartbeat/heartbeat.h"
 
 #define EVERY_MS 1000u
-/* The masters get a new kind of finding immediately, and new figures after this many rounds. */
+/* The masters get a new kind of finding immediately, and new figures after this many rounds, unless space is short. */
 #define REPORT_EVERY 5u
 
 struct health_check {
@@ -52,7 +52,8 @@ static void summarize(const struct volume_totals *t, struct findings *out)
     char text[FINDING_TEXT_MAX] = "";
 
     if (t->unreadable == 0)
-        finding_say(text, "This server has %s in %s.", phrase_files(t->files).text,
+        finding_say(text, "This server has %s%s in %s.", phrase_files(t->files).text,
+                    t->has_gateway_data ? ", and data of S3 or virtual disks," : "",
                     phrase_count(t->volumes, "volume", "volumes").text);
     if (t->unreadable == 0 && t->sole_files > 0)
         finding_say(text, "It has the only replica of %s, written with replication 000.", phrase_files(t->sole_files).text);
@@ -88,7 +89,7 @@ static void on_timer(void *arg)
     if (volumes_check(s, c->dirs, &totals, &c->next) != 0)
         return; /* the last list ages, and is reported as out of date */
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
-        dir_check(s, i, &c->dirs[i], &c->next);
+        dir_check(s, i, c->dirs, &c->next);
     shards_check(s, &c->next);
     check_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
@@ -102,6 +103,7 @@ static void on_timer(void *arg)
     findings_copy(&c->shown, &c->next);
     c->unreadable = totals.unreadable;
     pthread_mutex_unlock(&c->lock);
+    news |= c->shown.of_kind[FINDING_SPACE] + c->shown.of_kind[FINDING_DISK_FULL] > 0;
     report_to_masters(c, news || ++c->rounds % REPORT_EVERY == 0);
 }
 

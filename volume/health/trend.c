@@ -7,6 +7,8 @@
 /* The space that a server allocates at its start does not count as growth. */
 #define SETTLE_S 10u
 #define FIRST_RATE_S 60u
+#define SHORT_PERCENT 15u
+#define SHORT_BYTES (1ull << 30)
 #define SCORE_SLOW 3u
 #define IDLE_S 6u
 
@@ -33,6 +35,25 @@ uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_b
 bool usage_trend_is_sure(const struct usage_trend *t)
 {
     return t->count > 1;
+}
+
+uint64_t recent_growth_note(struct recent_growth *g, uint64_t now_s, uint64_t stored_bytes)
+{
+    if (now_s < g->newer.at_s || now_s - g->newer.at_s >= RECENT_GROWTH_S) {
+        g->older = g->newer;
+        g->newer.at_s = now_s;
+        g->newer.stored_bytes = stored_bytes;
+    }
+    if (g->older.at_s == 0 || now_s <= g->older.at_s || stored_bytes <= g->older.stored_bytes)
+        return 0;
+    return (stored_bytes - g->older.stored_bytes) / (now_s - g->older.at_s);
+}
+
+bool space_is_short(uint64_t total_bytes, uint64_t stored_bytes, uint64_t available_bytes, uint64_t bytes_per_s)
+{
+    return available_bytes < (stored_bytes + available_bytes) / 100 * SHORT_PERCENT ||
+           (available_bytes < stored_bytes && available_bytes / SPACE_SHORT_S < bytes_per_s) ||
+           (available_bytes < total_bytes / 10 && available_bytes < SHORT_BYTES);
 }
 
 bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns, bool busy)

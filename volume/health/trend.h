@@ -22,6 +22,22 @@ uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_b
 /* Whether that rate covers at least an hour. */
 bool usage_trend_is_sure(const struct usage_trend *t);
 
+#define RECENT_GROWTH_S 5u
+#define SPACE_SHORT_S 600u
+
+/* The usage at the beginning of the last two periods of RECENT_GROWTH_S. */
+struct recent_growth {
+    struct {
+        uint64_t at_s, stored_bytes;
+    } older, newer;
+};
+
+/* Records the bytes that the volumes take.  Returns their growth in bytes per second over the last few seconds. */
+uint64_t recent_growth_note(struct recent_growth *g, uint64_t now_s, uint64_t stored_bytes);
+/* Whether a disk needs a warning now: the volumes have taken 85 % of the space that they can use; they have taken half, and the
+ * rest lasts for less than SPACE_SHORT_S; or other files have left less than a tenth of the disk and less than 1 GiB. */
+bool space_is_short(uint64_t total_bytes, uint64_t stored_bytes, uint64_t available_bytes, uint64_t bytes_per_s);
+
 struct latency_trend {
     uint64_t count, sum_ns; /* at the last call */
     uint64_t mean_ms;       /* of the last second that was slow */

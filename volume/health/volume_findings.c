@@ -218,6 +218,7 @@ static void note_dirs(const struct health_sources *s, struct dir_health *dirs)
         dirs[i].gone = dir.offline;
         dirs[i].disk = dir.disk;
         dirs[i].volumes = dirs[i].sole_volumes = 0;
+        dirs[i].stored_bytes = dirs[i].garbage_bytes = 0;
     }
 }
 
@@ -239,8 +240,15 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
 
         if (bad_disk && t == OUTSIDE) /* the finding about the disk says so */
             t = PROBLEMS;
-        totals->files += v->live_count;
-        totals->sole_files += is_sole(v) ? v->live_count : 0;
+        uint64_t files = v->role == COLLECTION_USER ? v->live_count : 0;
+        uint64_t stored_bytes = v->dat_bytes - min_u64(v->dat_bytes, v->punched_bytes);
+
+        totals->files += files;
+        totals->sole_files += is_sole(v) ? files : 0;
+        totals->has_gateway_data |= v->live_count > files;
+        dir->stored_bytes += stored_bytes;
+        if (v->shard_set == 0) /* the garbage of a coded volume is in its shards */
+            dir->garbage_bytes += min_u64(stored_bytes, v->deleted_bytes - min_u64(v->deleted_bytes, v->punched_bytes));
         totals->unreadable += dir->gone || t == LOST || t == BROKEN;
         dir->volumes++;
         dir->sole_volumes += (dir->gone || bad_disk) && is_last_replica(s, v);

@@ -5,7 +5,8 @@
 #include "volume/health/directories.h"
 
 struct volume_totals {
-    uint64_t files, sole_files; /* sole: their replication is 000 */
+    uint64_t files, sole_files; /* of users' collections; sole: their replication is 000 */
+    bool has_gateway_data;
     uint32_t volumes, unreadable;
 };
 

@@ -51,6 +51,7 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         r->total_bytes = loc.total_bytes;
         r->free_bytes = loc.free_bytes;
         r->trash_bytes = loc.trash_bytes;
+        r->reserve_bytes = min_free_bytes(loc.min_free, loc.total_bytes);
         r->draining = loc.draining;
         r->unserved = loc.draining ? store_count_unserved(s, i) : 0;
         r->holds_master = master_device != 0 && store_device_of(s, i) == master_device;

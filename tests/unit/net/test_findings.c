@@ -46,9 +46,33 @@ static void a_command_is_whole_and_ends_its_line(void **state)
     (void)state;
     finding_say(text, "%s in 'a\033\n'.", phrase_files(1048210).text);
     finding_say(text, "Type: this");
-    finding_say(text, "Type: %620s", "too long");
+    finding_say(text, "Type: %*s", (int)FINDING_TEXT_MAX - 20, "too long");
     finding_say(text, "Wait.");
     assert_string_equal(text, "1,048,210 files in 'a?\?'. Type: this\nWait.");
+}
+
+static const char *trimmed(const char *text, size_t cap)
+{
+    static char out[128];
+
+    snprintf(out, cap, "%s", text);
+    sentence_trim(out, cap);
+    return out;
+}
+
+static void a_text_that_does_not_fit_ends_at_a_boundary(void **state)
+{
+    char text[FINDING_TEXT_MAX] = "";
+
+    (void)state;
+    assert_string_equal(trimmed("It is full; add servers or disks.", 40), "It is full; add servers or disks.");
+    assert_string_equal(trimmed("It is full; add servers or disks.", 28), "It is full [...]");
+    assert_string_equal(trimmed("It is full. Add servers or disks.", 28), "It is full. [...]");
+    assert_string_equal(trimmed("No clause ends anywhere in here", 28), "No clause ends [...]");
+    assert_string_equal(trimmed("Wait. Or run: dfs purge -collection 'a; b. c d e'", 48), "Wait. [...]");
+    assert_string_equal(trimmed("Run: dfs status\nThen wait for a long time.", 32), "Run: dfs status\n[...]");
+    finding_say(text, "Check it. Then run: dfs disk replace %0*d", (int)FINDING_TEXT_MAX, 0);
+    assert_string_equal(text, "Check it. [...]");
 }
 
 int main(void)
@@ -57,6 +81,7 @@ int main(void)
         cmocka_unit_test(the_gravest_is_never_left_out),
         cmocka_unit_test(what_lasts_keeps_its_time),
         cmocka_unit_test(a_command_is_whole_and_ends_its_line),
+        cmocka_unit_test(a_text_that_does_not_fit_ends_at_a_boundary),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

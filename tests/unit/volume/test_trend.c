@@ -35,9 +35,30 @@ static void a_hiccup_is_not_slowness(void **state)
     }
 }
 
+static void a_small_disk_is_short_of_space_in_time(void **state)
+{
+    const uint64_t mib = 1u << 20, total = 512 * mib;
+    struct recent_growth g = {0};
+    uint64_t first_warning_s = 0;
+
+    (void)state;
+    for (uint64_t s = 1; s <= 60 && first_warning_s == 0; s++)
+        if (space_is_short(total, 8 * s * mib, (480 - 8 * s) * mib, recent_growth_note(&g, 1000 + s, 8 * s * mib)))
+            first_warning_s = s;
+    assert_int_equal(first_warning_s, 31);
+    for (uint64_t s = 32; s <= 32 + 2 * RECENT_GROWTH_S; s++)
+        (void)recent_growth_note(&g, 1000 + s, 248 * mib);
+    assert_int_equal(recent_growth_note(&g, 1050, 248 * mib), 0);
+    assert_false(space_is_short(total, 400 * mib, 80 * mib, 0));
+    assert_true(space_is_short(total, 410 * mib, 70 * mib, 0));
+    assert_true(space_is_short(total, 0, 50 * mib, 0));
+    assert_false(space_is_short(1000 * total, mib, 10 * total, 100 * mib));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_rate_is_that_of_the_last_day),
+                                       cmocka_unit_test(a_small_disk_is_short_of_space_in_time),
                                        cmocka_unit_test(a_hiccup_is_not_slowness)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

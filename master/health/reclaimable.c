@@ -1,0 +1,115 @@
+/* While space is short, says how much can be freed, by which command, and what keeps more from being freed. */
+#include "master/health/cluster_findings.h"
+
+#include "master/master.h"
+#include "net/health/advice.h"
+
+static uint64_t dead_block_bytes(const struct journal_usage *disks)
+{
+    return disks->stored_bytes - min_u64(disks->stored_bytes, disks->live_bytes);
+}
+
+static bool vacuum_is_off(const struct master_server *m)
+{
+    return m->vacuum_disabled || m->options.vacuum_interval_s == 0;
+}
+
+static void report_freeable(const struct cluster_check *e)
+{
+    const struct capacity *c = &e->out->capacity;
+    const char *master = e->master->self;
+    uint64_t s3_trash_bytes = e->out->s3.totals.trash_bytes, dead_bytes = dead_block_bytes(&e->out->vdisks.total);
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
+
+    if (s3_trash_bytes > 0) {
+        finding_say(f.what, "Purging the trash of S3 can free %s for each replica.", phrase_bytes(s3_trash_bytes).text);
+        finding_say(f.advice, "To delete a bucket's trash permanently, run `dfs purge s3://BUCKET`.");
+    }
+    if (c->garbage_bytes > 0) {
+        finding_say(f.what, "A vacuum can free the %s that deleted files take.", phrase_bytes(c->garbage_bytes).text);
+        finding_say(f.advice, "To vacuum now: %s", advice_command("dfs vacuum -garbageThreshold 0.01 -master %s", master).text);
+    }
+    if (c->trash_bytes > 0) {
+        finding_say(f.what, "The trash of the volume servers takes %s.", phrase_bytes(c->trash_bytes).text);
+        finding_say(f.doing, "That trash is emptied when its space is needed.");
+        finding_say(f.advice, "To erase all deleted files now, after which `dfs undo` cannot restore them: %s",
+                    advice_command("dfs purge -all -master %s", master).text);
+    }
+    if (dead_bytes > 0) {
+        finding_say(f.what, "Overwritten and trimmed blocks of virtual disks take up to %s for each replica.",
+                    phrase_bytes(dead_bytes).text);
+        finding_say(f.doing, "A gateway frees the dead blocks of the disks that it holds.");
+    }
+    if (f.what[0] == '\0')
+        finding_say(f.what, "There is no garbage and no trash, so space can be freed only by deleting live data.");
+    findings_add(e->out, &f);
+}
+
+static void say_s3_retention(const struct cluster_check *e, struct finding *f)
+{
+    const struct s3_summary *s3 = &e->out->s3;
+
+    if (s3->totals.old_bytes > 0) {
+        finding_say(f->what, "Noncurrent versions of S3 objects take %s for each replica.", phrase_bytes(s3->totals.old_bytes).text);
+        finding_say(f->advice, "Delete old versions, or expire them with a lifecycle rule.");
+    }
+    if (s3->totals.lock_bytes > 0)
+        finding_say(f->what, "Buckets with object lock hold %s, and locked objects cannot be deleted.",
+                    phrase_bytes(s3->totals.lock_bytes).text);
+    if (s3->totals.upload_bytes > 0) {
+        finding_say(f->what, "Open multipart uploads take %s for each replica.", phrase_bytes(s3->totals.upload_bytes).text);
+        finding_say(f->advice, "Abort the uploads that were abandoned.");
+    }
+    if (s3->pinned > 0) {
+        finding_say(f->what, "A backup or a check has pinned %s, where purged objects keep their space.",
+                    phrase_count(s3->pinned, "S3 partition", "S3 partitions").text);
+        finding_say(f->advice, "The next backup releases that space. To list the pins of backups: %s",
+                    advice_command("dfs journal unpin -master %s", e->master->self).text);
+    }
+}
+
+static void say_stopped_vacuums(const struct cluster_check *e, struct finding *f)
+{
+    const struct data_node *example = NULL;
+    uint32_t count = 0;
+
+    if (vacuum_is_off(e->master)) {
+        finding_say(f->what, "Automatic vacuum is switched off, so deleted files keep their space.");
+        finding_say(f->advice, e->master->vacuum_disabled ? "Switch it on with `volume.vacuum.enable` in `weed shell`."
+                                                          : "Set -vacuumIntervalSeconds on the masters, and send them SIGHUP.");
+    }
+    TOPOLOGY_FOREACH_NODE(n, &e->master->topology)
+        if (n->up && n->maintenance && count++ == 0)
+            example = n;
+    if (example == NULL)
+        return;
+    finding_say(f->what, "%s in maintenance mode, in which nothing is vacuumed, for example %s.",
+                phrase_count(count, "volume server is", "volume servers are").text, example->url);
+    finding_say(f->advice, "End the maintenance mode.");
+}
+
+static void report_retained(const struct cluster_check *e)
+{
+    const struct journal_usage *disks = &e->out->vdisks.total;
+    struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
+
+    say_stopped_vacuums(e, &f);
+    say_s3_retention(e, &f);
+    if (disks->pins > 0) {
+        finding_say(f.what, "%s of virtual disks %s %s for each replica, which counts as live data.",
+                    phrase_count(disks->pins, "snapshot, clone or backup pin", "snapshots, clones or backup pins").text,
+                    disks->pins == 1 ? "keeps" : "keep", phrase_bytes(disks->pinned_bytes).text);
+        finding_say(f.advice, "Remove the snapshots that you no longer need with `dfs nbd rm`. To list the disks: %s",
+                    advice_command("dfs nbd ls -master %s", e->master->self).text);
+    }
+    if (f.what[0] != '\0')
+        findings_add(e->out, &f);
+}
+
+void check_reclaimable(const struct cluster_check *e)
+{
+    if (e->out->of_kind[FINDING_DISK_FULL] + e->out->of_kind[FINDING_SPACE] == 0)
+        return;
+    report_freeable(e);
+    report_retained(e);
+}

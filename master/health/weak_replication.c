@@ -1,0 +1,121 @@
+/* Reports volumes whose replication is lower than the default, or than that of the data that depends on them. */
+#include "master/health/cluster_findings.h"
+
+#include <stdio.h>
+
+#include "master/policy/raise.h"
+#include "master/topology/volume_layout.h"
+#include "net/health/advice.h"
+
+struct survey {
+    struct master_server *master;
+    struct replica_placement need[COLLECTION_S3 + 1]; /* by role */
+    struct data_share weak;
+    const struct volume_layout *example, *journal; /* weak ones: of users or S3, and of the journals */
+    bool has_unconverted;                          /* a weak volume has no policy that raises it */
+    bool has_single_replicas;                      /* in a collection of the gateways */
+};
+
+static int survey_layout(struct volume_layout *l, void *arg)
+{
+    struct survey *s = arg;
+    enum collection_role role = volume_layout_role(l);
+
+    s->has_single_replicas |= role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1;
+    if (l->usage.files == 0 || replication_covers(l->placement, s->need[role]))
+        return 0;
+    const struct collection_policy *p = policy_find(s->master, l->collection);
+    bool has_policy = policy_sets(p, POLICY_REPLICATION), suffices = has_policy && replication_covers(p->replication, s->need[role]);
+
+    /* The operator may choose fewer replicas for anything but the journals, on which the data in other collections depends. */
+    if (!collection_holds_journals(role) && (has_policy ? !suffices : l->replication_requested))
+        return 0;
+    data_share_add(&s->weak, role, l->usage.files);
+    s->has_unconverted |= !suffices;
+    if (collection_holds_journals(role))
+        s->journal = l;
+    else if (s->example == NULL || l->usage.files > s->example->usage.files)
+        s->example = l;
+    return 0;
+}
+
+static bool has_lower_policy(const struct master_server *m)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+
+    for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++)
+        if (policy_sets(p, POLICY_REPLICATION) && !replication_covers(p->replication, m->default_placement) &&
+            !collection_holds_journals(topology_collection_role(&m->topology, p->collection)))
+            return true;
+    return false;
+}
+
+/* Without -replication the command takes the default. */
+static struct advice_command raise_command(const struct master_server *m)
+{
+    char replication[4];
+
+    replica_placement_format(m->default_placement, replication);
+    if (replica_placement_copies(m->default_placement) == 1)
+        return advice_command("dfs collection set -all -master %s", m->self);
+    if (has_lower_policy(m))
+        return advice_command("dfs collection set -all -keepPolicies -replication %s -master %s", replication, m->self);
+    return advice_command("dfs collection set -all -replication %s -master %s", replication, m->self);
+}
+
+static void report_weak(const struct cluster_check *e, const struct survey *s)
+{
+    struct finding f = finding_of(FINDING_WEAK_REPLICATION, SEVERITY_AT_RISK, "");
+    struct data_phrase data = data_share_phrase(&s->weak, e->files);
+    char has[4], need[4];
+
+    if (s->example != NULL) {
+        replica_placement_format(s->example->placement, has);
+        replica_placement_format(e->master->default_placement, need);
+        finding_say(f.what, "The default replication is %s, but %s %s a lower one, such as %s in %s%s%s.", need, data.text,
+                    data.is_singular ? "has" : "have", has,
+                    s->example->collection[0] != '\0' ? "collection '" : "the default collection", s->example->collection,
+                    s->example->collection[0] != '\0' ? "'" : "");
+    }
+    if (s->journal != NULL) {
+        replica_placement_format(s->journal->placement, has);
+        replica_placement_format(s->need[volume_layout_role(s->journal)], need);
+        finding_say(f.what, "Collection '%s' has volumes with replication %s, and needs %s: whole %s are lost with them.",
+                    s->journal->collection, has, need,
+                    !e->files->has_vdisks ? "S3 buckets" : e->files->has_s3 ? "S3 buckets and virtual disks" : "virtual disks");
+    }
+    if (!s->has_unconverted)
+        finding_say(f.doing, "The volumes are being converted.");
+    else if (s->example != NULL)
+        finding_say(f.advice, "If a collection is meant to have fewer replicas, give it a policy that says so.");
+    finding_say(f.advice, "%s: %s", s->has_unconverted ? "To raise the replication of the existing data" : "To follow the progress",
+                raise_command(e->master).text);
+    findings_add(e->out, &f);
+}
+
+static void report_single_replicas(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
+
+    finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any one of the servers that store it.",
+                !e->files->has_vdisks ? "S3 buckets" : e->files->has_s3 ? "S3 buckets or virtual disks" : "virtual disks");
+    if (replica_placement_copies(e->master->default_placement) == 1)
+        finding_say(f.advice, "Raise -defaultReplication on all masters.");
+    finding_say(f.advice, "To raise the existing data to the default replication: %s",
+                advice_command("dfs collection set -all -master %s", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
+void check_weak_replication(const struct cluster_check *e)
+{
+    struct master_server *m = e->master;
+    struct survey s = {.master = m};
+
+    for (enum collection_role role = COLLECTION_USER; role <= COLLECTION_S3; role++)
+        s.need[role] = raise_need(m, role, m->default_placement);
+    volume_layout_each(&m->topology, survey_layout, &s);
+    if (s.example != NULL || s.journal != NULL)
+        report_weak(e, &s);
+    else if (s.has_single_replicas && m->topology.nodes_up >= 2 && (e->files->has_s3 || e->files->has_vdisks))
+        report_single_replicas(e);
+}

@@ -1,0 +1,238 @@
+/* Compares replications, and plans the policies that raise all collections to one. */
+#include "master/policy/raise.h"
+
+#include <stdlib.h>
+
+#include "master/topology/volume_layout.h"
+#include "needle/err.h"
+
+/* ---- the order of replications ---- */
+
+static unsigned further_racks(struct replica_placement rp)
+{
+    return (unsigned)rp.other_data_centers + rp.other_racks;
+}
+
+bool replication_covers(struct replica_placement a, struct replica_placement b)
+{
+    return a.other_data_centers >= b.other_data_centers && further_racks(a) >= further_racks(b) &&
+           replica_placement_copies(a) >= replica_placement_copies(b);
+}
+
+struct replica_placement replication_covering(struct replica_placement a, struct replica_placement b)
+{
+    uint64_t centers = max_u64(a.other_data_centers, b.other_data_centers), racks = max_u64(further_racks(a), further_racks(b));
+    uint64_t servers = max_u64(replica_placement_copies(a), replica_placement_copies(b)) - 1;
+
+    return (struct replica_placement){(uint8_t)centers, (uint8_t)(racks - centers), (uint8_t)(servers - racks)};
+}
+
+/* ---- what the journals need ---- */
+
+struct weakest {
+    const struct collection_totals *totals;
+    const struct volume_layout *layout;
+};
+
+static int keep_weakest(struct volume_layout *l, void *arg)
+{
+    struct weakest *w = arg;
+
+    if (l->totals == w->totals && l->usage.files > 0 &&
+        (w->layout == NULL || replication_covers(w->layout->placement, l->placement)))
+        w->layout = l;
+    return 0;
+}
+
+/* The replication that all files of the collection have, or are being converted to.  The weakest volume counts, because disks may
+ * differ in their replication. */
+static struct replica_placement replication_of(struct master_server *m, const char *collection)
+{
+    if (collection == NULL || collection[0] == '\0')
+        return (struct replica_placement){0};
+    const struct collection_policy *p = policy_find(m, collection);
+    struct weakest w = {.totals = collection_totals_find(&m->topology, collection)};
+
+    if (policy_sets(p, POLICY_REPLICATION))
+        return p->replication;
+    volume_layout_each(&m->topology, keep_weakest, &w);
+    return w.layout != NULL ? w.layout->placement : (struct replica_placement){0};
+}
+
+struct replica_placement raise_need(struct master_server *m, enum collection_role role, struct replica_placement least)
+{
+    if (collection_holds_journals(role))
+        least = replication_covering(least, replication_of(m, m->topology.gateway_collections.s3));
+    if (role == COLLECTION_JOURNAL_LOG)
+        least = replication_covering(least, replication_of(m, m->topology.gateway_collections.data));
+    return least;
+}
+
+/* ---- the plan ---- */
+
+struct plan {
+    struct master_server *master;
+    struct replica_placement least;
+    const struct volume_layout **layouts; /* that have volumes; those of a collection are adjacent */
+    uint32_t layout_count;
+    struct raise_step *steps;
+    uint32_t count;
+};
+
+static int collect_layout(struct volume_layout *l, void *arg)
+{
+    struct plan *p = arg;
+
+    if (l->volume_count > 0 && p->layouts != NULL)
+        p->layouts[p->layout_count] = l;
+    p->layout_count += l->volume_count > 0;
+    return 0;
+}
+
+static int compare_collections(const void *a, const void *b)
+{
+    return strcmp((*(const struct volume_layout *const *)a)->collection, (*(const struct volume_layout *const *)b)->collection);
+}
+
+/* Counts the volumes of the collection among the layouts from..to-1, and adds its step if something is left to do. */
+static void add_step(struct plan *p, const char *collection, struct replica_placement goal, uint32_t from, uint32_t to)
+{
+    const struct collection_policy *policy = policy_find(p->master, collection);
+    struct raise_step s = {.collection = collection, .replication = goal};
+    uint64_t wants = replica_placement_copies(goal);
+
+    s.has_policy = policy_sets(policy, POLICY_REPLICATION) && replication_covers(policy->replication, goal);
+    for (uint32_t i = from; i < to; i++) {
+        const struct volume_layout *l = p->layouts[i];
+
+        if (strcmp(l->collection, collection) != 0 || replication_covers(l->placement, goal))
+            continue;
+        s.volumes += l->volume_count;
+        s.bytes += l->usage.bytes;
+        s.needed_bytes += (wants - replica_placement_copies(l->placement)) * l->usage.bytes;
+    }
+    if (!s.has_policy || s.volumes > 0)
+        p->steps[p->count++] = s;
+}
+
+/* What a collection has and what it needs. */
+struct range {
+    struct replica_placement need, goal;
+    bool is_below, has_policy;
+};
+
+static void include(struct range *r, struct replica_placement rp)
+{
+    r->is_below |= !replication_covers(rp, r->need);
+    r->goal = replication_covering(r->goal, rp);
+}
+
+static void include_policy(struct range *r, const struct collection_policy *policy)
+{
+    if (policy_sets(policy, POLICY_REPLICATION))
+        include(r, policy->replication);
+    r->has_policy |= policy_sets(policy, POLICY_REPLICATION);
+}
+
+/* Returns the replication that the collection of the layouts from..to-1 is raised to, or 000. */
+static struct replica_placement plan_collection(struct plan *p, const char *collection, bool keeps_policies, uint32_t from,
+                                                uint32_t to)
+{
+    const struct collection_policy *policy = policy_find(p->master, collection);
+    struct range r = {.need = p->least, .goal = p->least};
+
+    include_policy(&r, policy);
+    if (r.is_below && keeps_policies)
+        return (struct replica_placement){0};
+    bool is_decided = r.has_policy && !r.is_below;
+
+    for (uint32_t i = from; i < to; i++)
+        include(&r, p->layouts[i]->placement);
+    if (!r.is_below)
+        return (struct replica_placement){0};
+    if (is_decided) /* the operator's policy suffices, and is kept even if it lowers some volumes */
+        r.goal = policy->replication;
+    add_step(p, collection, r.goal, from, to);
+    return r.goal;
+}
+
+/* A journal names the replication of its creation in every assign, and only a policy overrides that.  So both collections get one,
+ * even if one of them has no volume yet. */
+static void plan_journals(struct plan *p, struct replica_placement need)
+{
+    struct gateway_collections names = p->master->topology.gateway_collections;
+    struct range r = {.need = need, .goal = need};
+
+    if (names.log == NULL || names.log[0] == '\0')
+        return;
+    include_policy(&r, policy_find(p->master, names.log));
+    include_policy(&r, policy_find(p->master, names.data));
+    for (uint32_t i = 0; i < p->layout_count; i++)
+        if (volume_layout_holds_journals(p->layouts[i]))
+            include(&r, p->layouts[i]->placement);
+    if (!r.is_below && !r.has_policy)
+        return;
+    add_step(p, names.log, r.goal, 0, p->layout_count);
+    add_step(p, names.data, r.goal, 0, p->layout_count);
+}
+
+static void plan_all(struct plan *p, bool keeps_policies)
+{
+    const struct topology *t = &p->master->topology;
+    const struct fsm_policies *policies = &raft_cluster_fsm(p->master->raft)->policies;
+    struct replica_placement need = raise_need(p->master, COLLECTION_JOURNAL_LOG, p->least);
+
+    for (uint32_t from = 0, to = 0; from < p->layout_count; from = to) {
+        const struct volume_layout *l = p->layouts[from];
+
+        while (to < p->layout_count && p->layouts[to]->totals == l->totals)
+            to++;
+        if (volume_layout_holds_journals(l))
+            continue;
+        struct replica_placement goal = plan_collection(p, l->collection, keeps_policies, from, to);
+
+        if (volume_layout_role(l) == COLLECTION_S3)
+            need = replication_covering(need, goal);
+    }
+    for (uint32_t i = 0; i < policies->count; i++) { /* a policy without volumes still decides about new files */
+        const char *collection = policies->all[i].collection;
+        const struct collection_totals *totals = collection_totals_find(t, collection);
+
+        if ((totals == NULL || totals->usage.volumes == 0) && !collection_holds_journals(topology_collection_role(t, collection)))
+            plan_collection(p, collection, keeps_policies, 0, 0);
+    }
+    plan_journals(p, need);
+}
+
+int raise_plan(struct master_server *m, struct replica_placement least, bool keeps_policies, struct raise_step **out,
+               uint32_t *count)
+{
+    struct plan p = {.master = m, .least = least};
+
+    volume_layout_each(&m->topology, collect_layout, &p);
+    p.layouts = calloc(p.layout_count + 1, sizeof *p.layouts);
+    p.steps = calloc(p.layout_count + raft_cluster_fsm(m->raft)->policies.count + 2, sizeof *p.steps);
+    if (p.layouts == NULL || p.steps == NULL) {
+        free(p.steps);
+        free(p.layouts);
+        return DFS_ENOMEM;
+    }
+    p.layout_count = 0;
+    volume_layout_each(&m->topology, collect_layout, &p);
+    qsort(p.layouts, p.layout_count, sizeof *p.layouts, compare_collections);
+    plan_all(&p, keeps_policies);
+    free(p.layouts);
+    *out = p.steps;
+    *count = p.count;
+    return 0;
+}
+
+uint64_t raise_offline_volumes(const struct master_server *m)
+{
+    const struct fsm_sets *sets = &raft_cluster_fsm(m->raft)->sets;
+    uint64_t recorded = 0;
+
+    for (uint32_t i = 0; i < sets->collection_count; i++)
+        recorded += sets->collections[i].count;
+    return recorded - min_u64(recorded, m->topology.volume_count);
+}

@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+"""A small disk fills through S3: the status warns in time, its figures agree, and it says what can be freed and what cannot.
+it waits"""
+import json
+import os
+import re
+import shlex
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.servers import S3Server
+from kit.system import run, small_disk
+
+o = arguments(__doc__)
+MIB = 1 << 20
+
+
+def report(node):
+    return json.loads(node.command('status', '-json')[1])
+
+
+def texts(doc):
+    return [f[part] for f in doc['Findings'] for part in ('What', 'Doing', 'Advice') if f[part]]
+
+
+def said(node, *words):
+    """Waits for a report whose findings have all these words."""
+    def test():
+        doc = report(node)
+        return all(w in ' '.join(texts(doc)) for w in words) and doc
+    return node.wait(f'the words {words}', test)
+
+
+def figures_agree(node):
+    room = report(node)['Capacity']
+    listed = [x for x in node.get('/disk/ls')['Disks'] + node.get('/node/ls')['Nodes'] if 'TotalBytes' in x]
+    return ({(x['FreeBytes'], x['AvailableBytes']) for x in listed} == {(room['DiskFreeBytes'], room['FreeBytes'])} and
+            room['FreeBytes'] + room['ReservedBytes'] == room['DiskFreeBytes'] + room['TrashBytes'])
+
+
+def a_disk_fills(c):
+    data = os.urandom(MIB)
+    with small_disk('96m') as disk, S3Server(o.dfs, ['-volume.minFreeSpace=16MiB', '-master.vacuumIntervalSeconds=0']) as node:
+        node.data = disk
+        with node.up().client() as s3:
+            s3.create_bucket('photos')
+            s3.create_bucket('history')
+            s3.set_versioning('history')
+            for _ in range(3):
+                s3.put('history', 'key', data).must()
+            node.wait('a count', lambda: '3 S3 objects' in report(node)['Summary'])
+            node.wait('figures that agree', lambda: figures_agree(node))
+            c.equal('a nearly empty disk is fine', report(node)['Kinds'].get('space'), None)
+            written = 0
+            while report(node)['Capacity']['FreeBytes'] > 8 * MIB and not report(node)['Kinds'].get('space'):
+                before = report(node)['Capacity']['FreeBytes']
+                for _ in range(max(1, (before - 8 * MIB) // MIB // 2)):
+                    s3.put('photos', str(written := written + 1), data).must()
+                node.wait('new figures', lambda before=before: report(node)['Capacity']['FreeBytes'] < before - MIB // 2)
+            doc = said(node, 'is filling up')
+            c.equal('the warning comes while uploads succeed', (doc['Status'], s3.put('photos', 'more', data).status), (1, 200))
+            for i in range(1, 5):
+                s3.delete('photos', str(i)).must()
+            while s3.put('photos', str(written := written + 1), data).status == 200 and written < 200:
+                pass
+        doc = said(node, 'is full', '0 bytes of 96.0 MiB are available', 'trash of S3 can free 4.0 MiB', 'versions of S3 objects take 2.0 MiB',
+                   'vacuum is switched off')
+        c.equal('texts that end in the middle of a sentence', [t for t in texts(doc) if not re.search(r'(\.|\]|: dfs .*)$', t)], [])
+        node.wait('figures that agree', lambda: figures_agree(node))
+        node.must('purge', 's3://photos')
+        node.wait('the garbage of the purge', lambda: report(node)['Capacity']['GarbageBytes'] >= 4 * MIB)
+        commands = re.findall(r': dfs (.*)', '\n'.join(texts(said(node, 'A vacuum can free', 'To vacuum now'))))
+        vacuum = next(x for x in commands if x.startswith('vacuum'))
+        status, output = run([o.dfs, *shlex.split(vacuum), '-dryRun'])
+        c.ok('the suggested command finds the garbage', status == 0 and 'MiB' in output, output)
+        if os.environ.get('SHOW'):
+            print(node.command('status')[1], node.command('disk', 'ls')[1], node.command('node', 'ls')[1], output, sep='\n')
+
+
+checks = Checks()
+run_cases(checks, [a_disk_fills])
+checks.done()
