@@ -8,9 +8,9 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks
-from kit.container import output
 from kit.manual import commands
 from kit.system import run, temp_dir
+from kit.systemd.container import output
 
 MODULES = 'virtio_pci virtio_scsi sd_mod 9pnet_virtio 9p overlay crc32c_generic raid10 xfs'
 UNPACK = f'''

@@ -14,11 +14,11 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
-from kit.container import Container, output
 from kit.manual import commands
 from kit.network import Namespaces
 from kit.release import BEFORE_SETS, released_program
 from kit.system import ROOT, temp_dir, weed_binary
+from kit.systemd.container import Container, output
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)

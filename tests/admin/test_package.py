@@ -9,10 +9,10 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.container import Container, output
 from kit.network import Namespaces
 from kit.release import released_program
 from kit.system import ROOT, run, temp_dir
+from kit.systemd.container import Container, output
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)

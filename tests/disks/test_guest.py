@@ -9,9 +9,9 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.cluster import ReplicaCluster
-from kit.container import output
 from kit.nbd import Disks, Gateway
 from kit.system import run, temp_dir
+from kit.systemd.container import output
 from kit.vdisk.guest import IS_POSSIBLE, Guest
 from kit.wait import PATIENCE_S
 

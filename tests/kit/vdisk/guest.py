@@ -7,9 +7,9 @@ import platform
 import re
 import shutil
 
-from kit.container import output
 from kit.process import Process
 from kit.system import ROOT, temp_dir
+from kit.systemd.container import output
 
 MODULES = 'virtio_pci virtio_blk crc32c_generic ext4'
 UNPACK = f'''

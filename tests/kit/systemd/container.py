@@ -39,7 +39,7 @@ class Container(contextlib.ExitStack):
         self.callback(remove_cgroup, cgroup)
         self.process = Process(['sh', '-c', f'echo $$ >{cgroup}/cgroup.procs && exec "$@"', 'sh', *self.wrap, 'setpriv', '--pdeathsig=KILL',
                                 'unshare', '--mount', '--pid', '--uts', '--ipc', '--cgroup', '--kill-child',
-                                'sh', os.path.join(ROOT, 'tests/kit/container_boot.sh'), temp_dir()], self.directory, 'boot')
+                                'sh', os.path.join(ROOT, 'tests/kit/systemd/container_boot.sh'), temp_dir()], self.directory, 'boot')
         self.callback(self.process.kill)
         self.init = pathlib.Path(cgroup, 'init.scope/cgroup.procs')
         wait_for('systemd', self.has_booted)

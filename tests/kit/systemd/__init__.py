@@ -1,0 +1,1 @@
+"""Machines with a systemd of their own."""
