@@ -49,7 +49,7 @@ static void put_percent(struct table *t, uint64_t part, uint64_t whole)
         table_text(t, "");
 }
 
-/* Four cells: the size of a file system, its free space, the share that is used, and what new data can use. */
+/* Three cells: the size of a file system, its free space, and the share that is used. */
 static void put_space(struct table *t, const struct list_entry *e)
 {
     uint64_t total_bytes = list_entry_number(e, "TotalBytes");
@@ -57,7 +57,6 @@ static void put_space(struct table *t, const struct list_entry *e)
     put_bytes(t, e, "TotalBytes");
     put_bytes(t, e, "FreeBytes");
     put_percent(t, total_bytes - min_u64(total_bytes, list_entry_number(e, "FreeBytes")), total_bytes);
-    put_bytes(t, e, "AvailableBytes");
 }
 
 static void append_comma(struct text_buffer *s)
@@ -104,7 +103,7 @@ static bool member_is(const struct list_entry *e, const char *name, const char *
 static const struct table_column node_columns[] = {
     {"NODE", TABLE_LEFT}, {"ROLE", TABLE_LEFT}, {"STATE", TABLE_LEFT}, {"VERSION", TABLE_LEFT}, {"DATACENTER", TABLE_LEFT},
     {"RACK", TABLE_LEFT}, {"DISKS", TABLE_RIGHT}, {"VOLUMES", TABLE_RIGHT}, {"STORED", TABLE_RIGHT}, {"SIZE", TABLE_RIGHT},
-    {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"AVAILABLE", TABLE_RIGHT}, {"PROBLEM", TABLE_LEFT},
+    {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"PROBLEM", TABLE_LEFT}, {"AVAILABLE", TABLE_RIGHT},
 };
 
 static void print_node(struct table *t, const struct list_entry *e, struct text_buffer *s)
@@ -125,6 +124,7 @@ static void print_node(struct table *t, const struct list_entry *e, struct text_
     put_bytes(t, e, "StoredBytes");
     put_space(t, e);
     put_text(t, e, "Problem", s);
+    put_bytes(t, e, "AvailableBytes");
 }
 
 const struct list_format node_format = {"Nodes", node_columns, ARRAY_LEN(node_columns), print_node};
@@ -145,6 +145,7 @@ static void print_disk(struct table *t, const struct list_entry *e, struct text_
     put_states(t, e, s);
     put_number(t, e, "Volumes");
     put_space(t, e);
+    put_bytes(t, e, "AvailableBytes");
 }
 
 const struct list_format disk_format = {"Disks", disk_columns, ARRAY_LEN(disk_columns), print_disk};

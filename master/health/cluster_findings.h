@@ -42,7 +42,7 @@ void check_versions(const struct master_server *m, struct findings *out);
 void check_slots(const struct cluster_check *e);
 /* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->master. */
 void check_replicas(const struct cluster_check *e);
-/* Reports volumes whose replication is too low, and that neither a policy nor a request has chosen.  Only on the leader. */
+/* Reports volumes whose replication is too low, unless a policy or a request has chosen it.  Only on the leader. */
 void check_weak_replication(const struct cluster_check *e);
 /* While a disk is full or filling up, adds notes on what can be freed and what prevents it.  Call it on the leader, after the
  * checks of the servers, the virtual disks and S3. */

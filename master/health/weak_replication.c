@@ -5,16 +5,38 @@
 
 #include "master/policy/raise.h"
 #include "master/topology/volume_layout.h"
+#include "needle/check.h"
 #include "net/health/advice.h"
 
 struct survey {
     struct master_server *master;
     struct replica_placement need[COLLECTION_S3 + 1]; /* by role */
+    uint32_t first_default_id;                        /* the oldest volume that has the default replication without a policy */
+    enum severity severity;
     struct data_share weak;
     const struct volume_layout *example, *journal; /* weak ones: of users or S3, and of the journals */
     bool has_unconverted;                          /* a weak volume has no policy that raises it */
     bool has_single_replicas;                      /* in a collection of the gateways */
 };
+
+static int find_first_default(struct volume_layout *l, void *arg)
+{
+    struct survey *s = arg;
+
+    if (l->volume_count > 0 && l->least_volume_id < s->first_default_id &&
+        replica_placement_to_byte(l->placement) == replica_placement_to_byte(s->master->default_placement) &&
+        !policy_sets(policy_find(s->master, l->collection), POLICY_REPLICATION))
+        s->first_default_id = l->least_volume_id;
+    return 0;
+}
+
+/* A client may have requested the replication of a user's collection from an earlier leader, and the exit status must not depend on
+ * an election.  So such files are at risk only if they have one replica, and all their volumes predate the default. */
+static bool is_at_risk(const struct survey *s, const struct volume_layout *l)
+{
+    return volume_layout_role(l) != COLLECTION_USER ||
+           (replica_placement_copies(l->placement) == 1 && l->greatest_volume_id < s->first_default_id);
+}
 
 static int survey_layout(struct volume_layout *l, void *arg)
 {
@@ -32,6 +54,8 @@ static int survey_layout(struct volume_layout *l, void *arg)
         return 0;
     data_share_add(&s->weak, role, l->usage.files);
     s->has_unconverted |= !suffices;
+    if (is_at_risk(s, l))
+        s->severity = SEVERITY_AT_RISK;
     if (collection_holds_journals(role))
         s->journal = l;
     else if (s->example == NULL || l->usage.files > s->example->usage.files)
@@ -65,7 +89,7 @@ static struct advice_command raise_command(const struct master_server *m)
 
 static void report_weak(const struct cluster_check *e, const struct survey *s)
 {
-    struct finding f = finding_of(FINDING_WEAK_REPLICATION, SEVERITY_AT_RISK, "");
+    struct finding f = finding_of(FINDING_WEAK_REPLICATION, s->severity, "");
     struct data_phrase data = data_share_phrase(&s->weak, e->files);
     char has[4], need[4];
 
@@ -93,26 +117,42 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
     findings_add(e->out, &f);
 }
 
+/* The default if that has several replicas.  Otherwise three replicas, or else two, in a placement that the servers allow. */
+static struct replica_placement suggested_replication(struct master_server *m)
+{
+    static const struct replica_placement usual[] = {{0, 0, 2}, {0, 2, 0}, {2, 0, 0}, {0, 0, 1}, {0, 1, 0}, {1, 0, 0}};
+
+    if (replica_placement_copies(m->default_placement) > 1)
+        return m->default_placement;
+    for (size_t i = 0; i < ARRAY_LEN(usual); i++)
+        if (volume_growth_can_place(&m->grower, usual[i], DISK_TYPE_ANY, &(struct placement_filter){.for_gateways = true}))
+            return usual[i];
+    return (struct replica_placement){0, 0, 1};
+}
+
 static void report_single_replicas(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
+    char replication[4];
 
+    replica_placement_format(suggested_replication(e->master), replication);
     finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any one of the servers that store it.",
                 !e->files->has_vdisks ? "S3 buckets" : e->files->has_s3 ? "S3 buckets or virtual disks" : "virtual disks");
     if (replica_placement_copies(e->master->default_placement) == 1)
-        finding_say(f.advice, "Raise -defaultReplication on all masters.");
-    finding_say(f.advice, "To raise the existing data to the default replication: %s",
-                advice_command("dfs collection set -all -master %s", e->master->self).text);
+        finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
+    finding_say(f.advice, "To raise the replication of the existing data: %s",
+                advice_command("dfs collection set -all -replication %s -master %s", replication, e->master->self).text);
     findings_add(e->out, &f);
 }
 
 void check_weak_replication(const struct cluster_check *e)
 {
     struct master_server *m = e->master;
-    struct survey s = {.master = m};
+    struct survey s = {.master = m, .first_default_id = UINT32_MAX};
 
     for (enum collection_role role = COLLECTION_USER; role <= COLLECTION_S3; role++)
         s.need[role] = raise_need(m, role, m->default_placement);
+    volume_layout_each(&m->topology, find_first_default, &s);
     volume_layout_each(&m->topology, survey_layout, &s);
     if (s.example != NULL || s.journal != NULL)
         report_weak(e, &s);

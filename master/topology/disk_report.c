@@ -82,13 +82,20 @@ const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, cons
     return NULL;
 }
 
+static bool is_in_service(const struct disk_report *d)
+{
+    return d->state != DISK_REPORT_STALLED && d->state != DISK_REPORT_FAILED && d->state != DISK_REPORT_MISSING;
+}
+
 uint64_t data_node_available_on(const struct data_node *n, const struct disk_report *d)
 {
     uint64_t trash_bytes = 0;
 
+    if (d->draining || n->draining || !is_in_service(d))
+        return 0;
     for (const struct disk_report *o = n->disks; o < n->disks + n->disk_count; o++)
         trash_bytes += o->device == d->device ? o->trash_bytes : 0;
-    return d->draining || n->draining ? 0 : space_available(d->free_bytes, trash_bytes, d->reserve_bytes, d->state == DISK_REPORT_FULL);
+    return space_available(d->free_bytes, trash_bytes, d->reserve_bytes, d->state == DISK_REPORT_FULL);
 }
 
 struct node_space data_node_space(const struct data_node *n)
@@ -104,7 +111,7 @@ struct node_space data_node_space(const struct data_node *n)
             first++;
         if (first != d)
             continue;
-        while (open < n->disks + n->disk_count && (open->device != d->device || open->draining))
+        while (open < n->disks + n->disk_count && (open->device != d->device || open->draining || !is_in_service(open)))
             open++;
         sum.total_bytes += d->total_bytes;
         sum.free_bytes += d->free_bytes;

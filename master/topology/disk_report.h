@@ -47,7 +47,7 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, struct M
 /* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);
 const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid);
-/* The bytes of the directory's file system that new data can use: space_available(), or none while it is being drained. */
+/* The bytes of the directory's file system that new data can use: space_available(), or none if it is draining or has failed. */
 uint64_t data_node_available_on(const struct data_node *n, const struct disk_report *d);
 
 struct node_space {

@@ -323,6 +323,16 @@ static void grow_table(struct topology *t)
     free(old);
 }
 
+static void enter_layout(struct topo_volume *v, struct volume_layout *l)
+{
+    v->layout = l;
+    l->volume_count++;
+    if (l->least_volume_id == 0 || v->id < l->least_volume_id)
+        l->least_volume_id = v->id;
+    if (v->id > l->greatest_volume_id)
+        l->greatest_volume_id = v->id;
+}
+
 static int add_volume(struct topology *t, const struct volume_report *r, struct volume_layout *l, struct topo_volume **out)
 {
     struct topo_volume *v;
@@ -337,7 +347,6 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     if (t->volume_count >= t->bucket_count)
         grow_table(t);
     v->id = r->id;
-    v->layout = l;
     v->inline_count = inline_count;
     v->replicas = v->inline_replicas;
     b = bucket_of(t, v->id);
@@ -346,7 +355,7 @@ static int add_volume(struct topology *t, const struct volume_report *r, struct 
     t->volume_count++;
     if (v->id > t->greatest_id)
         t->greatest_id = v->id;
-    l->volume_count++;
+    enter_layout(v, l);
     *out = v;
     return 0;
 }
@@ -516,8 +525,7 @@ static void move_layout(struct topology *t, struct topo_volume *v, struct volume
 {
     volume_layout_remove(v->layout, v);
     v->layout->volume_count--;
-    l->volume_count++;
-    v->layout = l;
+    enter_layout(v, l);
     tell_sets(t, v);
 }
 

@@ -55,6 +55,7 @@ struct volume_layout {
     bool replication_requested; /* a client has named the replication to this master, while the default was another */
     struct topology *topology;
     uint32_t volume_count; /* all of this layout */
+    uint32_t least_volume_id, greatest_volume_id; /* among those that it has had; 0: none */
     uint32_t writable_count;
     uint64_t used_s;              /* wall clock: its last assign, or the last write that a server has reported; 0 = unknown */
     uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */

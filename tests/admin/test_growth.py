@@ -97,6 +97,7 @@ def choices_are_respected_and_nothing_is_lowered(c):
         s[0].restart('-defaultReplication=001')
         found = s.wait('the warning', lambda: warning(s))
         c.ok('it counts only the file that nobody chose', '1 file has a lower one' in found['What'], found)
+        c.equal('whose one replica predates the default', found['Severity'], 'at risk')
         s.wait('all servers', lambda: dfs(s, 'collection', 'set', '-all', '-dryRun')[0] == 0)
         status, said = run([o.dfs, *command_of(found)])
         c.ok('the suggested command succeeds', status == 0, said)
@@ -113,11 +114,23 @@ def choices_are_respected_and_nothing_is_lowered(c):
             c.equal(' '.join(words), dfs(s, 'collection', 'set', *words)[0], 2)
 
 
+def a_request_survives_a_new_leader(c):
+    with ReplicaCluster(o.dfs, 1, 3, ['-defaultReplication=002']).up() as s:
+        s.put(b'x', '001', 'collection=pair')
+        s.put(b'x', '002')
+        s.put(b'x', '000', 'collection=scratch')
+        s[0].restart()
+        found = s.wait('both files', lambda: (f := warning(s)) and '2 files have a lower one' in f['What'] and f)
+        c.equal('what clients have requested is only a note', found['Severity'], 'fine')
+        wait_green(s)
+
+
 def the_journals_are_as_safe_as_the_objects(c):
     with S3Cluster(o.dfs, ['-master.defaultReplication=000']).up() as s:
         with s[0].client() as s3:
             s3.create_bucket('photos')
             s3.put('photos', 'key', os.urandom(1 << 20)).must()
+        s.wait('a note with a replication that the cluster can store', lambda: 'set -all -replication 002' in dfs(s, 'status')[1])
         s.wait('the policy', lambda: dfs(s, 'collection', 'set', 's3', '-replication=001')[0] == 0)
         found = s.wait('the warning', lambda: warning(s))
         c.ok('it names what the journals need', 'replication 000, and needs 001' in found['What'], found)
@@ -127,6 +140,6 @@ def the_journals_are_as_safe_as_the_objects(c):
 
 
 checks = Checks()
-run_cases(checks, [the_manual_grows_one_node_to_three, choices_are_respected_and_nothing_is_lowered, the_journals_are_as_safe_as_the_objects],
-          at_once=3)
+run_cases(checks, [the_manual_grows_one_node_to_three, choices_are_respected_and_nothing_is_lowered, the_journals_are_as_safe_as_the_objects,
+                   a_request_survives_a_new_leader], at_once=3)
 checks.done()

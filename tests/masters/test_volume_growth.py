@@ -3,6 +3,7 @@
 scale: full
 it waits"""
 import os
+import re
 import shutil
 import sys
 import threading
@@ -97,7 +98,7 @@ def errors_name_the_cause():
         v = VolumeServer(o.dfs, m.full, data=fill_directory, options=['-minFreeSpace=20'], wait=False)
         wait_for('the server', m.nodes)
         a = m.assign()
-        c.ok('a disk that is full', 'is low on space' in a.get('error', '') and 'MB free' in a['error'], a)
+        c.ok('a disk that is full', 'is low on space' in a.get('error', '') and re.search(r'(iB|bytes) free', a['error']), a)
         status, _, text = ask(m.master, '/vol/grow?count=1')
         c.ok('also to who asks for volumes', status == 406 and b'is low on space' in text, text)
         other = VolumeServer(o.dfs, m.full, options=['-max=1'], name='other')

@@ -68,6 +68,8 @@ def a_disk_fills(c):
                    'vacuum is switched off')
         c.equal('texts that end in the middle of a sentence', [t for t in texts(doc) if not re.search(r'(\.|\]|: dfs .*)$', t)], [])
         node.wait('figures that agree', lambda: figures_agree(node))
+        c.equal('the column is the last', [node.command(x, 'ls')[1].splitlines()[0].split()[-2:] for x in ('node', 'disk')],
+                [['PROBLEM', 'AVAILABLE'], ['USED', 'AVAILABLE']])
         node.must('purge', 's3://photos')
         node.wait('the garbage of the purge', lambda: report(node)['Capacity']['GarbageBytes'] >= 4 * MIB)
         commands = re.findall(r': dfs (.*)', '\n'.join(texts(said(node, 'A vacuum can free', 'To vacuum now'))))

@@ -47,7 +47,8 @@ def the_holders_report_their_buckets(c):
         c.ok('the text', '2 buckets with 2 objects' in text and f'http://{gateway.s3} holds 2 partitions: 0 1\n' in text, text)
         c.ok('the page links to the web UI', f'{gateway.s3}/-/ui/'.encode() in ask(s[0].master, '/')[2])
         c.equal('the metrics', [metric(s[0].master, 'dfs_cluster_s3_bytes', {'kind': x}) for x in ('live', 'trash')], [1200, 30])
-        c.equal('single replicas are a note', [f['Severity'] for f in findings(s, 'few_copies') if 'S3' in f['What']], ['fine'])
+        note, = s.wait('single replicas', lambda: [f for f in findings(s, 'few_copies') if 'S3' in f['What']])
+        c.equal('single replicas are a note', note['Severity'], 'fine')
         c.equal('loopback ports are not open', findings(s, 'security'), [])
 
         gateway.must('s3', 'bucket', 'one', '-quota=1000')

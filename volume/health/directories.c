@@ -199,6 +199,8 @@ static void check_space(const struct visit *v)
 
     if (is_drained || l->low_space || (lasts && !space_is_short(c.total_bytes, stored_bytes, c.available_bytes, bytes_per_s)))
         return;
+    if (lasts && !space_is_urgent(c.available_bytes, bytes_per_s))
+        f.severity = SEVERITY_FINE;
     finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server, capacity_describe(&c, now_s, words));
     if (bytes_per_s > 0 && c.available_bytes / bytes_per_s < SPACE_SHORT_S)
         finding_say(f.what, "At the %s/s of the last seconds, it is full in %s.", phrase_bytes(bytes_per_s).text,

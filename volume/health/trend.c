@@ -9,6 +9,7 @@
 #define FIRST_RATE_S 60u
 #define SHORT_PERCENT 15u
 #define SHORT_BYTES (1ull << 30)
+#define URGENT_BYTES (16ull << 30)
 #define SCORE_SLOW 3u
 #define IDLE_S 6u
 
@@ -54,6 +55,11 @@ bool space_is_short(uint64_t total_bytes, uint64_t stored_bytes, uint64_t availa
     return available_bytes < (stored_bytes + available_bytes) / 100 * SHORT_PERCENT ||
            (available_bytes < stored_bytes && available_bytes / SPACE_SHORT_S < bytes_per_s) ||
            (available_bytes < total_bytes / 10 && available_bytes < SHORT_BYTES);
+}
+
+bool space_is_urgent(uint64_t available_bytes, uint64_t bytes_per_s)
+{
+    return available_bytes < URGENT_BYTES || available_bytes / SPACE_SHORT_S < bytes_per_s;
 }
 
 bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns, bool busy)

@@ -37,6 +37,9 @@ uint64_t recent_growth_note(struct recent_growth *g, uint64_t now_s, uint64_t st
 /* Whether a disk needs a warning now: the volumes have taken 85 % of the space that they can use; they have taken half, and the
  * rest lasts for less than SPACE_SHORT_S; or other files have left less than a tenth of the disk and less than 1 GiB. */
 bool space_is_short(uint64_t total_bytes, uint64_t stored_bytes, uint64_t available_bytes, uint64_t bytes_per_s);
+/* Whether such a disk is at risk: less than 16 GiB are available, or they last for less than SPACE_SHORT_S.  A large archive may
+ * stay nearly full for years. */
+bool space_is_urgent(uint64_t available_bytes, uint64_t bytes_per_s);
 
 struct latency_trend {
     uint64_t count, sum_ns; /* at the last call */

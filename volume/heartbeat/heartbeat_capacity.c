@@ -1,13 +1,13 @@
 /* Computes the capacity fields of a heartbeat. */
 #include "volume/heartbeat/heartbeat_capacity.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/text/reporter.h"
 
 /* ---- volumes that are being opened ---- */
 
@@ -91,8 +91,8 @@ static void why_not(const struct location_info *loc, char *out, size_t cap)
     else if (loc->draining)
         (void)snprintf(out, cap, "data directory '%.100s' is being drained", loc->dir_as_given);
     else if (loc->low_space)
-        (void)snprintf(out, cap, "data directory '%.100s' is low on space: %" PRIu64 " MB free", loc->dir_as_given,
-                       loc->free_bytes >> 20);
+        (void)snprintf(out, cap, "data directory '%.100s' is low on space: %.20s free", loc->dir_as_given,
+                       phrase_bytes(loc->free_bytes).text);
     else if (loc->free_slots == 0 && loc->volumes < loc->max_volumes)
         (void)snprintf(out, cap, "data directory '%.100s' is read-only", loc->dir_as_given);
 }

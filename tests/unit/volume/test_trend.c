@@ -53,6 +53,9 @@ static void a_small_disk_is_short_of_space_in_time(void **state)
     assert_true(space_is_short(total, 410 * mib, 70 * mib, 0));
     assert_true(space_is_short(total, 0, 50 * mib, 0));
     assert_false(space_is_short(1000 * total, mib, 10 * total, 100 * mib));
+    assert_true(space_is_urgent(70 * mib, 0));
+    assert_false(space_is_urgent(1000000 * mib, 100 * mib));
+    assert_true(space_is_urgent(50000 * mib, 100 * mib));
 }
 
 int main(void)
