@@ -5,21 +5,27 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "net/sys/clock.h"
 #include "tests/support/simdisk.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_raw.h"
+#include "volume/engine/trash/trash.h"
+#include "volume/engine/trash/trash_dir.h"
 
 #define KEYS 200u
 #define LARGE_BYTES (3u << 19) /* is sent with sendfile(), and copied in pieces */
 #define FREE_BYTES (3u << 20)
+#define DISK_BYTES (200u << 20)
 
 static char data[LARGE_BYTES + KEYS + 1];
 static char *root;
 static uint64_t stride = 3; /* between the calls that fail; 1 with DFS_TEST_WHOLE */
 static struct disk_ops full_disk;
 static const struct disk_ops *under;
+static _Atomic uint64_t free_bytes;
+static bool keeps_trash;
 
 struct scene {
     char dir[PATH_MAX];
@@ -30,12 +36,14 @@ static int tell_little_space(const char *path, struct statvfs *out)
 {
     int rc = under->statvfs(path, out);
 
-    out->f_bavail = FREE_BYTES / out->f_frsize;
+    out->f_blocks = DISK_BYTES / out->f_frsize;
+    out->f_bavail = free_bytes / out->f_frsize;
     return rc;
 }
 
 static void fill_disk(const struct disk_ops *ops)
 {
+    free_bytes = FREE_BYTES;
     under = ops;
     full_disk = *ops;
     full_disk.statvfs = tell_little_space;
@@ -79,6 +87,8 @@ static void open_store(struct scene *s)
 
     engine_options(&o, s->dir);
     o.durability = DURABILITY_NONE;
+    o.manages_trash = keeps_trash;
+    o.trash_ns = keeps_trash ? 3600 * NS_PER_S : 0;
     engine_open(&s->e, &o, 1);
 }
 
@@ -114,6 +124,8 @@ static void expect_files(struct scene *s)
 static void expect_recovery(struct scene *s)
 {
     open_store(s);
+    expect_files(s);
+    store_vacuum_resume(s->e.store, 0);
     expect_files(s);
     assert_int_equal(info_of(s).no_write, 0);
     assert_false(exists(s, ".cpo") || exists(s, ".cpm") || exists(s, ".cpd") || exists(s, ".cpc"));
@@ -313,7 +325,187 @@ static void a_file_with_another_link_is_not_truncated(void **state)
     expect_recovery(&s);
 }
 
+static bool allow_steps(const void *count)
+{
+    return fault_count(FAULT_FTRUNCATE) < *(const uint64_t *)count;
+}
+
+static void a_stop_does_not_wait_for_the_copy(void **state)
+{
+    uint64_t steps = 1;
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    open_store(&s);
+    store_on_vacuum_step(s.e.store, allow_steps, &steps);
+    fill_disk(disk_system_ops());
+    assert_int_equal(vacuum(&s), DFS_ECANCELLED);
+    store_vacuum_resume(s.e.store, 0);
+    assert_int_equal(fault_count(FAULT_FTRUNCATE), 1);
+    fault_remove();
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+/* ---- the trash ---- */
+
+static int forget_trash(void **state)
+{
+    (void)state;
+    keeps_trash = false;
+    return 0;
+}
+
+static void undo_is_endangered_only_before_writes_need_the_space(void **state)
+{
+    const uint64_t evicting_below = DISK_BYTES / 20;
+    struct scene s;
+
+    (void)state;
+    keeps_trash = true;
+    write_volume(&s);
+    open_store(&s);
+    fill_disk(disk_system_ops());
+    assert_false(store_vacuum_endangers_undo(s.e.store, VOLUME));
+    free_bytes = evicting_below + info_of(&s).deleted_bytes / 2;
+    assert_true(store_vacuum_endangers_undo(s.e.store, VOLUME));
+    free_bytes = evicting_below + info_of(&s).deleted_bytes * 2;
+    assert_false(store_vacuum_endangers_undo(s.e.store, VOLUME));
+    fault_remove();
+    engine_close(&s.e);
+}
+
+static int note_dropped(void *dropped_ns, const struct trash_volume *v)
+{
+    *(uint64_t *)dropped_ns |= v->dropped_ns;
+    return 0;
+}
+
+/* Makes the disk roomy as soon as the trash has lost that many files. */
+static uint64_t evictions;
+
+static int tell_room_after_evictions(const char *path, struct statvfs *out)
+{
+    free_bytes = fault_count(FAULT_UNLINK) < evictions ? 0 : DISK_BYTES;
+    return tell_little_space(path, out);
+}
+
+static void a_dropped_volume_is_whole_or_gone(void **state)
+{
+    (void)state;
+    keeps_trash = true;
+    for (evictions = 0; evictions < 3; evictions++) {
+        uint64_t dropped_ns = 0;
+        struct scene s;
+
+        stop_halfway(&s);
+        assert_int_equal(store_drop_volume(s.e.store, VOLUME), 0);
+        fill_disk(disk_system_ops());
+        full_disk.statvfs = tell_room_after_evictions;
+        fault_install(&full_disk);
+        (void)trash_dir_make_room(s.e.store->locations[0], 1);
+        fault_remove();
+        assert_int_equal(trash_each_volume(s.e.store, note_dropped, &dropped_ns), 0);
+        assert_int_equal(dropped_ns != 0, evictions < 2); /* the checkpoint goes first */
+        if (dropped_ns != 0)
+            assert_int_equal(trash_restore_volume(s.e.store, VOLUME, dropped_ns), 0);
+        engine_close(&s.e);
+        if (dropped_ns != 0)
+            expect_recovery(&s);
+    }
+}
+
 /* ---- recovery ---- */
+
+static void a_start_serves_it_while_the_copy_cannot_go_on(void **state)
+{
+    enum { FULL, FULL_WITHOUT_INDEX, PROTECTED, CASES };
+
+    (void)state;
+    for (int i = 0; i < CASES; i++) {
+        struct scene s;
+
+        stop_halfway(&s);
+        engine_close(&s.e);
+        fill_disk(disk_system_ops());
+        if (i == PROTECTED)
+            assert_int_equal(chmod(path_of(&s, ".dat"), 0400), 0);
+        else
+            fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = "/3.", .every = 1, .err = ENOSPC});
+        if (i == FULL_WITHOUT_INDEX)
+            assert_int_equal(unlink(path_of(&s, ".idx")), 0);
+        open_store(&s);
+        store_vacuum_resume(s.e.store, 0);
+        assert_true(exists(&s, ".cpo"));
+        expect_files(&s);
+        fault_clear();
+        free_bytes = 100000; /* less than a usual step */
+        store_vacuum_resume(s.e.store, 0);
+        assert_int_equal(exists(&s, ".cpo"), i == PROTECTED);
+        expect_files(&s);
+        engine_close(&s.e);
+        fault_remove();
+        assert_int_equal(chmod(path_of(&s, ".dat"), 0600), 0);
+        expect_recovery(&s);
+    }
+}
+
+static void maintain(struct scene *s)
+{
+    store_maintain(s->e.store);
+    store_load_wait(s->e.store);
+}
+
+static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    assert_int_equal(unlink(path_of(&s, ".idx")), 0);
+    fill_disk(disk_system_ops());
+    int id = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .path_has = ".idx.new", .every = 1, .err = ENOSPC});
+
+    open_store(&s);
+    for (int i = 0; i < 10; i++)
+        maintain(&s);
+    uint64_t attempts = fault_hits(id);
+
+    assert_true(attempts > 1); /* with the reserve */
+    maintain(&s);
+    assert_int_equal(fault_hits(id), attempts);
+    assert_int_equal(vacuum(&s), DFS_EREADONLY);
+    fault_clear();
+    free_bytes = DISK_BYTES;
+    maintain(&s);
+    assert_int_equal(info_of(&s).no_write, 0);
+    assert_int_equal(vacuum(&s), 0);
+    fault_remove();
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+static void a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    int fd = open(path_of(&s, ".dat"), O_WRONLY | O_APPEND);
+
+    assert_int_equal(write(fd, data, 1000), 1000);
+    close(fd);
+    fill_disk(disk_system_ops());
+    int id = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cut-", .every = 1, .err = ENOSPC});
+
+    open_store(&s);
+    assert_int_equal(fault_hits(id), 1);
+    assert_int_equal(vacuum(&s), 0);
+    fault_remove();
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
 
 static void a_damaged_map_changes_nothing(void **state)
 {
@@ -383,6 +575,8 @@ static bool interrupt_at(uint64_t call, bool kills)
         engine_options(&o, s.dir);
         if (engine_try_open(&s.e, &o, 1) != 0)
             s.e.store = NULL;
+        else
+            store_vacuum_resume(s.e.store, 0);
     }
     simdisk_crash(sim, call, SIMDISK_RANDOM, new_dir(&after));
     if (s.e.store != NULL)
@@ -414,6 +608,12 @@ int main(void)
         cmocka_unit_test(a_read_that_is_overtaken_is_repeated),
         cmocka_unit_test(a_reader_of_the_old_file_keeps_it_whole),
         cmocka_unit_test(a_file_with_another_link_is_not_truncated),
+        cmocka_unit_test(a_stop_does_not_wait_for_the_copy),
+        cmocka_unit_test_teardown(undo_is_endangered_only_before_writes_need_the_space, forget_trash),
+        cmocka_unit_test_teardown(a_dropped_volume_is_whole_or_gone, forget_trash),
+        cmocka_unit_test(a_start_serves_it_while_the_copy_cannot_go_on),
+        cmocka_unit_test(a_repair_that_lacked_space_is_repeated_when_there_is_more),
+        cmocka_unit_test(a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum),
         cmocka_unit_test(a_damaged_map_changes_nothing),
         cmocka_unit_test(any_failing_call_leaves_a_right_volume),
         cmocka_unit_test(a_power_failure_or_a_kill_at_any_call_loses_nothing),

@@ -1,5 +1,5 @@
 /* A needle map in files is a cache of the .idx.  One that turns out damaged while it is used is thrown away: the volume answers
- * "loading", and is closed and opened once more with a map that is built anew. */
+ * "loading", and is closed and opened once more with a map that is built anew.  So is a volume whose repair had to wait for space. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -111,14 +111,6 @@ static void submit(struct volume *v)
     work_submit(v->location->maintenance, &v->rebuild);
 }
 
-void volume_map_retry(struct volume *v)
-{
-    const unsigned other = VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_BROKEN;
-
-    if ((atomic_load(&v->no_write) & other) == 0 && atomic_exchange(&v->rebuild_again, false))
-        submit(v);
-}
-
 /* ---- the discovery ---- */
 
 /* True for the one caller that has to see to it.  A volume that is closing is left alone: so is one that is loading already. */
@@ -161,4 +153,33 @@ int volume_gen_find(const struct volume_gen *g, uint64_t key, struct needle_valu
         return rc;
     volume_map_suspect(g);
     return DFS_ELOADING;
+}
+
+/* ---- further attempts ---- */
+
+/* The reserve is released for this as it is for a vacuum, which the volume rejects until it is repaired. */
+static bool has_room_for_repair(struct volume *v)
+{
+    struct disk_location *loc = v->location;
+    uint64_t wanted = atomic_load(&v->reopen_free_bytes);
+    struct disk_space space;
+
+    if (wanted == 0 || disk_space(loc->dir, &space) != 0)
+        return false;
+    return space.free_bytes >= wanted || (space.free_bytes + location_ballast_bytes(loc) >= wanted && location_ballast_release(loc));
+}
+
+void volume_map_retry(struct volume *v)
+{
+    const unsigned other = VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_BROKEN;
+
+    if ((atomic_load(&v->no_write) & other) != 0)
+        return;
+    if (atomic_exchange(&v->rebuild_again, false)) {
+        submit(v);
+    } else if (has_room_for_repair(v) && !atomic_load(&v->in_move) && begin_loading(v)) {
+        log_info("volume %" PRIu32 " is reopened: its disk may now have the space for its repair", v->id);
+        shared_changed(v->shared);
+        submit(v);
+    }
 }

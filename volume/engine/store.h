@@ -267,6 +267,12 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
 int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
 /* Goes on with the unfinished in-place vacuums of a directory, and logs what prevents that.  Cheap if there are none. */
 void store_vacuum_resume(struct store *s, uint32_t location_index);
+/* In-place vacuums call may() before each step, on their own threads, and are interrupted if it returns false.  Call this before
+ * the first vacuum; arg must outlive the store. */
+void store_on_vacuum_step(struct store *s, bool (*may)(const void *arg), const void *arg);
+/* Whether a vacuum of the volume could now lose deleted files that undo needs, or evict others from the trash, although new writes
+ * do not need their space yet. */
+bool store_vacuum_endangers_undo(struct store *s, uint32_t volume_id);
 /* Gives the run up and removes what it left.  DFS_ESTALE when there is another one; DFS_EBUSY while it commits. */
 int store_vacuum_cleanup(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
 

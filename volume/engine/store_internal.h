@@ -51,6 +51,8 @@ struct store {
     struct vacuum_metrics compactions, commits;
     void (*on_delete)(void *arg, uint32_t volume_id);
     void *on_delete_arg;
+    bool (*may_vacuum)(const void *arg); /* store_on_vacuum_step() */
+    const void *may_vacuum_arg;
 };
 
 /* ---- store_table.c: volume id to volume ---- */

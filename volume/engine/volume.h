@@ -175,6 +175,7 @@ struct volume {
     /* map_rebuild.c */
     struct work rebuild;          /* queued or running while the volume is VOLUME_LOADING for it */
     atomic_bool rebuild_again;    /* the last attempt failed and may be repeated */
+    _Atomic uint64_t reopen_free_bytes; /* opening lacked the space for a repair, and is repeated when this much is free; else 0 */
     atomic_uint map_rebuilds;     /* since start */
 
     pthread_mutex_t lock; /* reason; sb; gen while it is exchanged or a reference of it is taken */
@@ -302,7 +303,7 @@ int volume_gen_find(const struct volume_gen *g, uint64_t key, struct needle_valu
 /* The map of g has failed.  If g is the volume's, it is VOLUME_LOADING from here on, until the maintenance thread has built
  * another.  Any thread that holds g; never blocks. */
 void volume_map_suspect(const struct volume_gen *g);
-/* Another attempt, if the last one failed.  Maintenance. */
+/* Another attempt, if the last one failed.  Also reopens a volume whose repair lacked space, once there is more.  Maintenance. */
 void volume_map_retry(struct volume *v);
 
 /* ---- volume_index.c: .idx rows and checkpoints; writer thread ---- */

@@ -98,6 +98,8 @@ static double threshold_locked(struct auto_vacuum *w, const struct volume_info *
 
     if (collection_holds_journals(v->role))
         return w->threshold / (is_full ? FULL_JOURNAL_DIVISOR : 1);
+    if (w->threshold >= 1) /* this is how operators turn automatic vacuums off */
+        return w->threshold;
     return w->threshold / (is_full ? FULL_DIVISOR : is_nearly_full(w, v->location_index) ? NEARLY_FULL_DIVISOR : 1);
 }
 
@@ -229,12 +231,17 @@ static bool set_allows_locked(const struct auto_vacuum *w, uint32_t volume_id)
     return true;
 }
 
+/* A stop must not wait for a vacuum, and in maintenance mode the operator may be copying the files. */
+static bool may_change_files(const void *arg)
+{
+    const struct volume_node *node = arg;
+
+    return !atomic_load(&node->stopping) && !atomic_load(&node->maintenance);
+}
+
 static bool may_go_on_locked(const struct run *r)
 {
-    const struct volume_node *node = r->auto_vacuum->deps.node;
-
-    return !atomic_load(&node->stopping) && !atomic_load(&node->maintenance) && r->note->callers == 0 &&
-           set_allows_locked(r->auto_vacuum, r->volume.id);
+    return may_change_files(r->auto_vacuum->deps.node) && r->note->callers == 0 && set_allows_locked(r->auto_vacuum, r->volume.id);
 }
 
 static int go_on(void *arg, uint64_t bytes)
@@ -354,7 +361,7 @@ static bool may_free_space(struct auto_vacuum *w)
     pthread_mutex_lock(&w->lock);
     bool enabled = w->interval_s != 0;
     pthread_mutex_unlock(&w->lock);
-    return enabled && !atomic_load(&w->deps.node->stopping) && !atomic_load(&w->deps.node->maintenance);
+    return enabled && may_change_files(w->deps.node);
 }
 
 static void punch_holes(struct auto_vacuum *w, uint32_t volume_id)
@@ -420,6 +427,17 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     return is_pressed && count > 0 ? PRESSED_LOOK_MS : LOOK_MS;
 }
 
+/* A directory that is only nearly full does not sacrifice undo for an early vacuum. */
+static bool is_its_turn(struct auto_vacuum *w, const struct volume_info *v, bool is_due)
+{
+    if (!is_awaited(w, v))
+        return is_due;
+    pthread_mutex_lock(&w->lock);
+    bool is_regular = is_due && garbage_of(w, v->id) >= w->threshold;
+    pthread_mutex_unlock(&w->lock);
+    return is_regular || !store_vacuum_endangers_undo(w->deps.store, v->id);
+}
+
 static uint32_t step(void *arg, uint32_t disk)
 {
     struct auto_vacuum *w = arg;
@@ -431,8 +449,7 @@ static uint32_t step(void *arg, uint32_t disk)
     for (uint32_t dir = 0; dir < store_location_count(store); dir++) {
         if (store_disk_of(store, dir) != disk)
             continue;
-        if (!atomic_load(&w->deps.node->maintenance))
-            store_vacuum_resume(store, dir);
+        store_vacuum_resume(store, dir);
         is_pressed |= is_nearly_full(w, dir) && !store_loading(store);
     }
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_DATA, &w->data_round_ms[disk]);
@@ -442,7 +459,7 @@ static uint32_t step(void *arg, uint32_t disk)
         return LOOK_MS;
     qsort(all, count, sizeof *all, worst_first);
     for (const struct volume_info *v = all; v < all + count && v->deleted_bytes > 0; v++)
-        if (store_disk_of(store, v->location_index) == disk && !collection_holds_journals(v->role) && (is_due || is_awaited(w, v)))
+        if (store_disk_of(store, v->location_index) == disk && !collection_holds_journals(v->role) && is_its_turn(w, v, is_due))
             vacuum(w, v->id);
     free(all);
     return LOOK_MS;
@@ -558,6 +575,7 @@ int auto_vacuum_new(const struct auto_vacuum_deps *deps, struct auto_vacuum **ou
     w->deps = *deps;
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->run_ended, NULL);
+    store_on_vacuum_step(deps->store, may_change_files, deps->node);
     rc = disk_threads_start(deps->store, "vs-vacuum", step, w, &w->disk_threads);
     if (rc == 0)
         rc = disk_threads_start(deps->store, "vs-reclaim", reclaim_step, w, &w->reclaim_threads);

@@ -137,12 +137,12 @@ static void open_read_only(void)
     vrig_close(s);
 }
 
-/* The first start after the kill finds the disk full, or the file without write permission.  The second has what it needs. */
+/* The first start after the kill cannot create files, or finds the file without write permission.  The second has what it needs. */
 static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
 {
     static const struct {
         enum behind_rows what;
-        bool full;
+        bool cannot_save;
     } cases[] = {{ZEROS_AND_A_BYTE, true}, {ZEROS_AND_A_BYTE, false}, {ZEROS, false}};
     char dat[VOLUME_PATH_MAX];
 
@@ -151,8 +151,8 @@ static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
         dir = tmpdir_new("stays");
         uint64_t end = leave_behind_rows(cases[i].what, 640, 20, N / 2);
         snprintf(dat, sizeof dat, "%s/7.dat", dir);
-        if (cases[i].full)
-            fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cut-", .every = 1, .err = ENOSPC});
+        if (cases[i].cannot_save)
+            fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .path_has = ".cut-", .every = 1, .err = EMFILE});
         else
             assert_int_equal(chmod(dat, 0444), 0);
         open_read_only();

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/hole.h"
 #include "net/sys/disk.h"
+#include "volume/engine/vacuum/deferred.h"
 
 int dat_scan_init(struct dat_scan *s, int fd, uint8_t version, uint64_t file_bytes)
 {
@@ -44,7 +45,7 @@ static int window_at(struct dat_scan *s, uint64_t pos, size_t want, struct bytes
     if (pos < s->buf_pos || pos + n > s->buf_pos + s->buf_n) {
         s->buf_pos = pos;
         s->buf_n = (size_t)min_u64(DAT_SCAN_WINDOW, left);
-        rc = disk_read(s->fd, s->buf, s->buf_n, pos, NULL);
+        rc = deferred_read(s->deferred, s->fd, s->buf, s->buf_n, pos, false);
         if (rc != 0)
             s->buf_n = 0;
     }
@@ -147,7 +148,7 @@ int dat_scan_step(struct dat_scan *s, uint64_t pos, uint64_t limit, struct needl
 int dat_scan_header(struct dat_scan *s, uint64_t pos, struct needle_header *out)
 {
     uint8_t buf[NEEDLE_HEADER_BYTES];
-    int rc = disk_read(s->fd, buf, sizeof buf, pos, NULL);
+    int rc = deferred_read(s->deferred, s->fd, buf, sizeof buf, pos, false);
 
     if (rc == 0)
         needle_header_decode(buf, out);
@@ -247,7 +248,7 @@ uint64_t dat_scan_time(struct dat_scan *s, uint64_t pos, uint32_t body_bytes)
     uint8_t buf[NEEDLE_TIME_BYTES];
 
     if (s->version != NEEDLE_V3 ||
-        disk_read(s->fd, buf, sizeof buf, pos + NEEDLE_HEADER_BYTES + body_bytes + NEEDLE_CHECKSUM_BYTES, NULL) != 0)
+        deferred_read(s->deferred, s->fd, buf, sizeof buf, pos + NEEDLE_HEADER_BYTES + body_bytes + NEEDLE_CHECKSUM_BYTES, false) != 0)
         return 0;
     return be64_get(buf);
 }

@@ -12,8 +12,11 @@
 
 #define DAT_SCAN_WINDOW (2u << 20)
 
+struct deferred;
+
 struct dat_scan {
     int fd;
+    const struct deferred *deferred; /* borrowed; the caller sets it for a file with an unfinished in-place vacuum */
     uint8_t version;
     uint64_t file_bytes;
     uint8_t *buf;

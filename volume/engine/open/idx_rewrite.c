@@ -26,6 +26,7 @@ int idx_rewrite_open(struct load *l, struct idx_rewrite *w)
     (void)snprintf(path, sizeof path, "%s" NEW_SUFFIX, l->v->base);
     rc = disk_open(path, O_RDWR | O_CREAT | O_TRUNC, &w->fd);
     if (rc != 0) {
+        l->lacks_room |= rc == DFS_ENOSPC;
         log_error("cannot create '%s': %s", path, strerror(errno));
         free(w->buf);
         w->buf = NULL;
@@ -38,6 +39,7 @@ static int flush(struct idx_rewrite *w)
     int rc = disk_write(w->fd, w->buf, w->buf_n, w->bytes);
 
     if (rc != 0) {
+        w->load->lacks_room |= rc == DFS_ENOSPC;
         log_error("cannot write '%s" NEW_SUFFIX "': %s", w->load->v->base, strerror(errno));
         return rc;
     }
@@ -100,6 +102,7 @@ int idx_rewrite_commit(struct idx_rewrite *w)
     if (rc == 0)
         rc = disk_sync_folder(l->v->location->dir);
     if (rc != 0) {
+        l->lacks_room |= rc == DFS_ENOSPC;
         log_error("cannot replace '%s': %s", to, strerror(errno));
         return rc;
     }

@@ -96,7 +96,9 @@ int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept)
     *kept = to - from <= left;
     if (!*kept)
         to = from + left;
-    return from == to ? 0 : volume_cut_save(l->v, l->fd, from, to);
+    rc = from == to ? 0 : volume_cut_save(l->v, l->fd, from, to);
+    l->lacks_room |= rc == DFS_ENOSPC;
+    return rc;
 }
 
 void load_sync_dat(struct load *l)

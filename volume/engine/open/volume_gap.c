@@ -247,7 +247,7 @@ static int cut_tail(struct gap *g, uint64_t from, bool sure)
     bool kept, much = false;
     int rc = 0;
 
-    if (!l->can_write)
+    if (!load_may_change(l, from))
         return leave_for_now(g, from, g->to, "a torn tail");
     if (!is_recent(g, from))
         rc = says_much(g, from, &much);
@@ -263,7 +263,9 @@ static int cut_tail(struct gap *g, uint64_t from, bool sure)
     rc = load_save_aside(l, from, g->to, &kept);
     if (rc == DFS_EIO)
         return rc;
-    if (rc != 0)
+    /* A read-only volume accepts no delete and no vacuum, so its disk might never have the space.  Only complete records are worth
+     * waiting for it. */
+    if (rc != 0 && (rc != DFS_ENOSPC || !sure || l->keeps_anew))
         return leave_for_now(g, from, g->to, "a torn tail that cannot be saved");
     load_remark(l, false, "'%s.dat' was truncated at %" PRIu64 ": %" PRIu64 " bytes of a torn tail", l->v->base, from,
                 g->to - from);
@@ -279,7 +281,7 @@ static int cut_zeros(struct gap *g, uint64_t from)
         return refuse_lost_part(l, from);
     if (from < l->synced_to)
         return leave(g, from, g->to, "a tail of zeros");
-    return l->can_write ? load_cut_zeros(l, from) : leave_for_now(g, from, g->to, "a tail of zeros");
+    return load_may_change(l, from) ? load_cut_zeros(l, from) : leave_for_now(g, from, g->to, "a tail of zeros");
 }
 
 /* must_keep: bytes that cannot be kept aside are not covered. */
@@ -293,7 +295,7 @@ static int cover(struct gap *g, uint64_t from, uint64_t to, bool must_keep)
         load_remark(l, false, "%" PRIu64 " dead bytes in '%s.dat' at %" PRIu64, to - from, l->v->base, from);
         return 0; /* too few for a record: nothing can be in there */
     }
-    if (!l->can_write)
+    if (!load_may_change(l, from))
         return leave_for_now(g, from, to, "dead bytes");
     if (must_keep && to - from > load_keep_left(l))
         return leave(g, from, to, "dead bytes, too many to save,");
@@ -303,7 +305,9 @@ static int cover(struct gap *g, uint64_t from, uint64_t to, bool must_keep)
     if (rc != 0 || (!kept && must_keep))
         return leave_for_now(g, from, to, "dead bytes that cannot be saved");
     load_remark(l, false, "%" PRIu64 " dead bytes in '%s.dat' at %" PRIu64 " were covered", to - from, l->v->base, from);
-    return load_fill(l, from, to, g->sink);
+    rc = load_fill(l, from, to, g->sink);
+    l->lacks_room |= rc == DFS_ENOSPC;
+    return rc == DFS_ENOSPC ? leave_for_now(g, from, to, "dead bytes that cannot be covered") : rc;
 }
 
 /* ---- after damage ---- */

@@ -24,6 +24,8 @@
 #define WIDTH_SAMPLES 32u
 /* So many of them, and none agrees with its record: no damage does that, it is the index of another volume. */
 #define FOREIGN_ROWS 8u
+/* A repair that lacked space is not tried again for less additional space than this. */
+#define REOPEN_GAIN_MIN_BYTES ((uint64_t)256 << 10)
 
 /* ---- files ---- */
 
@@ -65,7 +67,7 @@ static int read_superblock(struct load *l)
         return load_broken(l, rc, "cannot read '%s.dat': %s", l->v->base, strerror(errno));
     if (memcmp(head, zeros, sizeof head) == 0)
         return load_broken(l, DFS_ECORRUPT, "the superblock of '%s.dat' is zeros", l->v->base);
-    rc = superblock_read(l->fd, &l->sb);
+    rc = l->deferred != NULL ? 0 : superblock_read(l->fd, &l->sb);
     if (rc == DFS_EVERSION)
         return load_broken(l, rc, "'%s.dat' has unknown version %u", l->v->base, head[0]);
     if (rc != 0)
@@ -77,18 +79,14 @@ static int read_superblock(struct load *l)
     return 0;
 }
 
-static int finish_vacuum(struct load *l)
+static int open_deferred(struct load *l)
 {
-    struct superblock sb;
-    int rc = deferred_read_superblock(l->fd, &sb) == 0 ? deferred_copy_recover(l->v) : 0;
+    int rc = deferred_copy_reopen(l->v, l->fd, l->can_write, &l->sb, &l->deferred);
 
     if (rc == 0)
         return 0;
-    return load_broken(l, rc, "the in-place vacuum of '%s' cannot be finished: %s", l->v->base,
-                       rc == DFS_ENOSPC      ? "free 1 MiB on its disk and restart the server"
-                       : rc == DFS_EREADONLY ? "only a volume server with write permission can do that"
-                       : rc == DFS_ECORRUPT  ? "its .cpo or .cpm file is missing or damaged"
-                                             : dfs_err_text(rc));
+    return load_broken(l, rc, "the in-place vacuum of '%s' cannot be continued: %s", l->v->base,
+                       rc == DFS_ECORRUPT ? "its .cpo or .cpm file is missing or damaged" : dfs_err_text(rc));
 }
 
 static int open_dat(struct load *l)
@@ -102,7 +100,7 @@ static int open_dat(struct load *l)
         return load_broken(l, rc, "cannot open '%s.dat': %s", l->v->base, strerror(errno));
     if (!S_ISREG(st.st_mode))
         return load_broken(l, DFS_EINVAL, "'%s.dat' is not a regular file", l->v->base);
-    rc = finish_vacuum(l);
+    rc = open_deferred(l);
     if (rc != 0)
         return rc;
     l->dat_bytes = (uint64_t)st.st_size;
@@ -253,6 +251,11 @@ static int create_empty_idx(struct load *l)
 
     (void)snprintf(path, sizeof path, "%s.idx", l->v->base);
     rc = disk_open(path, O_RDWR | O_CREAT | O_EXCL, &l->idx_fd);
+    if (rc == DFS_ENOSPC) {
+        l->lacks_room = true;
+        load_remark(l, true, "'%s' cannot be created: %s", path, dfs_err_text(rc));
+        return 0;
+    }
     return rc == 0 ? disk_sync_folder(l->v->location->dir) : rc;
 }
 
@@ -273,10 +276,28 @@ static void write_missing_vif(struct load *l)
         log_warning("cannot write '%s': %s", path, strerror(errno));
 }
 
+/* Each failure raises the demand by a quarter, so that the attempts end if the cause is not the free space. */
+static void plan_reopening(const struct load *l)
+{
+    struct volume *v = l->v;
+    struct disk_space space = {0};
+    uint64_t demanded = atomic_exchange(&v->reopen_free_bytes, 0);
+
+    if (demanded != 0 && !l->damaged)
+        volume_clear_no_write(v, VOLUME_DAMAGED);
+    if (!l->damaged || !l->lacks_room)
+        return;
+    (void)disk_space(v->location->dir, &space);
+    uint64_t too_few = max_u64(demanded, space.free_bytes);
+
+    atomic_store(&v->reopen_free_bytes, too_few + max_u64(too_few / 4, REOPEN_GAIN_MIN_BYTES));
+}
+
 static void set_state(struct load *l)
 {
     struct volume *v = l->v;
 
+    plan_reopening(l);
     if (l->unflushed)
         volume_flush_failed(v, "%s", l->reason);
     if (l->damaged)
@@ -334,6 +355,10 @@ static int publish(struct load *l)
     volume_gen_set_table(g, &l->sb, l->saved_bytes);
     l->fd = -1; /* the generation's now */
     l->map = NULL;
+    g->deferred = l->deferred;
+    l->deferred = NULL;
+    bool resumes_vacuum = g->deferred != NULL && l->can_write;
+
     load_digest_state(l, g);
     volume_index_attach(v, l->idx_fd, l->idx_bytes, l->idx_crc);
     l->idx_fd = -1;
@@ -357,6 +382,8 @@ static int publish(struct load *l)
     atomic_store(&v->idx_rows_replayed, l->rows_applied);
     set_state(l);
     volume_publish(v, g);
+    if (resumes_vacuum)
+        atomic_store(&v->location->has_deferred, true);
     limit_bytes = v->size_limit_bytes;
     volume_clear_no_write(v, VOLUME_LOADING); /* from here on the volume is the writer's */
     if (limit_bytes != shared_size_limit(v->shared))
@@ -438,6 +465,7 @@ static int open_all(struct load *l)
     rc = dat_scan_init(&l->scan, l->fd, l->sb.version, l->dat_bytes);
     if (rc != 0)
         return load_broken(l, rc, "cannot load '%s': %s", l->v->base, dfs_err_text(rc));
+    l->scan.deferred = l->deferred;
     doubt_version(l);
     choose_width(l);
     widen_if_wrapped(l);
@@ -478,6 +506,7 @@ static int load_once(struct volume *v, enum load_map from, bool again, bool *map
         memcpy(why, l.why, sizeof l.why);
     needle_map_free(l.map);
     dat_scan_release(&l.scan);
+    deferred_free(l.deferred);
     disk_close(&l.fd);
     disk_close(&l.idx_fd);
     return rc;

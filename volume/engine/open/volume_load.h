@@ -37,6 +37,7 @@ struct load {
     bool map_failed;         /* the map could not even be opened */
     char why[256];           /* why it cannot be opened */
     int fd, idx_fd;
+    struct deferred *deferred; /* owned; NULL unless the .dat has an unfinished in-place vacuum */
     bool can_write;          /* files and folder: else nothing is repaired */
     bool unflushed;          /* the disk does not take what was found */
     bool map_doubtful;       /* leveldb: a flush had failed, so its files may lack something, too */
@@ -66,6 +67,7 @@ struct load {
     struct dat_scan scan;
     bool damaged;            /* something was found that must not be repaired */
     bool put_off;            /* or only cannot be now, for want of room or of write permission */
+    bool lacks_room;         /* a repair has failed because the disk is full */
     bool keeps_anew;         /* a crash left whole records between torn ones: kept aside, however much earlier crashes left */
     bool no_new_idx;         /* damage was left at the end of the .dat, or the .idx could not be written anew: what an empty
                               * one leaves out would pass for recent */
@@ -75,6 +77,12 @@ struct load {
 static inline bool load_has_ckp(const struct load *l)
 {
     return l->ckp_state == CKP_FITS;
+}
+
+/* Whether the .dat may be changed at pos. What an in-place vacuum has mapped must stay as the map describes it. */
+static inline bool load_may_change(const struct load *l, uint64_t pos)
+{
+    return l->can_write && (l->deferred == NULL || pos >= l->deferred->new_end);
 }
 
 /* ---- load_remark.c ---- */

@@ -601,7 +601,7 @@ static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TO
         return make_tombstone_of_stub(l, &(struct idx_row){key, victim.offset, victim.size}, out);
     uint64_t pos = needle_offset_bytes(victim.offset), time_ns = dat_scan_time(&l->scan, pos, victim.size);
     if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !append_time_is_plausible(time_ns, clock_wall_ns()) ||
-        disk_read(l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, NULL) != 0)
+        deferred_read(l->deferred, l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, false) != 0)
         return 0;
     return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);
 }

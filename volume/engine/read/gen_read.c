@@ -97,11 +97,7 @@ void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
 
 static int read_dat(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
 {
-    int rc = deferred_covers(g->deferred, pos) ? deferred_read(g->deferred, g->fd, buf, n, pos, cached)
-             : cached                          ? disk_read_cached(g->fd, buf, n, pos)
-                                               : disk_read(g->fd, buf, n, pos, NULL);
-
-    return count_result(g, rc, cached);
+    return count_result(g, deferred_read(g->deferred, g->fd, buf, n, pos, cached), cached);
 }
 
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)

@@ -53,6 +53,7 @@ static int check_volume(struct visit *v)
         return rc;
     disk_drop_cache(v->gen->fd, 0, bytes);
     rc = dat_scan_init(&k->scan, v->gen->fd, v->info.version, bytes);
+    k->scan.deferred = v->gen->deferred;
     if (rc == 0)
         rc = visit_each_file(v, check_file);
     dat_scan_release(&k->scan);

@@ -18,6 +18,7 @@
 #include "volume/engine/store_internal.h"
 #include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
+#include "volume/engine/vacuum/deferred_copy.h"
 
 struct place {
     struct visit *visit;
@@ -84,6 +85,10 @@ static void visit_volume(struct visit *v, struct store *s, uint32_t id)
     v->volume = store_get(s, id);
     if ((atomic_load(&v->volume->no_write) & VOLUME_BROKEN) == 0)
         (void)volume_load(v->volume);
+    int unfinished = v->repairs ? deferred_copy_finish(v->volume) : 0;
+
+    if (unfinished != 0)
+        console_error(&v->console, "the in-place vacuum of volume %u cannot be finished: %s", id, dfs_err_text(unfinished));
     volume_info_get(v->volume, &v->info);
     v->gen = volume_gen_ref(v->volume);
     int rc = v->gen != NULL ? v->use(v) : 0;
@@ -221,7 +226,7 @@ int visit_read(const struct visit *v, const struct idx_row *row, struct record *
     if (pos + n > v->info.dat_bytes)
         return DFS_ECORRUPT;
     out->bytes = malloc(n);
-    int rc = out->bytes != NULL ? disk_read(v->gen->fd, out->bytes, n, pos, NULL) : DFS_ENOMEM;
+    int rc = out->bytes != NULL ? deferred_read(v->gen->deferred, v->gen->fd, out->bytes, n, pos, false) : DFS_ENOMEM;
     if (rc == 0)
         rc = needle_decode(v->info.version, bytes_of(out->bytes, n), &out->needle, &out->data);
     return rc == DFS_ESHORT || (rc == 0 && (out->needle.key != row->key || out->needle.body_bytes != row->size)) ? DFS_ECORRUPT
@@ -233,7 +238,7 @@ void visit_fid_of(const struct visit *v, const struct idx_row *row, char out[FID
     uint8_t cookie[4] = {0};
 
     if (row->offset.units8 != 0)
-        (void)disk_read(v->gen->fd, cookie, sizeof cookie, needle_offset_bytes(row->offset), NULL);
+        (void)deferred_read(v->gen->deferred, v->gen->fd, cookie, sizeof cookie, needle_offset_bytes(row->offset), false);
     fid_format(&(struct fid){v->info.id, be32_get(cookie), row->key}, out);
 }
 

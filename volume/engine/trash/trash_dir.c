@@ -119,12 +119,24 @@ struct oldest {
     char path[TRASH_PATH_MAX];
 };
 
+/* A dropped volume with an unfinished in-place vacuum cannot be restored without these files, so its .dat is evicted first. */
+static bool is_needed_by_dat(const struct trash_file *f)
+{
+    char dat[TRASH_PATH_MAX];
+    struct stat st;
+
+    if (strcmp(f->suffix, DEFERRED_SOURCE_SUFFIX) != 0 && strcmp(f->suffix, DEFERRED_MAP_SUFFIX) != 0)
+        return false;
+    (void)snprintf(dat, sizeof dat, "%.*s.dat", (int)(strlen(f->path) - strlen(f->suffix)), f->path);
+    return disk_stat(dat, &st) == 0;
+}
+
 /* Rollback files are never evicted: they are tiny, and the writes that they name may still be in a .dat. */
 static int note_oldest(void *arg, const struct trash_file *f)
 {
     struct oldest *o = arg;
 
-    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) == 0)
+    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) == 0 || is_needed_by_dat(f))
         return 0;
     if (o->loc == NULL || f->time_ns < o->time_ns) {
         o->loc = f->loc;
@@ -208,14 +220,24 @@ static uint64_t kept_free(const struct disk_location *loc, const struct disk_spa
            min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
 }
 
-uint64_t trash_dir_capacity(struct disk_location *loc)
+static uint64_t room_with(struct disk_location *loc, uint64_t freed_bytes)
 {
     struct disk_space space;
 
     if (disk_space(loc->dir, &space) != 0)
         return UINT64_MAX; /* the write will report the error */
-    uint64_t all = space.free_bytes + atomic_load(&loc->trash_bytes);
+    uint64_t all = space.free_bytes + freed_bytes;
     return all - min_u64(all, kept_free(loc, &space));
+}
+
+uint64_t trash_dir_capacity(struct disk_location *loc)
+{
+    return room_with(loc, atomic_load(&loc->trash_bytes));
+}
+
+uint64_t trash_dir_spare_bytes(struct disk_location *loc)
+{
+    return room_with(loc, 0);
 }
 
 /* A dropped volume with that name was a user's, because the S3 collection cannot be dropped. */

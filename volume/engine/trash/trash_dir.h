@@ -51,5 +51,7 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
 bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
 /* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);
+/* Returns how many bytes can be written before the trash loses a file. */
+uint64_t trash_dir_spare_bytes(struct disk_location *loc);
 
 #endif

@@ -13,6 +13,8 @@
 #define MAGIC "DFSVMAP1"
 /* The extents that are written or read with one call. */
 #define BATCH_EXTENTS 4096u
+/* A direct append rewrites the block in which the file ends, so the last bytes of the map are never copied after the swap. */
+#define UNDEFERRED_BYTES ((uint64_t)64 << 10)
 
 /* The offsets of the fields in the header of B.cpm. */
 enum { AT_COUNT = 8, AT_NEW_END = 16, AT_REVISION = 24, AT_CRC = 28, HEADER_BYTES = 32 };
@@ -82,6 +84,11 @@ uint64_t deferred_new_pos(const struct deferred *d, uint64_t old_pos)
     const struct deferred_extent *e = &d->extents[i];
 
     return e->new_pos + min_u64(old_pos - min_u64(old_pos, e->old_pos), end_of(d, i) - e->new_pos);
+}
+
+uint64_t deferred_first_end(const struct deferred *d)
+{
+    return d->new_end - min_u64(d->new_end - d->extents[0].new_pos, UNDEFERRED_BYTES);
 }
 
 /* ---- the file ---- */
@@ -191,6 +198,8 @@ int deferred_read_old(const struct deferred *d, void *buf, size_t n, uint64_t po
 /* The old file is truncated only after `end` has moved, so what was read from it is valid if `end` is still beyond it. */
 int deferred_read(const struct deferred *d, int new_fd, void *buf, size_t n, uint64_t pos, bool cached)
 {
+    if (!deferred_covers(d, pos))
+        return read_file(new_fd, buf, n, pos, cached);
     uint64_t from = min_u64(max_u64(pos, d->extents[0].new_pos), pos + n), to;
     char *out = buf;
     int rc;

@@ -40,6 +40,7 @@ struct deferred {
     int old_fd;
     _Atomic uint64_t end; /* the new file is complete from here on; 0 once the flag is cleared */
     atomic_bool is_unread; /* no reader of an earlier generation is left */
+    bool is_reopened;      /* it was loaded from B.cpm, after the swap had been made durable */
 };
 
 /* Returns an empty map, or NULL if memory is exhausted. */
@@ -52,6 +53,8 @@ bool deferred_can_add(const struct deferred *d, uint64_t new_pos, uint64_t old_p
 int deferred_add(struct deferred *d, uint64_t new_pos, uint64_t old_pos, uint64_t bytes);
 /* Returns the position in the new file of the first live byte at or after old_pos. The map must not be empty. Any thread. */
 uint64_t deferred_new_pos(const struct deferred *d, uint64_t old_pos);
+/* Returns the value of `end` at the swap: the bytes from there on are copied before it. The map must not be empty. */
+uint64_t deferred_first_end(const struct deferred *d);
 
 /* Writes the map for the new .dat of that revision, without flushing it. DFS_ENOMEM, or an error of disk_write(). */
 int deferred_save(const struct deferred *d, uint16_t revision, int fd);
@@ -64,7 +67,8 @@ int deferred_read_superblock(int fd, struct superblock *out);
 /* Reads n bytes of the new file, which the extents must cover, from the old one. Errors of disk_read(), or with `cached` of
  * disk_read_cached(), in which case a loop may call it. */
 int deferred_read_old(const struct deferred *d, void *buf, size_t n, uint64_t pos, bool cached);
-/* Reads the new file as it will be when it is complete. The same errors. Any thread, also while records are being copied. */
+/* Reads the new file as it will be when it is complete. d may be NULL. The same errors. Any thread, also while records are being
+ * copied. */
 int deferred_read(const struct deferred *d, int new_fd, void *buf, size_t n, uint64_t pos, bool cached);
 
 /* Whether the byte at pos of the new file may not be final, so that it must be read with deferred_read(). d may be NULL. Once

@@ -22,24 +22,19 @@
 #define BUF_BYTES ((size_t)1 << 20)
 /* A step takes half of the free space, but no more than this. */
 #define STEP_BYTES_MAX ((uint64_t)32 << 20)
-/* The unit of truncation before the volume is opened, when free space may be scarcer than it was. */
-#define RECOVERY_UNIT_BYTES ((uint64_t)64 << 10)
+/* The unit of truncation if space has become scarcer than deferred_copy_room() during a restart, which closes the sockets. */
+#define SCARCE_UNIT_BYTES ((uint64_t)64 << 10)
 #define READERS_WAIT_MS 5000u
 #define READERS_POLL_MS 10u
 #define RESUME_LOG_MS 60000u
-/* The files of a volume in one of these states must not be changed. After an interrupted swap, which sets VOLUME_DAMAGED, a crash
- * may still make the old file the volume. */
-#define UNTOUCHABLE                                                                                                           \
-    (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED |  \
-     VOLUME_FLUSH_FAILED)
+/* The files of a volume in one of these states must not be changed. */
+#define UNTOUCHABLE \
+    (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_PROTECTED | VOLUME_FLUSH_FAILED)
 
 struct copy {
     struct volume *volume;
-    struct volume_gen *gen; /* NULL before the volume is opened */
+    struct volume_gen *gen;
     struct deferred *deferred;
-    int new_fd;
-    uint8_t version;
-    uint64_t unit_bytes; /* the old file is truncated at multiples of this */
 };
 
 /* sendfile() leaves references to the page cache in sockets. Truncation does not change a folio that it removes, but zeroes a
@@ -109,11 +104,6 @@ int deferred_copy_remove_leftovers(const char *base)
 
 /* ---- a step ---- */
 
-static int flush_new(const struct copy *c)
-{
-    return c->gen != NULL ? volume_gen_sync_or_mark(c->gen) : disk_datasync(c->new_fd);
-}
-
 static uint64_t step_bytes(const struct copy *c)
 {
     struct disk_space space;
@@ -137,12 +127,13 @@ static int shorten_old(const struct copy *c, uint64_t old_bytes)
 {
     struct deferred *d = c->deferred;
     uint64_t first_end = atomic_load(&d->end), end = first_end, most = step_bytes(c), kept = old_bytes;
+    uint64_t unit = d->is_reopened && most < deferred_copy_room() ? SCARCE_UNIT_BYTES : deferred_copy_room();
     int rc = 0;
 
-    while (rc == 0 && kept > 0 && (kept == old_bytes || first_end - end + c->unit_bytes <= most)) {
-        uint64_t next = (kept - 1) / c->unit_bytes * c->unit_bytes, from = min_u64(end, deferred_new_pos(d, next));
+    while (rc == 0 && kept > 0 && (kept == old_bytes || first_end - end + unit <= most)) {
+        uint64_t next = (kept - 1) / unit * unit, from = min_u64(end, deferred_new_pos(d, next));
 
-        rc = deferred_copy_range(d, c->new_fd, from, end);
+        rc = deferred_copy_range(d, c->gen->fd, from, end);
         if (rc == 0) {
             kept = next;
             end = from;
@@ -150,7 +141,7 @@ static int shorten_old(const struct copy *c, uint64_t old_bytes)
     }
     if (kept == old_bytes)
         return rc;
-    rc = flush_new(c);
+    rc = volume_gen_sync_or_mark(c->gen);
     if (rc != 0)
         return rc;
     atomic_store(&d->end, end);
@@ -162,10 +153,10 @@ static int clear_flag(const struct copy *c)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
 
     CHECK(atomic_load(&c->deferred->end) == c->deferred->extents[0].new_pos);
-    int rc = disk_write(c->new_fd, &c->version, 1, 0);
+    int rc = disk_write(c->gen->fd, &c->gen->version, 1, 0);
 
     if (rc == 0)
-        rc = flush_new(c);
+        rc = volume_gen_sync_or_mark(c->gen);
     if (rc != 0)
         return rc;
     if (disk_unlink(volume_path(c->volume, DEFERRED_SOURCE_SUFFIX, path)) != 0 ||
@@ -188,14 +179,25 @@ static int step_locked(const struct copy *c)
     return rc == DFS_ENOSPC && location_ballast_release(c->volume->location) ? 0 : rc;
 }
 
-/* ---- while the volume is served ---- */
+/* ---- all steps ---- */
 
+void store_on_vacuum_step(struct store *s, bool (*may)(const void *arg), const void *arg)
+{
+    s->may_vacuum = may;
+    s->may_vacuum_arg = arg;
+}
+
+/* After an interrupted swap, which sets VOLUME_DAMAGED, a crash may still make the old file the volume. Damage that the loader has
+ * found is no obstacle, and its repair may need the space. */
 static bool may_go_on(const struct copy *c)
 {
     struct volume *v = c->volume;
+    const struct store *s = v->location->store;
+    unsigned obstacles = UNTOUCHABLE | (c->deferred->is_reopened ? 0 : VOLUME_DAMAGED);
 
-    return volume_gen_peek(v) == c->gen && (atomic_load(&v->no_write) & UNTOUCHABLE) == 0 && !volume_has_moved(v) &&
-           disk_location_no_write(v->location) == 0 && !atomic_load(&v->shared->stopping);
+    return volume_gen_peek(v) == c->gen && (atomic_load(&v->no_write) & obstacles) == 0 && !volume_has_moved(v) &&
+           !v->location->read_only && disk_location_no_write(v->location) == 0 && !atomic_load(&v->shared->stopping) &&
+           (s->may_vacuum == NULL || s->may_vacuum(s->may_vacuum_arg));
 }
 
 /* The readers of the generation before the swap use the old file directly. */
@@ -223,7 +225,7 @@ static int finish_served(struct volume *v, uint32_t wait_ms)
     int rc = 0;
 
     if (g != NULL && deferred_is_unfinished(g->deferred)) {
-        struct copy c = {v, g, g->deferred, g->fd, g->version, deferred_copy_room()};
+        struct copy c = {v, g, g->deferred};
 
         rc = wait_for_old_readers(&c, wait_ms) ? 0 : DFS_EBUSY;
         while (rc == 0 && deferred_is_unfinished(c.deferred)) {
@@ -252,7 +254,7 @@ void store_vacuum_resume(struct store *s, uint32_t location_index)
     uint64_t suppressed;
     uint32_t count;
 
-    if (!atomic_load(&loc->has_deferred) || store_volumes(s, &list, &count) != 0)
+    if (!atomic_load(&loc->has_deferred) || store_loading(s) || store_volumes(s, &list, &count) != 0)
         return;
     atomic_store(&loc->has_deferred, false);
     for (uint32_t i = 0; i < count; i++) {
@@ -265,58 +267,44 @@ void store_vacuum_resume(struct store *s, uint32_t location_index)
     store_volumes_free(list, count);
 }
 
-/* ---- before the volume is opened ---- */
+/* ---- opening ---- */
 
-static int open_source(const struct copy *c, const struct superblock *sb)
+static int load_map(struct volume *v, int dat_fd, bool may_write, const struct superblock *sb, struct deferred *d)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    struct deferred *d = c->deferred;
-    struct stat old, new;
-    int map_fd = -1, rc = disk_open(volume_path(c->volume, DEFERRED_MAP_SUFFIX, path), O_RDONLY, &map_fd);
+    uint64_t old_bytes = 0, dat_bytes = 0;
+    int map_fd = -1, rc = disk_open(volume_path(v, DEFERRED_MAP_SUFFIX, path), O_RDONLY, &map_fd);
 
     if (rc == 0)
-        rc = disk_open(volume_path(c->volume, DEFERRED_SOURCE_SUFFIX, path), O_RDWR, &d->old_fd);
+        rc = disk_open(volume_path(v, DEFERRED_SOURCE_SUFFIX, path), may_write ? O_RDWR : O_RDONLY, &d->old_fd);
     if (rc == 0)
-        rc = disk_fstat(d->old_fd, &old);
+        rc = disk_size(d->old_fd, &old_bytes);
     if (rc == 0)
-        rc = disk_fstat(c->new_fd, &new);
+        rc = disk_size(dat_fd, &dat_bytes);
     if (rc == 0)
-        rc = disk_mode_writable(&new) ? deferred_load(d, sb, (uint64_t)new.st_size, map_fd) : DFS_EREADONLY;
+        rc = deferred_load(d, sb, dat_bytes, map_fd);
     disk_close(&map_fd);
-    if (rc == 0)
-        atomic_store(&d->end, deferred_new_pos(d, (uint64_t)old.st_size));
-    return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+    if (rc == 0 && may_write)
+        rc = disk_sync_folder(v->location->dir);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+    d->is_reopened = true;
+    atomic_store(&d->end, min_u64(deferred_new_pos(d, old_bytes), deferred_first_end(d)));
+    return 0;
 }
 
-static int recover_locked(struct volume *v, const char *path)
+int deferred_copy_reopen(struct volume *v, int dat_fd, bool may_write, struct superblock *sb, struct deferred **out)
 {
-    struct copy c = {.volume = v, .deferred = deferred_new(), .new_fd = -1, .unit_bytes = RECOVERY_UNIT_BYTES};
-    struct superblock sb;
-    int rc = c.deferred == NULL ? DFS_ENOMEM : disk_open(path, O_RDWR, &c.new_fd);
+    int rc = 0;
 
-    if (rc == 0)
-        rc = deferred_read_superblock(c.new_fd, &sb);
-    if (rc == 0) {
-        log_info("finishing the in-place vacuum of '%s' before the volume is opened", v->base);
-        c.version = sb.version;
-        rc = open_source(&c, &sb);
-    }
-    while (rc == 0 && deferred_is_unfinished(c.deferred))
-        rc = atomic_load(&v->shared->stopping) ? DFS_ECANCELLED : step_locked(&c);
-    disk_close(&c.new_fd);
-    deferred_free(c.deferred);
-    return rc == DFS_ENOTFOUND ? 0 : rc; /* the last step of the generation before has finished it */
-}
-
-int deferred_copy_recover(struct volume *v)
-{
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-
-    if (v->shared->options.look_only || v->location->read_only)
-        return DFS_EREADONLY;
+    *out = NULL;
+    if (deferred_read_superblock(dat_fd, sb) != 0)
+        return 0;
     pthread_mutex_lock(&v->location->deferred_lock);
-    int rc = recover_locked(v, volume_path(v, ".dat", path));
-
+    if (deferred_read_superblock(dat_fd, sb) == 0) { /* the last step of a closed generation may have finished the file */
+        *out = deferred_new();
+        rc = *out == NULL ? DFS_ENOMEM : load_map(v, dat_fd, may_write, sb, *out);
+    }
     pthread_mutex_unlock(&v->location->deferred_lock);
     return rc;
 }

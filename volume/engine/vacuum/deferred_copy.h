@@ -1,5 +1,5 @@
-/* Copies the deferred records of an in-place vacuum (deferred.h) into the new .dat, while the volume is served or before it is
- * opened. Internal to the engine. Every function blocks. */
+/* Copies the deferred records of an in-place vacuum (deferred.h) into the new .dat, while the volume is served. Internal to the
+ * engine. Every function blocks. */
 #ifndef DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 #define DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 
@@ -11,12 +11,11 @@ uint64_t deferred_copy_room(void);
 int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
 /* Finishes the in-place vacuum of a served volume, if there is one. After an error the volume is still served, and
  * store_vacuum_resume() goes on later. DFS_EBUSY: a client still reads the old file. DFS_ECANCELLED: the volume is closing or
- * must not be changed. Otherwise the error of a file call. */
+ * must not be changed, or the function of store_on_vacuum_step() returned false. Otherwise the error of a file call. */
 int deferred_copy_finish(struct volume *v);
-/* The same for a .dat that has DEFERRED_FLAG, before the volume is opened.
- * DFS_EREADONLY if its files must not be changed, DFS_ECORRUPT if B.cpo or B.cpm is missing
- * or damaged, or the error of a file call. Nothing is lost by an error. */
-int deferred_copy_recover(struct volume *v);
+/* For the loader: if the open .dat has DEFERRED_FLAG, reads its superblock and its map, which the caller frees. Otherwise *out is
+ * NULL. DFS_ECORRUPT if B.cpo or B.cpm is missing or damaged, DFS_ENOMEM, or the error of a file call. */
+int deferred_copy_reopen(struct volume *v, int dat_fd, bool may_write, struct superblock *sb, struct deferred **out);
 
 /* Whether the file at that path is a .dat that has DEFERRED_FLAG. */
 bool deferred_copy_is_pending(const char *path);

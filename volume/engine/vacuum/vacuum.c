@@ -27,6 +27,7 @@
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash.h"
 #include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum_run.h"
@@ -826,6 +827,23 @@ int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_rati
         *garbage_ratio = garbage_beside_holes(v, &info, *garbage_ratio);
     volume_unref(v);
     return 0;
+}
+
+/* The content of S3 has spent its time in the trash of S3 before its needles are deleted. */
+bool store_vacuum_endangers_undo(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct volume_info info;
+
+    if (v == NULL)
+        return false;
+    volume_info_get(v, &info);
+    bool endangers = info.role == COLLECTION_USER && volume_has_trash(v) && (info.no_write & VOLUME_DISK_LOW) == 0 &&
+                     info.last_modified_s >= trash_dir_horizon_ns(v) / NS_PER_S && trash_dir_capacity(v->location) > 0 &&
+                     info.deleted_bytes + info.delete_count * VERSION_ENTRY_BYTES > trash_dir_spare_bytes(v->location);
+
+    volume_unref(v);
+    return endangers;
 }
 
 static void run_cleanup(struct writer_cmd *cmd)

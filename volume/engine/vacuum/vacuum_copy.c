@@ -25,8 +25,6 @@
 #include "volume/engine/volume_remove.h"
 
 #define PACE_SLEEP_MAX_MS 100u
-/* A direct append rewrites the block in which the file ends, so the last deferred bytes are copied before the swap. */
-#define UNDEFERRED_BYTES ((uint64_t)64 << 10)
 
 /* ---- the copy's files ---- */
 
@@ -180,9 +178,8 @@ int vacuum_copy_end_deferring(struct vacuum *r)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct deferred *d = r->deferred;
-    uint64_t first = superblock_end(&r->sb), bytes = d->count > 0 ? d->new_end - first : 0;
-    uint64_t end = first + bytes - min_u64(bytes, UNDEFERRED_BYTES);
-    int rc = deferred_copy_range(d, r->dat_fd, end, first + bytes);
+    uint64_t first = superblock_end(&r->sb), end = d->count > 0 ? deferred_first_end(d) : first;
+    int rc = deferred_copy_range(d, r->dat_fd, end, d->new_end);
 
     r->defers = false;
     if (rc == 0 && end == first) {
