@@ -223,7 +223,7 @@ def a_disk_is_full(c):
     with small_disk('32m') as disk, lone(c, data=disk) as (health, node, _):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
-        health.expect(AT_RISK, 'disk_full no_writes space', f"'{disk}' on {node.volume} is full",
+        health.expect(AT_RISK, 'disk_full no_writes', f"'{disk}' on {node.volume} is full",
                       server=(node.volume, AT_RISK, 'disk_full', 200))
         pathlib.Path(disk, 'other').unlink()
         health.fine(server=node.volume)

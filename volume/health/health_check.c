@@ -103,7 +103,7 @@ static void on_timer(void *arg)
     findings_copy(&c->shown, &c->next);
     c->unreadable = totals.unreadable;
     pthread_mutex_unlock(&c->lock);
-    news |= c->shown.verdict != SEVERITY_FINE && c->shown.of_kind[FINDING_SPACE] + c->shown.of_kind[FINDING_DISK_FULL] > 0;
+    news |= c->shown.of_kind[FINDING_SPACE] + c->shown.of_kind[FINDING_DISK_FULL] > 0;
     report_to_masters(c, news || ++c->rounds % REPORT_EVERY == 0);
 }
 
