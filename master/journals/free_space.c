@@ -3,12 +3,7 @@
 
 #include "master/master.h"
 #include "master/topology/disk_report.h"
-
-/* What a volume server keeps free by default; see location_reserve.c. */
-static uint64_t reserve_of(uint64_t total_bytes)
-{
-    return max_u64(min_u64(total_bytes / 8, 64u << 20), min_u64(total_bytes / 20, 1u << 30));
-}
+#include "net/cluster/space_floor.h"
 
 static bool is_in_service(const struct disk_report *d)
 {
@@ -21,7 +16,7 @@ static uint64_t room_of(const struct disk_report *d)
 
     if (d->state == DISK_REPORT_FULL || d->device != d->number) /* directories on one device share its space */
         return 0;
-    return free_bytes - min_u64(free_bytes, reserve_of(d->total_bytes));
+    return free_bytes - min_u64(free_bytes, max_u64(d->reserve_bytes, space_floor_bytes(d->total_bytes)));
 }
 
 struct journal_space journal_free_space(const struct master_server *m)

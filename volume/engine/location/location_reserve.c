@@ -10,37 +10,25 @@
  * Tombstones and vacuum may use the rest. The periodic check of free space would come too late to protect the reserve from a fast
  * writer, so the writer thread asks the file system itself, once for every few megabytes. */
 #include "needle/err.h"
+#include "net/cluster/space_floor.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
 
-/* A twentieth of a disk holds a tombstone and an index entry for each 1 KB blob on it. */
-#define AUTO_DISK_DIVISOR 20u
-#define AUTO_BYTES_MAX ((uint64_t)1 << 30)
-/* The tails of several journals need this much on any disk, but they get at most an eighth of it. */
-#define AUTO_BYTES_MIN ((uint64_t)64 << 20)
-#define AUTO_MIN_DISK_DIVISOR 8u
 #define AUTO_HYSTERESIS_BYTES ((uint64_t)8 << 20)
 #define LARGE_DIVISOR 4u
 #define SMALL_DIVISOR 16u
 #define SMALL_WRITE_BYTES ((uint64_t)256 << 10)
 #define CREDIT_BYTES_MAX ((uint64_t)2 << 20)
 
-static uint64_t auto_bytes(uint64_t total_bytes)
-{
-    uint64_t least = min_u64(AUTO_BYTES_MIN, total_bytes / AUTO_MIN_DISK_DIVISOR);
-
-    return max_u64(least, min_u64(AUTO_BYTES_MAX, total_bytes / AUTO_DISK_DIVISOR));
-}
-
 uint64_t min_free_bytes(struct min_free keep, uint64_t total_bytes)
 {
     uint64_t bytes = max_u64(keep.bytes, (uint64_t)((double)total_bytes * keep.percent / 100));
 
     if (keep.is_auto)
-        bytes = max_u64(bytes, auto_bytes(total_bytes));
+        bytes = max_u64(bytes, space_floor_bytes(total_bytes));
     return max_u64(bytes, bytes / 2 + keep.coded_bytes); /* the other half remains for tombstones */
 }
 
@@ -61,7 +49,8 @@ uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes)
 
 static uint64_t kept_bytes(const struct disk_location *loc, enum reserve_level level, uint64_t total_bytes)
 {
-    uint64_t bytes = min_free_bytes(disk_location_min_free(loc), total_bytes), floor = max_u64(bytes, auto_bytes(total_bytes));
+    uint64_t bytes = min_free_bytes(disk_location_min_free(loc), total_bytes);
+    uint64_t floor = max_u64(bytes, space_floor_bytes(total_bytes));
 
     if (level == RESERVE_BLOB)
         return bytes;
