@@ -234,14 +234,19 @@ static int append_log(struct state_dir *f, struct bytes log)
 }
 
 /* The reserve is created only if it is a small part of the free space. */
+static bool has_room_for_reserve(const struct state_dir *f)
+{
+    struct disk_space space;
+
+    return disk_space(f->dir, &space) == 0 && space.free_bytes >= 8ull * STATE_DIR_RESERVE_BYTES;
+}
+
 static void make_reserve(struct state_dir *f)
 {
     char path[PATH_MAX];
-    struct disk_space space;
     int fd = -1;
 
-    if (disk_space(f->dir, &space) != 0 || space.free_bytes < 8ull * STATE_DIR_RESERVE_BYTES ||
-        disk_open(path_of(f, "raft/reserve", path), O_WRONLY | O_CREAT, &fd) != 0)
+    if (!has_room_for_reserve(f) || disk_open(path_of(f, "raft/reserve", path), O_WRONLY | O_CREAT, &fd) != 0)
         return;
     f->reserved = disk_preallocate(fd, 0, STATE_DIR_RESERVE_BYTES) != DFS_ENOSPC;
     disk_close(&fd);
@@ -255,7 +260,8 @@ bool state_dir_release_reserve(struct state_dir *f)
     f->reserved = false;
     if (disk_stat(path_of(f, "raft/reserve", path), &st) != 0 || disk_unlink(path) != 0)
         return false;
-    f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;
+    if (has_room_for_reserve(f)) /* a quota is exhausted, so the free space does not tell when there is room again */
+        f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;
     log_warning("the disk of the master's directory '%s' is full: the reserve of %u MiB is now in use; free some space there",
                 f->dir, STATE_DIR_RESERVE_BYTES >> 20);
     return true;
