@@ -266,6 +266,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         c->set_task = SET_TASK_DROP;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
         set_moves_obey_locked(t, c, order);
+    c->is_redundant &= order->generation == local_replica_generation(c);
     local_replica_refresh(t, c);
     t->changed(t);
 }

@@ -273,6 +273,25 @@ void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_
         t->changed(t);
 }
 
+static bool is_in_sync(const struct members *m, const struct member_location *location)
+{
+    for (uint32_t i = 0; i < m->full; i++)
+        if (m->v[i] == location)
+            return true;
+    return false;
+}
+
+/* Whether the step from `old` to m proves that the other replicas have every write that the local one acknowledged. */
+static bool makes_redundant(const struct members *old, const struct members *m)
+{
+    if (!is_full(old) || old->unmanaged || m->generation != old->generation + 1 || members_ours(m) != NOT_OURS || m->full == 0)
+        return false;
+    for (uint32_t i = 0; i < m->full; i++)
+        if (!is_in_sync(old, m->v[i]))
+            return false;
+    return true;
+}
+
 static void begin_generation(struct local_replica *c, const struct members *m)
 {
     if (c->stepped_down) /* the OUT that it asked for may still be in flight */
@@ -295,6 +314,7 @@ static void begin_generation(struct local_replica *c, const struct members *m)
         c->needs_out_until_ms = c->put_needs_out_until_ms = 0;
     if (!c->deleted)
         c->since_ms = clock_mono_ms();
+    c->is_redundant = makes_redundant(c->set, m);
     if (is_full(c->set))
         c->full_until_ms = clock_mono_ms();
     if (!c->broken)

@@ -60,6 +60,7 @@ struct local_replica {
     uint64_t retry_ms; /* when a removal that has failed is tried again; 0 = none has failed */
     struct local_move move;
     uint64_t full_until_ms; /* when the last generation in which it was in sync ended */
+    bool is_redundant;      /* it left the set in this generation, whose in-sync members were all in sync with it in the last */
 
     /* the state of the volume in the store */
     bool present, open, broken, replicated, deleted, arriving, brought;

@@ -18,9 +18,7 @@
 #define LINGER_MS 5000u
 #define LOOK_AGAIN_MS 250u
 #define RETRY_MS      1000u
-/* A replica that is retired this soon after it was last in sync was moved or was surplus. */
-#define REDUNDANT_WITHIN_MS 60000u
-#define REDUNDANT_LOOK_MS   clock_interval_ms(5000u)
+#define REDUNDANT_LOOK_MS clock_interval_ms(5000u)
 
 /* ---- on the task thread ---- */
 static bool has_a_use(struct set_tasks *h)
@@ -82,11 +80,11 @@ static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
 }
 
 /* Must be asked before finish(), which forgets the replica. */
-static bool was_just_in_sync(struct set_tasks *h)
+static bool has_become_redundant(struct set_tasks *h)
 {
     pthread_mutex_lock(&h->table->lock);
     const struct local_replica *c = replica_table_find(h->table, h->volume_id);
-    bool was = c != NULL && c->full_until_ms != 0 && clock_mono_ms() - c->full_until_ms < REDUNDANT_WITHIN_MS;
+    bool was = c != NULL && c->is_redundant;
     pthread_mutex_unlock(&h->table->lock);
     return was;
 }
@@ -95,7 +93,7 @@ static int quarantine(struct set_tasks *h)
 {
     struct redundant_replica r = {.volume_id = h->volume_id, .from_s = clock_wall_s()};
     struct volume_info v;
-    bool is_redundant = h->yields_to_writes && was_just_in_sync(h) && store_volume_info(h->table->store, h->volume_id, &v);
+    bool is_redundant = h->yields_to_writes && has_become_redundant(h) && store_volume_info(h->table->store, h->volume_id, &v);
     int rc = store_quarantine(h->table->store, h->volume_id);
 
     if (rc == 0 && is_redundant && ARRAY_RESERVE(h->redundant, h->redundant_cap, h->redundant_count + 1)) {

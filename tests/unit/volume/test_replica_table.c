@@ -326,6 +326,22 @@ static void test_a_view_is_of_one_generation(void **state)
     assert_null(torn);
 }
 
+static void test_only_a_direct_departure_makes_a_replica_redundant(void **state)
+{
+    (void)state;
+    tell(1, "abc", "");
+    tell(2, "bc", "");
+    assert_true(entry()->is_redundant);
+    tell(3, "b", ""); /* it has missed the writes of a generation */
+    assert_false(entry()->is_redundant);
+    tell(4, "ab", "");
+    tell(6, "b", ""); /* anything may have happened in between */
+    assert_false(entry()->is_redundant);
+    tell(7, "ab", "c");
+    tell(8, "c", ""); /* the operator has accepted a stale replica */
+    assert_false(entry()->is_redundant);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -338,6 +354,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_backfill_replaces_a_broken_replica_and_stays_partial, setup, teardown),
         cmocka_unit_test_setup_teardown(test_files_of_no_use_leave_doubt, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_view_is_of_one_generation, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_a_direct_departure_makes_a_replica_redundant, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
