@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/files/file_source.h"
@@ -15,6 +16,8 @@
 
 #define WINDOW 32u
 #define PROGRESS_MS 5000u
+#define FULL_RETRY_MS 500u
+#define FULL_WAIT_MS 120000u
 
 struct deletion {
     struct file_source source;
@@ -22,6 +25,7 @@ struct deletion {
     bool is_dry_run, has_list, has_shown_progress;
     uint64_t deleted, absent, failed;
     uint64_t progress_ms; /* when the next line of progress is due */
+    uint64_t waited_ms;   /* for room; once this has reached FULL_WAIT_MS, no delete waits any more */
     struct named_file files[WINDOW];
     struct object_op ops[WINDOW];
 };
@@ -45,6 +49,31 @@ static void print_result(struct deletion *d, const char *id, const struct object
     jsonw_release(&w);
 }
 
+/* A full disk may reject deletes until a vacuum has freed the files that were deleted before. */
+static void delete_when_there_is_room(struct deletion *d, struct object_op **ops, size_t count)
+{
+    struct object_op *left[WINDOW];
+
+    memcpy(left, ops, count * sizeof(struct object_op *));
+    for (;;) {
+        size_t rejected = 0;
+
+        sync_objects(d->client, left, count);
+        for (size_t i = 0; i < count; i++)
+            if (left[i]->rc != 0 && left[i]->status == 507)
+                left[rejected++] = left[i];
+        count = rejected;
+        if (count == 0 || d->waited_ms >= FULL_WAIT_MS)
+            break;
+        if (d->waited_ms == 0)
+            tool_complain(d->source.tool, "a disk is full; waiting for a vacuum to make room for more deletes");
+        clock_sleep_ms(FULL_RETRY_MS);
+        d->waited_ms += FULL_RETRY_MS;
+    }
+    if (count == 0 && d->waited_ms < FULL_WAIT_MS)
+        d->waited_ms = 0;
+}
+
 static void delete_files(struct deletion *d, size_t count)
 {
     struct object_op *ops[WINDOW] = {NULL};
@@ -54,7 +83,7 @@ static void delete_files(struct deletion *d, size_t count)
         ops[i]->req = (struct object_request){.kind = d->is_dry_run ? OBJECT_HEAD : OBJECT_DELETE, .fid = d->files[i].fid,
                                               .verb = d->is_dry_run ? "find" : "delete"};
     }
-    sync_objects(d->client, ops, count);
+    delete_when_there_is_room(d, ops, count);
     for (size_t i = 0; i < count; i++) {
         const struct named_file *f = &d->files[i];
         bool is_absent = f->word == NULL && ops[i]->rc == DFS_ENOTFOUND && ops[i]->status == 404;

@@ -600,6 +600,77 @@ static void a_power_failure_or_a_kill_at_any_call_loses_nothing(void **state)
     }
 }
 
+/* ---- without room for the new index ---- */
+
+static int tell_no_space(const char *path, struct statvfs *out)
+{
+    int rc = under->statvfs(path, out);
+
+    out->f_bavail = 0;
+    return rc;
+}
+
+/* The first write of the new index fails, so the old one is truncated. */
+static void exhaust_disk(const struct disk_ops *ops)
+{
+    fill_disk(ops);
+    full_disk.statvfs = tell_no_space;
+    fault_install(&full_disk);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cpx", .err = ENOSPC});
+}
+
+static void the_old_index_is_restored_if_its_space_does_not_suffice(void **state)
+{
+    struct scrub_pass pass = {.volume_id = VOLUME, .pace = no_pause};
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    open_store(&s);
+    exhaust_disk(disk_system_ops());
+    int truncation = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FTRUNCATE), .path_has = ".idx"});
+
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cpm", .err = ENOSPC});
+    assert_int_equal(vacuum(&s), DFS_ENOSPC);
+    assert_int_equal(fault_hits(truncation), 1);
+    fault_remove();
+    assert_int_equal(store_scrub(s.e.store, &pass), 0);
+    assert_false(pass.irreparable);
+    exhaust_disk(disk_system_ops());
+    assert_int_equal(vacuum(&s), 0);
+    fault_remove();
+    assert_int_equal(info_of(&s).deleted_bytes, 0);
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+static void a_power_failure_without_the_old_index_loses_nothing(void **state)
+{
+    bool has_swapped = false;
+
+    (void)state;
+    for (uint64_t call = 1; !has_swapped; call += (stride + 1) / 2) {
+        struct scene s, after;
+
+        assert_true(call < 200);
+        write_volume(&s);
+        struct simdisk *sim = simdisk_new(s.dir);
+        simdisk_activate(sim);
+        open_store(&s);
+        exhaust_disk(simdisk_ops());
+        assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+        simdisk_crash_after(sim, call);
+        (void)store_vacuum_commit(s.e.store, VOLUME, 0, NULL);
+        has_swapped = info_of(&s).compact_revision != 0;
+        simdisk_crash(sim, call, SIMDISK_RANDOM, new_dir(&after));
+        engine_close(&s.e);
+        fault_remove();
+        simdisk_free(sim);
+        assert_int_equal(unlink(path_of(&s, ".dat")), 0);
+        expect_recovery(&after);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -617,6 +688,8 @@ int main(void)
         cmocka_unit_test(a_damaged_map_changes_nothing),
         cmocka_unit_test(any_failing_call_leaves_a_right_volume),
         cmocka_unit_test(a_power_failure_or_a_kill_at_any_call_loses_nothing),
+        cmocka_unit_test(the_old_index_is_restored_if_its_space_does_not_suffice),
+        cmocka_unit_test(a_power_failure_without_the_old_index_loses_nothing),
     };
 
     log_threshold = LOG_ERROR;

@@ -80,7 +80,7 @@ class SmallStore(Cluster):
     def __init__(self, dfs, file_system, size, nodes=1, load=None, options=()):
         self.mounts, self.file_system, self.size, self.has_s3 = contextlib.ExitStack(), file_system, size, load is Objects
         super().__init__(dfs, nodes, 'server', [*['-master.defaultReplication=002'] * (nodes > 1), *options])
-        self.offered_bytes = self.free_bytes()
+        self.offered_bytes, self.empty_bytes = self.free_bytes(), shutil.disk_usage(self[0].disk).used
         self.nbd_socket = os.path.join(temp_dir('/tmp/dfs-'), 'nbd')
         if load is Disk:
             self[0].options += ['-nbd', f'-nbd.unix={self.nbd_socket}']
@@ -103,6 +103,14 @@ class SmallStore(Cluster):
     def free_bytes(self):
         """On the fullest file system."""
         return min(shutil.disk_usage(n.disk).free for n in self.nodes)
+
+    def usable_bytes(self):
+        """What remains of offered_bytes beside the default reserve."""
+        return self.offered_bytes - max(self.offered_bytes // 20, min(self.offered_bytes // 8, 64 * MIB))
+
+    def excess_bytes(self):
+        """How much of the default reserve, and of the blocks for root, the first node uses."""
+        return max(0, shutil.disk_usage(self[0].disk).used - self.empty_bytes - self.usable_bytes())
 
     def is_low(self):
         """Whether a server rejects writes for lack of space."""

@@ -20,7 +20,8 @@ ORDERS = ['restart,undo,purge,rm,drop', 'rm,purge,restart,drop,undo', 'drop,undo
 LIMIT_S = 60
 
 
-def recover(c, load):
+def recover(c, load, excess=0):
+    """The first `excess` bytes that are freed restore the reserve."""
     deleted = load.delete_every_fourth()
     began = time.monotonic()
     load.purge()
@@ -29,7 +30,7 @@ def recover(c, load):
     print(f'# {c.name}: {deleted // MIB} MiB deleted; writes resumed {resumed_s:.1f} s after the purge began', flush=True)
     if WHOLE:
         c.ok(f'writes resume within {LIMIT_S} s', resumed_s <= LIMIT_S, resumed_s)
-    load.write_again(deleted * 8 // 10)
+    load.write_again((deleted - excess) * 8 // 10)
     print(f'# {c.name}: 80 % of that was written again after {time.monotonic() - began:.1f} s', flush=True)
     c.ok('everything that was not deleted is read back', not (wrong := load.wrong_items()), wrong)
 
@@ -45,8 +46,7 @@ def refill(c, kind, file_system, size, nodes):
 
 def overwrite(c, file_system, size, nodes):
     with SmallStore(o.dfs, file_system, size, nodes, Disk).up() as s:
-        usable = s.offered_bytes - max(s.offered_bytes // 20, min(s.offered_bytes // 8, 64 * MIB))
-        disk_bytes = usable * 8 // 10 // MIB * MIB
+        disk_bytes = s.usable_bytes() * 8 // 10 // MIB * MIB
         jobs = Disk(s, disk_bytes).overwrite(3)
         longest_s = max(job['write']['lat_ns']['max'] for job in jobs) / 1e9
         rates = ', '.join(str(job['write']['bw_bytes'] // MIB) for job in jobs)
@@ -67,7 +67,7 @@ def upgrade(c, kind, file_system, size):
         s.dfs = s[0].dfs = o.dfs
         s[0].options.remove('-volume.minFreeSpace=0')
         s.up()
-        recover(c, load)
+        recover(c, load, s.excess_bytes())
 
 
 def no_free_bytes(c, file_system, size, order):

@@ -32,6 +32,8 @@
 #define NEARLY_FULL_BYTES ((uint64_t)4 << 30)
 #define NEARLY_FULL_DISK_DIVISOR 16u
 #define NEARLY_FULL_LASTS_MS 300000u
+/* For this long after a delete has found no space, any garbage is worth a vacuum. */
+#define REJECTED_DELETE_LASTS_MS 15000u
 /* The garbage threshold is divided by these. A vacuum holds up the writes and the hole punching of a journal. */
 #define NEARLY_FULL_DIVISOR 8
 #define FULL_DIVISOR 32
@@ -61,6 +63,7 @@ struct auto_vacuum {
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's thread uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
     _Atomic uint64_t nearly_full_until_ms[STORE_LOCATIONS_MAX]; /* by directory */
+    _Atomic uint64_t delete_rejected_ms[STORE_LOCATIONS_MAX];
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -82,6 +85,7 @@ static void note_free_space(struct auto_vacuum *w, uint32_t dir)
     store_location_info(w->deps.store, dir, &l);
     uint64_t margin = min_u64(NEARLY_FULL_BYTES, l.total_bytes / NEARLY_FULL_DISK_DIVISOR);
 
+    atomic_store(&w->delete_rejected_ms[dir], l.delete_rejected_ms);
     if (l.low_space || (l.total_bytes != 0 && l.free_bytes + l.trash_bytes < min_free_bytes(l.min_free, l.total_bytes) + margin))
         atomic_store(&w->nearly_full_until_ms[dir], clock_mono_ms() + NEARLY_FULL_LASTS_MS);
 }
@@ -92,10 +96,19 @@ static bool is_nearly_full(struct auto_vacuum *w, uint32_t dir)
     return clock_mono_ms() < atomic_load(&w->nearly_full_until_ms[dir]);
 }
 
+static bool rejects_deletes(struct auto_vacuum *w, uint32_t dir)
+{
+    uint64_t rejected_ms = atomic_load(&w->delete_rejected_ms[dir]);
+
+    return rejected_ms != 0 && clock_mono_ms() < rejected_ms + REJECTED_DELETE_LASTS_MS;
+}
+
 static double threshold_locked(struct auto_vacuum *w, const struct volume_info *v)
 {
     bool is_full = (v->no_write & VOLUME_DISK_LOW) != 0;
 
+    if (is_full && rejects_deletes(w, v->location_index))
+        return 0; /* the garbage cannot grow any further */
     if (collection_holds_journals(v->role))
         return w->threshold / (is_full ? FULL_JOURNAL_DIVISOR : 1);
     if (w->threshold >= 1) /* this is how operators turn automatic vacuums off */

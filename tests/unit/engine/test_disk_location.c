@@ -635,6 +635,34 @@ static void test_ballast(void **state)
     vrig_close(s);
 }
 
+static void test_deletes_leave_ballast_for_vacuum(void **state)
+{
+    const char *dirs[] = {dir};
+    struct store *s;
+
+    (void)state;
+    assert_int_equal(open_dirs(dirs, 1, &s), 0);
+    struct disk_location *loc = s->locations[0];
+
+    if (location_ballast_bytes(loc) >= LOCATION_BALLAST_BYTES) {
+        for (int i = 0; i < 2; i++)
+            location_ballast_release_for_deletes(loc);
+        atomic_store(&loc->ballast_is_for_vacuum, false);
+        location_ballast_adopt(loc);
+        location_ballast_release_for_deletes(loc);
+        assert_in_range(location_ballast_bytes(loc), LOCATION_BALLAST_VACUUM_BYTES, LOCATION_BALLAST_BYTES / 2);
+        assert_true(location_ballast_lend(loc, 1));
+        location_ballast_review(loc);
+        assert_false(vrig_exists(dir, LOCATION_BALLAST_NAME));
+        location_ballast_take_back(loc);
+        assert_int_equal(location_ballast_bytes(loc), LOCATION_BALLAST_VACUUM_BYTES);
+        store_maintain(s);
+        assert_int_equal(location_ballast_bytes(loc), LOCATION_BALLAST_BYTES);
+        assert_int_equal(vrig_file_bytes(dir, LOCATION_BALLAST_NAME), 0);
+    }
+    vrig_close(s);
+}
+
 /* A start on a full disk finds the reserve of the process before it, and deletes get it. */
 static void test_ballast_is_adopted(void **state)
 {
@@ -707,6 +735,7 @@ int main(void)
         T(test_low_space_comes_and_goes),
         T(test_slots),
         T(test_ballast),
+        T(test_deletes_leave_ballast_for_vacuum),
         T(test_ballast_is_adopted),
         T(test_ballast_of_small_disks),
     };

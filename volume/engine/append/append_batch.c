@@ -138,8 +138,10 @@ static int check_reserve(const struct append_batch *b, const struct needle_write
     struct volume *v = b->volume;
     uint64_t unwritten_bytes = append_queue_batch_bytes(b->queue) + b->end_pos - b->start_pos;
 
-    if (w->is_delete || w->undo.count > 0)
+    if (w->undo.count > 0)
         return 0;
+    if (w->is_delete) /* a journal's deletes free space by hole punching */
+        return collection_holds_journals(volume_role(v)) ? 0 : location_ballast_admit_delete(v->location);
     return location_reserve_admit(v->location, volume_role(v), n, unwritten_bytes, needle_write_uses_reserve(w));
 }
 
@@ -513,11 +515,14 @@ static void take_back_all(struct append_batch *b, int rc)
     for (uint32_t i = 0; i < b->count; i++) {
         struct needle_write *w = b->records[i].w;
         w->unchanged = false;
-        if (cut != 0 || !try_again(b, w, rc, &last))
-            append_queue_answer(b->queue, w, rc);
+        if (cut == 0 && try_again(b, w, rc, &last))
+            continue;
+        if (w->is_delete && rc == DFS_ENOSPC)
+            atomic_store(&v->location->delete_rejected_ms, clock_mono_ms());
+        append_queue_answer(b->queue, w, rc);
     }
     if (last != NULL && b->spoiled == NULL)
-        (void)location_ballast_release(v->location);
+        location_ballast_release_for_deletes(v->location);
 }
 
 /* An error of the map's own files does not fail the write: its record is on the disk and its row in the index, and from these the

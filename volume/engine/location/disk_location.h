@@ -39,6 +39,8 @@
 /* Blocks held back so that deletes and a small vacuum still go through on a full disk: 262,144 tombstones at most. */
 #define LOCATION_BALLAST_NAME "dfs.ballast"
 #define LOCATION_BALLAST_BYTES (8u << 20)
+/* The part of it that deletes leave. It holds one step of an in-place vacuum and its small files. */
+#define LOCATION_BALLAST_VACUUM_BYTES (5u << 19)
 /* How old figures of the file system may be. */
 #define LOCATION_SPACE_AGE_MS 1000u
 /* A location whose -max is 0 has as many slots as whole volumes fit.  For collections to come, most of which stay small, it always
@@ -113,6 +115,9 @@ struct disk_location {
     struct disk_space space;        /* as last asked for */
     uint64_t space_at_ms;           /* 0 = never */
     _Atomic uint64_t ballast_bytes; /* held back; 0 = there is no reserve */
+    atomic_bool ballast_is_for_vacuum;   /* deletes have had their part */
+    atomic_uint ballast_loans;           /* location_ballast_lend() */
+    _Atomic uint64_t delete_rejected_ms; /* when a delete last found no space; 0 = never */
     _Atomic uint64_t grown_bytes;   /* appended outside of what was preallocated, since the last check */
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */
     uint32_t identity_cursor;       /* next volume whose file is looked at */
@@ -216,6 +221,17 @@ bool location_ballast_release(struct disk_location *loc);
 void location_ballast_adopt(struct disk_location *loc);
 /* Makes one of LOCATION_BALLAST_BYTES, less where less is free, none where there is one.  Maintenance, and at opening. */
 void location_ballast_setup(struct disk_location *loc, uint64_t free_bytes);
+/* Releases all but the part that is kept for vacuum, after a delete has found the disk full. Never on a loop. */
+void location_ballast_release_for_deletes(struct disk_location *loc);
+/* Releases missing_bytes or more for a vacuum, as far as there are any. Returns true if that includes the part for vacuum: deletes
+ * of files are then rejected while they could take it, until location_ballast_take_back(). Never on a loop. */
+bool location_ballast_lend(struct disk_location *loc, uint64_t missing_bytes);
+/* Ends that, and allocates the part again if there is room. Never on a loop. */
+void location_ballast_take_back(struct disk_location *loc);
+/* Allocates that part again in a directory that is low on space, if it is gone and no vacuum needs the space. Maintenance. */
+void location_ballast_review(struct disk_location *loc);
+/* Returns DFS_ENOSPC if a tombstone could take the space that a vacuum was lent, or else 0. Writer thread. */
+int location_ballast_admit_delete(struct disk_location *loc);
 /* What location_ballast_release() would give.  Any thread. */
 uint64_t location_ballast_bytes(const struct disk_location *loc);
 

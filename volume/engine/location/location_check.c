@@ -84,6 +84,8 @@ static void check_space(struct disk_location *loc)
         atomic_store(&loc->full_below_bytes, 0);
     if (!low && !loc->read_only)
         location_ballast_setup(loc, space.free_bytes);
+    if (low)
+        location_ballast_review(loc);
     set_low(loc, &space, low);
 }
 

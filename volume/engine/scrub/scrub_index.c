@@ -191,7 +191,9 @@ static int pace(void *arg, uint64_t bytes)
 {
     struct scrub_run *r = arg;
 
-    return volume_gen_peek(r->volume) != r->gen ? DFS_ESTALE : r->pass->pace(r->pass->arg, bytes);
+    /* A vacuum may truncate the old index while it swaps the files. */
+    return atomic_load(&r->volume->swapping) || volume_gen_peek(r->volume) != r->gen ? DFS_ESTALE
+                                                                                     : r->pass->pace(r->pass->arg, bytes);
 }
 
 static int open_files(struct scrub_run *r)

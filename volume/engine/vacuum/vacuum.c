@@ -34,6 +34,8 @@
 
 /* On top of the copy, where it can be had: for what is written meanwhile. */
 #define ROOM_MARGIN_BYTES (4u << 20)
+/* For the ends of the new .dat, the commit marker and a checkpoint. */
+#define SMALL_FILES_BYTES (256u << 10)
 /* So little may be left to catch up with while writes wait. */
 #define LAST_ROUND_BYTES (256u << 10)
 #define ROUNDS_MAX 10
@@ -155,6 +157,9 @@ static void run_start(struct writer_cmd *cmd)
         c->rc = DFS_EBUSY;
         return;
     }
+    volume_index_flush(v);
+    if (v->idx_behind && (atomic_load(&v->no_write) & VOLUME_DISK_LOW) != 0) /* the last tombstones had no room for their entries */
+        c->run->has_ballast = location_ballast_lend(v->location, SMALL_FILES_BYTES);
     c->rc = c->run->conversion != NULL && v->sb.version != NEEDLE_V3 ? DFS_EVERSION : look(c->run);
     if (c->rc == 0)
         c->rc = vacuum_digest_start(c->run);
@@ -360,9 +365,19 @@ static uint64_t copy_bytes(const struct vacuum *r)
            stats.live_count * (NEEDLE_TOMBSTONE_MAX + NEEDLE_ALIGN + IDX_ROW_BYTES_MAX);
 }
 
+/* The free space of statvfs() leaves out the blocks that are reserved for root, which an earlier release may have begun to use. */
+static bool can_allocate(const struct disk_location *loc, uint64_t bytes)
+{
+    int fd = -1;
+    bool can = disk_open_unnamed(loc->dir, &fd) == 0 && disk_preallocate(fd, 0, bytes) == 0;
+
+    disk_close(&fd);
+    return can;
+}
+
 /* A disk with room to spare keeps its reserve and some more.  On a full one the last bytes are for this: the copy gives back more
  * than it takes, and without it nothing ever would. */
-static int check_room(const struct vacuum *r, uint64_t need, struct vacuum_outcome *out)
+static int check_room(struct vacuum *r, uint64_t need, struct vacuum_outcome *out)
 {
     struct disk_location *loc = r->volume->location;
     struct disk_space space;
@@ -375,7 +390,11 @@ static int check_room(const struct vacuum *r, uint64_t need, struct vacuum_outco
     }
     if (rc != 0 || space.free_bytes >= need + ROOM_MARGIN_BYTES)
         return rc;
-    if (space.free_bytes >= need || (space.free_bytes + reserve >= need && location_ballast_release(loc))) {
+    if (space.free_bytes < need && r->late.is_used && can_allocate(loc, need))
+        return 0;
+    if (space.free_bytes + reserve >= need) {
+        if (space.free_bytes < need && !r->has_ballast)
+            r->has_ballast = location_ballast_lend(loc, need - space.free_bytes);
         log_info("vacuum of '%s' with the last %" PRIu64 " bytes of '%s', %" PRIu64 " of them reserved for this: its copy may "
                  "need %" PRIu64,
                  r->volume->base, space.free_bytes + reserve, loc->dir_as_given, reserve, need);
@@ -398,7 +417,8 @@ static uint64_t in_place_bytes(const struct vacuum *r)
 }
 
 /* A whole copy is preferred, because other programs can read the files at any time. It may take half of the free space: the rest
- * is for the deletes and writes that go on meanwhile. A file with other hard links would keep its blocks, and must not change. */
+ * is for the deletes and writes that go on meanwhile. The same holds for the index of an in-place vacuum. A file with other hard
+ * links would keep its blocks, and must not change. */
 static int make_room(struct vacuum *r, struct vacuum_outcome *out)
 {
     struct disk_space space;
@@ -410,7 +430,10 @@ static int make_room(struct vacuum *r, struct vacuum_outcome *out)
     r->deferred = r->defers ? deferred_new() : NULL;
     if (r->defers && r->deferred == NULL)
         return DFS_ENOMEM;
-    return check_room(r, r->defers ? least_bytes : whole_bytes, out);
+    if (!r->defers)
+        return check_room(r, whole_bytes, out);
+    r->late.is_used = 2 * (least_bytes - deferred_copy_room()) + deferred_copy_room() > space.free_bytes;
+    return check_room(r, r->late.is_used ? deferred_copy_room() + SMALL_FILES_BYTES : least_bytes, out);
 }
 
 /* Until little enough is left that writes may wait for the rest, or writes come as fast as we copy. */
@@ -543,8 +566,11 @@ static int swap_held(struct vacuum *r, struct vacuum_call *c)
     if (rc == 0) {
         volume_gen_set_table(c->gen, &r->sb, r->saved_bytes);
         atomic_store(&r->volume->swapping, true);
-        rc = vacuum_swap_files(r, &swapped);
+        rc = late_index_write(r);
+        if (rc == 0)
+            rc = vacuum_swap_files(r, &swapped);
         if (!swapped) {
+            late_index_roll_back(r);
             /* The generation was never seen: its parts stay the run's. */
             c->gen->fd = -1;
             c->gen->map = NULL;
@@ -666,6 +692,9 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     count_step(&s->commits, rc, start_ns);
     before = c.run->dat_end;
     after = c.run->dat_bytes;
+    bool has_ballast = c.run->has_ballast;
+
+    c.run->has_ballast = false; /* copying in place needs it too */
     if (c.run->map != NULL) { /* not published */
         log_warning("vacuum of '%s' not committed: %s", v->base, dfs_err_text(rc));
         give_up(c.run);
@@ -677,6 +706,8 @@ int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, str
     }
     if (rc == 0)
         rc = finish_in_place(v, out);
+    if (has_ballast)
+        location_ballast_take_back(v->location);
     if (rc == 0)
         preallocate(v, c.bytes);
     if (out != NULL) {
@@ -723,7 +754,7 @@ static int copy_behind_table(struct vacuum *r, struct vacuum_outcome *out)
 }
 
 /* A full disk gives up its trash and its reserve for the table too. */
-static int check_room_for_table(const struct vacuum *r, struct vacuum_outcome *out)
+static int check_room_for_table(struct vacuum *r, struct vacuum_outcome *out)
 {
     struct needle_map_stats stats;
 

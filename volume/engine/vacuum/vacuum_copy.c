@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -190,8 +191,13 @@ int vacuum_copy_end_deferring(struct vacuum *r)
     atomic_store(&d->end, end);
     if (rc == 0)
         rc = disk_open(volume_path(r->volume, DEFERRED_MAP_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->deferred_map_fd);
-    if (rc == 0)
-        rc = deferred_save(d, r->sb.compact_revision, r->deferred_map_fd);
+    return rc == 0 && !r->late.is_used ? vacuum_copy_save_map(r) : rc;
+}
+
+int vacuum_copy_save_map(struct vacuum *r)
+{
+    int rc = deferred_save(r->deferred, r->sb.compact_revision, r->deferred_map_fd);
+
     return rc == 0 ? disk_sync(r->deferred_map_fd) : rc;
 }
 
@@ -205,9 +211,18 @@ int vacuum_copy_rewind(struct vacuum *r, uint64_t pos)
     return pos < written ? disk_truncate(r->dat_fd, pos) : 0;
 }
 
+static int keep_entries(struct vacuum *r, uint64_t pos)
+{
+    if (!ARRAY_RESERVE(r->late.entries, r->late.cap, r->idx_bytes))
+        return DFS_ENOMEM;
+    memcpy(r->late.entries + pos, r->idx_buf, r->idx_buf_n);
+    return 0;
+}
+
 static int flush_idx(struct vacuum *r)
 {
-    int rc = disk_write(r->idx_fd, r->idx_buf, r->idx_buf_n, r->idx_bytes - r->idx_buf_n);
+    uint64_t pos = r->idx_bytes - r->idx_buf_n;
+    int rc = r->late.is_used ? keep_entries(r, pos) : disk_write(r->idx_fd, r->idx_buf, r->idx_buf_n, pos);
 
     if (rc != 0)
         return rc;

@@ -49,6 +49,9 @@ void vacuum_run_free(struct vacuum *r)
     disk_close(&r->idx_fd);
     disk_close(&r->deferred_map_fd);
     deferred_free(r->deferred);
+    late_index_release(&r->late);
+    if (r->has_ballast)
+        location_ballast_take_back(v->location);
     needle_map_free(r->map);
     needle_map_free(r->dropped);
     if (remove_map)
@@ -75,7 +78,7 @@ int vacuum_run_new(struct volume *v, struct vacuum **out)
         return DFS_ENOMEM;
     volume_ref(v);
     r->volume = v;
-    r->idx_in = r->dat_fd = r->idx_fd = r->deferred_map_fd = -1;
+    r->idx_in = r->dat_fd = r->idx_fd = r->deferred_map_fd = r->late.old_fd = -1;
     r->bytes_per_s = v->shared->options.vacuum_bytes_per_s;
     r->paced_from_ns = clock_mono_ns();
     rc = epoch_register(v->shared->epoch, &r->epoch);

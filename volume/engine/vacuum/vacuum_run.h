@@ -26,6 +26,15 @@ enum vacuum_state { VACUUM_NEW, VACUUM_COPYING, VACUUM_READY, VACUUM_COMMITTING 
 #define VACUUM_SYNC_STEP (2u << 20)
 #define VACUUM_DIRTY_MAX (16u << 20)
 
+/* The index of a run that has no room for it until the swap: late_index.c. */
+struct late_index {
+    bool is_used;
+    uint8_t *entries; /* the contents of the new .idx */
+    size_t cap;
+    int old_fd;
+    uint8_t *old_entries; /* not NULL once the old .idx may have been truncated */
+};
+
 struct vacuum {
     struct volume *volume;   /* a reference */
     struct volume_gen *gen;  /* the one that is copied; a reference */
@@ -67,6 +76,8 @@ struct vacuum {
     struct deferred *deferred; /* NULL: every record is copied before the swap */
     bool defers;               /* the next record may be deferred */
     int deferred_map_fd;
+    struct late_index late;
+    bool has_ballast; /* location_ballast_lend() */
 
     /* for the digest state */
     struct version_reader reader;
@@ -130,6 +141,8 @@ int vacuum_copy_open(struct vacuum *r);
 int vacuum_copy_live(struct vacuum *r);
 /* After that, in an in-place vacuum: saves the map of the deferred records, or copies them if they are few. */
 int vacuum_copy_end_deferring(struct vacuum *r);
+/* Writes and flushes that map. With a late index, vacuum_copy_end_deferring() has left the file empty. */
+int vacuum_copy_save_map(struct vacuum *r);
 /* What that has left out goes to the trash, if it died lately: see trash_take_dead(). */
 int vacuum_copy_dead(struct vacuum *r, bool tolerates_outage);
 /* What was appended between idx_done and idx_end. */
@@ -151,6 +164,15 @@ int vacuum_copy_rewind(struct vacuum *r, uint64_t pos);
 int vacuum_breathe(struct vacuum *r, uint64_t bytes);
 /* Whether the needle has expired and may be left out.  If so, the caller must enter it in `dropped`. */
 bool vacuum_let_expire(struct vacuum *r, const struct needle *n);
+
+/* ---- late_index.c; the thread of the run ---- */
+/* Just before the swap, with writes held: writes a late index and its map, if necessary into the space of the old index.
+ * DFS_ENOSPC, DFS_ENOMEM, or the error of a file call. */
+int late_index_write(struct vacuum *r);
+/* If the swap has not happened after that, and before writes go on: restores the old index, or marks the volume as damaged. */
+void late_index_roll_back(struct vacuum *r);
+/* Closes and frees what `late` holds. */
+void late_index_release(struct late_index *late);
 
 /* ---- vacuum_commit.c ---- */
 /* The files take the volume's names.  0: they have them.  *swapped tells, after a failure, whether there is no way back: then the

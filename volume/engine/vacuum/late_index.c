@@ -1,0 +1,109 @@
+/* Writes the new index of an in-place vacuum, and its map, only when the files are about to be swapped.
+ *
+ * The old index has an entry for each live record and two for each deleted one, so its space holds both of them. If nothing else
+ * is free, it is truncated while writes to the volume are held. After a crash from then until the swap, the next start removes the
+ * new files and rebuilds the old index from the .dat. */
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/gen_read.h"
+#include "volume/engine/vacuum/vacuum_run.h"
+
+static int write_new_files(struct vacuum *r)
+{
+    int rc = disk_write(r->idx_fd, r->late.entries, (size_t)r->idx_bytes, 0);
+
+    if (rc == 0)
+        rc = disk_sync(r->idx_fd);
+    return rc == 0 && r->deferred != NULL ? vacuum_copy_save_map(r) : rc;
+}
+
+/* An entry without an offset is a delete that the .dat has no record of. */
+static bool can_be_rebuilt(const struct vacuum *r, const uint8_t *entries)
+{
+    unsigned width = r->volume->offset_width;
+    struct idx_row row;
+
+    for (uint64_t at = 0; at < r->idx_end; at += idx_row_bytes(width)) {
+        idx_row_decode(width, entries + at, &row);
+        if (row.offset.units8 == 0)
+            return false;
+    }
+    return true;
+}
+
+/* Opens the index that the run has read. DFS_ENOSPC if it must not be truncated. */
+static int open_old_index(struct vacuum *r)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct stat read, named;
+    int rc = disk_open(volume_path(r->volume, ".idx", path), O_RDWR, &r->late.old_fd);
+
+    if (rc == 0)
+        rc = disk_fstat(r->idx_in, &read);
+    if (rc == 0)
+        rc = disk_fstat(r->late.old_fd, &named);
+    if (rc != 0)
+        return rc;
+    bool is_same = read.st_dev == named.st_dev && read.st_ino == named.st_ino && (uint64_t)named.st_size == r->idx_end;
+
+    return is_same && named.st_nlink == 1 && disk_mode_writable(&named) ? 0 : DFS_ENOSPC;
+}
+
+static int truncate_old_index(struct vacuum *r)
+{
+    uint8_t *entries = malloc((size_t)r->idx_end + 1);
+    int rc = entries == NULL ? DFS_ENOMEM : open_old_index(r);
+
+    CHECK(r->hurry && atomic_load(&r->volume->swapping));
+    if (rc == 0)
+        rc = disk_read(r->late.old_fd, entries, (size_t)r->idx_end, 0, NULL);
+    if (rc == 0)
+        rc = can_be_rebuilt(r, entries) ? volume_gen_sync_or_mark(r->gen) : DFS_ENOSPC;
+    if (rc != 0) {
+        free(entries);
+        return rc;
+    }
+    log_info("the vacuum of '%s' reuses the space of the old index", r->volume->base);
+    r->late.old_entries = entries;
+    rc = disk_truncate(r->late.old_fd, 0);
+    return rc == 0 ? disk_sync(r->late.old_fd) : rc;
+}
+
+int late_index_write(struct vacuum *r)
+{
+    int rc = r->late.is_used ? write_new_files(r) : 0;
+
+    if (rc != DFS_ENOSPC)
+        return rc;
+    rc = truncate_old_index(r);
+    return rc == 0 ? write_new_files(r) : rc;
+}
+
+void late_index_roll_back(struct vacuum *r)
+{
+    if (r->late.old_entries == NULL)
+        return;
+    (void)disk_truncate(r->idx_fd, 0);
+    if (r->deferred_map_fd >= 0)
+        (void)disk_truncate(r->deferred_map_fd, 0);
+    (void)disk_sync(r->idx_fd); /* lets the file system reuse the blocks at once */
+    int rc = disk_write(r->late.old_fd, r->late.old_entries, (size_t)r->idx_end, 0);
+
+    if (rc == 0)
+        rc = disk_datasync(r->late.old_fd);
+    if (rc != 0)
+        volume_set_no_write(r->volume, VOLUME_DAMAGED, "a vacuum could not restore its index (%s): the next start rebuilds it",
+                            dfs_err_text(rc));
+}
+
+void late_index_release(struct late_index *late)
+{
+    disk_close(&late->old_fd);
+    free(late->entries);
+    free(late->old_entries);
+}
