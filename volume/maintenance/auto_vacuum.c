@@ -111,8 +111,6 @@ static double threshold_locked(struct auto_vacuum *w, const struct volume_info *
         return 0; /* the garbage cannot grow any further */
     if (collection_holds_journals(v->role))
         return w->threshold / (is_full ? FULL_JOURNAL_DIVISOR : 1);
-    if (w->threshold >= 1) /* this is how operators turn automatic vacuums off */
-        return w->threshold;
     return w->threshold / (is_full ? FULL_DIVISOR : is_nearly_full(w, v->location_index) ? NEARLY_FULL_DIVISOR : 1);
 }
 
@@ -440,15 +438,15 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
     return is_pressed && count > 0 ? PRESSED_LOOK_MS : LOOK_MS;
 }
 
-/* A directory that is only nearly full does not sacrifice undo for an early vacuum. */
+/* A directory that is only nearly full does not sacrifice undo for an early vacuum. A threshold of 1 turns those off. */
 static bool is_its_turn(struct auto_vacuum *w, const struct volume_info *v, bool is_due)
 {
     if (!is_awaited(w, v))
         return is_due;
     pthread_mutex_lock(&w->lock);
-    bool is_regular = is_due && garbage_of(w, v->id) >= w->threshold;
+    bool is_regular = is_due && garbage_of(w, v->id) >= w->threshold, may_be_early = w->threshold < 1;
     pthread_mutex_unlock(&w->lock);
-    return is_regular || !store_vacuum_endangers_undo(w->deps.store, v->id);
+    return is_regular || (may_be_early && !store_vacuum_endangers_undo(w->deps.store, v->id));
 }
 
 static uint32_t step(void *arg, uint32_t disk)

@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+"""Vacuums on a nearly full disk: the tools and a restart after a kill in the middle, and what is left for `dfs undo`."""
+import contextlib
+import io
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+import tarfile
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, json_of
+from kit.node import Node
+from kit.system import run, small_disk
+
+o = arguments(__doc__)
+MIB = 1 << 20
+
+
+@contextlib.contextmanager
+def server(disk, *options):
+    node = Node(o.dfs, 'server', 'server', ['-volume.minFreeSpace=1MiB', *options])
+    node.data = disk
+    try:
+        yield node.start()
+    finally:
+        node.kill()
+
+
+def command(node, *words):
+    return run([o.dfs, *words, '-master=' + node.full])
+
+
+def fill_volume(node, collection, sizes):
+    """Returns {fid: content}, all in one volume."""
+    query = f'count={len(sizes)}&collection={collection}'
+    first = node.wait('an id', lambda: node.assign(query).get('fid'))
+    files = {f'{first}_{i}' if i else first: os.urandom(size) for i, size in enumerate(sizes)}
+    for fid, data in files.items():
+        assert node.write(fid, data) == 201
+    return files
+
+
+def leave_free(disk, free_bytes):
+    space = os.statvfs(disk)
+    with open(f'{disk}/filler', 'ab') as filler:
+        size = filler.tell() + space.f_bavail * space.f_frsize - free_bytes
+        filler.truncate(size)
+        os.posix_fallocate(filler.fileno(), 0, size)
+
+
+def a_kill_during_the_copy(c, finisher):
+    with small_disk('96m') as disk, server(disk, '-master.vacuumIntervalSeconds=0') as node:
+        files = fill_volume(node, 'a', [16 * MIB] + [MIB] * 8)
+        large, *small = files
+        for fid in small[::2]:
+            node.delete(fid)
+            del files[fid]
+        leave_free(disk, 12 * MIB)
+        with socket.socket() as reader:  # the old file is not truncated while a client reads it
+            host, port = node.volume.split(':')
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            reader.connect((host, int(port)))
+            reader.sendall(f'GET /{large} HTTP/1.1\r\nHost: {host}\r\n\r\n'.encode())
+            reader.recv(1)
+            command(node, 'vacuum', large.split(',')[0])
+            node.kill()
+
+        def unfinished():
+            return list(pathlib.Path(disk).glob('*.cpo'))
+
+        c.ok('the copy is unfinished', unfinished())
+        status, output = run([o.dfs, 'check', disk])
+        c.ok('`dfs check` finds no fault', status == 0, output)
+        archive = tarfile.open(fileobj=io.BytesIO(subprocess.run([o.dfs, 'export', disk], capture_output=True).stdout))
+        c.ok('`dfs export` has all files', sorted(archive.extractfile(m).read() for m in archive if m.isfile()) == sorted(files.values()))
+        if finisher == 'fix':
+            c.equal('`dfs fix` finishes it', (run([o.dfs, 'fix', disk])[0], unfinished()), (0, []))
+        node.start().wait('the end of the copy', lambda: not unfinished() and node.read(large) == files[large])
+        c.ok('all files are intact', all(node.read(fid) == data for fid, data in files.items()))
+
+
+def an_early_vacuum_spares_undo(c):
+    with small_disk('200m') as disk, server(disk) as node:
+        large = fill_volume(node, 'large', [8 * MIB] * 5)
+        small = fill_volume(node, 'small', [10000] * 10)
+        lost = next(iter(large))
+
+        def vacuums(free_bytes):
+            leave_free(disk, free_bytes)
+            return json_of(ask(node.volume, '/status')[2])['Vacuum']['Vacuumed']
+
+        node.delete(lost)
+        node.delete(next(iter(small)))
+        node.wait('the vacuum of the volume with less garbage', lambda: vacuums(13 * MIB) > 0)
+        status, output = command(node, 'undo', lost)
+        c.ok('a file that does not fit into the trash can be restored', status == 0 and node.read(lost) == large[lost], output)
+        node.wait('the vacuum of the other one, when writes need the space', lambda: vacuums(4 * MIB) > 1)
+        c.ok('its files are intact', all(node.read(fid) == data for fid, data in large.items()))
+
+
+checks = Checks()
+run_cases(checks, [(a_kill_during_the_copy, 'fix'), (a_kill_during_the_copy, 'server'), an_early_vacuum_spares_undo])
+checks.done()
