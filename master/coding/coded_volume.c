@@ -235,7 +235,12 @@ struct coding_counts coded_volume_count(const struct coded_volume *v)
 
         n.spare_domains = spare < n.spare_domains ? spare : n.spare_domains;
     }
-    if (v->largest != NULL && coded_volume_has_only_stubs(v))
-        n.saved_bytes = saved_bytes(v, v->current->record.shard_bytes * shard_set_size(v->current));
+    if (v->largest != NULL && coded_volume_has_only_stubs(v)) {
+        uint64_t bytes = v->current->record.shard_bytes * shard_set_size(v->current);
+        double garbage = coded_volume_garbage_share(v); /* from a server's figures, so it may exceed 1 */
+
+        n.saved_bytes = saved_bytes(v, bytes);
+        n.garbage_bytes = garbage < 1 ? (uint64_t)(garbage * (double)bytes) : bytes;
+    }
     return n;
 }

@@ -39,6 +39,7 @@ void coding_counts_add(struct coding_counts *sum, const struct coding_counts *mo
     sum->rebuilding_shards += more->rebuilding_shards;
     sum->moving_shards += more->moving_shards;
     sum->shard_bytes += more->shard_bytes;
+    sum->garbage_bytes += more->garbage_bytes;
     sum->saved_bytes = (int64_t)((uint64_t)sum->saved_bytes + (uint64_t)more->saved_bytes); /* servers report the terms */
     sum->waiting_bytes += more->waiting_bytes;
     sum->done_bytes += more->done_bytes;

@@ -22,6 +22,7 @@ struct coding_counts {
     uint32_t unsettled;          /* the planner or the controller has work left with them */
     uint32_t missing_shards, rebuilding_shards, moving_shards;
     uint64_t shard_bytes;
+    uint64_t garbage_bytes; /* an estimate of those that hold deleted files */
     int64_t saved_bytes; /* compared with the volumes' own replication */
     uint64_t waiting_bytes;
     uint64_t done_bytes, total_bytes;                 /* of the encodes and decodes that are running */

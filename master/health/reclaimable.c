@@ -1,6 +1,7 @@
 /* While space is short, says how much can be freed, by which command, and what keeps more from being freed. */
 #include "master/health/cluster_findings.h"
 
+#include "master/coding/coding.h"
 #include "master/master.h"
 #include "net/health/advice.h"
 
@@ -17,6 +18,7 @@ static bool vacuum_is_off(const struct master_server *m)
 static void report_freeable(const struct cluster_check *e)
 {
     const struct capacity *c = &e->out->capacity;
+    const struct coding_stats *coding = coding_stats(e->master->coding);
     const char *master = e->master->self;
     uint64_t s3_trash_bytes = e->out->s3.totals.trash_bytes, dead_bytes = dead_block_bytes(&e->out->vdisks.total);
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
@@ -28,6 +30,10 @@ static void report_freeable(const struct cluster_check *e)
     if (c->garbage_bytes > 0) {
         finding_say(f.what, "A vacuum can free the %s that deleted files take.", phrase_bytes(c->garbage_bytes).text);
         finding_say(f.advice, "To vacuum now: %s", advice_command("dfs vacuum -garbageThreshold 0.01 -master %s", master).text);
+    }
+    if (coding != NULL && coding->all.garbage_bytes > 0) {
+        finding_say(f.what, "Deleted files take about %s in the shards of coded volumes.", phrase_bytes(coding->all.garbage_bytes).text);
+        finding_say(f.advice, "To encode a volume again without them, run `dfs ec encode ID`.");
     }
     if (c->trash_bytes > 0) {
         finding_say(f.what, "The trash of the volume servers takes %s.", phrase_bytes(c->trash_bytes).text);
@@ -41,7 +47,7 @@ static void report_freeable(const struct cluster_check *e)
         finding_say(f.doing, "A gateway frees the dead blocks of the disks that it holds.");
     }
     if (f.what[0] == '\0')
-        finding_say(f.what, "There is no garbage and no trash, so space can be freed only by deleting live data.");
+        finding_say(f.what, "No garbage and no trash are reported, so only deleting live data or other files can free space.");
     findings_add(e->out, &f);
 }
 
@@ -78,6 +84,8 @@ static void say_stopped_vacuums(const struct cluster_check *e, struct finding *f
         finding_say(f->advice, e->master->vacuum_disabled ? "Switch it on with `volume.vacuum.enable` in `weed shell`."
                                                           : "Set -vacuumIntervalSeconds on the masters, and send them SIGHUP.");
     }
+    if (e->master->options.garbage_threshold >= 1)
+        finding_say(f->what, "With -garbageThreshold=1, deleted files keep their space.");
     TOPOLOGY_FOREACH_NODE(n, &e->master->topology)
         if (n->up && n->maintenance && count++ == 0)
             example = n;

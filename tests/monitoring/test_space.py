@@ -1,14 +1,18 @@
 #!/usr/bin/env python3
 """A small disk fills through S3: the status warns in time, its figures agree, and it says what can be freed and what cannot.
 it waits"""
+import contextlib
 import json
 import os
+import pathlib
+import random
 import re
 import shlex
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.erasure.cluster import CodedCluster
 from kit.s3.servers import S3Server
 from kit.system import run, small_disk
 
@@ -80,6 +84,19 @@ def a_disk_fills(c):
             print(node.command('status')[1], node.command('disk', 'ls')[1], node.command('node', 'ls')[1], output, sep='\n')
 
 
+def other_files_fill_a_disk_with_shards(c):
+    with small_disk('32m') as disk, CodedCluster(o.dfs, master_options=['-garbageThreshold=1']) as s:
+        s.volume_nodes[0].data = disk
+        _, files = s.up().coded_volume(random.Random(1), '2+1', sizes=[MIB] * 4)
+        for fid in list(files)[:2]:
+            s.delete(fid)
+        with contextlib.suppress(OSError):
+            pathlib.Path(disk, 'other').write_bytes(bytes(32 * MIB))
+        wanted = 'other files most of the rest', 'MiB in the shards of coded volumes', 'With -garbageThreshold=1'
+        text = s.wait('the causes', lambda: (x := s.tool('status')[1]) and all(w in x for w in wanted) and x, explain=lambda: s.tool('status')[1])
+        c.ok('half of the 6 MiB of shards is garbage', 2.5 <= float(re.search(r'about ([\d.]+) MiB in the shards', text)[1]) <= 3.5, text)
+
+
 checks = Checks()
-run_cases(checks, [a_disk_fills])
+run_cases(checks, [a_disk_fills, other_files_fill_a_disk_with_shards], at_once=2)
 checks.done()

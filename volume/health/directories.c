@@ -156,8 +156,10 @@ static struct capacity capacity_of(const struct visit *v, uint64_t *stored_bytes
     return c;
 }
 
-static void advise_more_space(const struct visit *v, const struct capacity *c, struct finding *f)
+static void advise_more_space(const struct visit *v, const struct capacity *c, uint64_t stored_bytes, struct finding *f)
 {
+    if (stored_bytes + c->trash_bytes + c->free_bytes < c->total_bytes / 2)
+        finding_say(f->what, "Volumes and shards take only %s of it, and other files most of the rest.", phrase_bytes(stored_bytes).text);
     if (c->garbage_bytes > 0)
         finding_say(f->what, "Deleted files take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
     finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
@@ -177,7 +179,7 @@ static void report_full(const struct visit *v)
     finding_say(f.doing, "Reads and deletes still work.");
     if (resume_bytes > l->free_bytes)
         finding_say(f.doing, "Writes resume when another %s have been freed.", phrase_bytes(resume_bytes - l->free_bytes).text);
-    advise_more_space(v, &c, &f);
+    advise_more_space(v, &c, stored_bytes, &f);
     add(v, &f);
 }
 
@@ -205,7 +207,7 @@ static void check_space(const struct visit *v)
     if (bytes_per_s > 0 && c.available_bytes / bytes_per_s < SPACE_SHORT_S)
         finding_say(f.what, "At the %s/s of the last seconds, it is full in %s.", phrase_bytes(bytes_per_s).text,
                     phrase_span(c.available_bytes / bytes_per_s + 1).text);
-    advise_more_space(v, &c, &f);
+    advise_more_space(v, &c, stored_bytes, &f);
     add(v, &f);
 }
 

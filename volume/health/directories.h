@@ -14,7 +14,7 @@ struct dir_health {
     const char *uuid; /* of the directory that the other fields describe */
     struct usage_trend fill;
     struct recent_growth growth;
-    uint64_t stored_bytes, garbage_bytes; /* of its volumes; the first includes the second */
+    uint64_t stored_bytes, garbage_bytes; /* of its volumes; the first includes the second, and the shards */
     struct latency_trend flushes, reads, queue;
     struct log_gate slow_gate;
     bool gone;
@@ -22,7 +22,7 @@ struct dir_health {
     uint32_t volumes, sole_volumes; /* sole: they have no other current replica; counted only after a fault */
 };
 
-/* Once a second, after volumes_check().  Checks dirs[index], and adds its disk to the capacity. */
+/* Once a second, after shards_check().  Checks dirs[index], and adds its disk to the capacity. */
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "net/health/findings.h"
 #include "volume/engine/shards/store_shards.h"
+#include "volume/health/directories.h"
 #include "volume/health/sources.h"
 
 struct tally {
@@ -47,7 +48,7 @@ static void report_foreign(const struct health_sources *s, struct tally t, struc
     findings_add(out, &f);
 }
 
-void shards_check(const struct health_sources *s, struct findings *out)
+void shards_check(const struct health_sources *s, struct dir_health *dirs, struct findings *out)
 {
     struct tally corrupt = {0}, foreign = {0};
     struct shard_file_info *all;
@@ -60,6 +61,7 @@ void shards_check(const struct health_sources *s, struct findings *out)
 
         if ((all[i].state != SHARD_FILE_WHOLE || all[i].bad_blocks > 0) && t->count++ == 0)
             t->example = &all[i];
+        dirs[all[i].place.dir_index].stored_bytes += all[i].file_bytes;
     }
     if (corrupt.count > 0)
         report_corrupt(s, corrupt, out);

@@ -2,10 +2,11 @@
 #ifndef DFS_VOLUME_HEALTH_SHARD_FINDINGS_H
 #define DFS_VOLUME_HEALTH_SHARD_FINDINGS_H
 
+struct dir_health;
 struct findings;
 struct health_sources;
 
-/* Control loop. */
-void shards_check(const struct health_sources *s, struct findings *out);
+/* Control loop, after volumes_check().  Also adds the shards to the stored_bytes of their directories. */
+void shards_check(const struct health_sources *s, struct dir_health *dirs, struct findings *out);
 
 #endif
