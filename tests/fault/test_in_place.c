@@ -372,6 +372,8 @@ static void undo_is_endangered_only_before_writes_need_the_space(void **state)
     assert_true(store_vacuum_endangers_undo(s.e.store, VOLUME));
     free_bytes = evicting_below + info_of(&s).deleted_bytes * 2;
     assert_false(store_vacuum_endangers_undo(s.e.store, VOLUME));
+    assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+    assert_true(exists(&s, ".cpm")); /* a whole copy would take the space of the trash */
     fault_remove();
     engine_close(&s.e);
 }
@@ -472,7 +474,7 @@ static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **sta
         maintain(&s);
     uint64_t attempts = fault_hits(id);
 
-    assert_true(attempts > 1); /* with the reserve */
+    assert_true(attempts > 1);
     maintain(&s);
     assert_int_equal(fault_hits(id), attempts);
     assert_int_equal(vacuum(&s), DFS_EREADONLY);
@@ -483,6 +485,37 @@ static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **sta
     assert_int_equal(vacuum(&s), 0);
     fault_remove();
     engine_close(&s.e);
+    expect_recovery(&s);
+}
+
+/* The last tombstones have filled the disk, and their entries were never written. */
+static void missing_entries_need_no_room_for_a_second_index(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    fill_disk(disk_system_ops());
+    open_store(&s);
+    assert_int_equal(engine_put(&s.e, fid_of(KEYS + 1), data, 100), 0);
+    fault_add(&(struct fault_rule){
+        .calls = FAULT(FAULT_WRITE), .path_has = ".idx", .every = 1, .err = ENOSPC, .tear = true, .tear_bytes = 5});
+    assert_int_equal(engine_delete(&s.e, fid_of(KEYS + 1)), 0);
+    engine_close(&s.e);
+    fault_clear();
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .path_has = ".idx.new", .every = 1, .err = ENOSPC});
+    free_bytes = 4096;
+    for (int start = 0; start < 2; start++) {
+        struct scrub_pass pass = {.volume_id = VOLUME, .pace = no_pause};
+
+        open_store(&s);
+        assert_int_equal(info_of(&s).no_write & VOLUME_DAMAGED, 0);
+        assert_int_equal(engine_check(&s.e, fid_of(KEYS + 1), data, 100), DFS_ENOTFOUND);
+        assert_int_equal(store_scrub(s.e.store, &pass), 0);
+        assert_false(pass.irreparable);
+        engine_close(&s.e);
+    }
+    fault_remove();
     expect_recovery(&s);
 }
 
@@ -644,6 +677,25 @@ static void the_old_index_is_restored_if_its_space_does_not_suffice(void **state
     expect_recovery(&s);
 }
 
+static void an_old_index_that_cannot_be_restored_is_rebuilt(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    write_volume(&s);
+    exhaust_disk(disk_system_ops());
+    open_store(&s);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cpm", .err = ENOSPC});
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".idx", .err = ENOSPC});
+    assert_int_equal(vacuum(&s), DFS_ENOSPC);
+    assert_int_equal(vacuum(&s), DFS_EREADONLY);
+    maintain(&s);
+    assert_int_equal(vacuum(&s), 0);
+    fault_remove();
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
 static void a_power_failure_without_the_old_index_loses_nothing(void **state)
 {
     bool has_swapped = false;
@@ -684,11 +736,13 @@ int main(void)
         cmocka_unit_test_teardown(a_dropped_volume_is_whole_or_gone, forget_trash),
         cmocka_unit_test(a_start_serves_it_while_the_copy_cannot_go_on),
         cmocka_unit_test(a_repair_that_lacked_space_is_repeated_when_there_is_more),
+        cmocka_unit_test(missing_entries_need_no_room_for_a_second_index),
         cmocka_unit_test(a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum),
         cmocka_unit_test(a_damaged_map_changes_nothing),
         cmocka_unit_test(any_failing_call_leaves_a_right_volume),
         cmocka_unit_test(a_power_failure_or_a_kill_at_any_call_loses_nothing),
         cmocka_unit_test(the_old_index_is_restored_if_its_space_does_not_suffice),
+        cmocka_unit_test(an_old_index_that_cannot_be_restored_is_rebuilt),
         cmocka_unit_test(a_power_failure_without_the_old_index_loses_nothing),
     };
 

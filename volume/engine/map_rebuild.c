@@ -71,7 +71,13 @@ static int rebuild(struct volume *v, char why[256])
         needle_map_abandon(c.gen->map);
         volume_gen_unref(c.gen);
     }
-    return volume_load_again(v, times > LEVELDB_REBUILDS_MAX, why);
+    /* The volume rejects the vacuum that the reserve is kept for, until it is repaired. */
+    bool has_ballast = atomic_load(&v->reopen_free_bytes) != 0 && location_ballast_lend(v->location, LOCATION_BALLAST_BYTES);
+    int rc = volume_load_again(v, times > LEVELDB_REBUILDS_MAX, why);
+
+    if (has_ballast)
+        location_ballast_take_back(v->location);
+    return rc;
 }
 
 /* These errors are of the files themselves: another attempt would end the same way. */
@@ -157,16 +163,13 @@ int volume_gen_find(const struct volume_gen *g, uint64_t key, struct needle_valu
 
 /* ---- further attempts ---- */
 
-/* The reserve is released for this as it is for a vacuum, which the volume rejects until it is repaired. */
 static bool has_room_for_repair(struct volume *v)
 {
-    struct disk_location *loc = v->location;
     uint64_t wanted = atomic_load(&v->reopen_free_bytes);
     struct disk_space space;
 
-    if (wanted == 0 || disk_space(loc->dir, &space) != 0)
-        return false;
-    return space.free_bytes >= wanted || (space.free_bytes + location_ballast_bytes(loc) >= wanted && location_ballast_release(loc));
+    return wanted != 0 && disk_space(v->location->dir, &space) == 0 &&
+           (wanted == VOLUME_REOPEN_AT_ONCE || space.free_bytes + location_ballast_bytes(v->location) >= wanted);
 }
 
 void volume_map_retry(struct volume *v)

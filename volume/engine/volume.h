@@ -59,6 +59,8 @@ struct digest_successor;
 #define VOLUME_CUT_KEEP_MAX (64u * 1024u * 1024u)
 /* Rows that may wait for an .idx that cannot be written, before the volume stops taking writes. */
 #define VOLUME_INDEX_PENDING_MAX (1u << 20)
+/* The value of reopen_free_bytes that waits for no space. */
+#define VOLUME_REOPEN_AT_ONCE 1u
 
 /* Files of a volume of our own, beside .dat, .idx and .vif. */
 #define VOLUME_CHECKPOINT_SUFFIX ".ckp" /* how far the .idx was known to be good */

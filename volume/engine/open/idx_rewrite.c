@@ -3,7 +3,9 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -14,15 +16,28 @@
 /* The rows nobody could read. */
 #define UNREADABLE_SUFFIX ".idx.unreadable"
 
+/* The next opening checks entries beyond the checkpoint against the .dat, so a crash may tear them. */
+static bool prefers_in_place(const struct load *l)
+{
+    struct disk_space space;
+
+    if (!load_has_ckp(l) || l->width != l->width_out || l->idx_fd < 0)
+        return false;
+    return atomic_load(&l->v->reopen_free_bytes) != 0 ||
+           (disk_space(l->v->location->dir, &space) == 0 && space.free_bytes / 2 < l->idx_bytes);
+}
+
 int idx_rewrite_open(struct load *l, struct idx_rewrite *w)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc;
 
-    *w = (struct idx_rewrite){.load = l, .fd = -1};
+    *w = (struct idx_rewrite){.load = l, .fd = -1, .is_in_place = prefers_in_place(l)};
     w->buf = malloc(IDX_PIECE_BYTES);
     if (w->buf == NULL)
         return DFS_ENOMEM;
+    if (w->is_in_place)
+        return 0;
     (void)snprintf(path, sizeof path, "%s" NEW_SUFFIX, l->v->base);
     rc = disk_open(path, O_RDWR | O_CREAT | O_TRUNC, &w->fd);
     if (rc != 0) {
@@ -34,9 +49,19 @@ int idx_rewrite_open(struct load *l, struct idx_rewrite *w)
     return rc;
 }
 
+static int add_to_tail(struct idx_rewrite *w)
+{
+    size_t at = (size_t)(w->bytes - w->load->ckp.idx_bytes);
+
+    if (!ARRAY_RESERVE(w->tail, w->tail_cap, at + w->buf_n + 1))
+        return DFS_ENOMEM;
+    memcpy(w->tail + at, w->buf, w->buf_n);
+    return 0;
+}
+
 static int flush(struct idx_rewrite *w)
 {
-    int rc = disk_write(w->fd, w->buf, w->buf_n, w->bytes);
+    int rc = w->is_in_place ? add_to_tail(w) : disk_write(w->fd, w->buf, w->buf_n, w->bytes);
 
     if (rc != 0) {
         w->load->lacks_room |= rc == DFS_ENOSPC;
@@ -68,7 +93,10 @@ static int copy_row(struct load *l, const struct idx_row *row, void *arg)
 
 int idx_rewrite_prefix(struct idx_rewrite *w, uint64_t n)
 {
-    return load_each_row(w->load, 0, n, copy_row, w);
+    if (!w->is_in_place)
+        return load_each_row(w->load, 0, n, copy_row, w);
+    w->bytes = n;
+    return load_crc_of_idx(w->load, 0, n, &w->crc);
 }
 
 /* Rows that no program could read may still tell a person something: the old file is kept. */
@@ -86,34 +114,52 @@ static void keep_unreadable(const struct load *l)
         log_warning("cannot keep '%s' as '%s': %s", from, to, strerror(errno));
 }
 
-int idx_rewrite_commit(struct idx_rewrite *w)
+static int replace_file(struct idx_rewrite *w)
 {
     struct load *l = w->load;
     char from[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], to[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    int rc = flush(w);
 
-    (void)snprintf(from, sizeof from, "%s" NEW_SUFFIX, l->v->base);
-    (void)snprintf(to, sizeof to, "%s.idx", l->v->base);
     keep_unreadable(l);
+    int rc = disk_sync(w->fd);
+
     if (rc == 0)
-        rc = disk_sync(w->fd);
-    if (rc == 0)
-        rc = disk_rename(from, to);
+        rc = disk_rename(volume_path(l->v, NEW_SUFFIX, from), volume_path(l->v, ".idx", to));
     if (rc == 0)
         rc = disk_sync_folder(l->v->location->dir);
-    if (rc != 0) {
-        l->lacks_room |= rc == DFS_ENOSPC;
-        log_error("cannot replace '%s': %s", to, strerror(errno));
+    if (rc != 0)
         return rc;
-    }
     disk_close(&l->idx_fd);
     l->idx_fd = w->fd;
+    w->fd = -1;
+    return 0;
+}
+
+static int replace_tail(const struct idx_rewrite *w)
+{
+    const struct load *l = w->load;
+    int rc = disk_write(l->idx_fd, w->tail, (size_t)(w->bytes - l->ckp.idx_bytes), l->ckp.idx_bytes);
+
+    if (rc == 0)
+        rc = disk_truncate(l->idx_fd, w->bytes);
+    return rc == 0 ? disk_sync(l->idx_fd) : rc;
+}
+
+int idx_rewrite_commit(struct idx_rewrite *w)
+{
+    struct load *l = w->load;
+    int rc = flush(w);
+
+    if (rc == 0)
+        rc = w->is_in_place ? replace_tail(w) : replace_file(w);
+    if (rc != 0) {
+        l->lacks_room |= rc == DFS_ENOSPC;
+        log_error("cannot replace '%s.idx': %s", l->v->base, strerror(errno));
+        return rc;
+    }
     l->idx_bytes = w->bytes;
     l->idx_crc = w->crc;
     l->width = l->width_out;
-    w->fd = -1;
-    free(w->buf);
-    w->buf = NULL;
+    idx_rewrite_discard(w);
     return 0;
 }
 
@@ -127,5 +173,6 @@ void idx_rewrite_discard(struct idx_rewrite *w)
     }
     disk_close(&w->fd);
     free(w->buf);
-    w->buf = NULL;
+    free(w->tail);
+    w->buf = w->tail = NULL;
 }

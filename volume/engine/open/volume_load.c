@@ -276,7 +276,8 @@ static void write_missing_vif(struct load *l)
         log_warning("cannot write '%s': %s", path, strerror(errno));
 }
 
-/* Each failure raises the demand by a quarter, so that the attempts end if the cause is not the free space. */
+/* The second attempt follows at once, with the directory's reserve. Each later failure raises the demand by a quarter, so that the
+ * attempts end if the cause is not the free space. */
 static void plan_reopening(const struct load *l)
 {
     struct volume *v = l->v;
@@ -290,7 +291,8 @@ static void plan_reopening(const struct load *l)
     (void)disk_space(v->location->dir, &space);
     uint64_t too_few = max_u64(demanded, space.free_bytes);
 
-    atomic_store(&v->reopen_free_bytes, too_few + max_u64(too_few / 4, REOPEN_GAIN_MIN_BYTES));
+    atomic_store(&v->reopen_free_bytes,
+                 demanded == 0 ? VOLUME_REOPEN_AT_ONCE : too_few + max_u64(too_few / 4, REOPEN_GAIN_MIN_BYTES));
 }
 
 static void set_state(struct load *l)

@@ -148,6 +148,9 @@ struct idx_rewrite {
     size_t buf_n;
     uint64_t bytes;
     uint32_t crc;
+    bool is_in_place; /* there is no room for a second file: the entries beyond the checkpoint are replaced in the old one */
+    uint8_t *tail;    /* those entries, until the commit */
+    size_t tail_cap;
 };
 int idx_rewrite_open(struct load *l, struct idx_rewrite *w);
 int idx_rewrite_row(struct idx_rewrite *w, const struct idx_row *row);

@@ -526,7 +526,7 @@ static void tell(const struct repair *p)
 
 static void release(struct repair *p)
 {
-    if (p->writing && p->out.fd >= 0)
+    if (p->writing)
         idx_rewrite_discard(&p->out);
     repair_rows_release(&p->rows);
     free(p->deleted);

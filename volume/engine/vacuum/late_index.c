@@ -96,9 +96,10 @@ void late_index_roll_back(struct vacuum *r)
 
     if (rc == 0)
         rc = disk_datasync(r->late.old_fd);
-    if (rc != 0)
-        volume_set_no_write(r->volume, VOLUME_DAMAGED, "a vacuum could not restore its index (%s): the next start rebuilds it",
-                            dfs_err_text(rc));
+    if (rc == 0)
+        return;
+    volume_set_no_write(r->volume, VOLUME_DAMAGED, "a vacuum could not restore its index (%s): it is rebuilt", dfs_err_text(rc));
+    atomic_store(&r->volume->reopen_free_bytes, VOLUME_REOPEN_AT_ONCE);
 }
 
 void late_index_release(struct late_index *late)

@@ -416,6 +416,16 @@ static uint64_t in_place_bytes(const struct vacuum *r)
            min_u64(stats.live_count, stats.deleted_count + 1) * DEFERRED_EXTENT_BYTES + deferred_copy_room();
 }
 
+/* Whether writing that much beside the deleted files would cost the trash some of them, or older ones. */
+static bool crowds_out_trash(struct volume *v, uint64_t bytes)
+{
+    struct volume_info info;
+
+    volume_info_get(v, &info);
+    return volume_has_trash(v) && trash_dir_capacity(v->location) > 0 &&
+           bytes + info.deleted_bytes + info.delete_count * VERSION_ENTRY_BYTES > trash_dir_spare_bytes(v->location);
+}
+
 /* A whole copy is preferred, because other programs can read the files at any time. It may take half of the free space: the rest
  * is for the deletes and writes that go on meanwhile. The same holds for the index of an in-place vacuum. A file with other hard
  * links would keep its blocks, and must not change. */
@@ -426,7 +436,8 @@ static int make_room(struct vacuum *r, struct vacuum_outcome *out)
     uint64_t whole_bytes = copy_bytes(r), least_bytes = in_place_bytes(r);
 
     r->defers = least_bytes < whole_bytes && disk_space(r->volume->location->dir, &space) == 0 &&
-                whole_bytes > space.free_bytes / 2 && disk_fstat(r->gen->fd, &st) == 0 && st.st_nlink == 1;
+                (whole_bytes > space.free_bytes / 2 || crowds_out_trash(r->volume, whole_bytes)) &&
+                disk_fstat(r->gen->fd, &st) == 0 && st.st_nlink == 1;
     r->deferred = r->defers ? deferred_new() : NULL;
     if (r->defers && r->deferred == NULL)
         return DFS_ENOMEM;
@@ -869,9 +880,8 @@ bool store_vacuum_endangers_undo(struct store *s, uint32_t volume_id)
     if (v == NULL)
         return false;
     volume_info_get(v, &info);
-    bool endangers = info.role == COLLECTION_USER && volume_has_trash(v) && (info.no_write & VOLUME_DISK_LOW) == 0 &&
-                     info.last_modified_s >= trash_dir_horizon_ns(v) / NS_PER_S && trash_dir_capacity(v->location) > 0 &&
-                     info.deleted_bytes + info.delete_count * VERSION_ENTRY_BYTES > trash_dir_spare_bytes(v->location);
+    bool endangers = info.role == COLLECTION_USER && (info.no_write & VOLUME_DISK_LOW) == 0 &&
+                     info.last_modified_s >= trash_dir_horizon_ns(v) / NS_PER_S && crowds_out_trash(v, 0);
 
     volume_unref(v);
     return endangers;
