@@ -160,14 +160,11 @@ static void say_weakest(const struct file_count *c, const struct topology *t, ch
 /* The needles of the gateways mean nothing to a user, so their objects and disks are counted instead. */
 static void say_with_gateways(const struct file_count *c, const struct findings *report, const char *replicas, char *text)
 {
-    struct data_phrase all = phrase_everything(c, report), safe = data_share_phrase(&c->safe, c);
+    struct data_phrase all = phrase_everything(c, report);
 
     if (all.text[0] != '\0')
         finding_say(text, "The cluster stores %s.", all.text);
-    if (c->safe.needles == 0 || c->sole_needles == 0)
-        finding_say(text, "All data has %s.", replicas);
-    else
-        finding_say(text, "Only a part of the data has %s: %s.", replicas, safe.text);
+    finding_say(text, "%s has %s.", c->safe.needles == 0 || c->sole_needles == 0 ? "All data" : "Only a part of the data", replicas);
 }
 
 void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text)
