@@ -99,7 +99,8 @@ bool file_count_step(struct file_count *c, struct master_server *m)
 /* Joins those of the three texts that are not empty. */
 static struct data_phrase list_of(const char *files, const char *objects, const char *disks, bool is_each_singular)
 {
-    struct data_phrase out = {.is_singular = is_each_singular && (files[0] != '\0') + (objects[0] != '\0') + (disks[0] != '\0') == 1};
+    int parts = (files[0] != '\0') + (objects[0] != '\0') + (disks[0] != '\0');
+    struct data_phrase out = {.is_singular = is_each_singular && parts == 1};
     const char *before_objects = files[0] == '\0' || objects[0] == '\0' ? "" : disks[0] != '\0' ? ", " : " and ";
     const char *before_disks = disks[0] == '\0' || (files[0] == '\0' && objects[0] == '\0') ? "" : " and ";
 
@@ -164,7 +165,7 @@ static void say_with_gateways(const struct file_count *c, const struct findings 
 
     if (all.text[0] != '\0')
         finding_say(text, "The cluster stores %s.", all.text);
-    finding_say(text, "%s has %s.", c->safe.needles == 0 || c->sole_needles == 0 ? "All data" : "Only a part of the data", replicas);
+    finding_say(text, "%s has %s.", c->safe.needles == 0 || c->sole_needles == 0 ? "All data" : "Only part of the data", replicas);
 }
 
 void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text)

@@ -32,7 +32,8 @@ static void report_freeable(const struct cluster_check *e)
         finding_say(f.advice, "To vacuum now: %s", advice_command("dfs vacuum -garbageThreshold 0.01 -master %s", master).text);
     }
     if (coding != NULL && coding->all.garbage_bytes > 0) {
-        finding_say(f.what, "Deleted files take about %s in the shards of coded volumes.", phrase_bytes(coding->all.garbage_bytes).text);
+        finding_say(f.what, "Deleted files take about %s in the shards of coded volumes.",
+                    phrase_bytes(coding->all.garbage_bytes).text);
         finding_say(f.advice, "To encode a volume again without them, run `dfs ec encode ID`.");
     }
     if (c->trash_bytes > 0) {
@@ -56,7 +57,8 @@ static void say_s3_retention(const struct cluster_check *e, struct finding *f)
     const struct s3_summary *s3 = &e->out->s3;
 
     if (s3->totals.old_bytes > 0) {
-        finding_say(f->what, "Noncurrent versions of S3 objects take %s for each replica.", phrase_bytes(s3->totals.old_bytes).text);
+        finding_say(f->what, "Noncurrent versions of S3 objects take %s for each replica.",
+                    phrase_bytes(s3->totals.old_bytes).text);
         finding_say(f->advice, "Delete old versions, or expire them with a lifecycle rule.");
     }
     if (s3->totals.lock_bytes > 0)

@@ -116,7 +116,8 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
     struct node_space space = data_node_space(n);
-    struct capacity c = {.total_bytes = space.total_bytes, .available_bytes = space.available_bytes, .free_bytes = space.free_bytes};
+    struct capacity c = {.total_bytes = space.total_bytes, .available_bytes = space.available_bytes,
+                         .free_bytes = space.free_bytes};
 
     if (current)
         c = h->capacity;

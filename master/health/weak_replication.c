@@ -47,7 +47,8 @@ static int survey_layout(struct volume_layout *l, void *arg)
     if (l->usage.files == 0 || replication_covers(l->placement, s->need[role]))
         return 0;
     const struct collection_policy *p = policy_find(s->master, l->collection);
-    bool has_policy = policy_sets(p, POLICY_REPLICATION), suffices = has_policy && replication_covers(p->replication, s->need[role]);
+    bool has_policy = policy_sets(p, POLICY_REPLICATION);
+    bool suffices = has_policy && replication_covers(p->replication, s->need[role]);
 
     /* The operator may choose fewer replicas for anything but the journals, on which the data in other collections depends. */
     if (!collection_holds_journals(role) && (has_policy ? !suffices : l->replication_requested))
@@ -136,7 +137,7 @@ static void report_single_replicas(const struct cluster_check *e)
     char replication[4];
 
     replica_placement_format(suggested_replication(e->master), replication);
-    finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any one of the servers that store it.",
+    finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any server that stores it.",
                 !e->files->has_vdisks ? "S3 buckets" : e->files->has_s3 ? "S3 buckets or virtual disks" : "virtual disks");
     if (replica_placement_copies(e->master->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);

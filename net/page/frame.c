@@ -128,7 +128,8 @@ static void write_capacity(const struct capacity *c, uint64_t now_s, struct text
 {
     char words[FINDING_TEXT_MAX];
 
-    text_printf(out, "<section id='capacity'%s data-live><header><h2>Capacity</h2>", c->available_bytes == 0 ? " class='risk'" : "");
+    text_printf(out, "<section id='capacity'%s data-live><header><h2>Capacity</h2>",
+                c->available_bytes == 0 ? " class='risk'" : "");
     html_text(out, "<p>", capacity_describe(c, now_s, words), "</p></header>");
     html_bar(out, percent_used(c->available_bytes, c->total_bytes));
     if (c->available_bytes > 0 && c->bytes_per_day == 0)

@@ -66,7 +66,8 @@ def the_manual_grows_one_node_to_three(c):
         dry_run, convert, _ = (line.split()[1:] for line in commands('docs/deployment.md', 'Grow from one node to three').splitlines())
         c.equal('it suggests the command of the manual', command_of(found)[:-2], convert)
         status, said = dfs(s, *dry_run)
-        c.ok('the dry run names every collection', status == 0 and all(f"'{x}'" in said for x in ('', 'named', 's3', 'dfs-log', 'dfs-data')), said)
+        c.ok('the dry run names every collection',
+             status == 0 and all(f"'{x}'" in said for x in ('', 'named', 's3', 'dfs-log', 'dfs-data')), said)
         c.equal('and sets no policy', policies(s), {})
         status, said = run([o.dfs, *command_of(found)])
         c.ok('the command succeeds', status == 0, said)

@@ -93,7 +93,8 @@ def other_files_fill_a_disk_with_shards(c):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 * MIB))
         wanted = 'other files most of the rest', 'MiB in the shards of coded volumes', 'With -garbageThreshold=1'
-        text = s.wait('the causes', lambda: (x := s.tool('status')[1]) and all(w in x for w in wanted) and x, explain=lambda: s.tool('status')[1])
+        text = s.wait('the causes', lambda: (x := s.tool('status')[1]) and all(w in x for w in wanted) and x,
+                      explain=lambda: s.tool('status')[1])
         c.ok('half of the 6 MiB of shards is garbage', 2.5 <= float(re.search(r'about ([\d.]+) MiB in the shards', text)[1]) <= 3.5, text)
 
 

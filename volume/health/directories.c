@@ -159,7 +159,8 @@ static struct capacity capacity_of(const struct visit *v, uint64_t *stored_bytes
 static void advise_more_space(const struct visit *v, const struct capacity *c, uint64_t stored_bytes, struct finding *f)
 {
     if (stored_bytes + c->trash_bytes + c->free_bytes < c->total_bytes / 2)
-        finding_say(f->what, "Volumes and shards take only %s of it, and other files most of the rest.", phrase_bytes(stored_bytes).text);
+        finding_say(f->what, "Volumes and shards take only %s of it, and other files most of the rest.",
+                    phrase_bytes(stored_bytes).text);
     if (c->garbage_bytes > 0)
         finding_say(f->what, "Deleted files take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
     finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
@@ -203,7 +204,8 @@ static void check_space(const struct visit *v)
         return;
     if (lasts && !space_is_urgent(c.available_bytes, bytes_per_s))
         f.severity = SEVERITY_FINE;
-    finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server, capacity_describe(&c, now_s, words));
+    finding_say(f.what, "The disk of '%s' on %s is filling up: %s", l->dir_as_given, v->server,
+                capacity_describe(&c, now_s, words));
     if (bytes_per_s > 0 && c.available_bytes / bytes_per_s < SPACE_SHORT_S)
         finding_say(f.what, "At the %s/s of the last seconds, it is full in %s.", phrase_bytes(bytes_per_s).text,
                     phrase_span(c.available_bytes / bytes_per_s + 1).text);
