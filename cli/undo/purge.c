@@ -70,6 +70,15 @@ static const char *verb(const struct trash_client *a)
     return a->o->dry_run ? "would be purged" : a->status == 0 ? "purged" : "purged on the servers that responded";
 }
 
+/* A stale replica on a full disk is purged completely only when it has caught up, which may take the space of several volumes.  So
+ * a first pass frees what it can on such replicas, and the second reports the errors. */
+static void free_stale_replicas(struct trash_client *a, struct holdings volume)
+{
+    HOLDINGS_EACH(h, volume)
+        if (h->served && !h->member && !h->legacy && is_complete_or_dropped(a, volume))
+            (void)trash_call(a, h, TRASH_SERVICE "Purge", (DfsPb__TrashRequest){0}, NULL, NULL, NULL);
+}
+
 static void purge_volume(struct trash_client *a, struct holdings volume)
 {
     if (!is_complete_or_dropped(a, volume))
@@ -164,6 +173,8 @@ int tool_purge(const struct tool_options *o, int argc, char **argv)
         return tool_usage("purge", "name one of these: file ids, a -collection, or -all");
     if (!trash_client_open(a, argc, argv, true))
         return trash_client_close(a);
+    if (argc == 0 && !o->dry_run)
+        (void)trash_each_chosen(a, free_stale_replicas);
     if (argc > 0)
         purge_named(&p);
     else if (!trash_each_chosen(a, purge_volume))

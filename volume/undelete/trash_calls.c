@@ -29,8 +29,9 @@
 /* A holder learns of a retirement a little later than the caller of a purge. */
 #define RETIREMENT_TRIES    150
 #define RETIREMENT_PAUSE_MS 200u
-#define BACKFILL_TRIES    150
-#define BACKFILL_PAUSE_MS 200u
+#define BACKFILL_TRIES               150
+#define BACKFILL_TRIES_WITHOUT_SPACE 10
+#define BACKFILL_PAUSE_MS            200u
 
 static int with_rows(struct rpc *c, int (*use)(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list *rows))
 {
@@ -348,17 +349,31 @@ static int await_retirement(struct rpc *c, const DfsPb__TrashRequest *q)
     return rc == DFS_EEXIST ? rpc_fail(c, DFS_EBUSY, "volume %u still has earlier shards here: purge again", q->volume_id) : rc;
 }
 
-/* A stale replica on a full disk can catch up only with the space that this purge, or an automatic vacuum, frees. */
-static int await_backfill(struct rpc *c, const struct volume_info *info)
+static bool is_backfilling(struct rpc *c, uint32_t volume_id)
 {
     struct set_view set;
-    int rc = 0;
 
-    sets_view(deps_of(c)->sets, info->id, &set);
-    if (set.role == SET_BACKFILLING && (info->no_write & VOLUME_DISK_LOW) != 0 && info->shard_set == 0)
-        rc = vacuum(c, info->id);
-    for (int i = 0; i < BACKFILL_TRIES && rc == 0 && set.role == SET_BACKFILLING && rpc_sleep(c, BACKFILL_PAUSE_MS) == 0; i++)
-        sets_view(deps_of(c)->sets, info->id, &set);
+    sets_view(deps_of(c)->sets, volume_id, &set);
+    return set.role == SET_BACKFILLING;
+}
+
+static bool is_low_on_space(struct rpc *c, uint32_t volume_id)
+{
+    struct volume_facts v;
+
+    return store_volume_facts(deps_of(c)->store, volume_id, &v) && (v.no_write & VOLUME_DISK_LOW) != 0;
+}
+
+/* A stale replica on a full disk can catch up only with the space that a vacuum frees.  If its own vacuum is not enough, the purge
+ * must go on to the other volumes. */
+static int await_backfill(struct rpc *c, const struct volume_info *info)
+{
+    int rc = is_backfilling(c, info->id) && is_low_on_space(c, info->id) && info->shard_set == 0 ? vacuum(c, info->id) : 0;
+
+    for (int i = 0; i < BACKFILL_TRIES && rc == 0 && is_backfilling(c, info->id) && rpc_sleep(c, BACKFILL_PAUSE_MS) == 0; i++)
+        if (i >= BACKFILL_TRIES_WITHOUT_SPACE && is_low_on_space(c, info->id))
+            return rpc_fail(c, DFS_ENOSPC, "the replica of volume %u is stale and lacks the space to catch up: purge again later",
+                            info->id);
     return rc;
 }
 
