@@ -67,6 +67,9 @@ static void reject_unknown(struct list_page *p, struct bytes name)
 {
     if (lookup_may_miss(p->master))
         list_page_fail(p, 503, "collection '%.*s': " LOOKUP_STARTING, BYTES_SHOWN(name, 100));
+    else if (lookup_lacks_directory(p->master))
+        list_page_fail(p, 503, "collection '%.*s' may be in a data directory that is offline: see `dfs status`",
+                       BYTES_SHOWN(name, 100));
     else
         list_page_fail(p, 404, "collection '%.*s' does not exist; `dfs collection ls` lists them", BYTES_SHOWN(name, 100));
 }

@@ -38,6 +38,7 @@ def the_only_server_is_late(c):
         wait_for_warm_up(s)
         c.equal('a lookup at a master that has not seen it', lookup(s, fid), 503)
         c.equal('the deletion of its collection', ask(s[0].master, '/col/delete?collection=photos')[0], 503)
+        c.equal('the description of its collection', ask(s[0].master, '/col/ls?collection=photos')[0], 503)
         c.ok('the list of volumes has a warning', 'missing from the list' in s[0].get('/vol/ls').get('Warning', ''))
         server.start()
         s.wait('the file', lambda: lookup(s, fid) == 200 and server.read(fid) == b'x')
