@@ -47,7 +47,8 @@ def compare(c, g, root, state):
 def the_cluster_opens(c):
     root = unpack()
     with FixedCluster(o.dfs, root, options=OPTIONS).start() as g:
-        c.equal('it is the same cluster', g.healthy().leader().status()['TopologyId'], FACTS['Cluster'])
+        g.settled().wait('the replicas', lambda: g.replica_status().get('Settled'))  # the status warns that the gateways are down
+        c.equal('it is the same cluster', g.leader().status()['TopologyId'], FACTS['Cluster'])
         compare(c, g, root, 'Cluster')
         for words in (list(CODED['Previous']), ['-collection=dropped']):
             status, output = g.tool('undo', *words)
