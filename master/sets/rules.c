@@ -574,7 +574,12 @@ static bool can_be_backfilled(const struct set_view *s, const struct replica_vie
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
 }
 
-/* Members that are low on space stay in sync until a put waits for them and the others are enough for it.  So when all servers
+static bool lacks_space(const struct replica_view *c)
+{
+    return c->report->low_space || c->report->rejected_put;
+}
+
+/* Members that lack space stay in sync until a put waits for them and the others are enough for it.  So when all servers
  * fill up, as many members as a put needs remain in sync. */
 static void order_full_disks_out(const struct set_view *s, struct decision *v)
 {
@@ -582,11 +587,11 @@ static void order_full_disks_out(const struct set_view *s, struct decision *v)
     bool put_waits = false;
 
     FOREACH_REPLICA (c, s) {
-        with_space += stays(s, c) && !c->report->low_space;
+        with_space += stays(s, c) && !lacks_space(c);
         put_waits |= c->heard && put_needs_out(s, c);
     }
     FOREACH_REPLICA (c, s)
-        if (put_waits && with_space >= s->required && stays(s, c) && c->report->low_space)
+        if (put_waits && with_space >= s->required && stays(s, c) && lacks_space(c))
             v->orders[c - s->replicas] = ORDER(STEP_DOWN);
 }
 

@@ -17,7 +17,7 @@ struct replica_report {
     uint32_t generation;
     DfsPb__ReplicaState state;
     bool needs_out, put_needs_out;
-    bool disk_failed, stalled, low_space;
+    bool disk_failed, stalled, low_space, rejected_put;
     bool compared;    /* with the other members, in `generation` */
     uint32_t listing; /* a digest of the shard sets in its server's version of the set */
     uint64_t uses[2]; /* the shard sets of its superblock and its running conversion; 0 = none */

@@ -218,6 +218,7 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
         .disk_failed = r->disk_failed,
         .stalled = r->stalled,
         .low_space = r->low_space != 0,
+        .rejected_put = r->rejected_put != 0,
         .compared = r->compared != 0,
         .listing = r->listing,
         .uses = {r->n_uses > 0 ? r->uses[0] : 0, r->n_uses > 1 ? r->uses[1] : 0},

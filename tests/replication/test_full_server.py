@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.majority import put, put_until_acknowledged, stored
+from kit.nbd import Disks, Gateway
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import run, small_disk
 
@@ -24,20 +25,28 @@ SERVER_OPTIONS = ['-minFreeSpace=16MiB', '-undoDays=0']
 
 
 @contextlib.contextmanager
-def on_small_disks(*master_options):
+def on_small_disks(*master_options, server_options=()):
     with contextlib.ExitStack() as stack:
         disks = [stack.enter_context(small_disk('128m')) for _ in range(3)]
-        s = stack.enter_context(ReplicaCluster(o.dfs, 1, 3, [*MASTER_OPTIONS, *master_options], SERVER_OPTIONS))
+        s = stack.enter_context(ReplicaCluster(o.dfs, 1, 3, [*MASTER_OPTIONS, *master_options], [*SERVER_OPTIONS, *server_options]))
         for server, disk in zip(s.volume_nodes, disks):
             server.data = disk
         yield s.up()
 
 
-def fill(s, server, left_bytes=0):
-    """Another program takes the free space."""
+def free_bytes(server):
     space = os.statvfs(server.data)
+    return space.f_bavail * space.f_frsize
+
+
+def take_space(server, left_bytes):
+    """Another program takes the free space."""
     with open(pathlib.Path(server.data, 'filler'), 'ab') as f:
-        os.posix_fallocate(f.fileno(), 0, space.f_bavail * space.f_frsize - left_bytes)
+        os.posix_fallocate(f.fileno(), 0, free_bytes(server) - left_bytes)
+
+
+def fill(s, server, left_bytes=0):
+    take_space(server, left_bytes)
     s.wait(f'{server} to be full', lambda: s.ask_leader(f'/disk/ls?node={server.volume}').get('Disks', [{}])[0].get('State') == 'full')
 
 
@@ -102,19 +111,59 @@ def deletes_free_a_cluster_with_a_stale_replica(c):
         s.wait('a put on all replicas', lambda: put(a, fids[0], b'again') == (201, 3))
 
 
-def a_purge_frees_a_stale_replica(c):
+def a_purge_frees_stale_replicas(c):
+    """The vacuum of the first volume is not enough for the server to catch up."""
     with on_small_disks('-minReplicas=majority', '-vacuumIntervalSeconds=0') as s:
         a, _, stale = s.requires('majority').volume_nodes
+        small = s.put(b'old', '002', 'collection=small')
         fids = [s.put(random.Random(i).randbytes(MB), '002') for i in range(24)]
-        fids = [fid for fid in fids if volume_of(fid) == volume_of(fids[0])]
+        large, *doomed = (fid for fid in fids if volume_of(fid) == volume_of(fids[0]))
         s.converge()
         fill(s, stale, 15 * MB)
-        put_until_acknowledged(s, a, fids[0], b'missed')
-        s.wait('the backfill to rest', lambda: waits_for_space(s, volume_of(fids[0]), stale))
-        c.equal('the deletes', {a.delete(fid) for fid in fids[1:]}, {202})
+        for fid in small, large:
+            put_until_acknowledged(s, a, fid, b'missed')
+            s.wait('the backfill to rest', lambda f=fid: waits_for_space(s, volume_of(f), stale))
+        c.equal('the deletes', {a.delete(fid) for fid in doomed}, {202})
         status, text = run([o.dfs, 'purge', '-all', '-master=' + s.masters])
         c.ok('the purge succeeds', status == 0, text)
-        c.equal('it has caught up', stored(stale, fids[0]), b'missed')
+        c.equal('it has caught up', [stored(stale, small), stored(stale, large)], [b'missed'] * 2)
+
+
+def only_large_files_do_not_fit(c):
+    """The server is not low on space, but a file and its staging file do not fit.  The next file does not fit by itself either."""
+    with on_small_disks('-minReplicas=majority', '-vacuumIntervalSeconds=0', server_options=['-stageMB=1', '-zeroAheadMB=0']) as s:
+        a, _, full = s.requires('majority').volume_nodes
+        fid, rng = s.put(b'old', '002'), random.Random(4)
+        s.converge()
+        take_space(full, (16 + 19) * MB)
+        c.equal('the first file', put_until_acknowledged(s, a, fid, rng.randbytes(12 * MB)), 2)
+        free(full)
+        s.converge()
+        take_space(full, (16 + 7) * MB)
+        body = rng.randbytes(12 * MB)
+        c.equal('the second file', put_until_acknowledged(s, a, fid, body), 2)
+        s.wait('the backfill to rest', lambda: waits_for_space(s, volume_of(fid), full))
+        free(full)
+        s.converge()
+        c.ok('it has caught up', stored(full, fid) == body)
+
+
+def a_backfill_leaves_the_reserve_alone(c):
+    with on_small_disks('-minReplicas=majority', '-defaultReplication=002') as s:
+        full = s.requires('majority').volume_nodes[2]
+        Disks(o.dfs, s.masters).create('vm', '32m')
+        with Gateway(o.dfs, s.masters).start() as gateway, gateway.connect('vm') as disk:
+            rng = random.Random(5)
+            disk.write(0, rng.randbytes(MB))
+            s.converge()
+            fill(s, full, 15 * MB)
+            before = free_bytes(full)
+            for i in range(1, 9):
+                disk.write(i * MB, rng.randbytes(MB))
+            s.wait('the backfills to rest or end', lambda: (x := s.replica_status()).get('Settled') or 'catches up when space' in str(x))
+            c.ok('the new blocks are not in the reserve', free_bytes(full) > before - 4 * MB, (before, free_bytes(full)))
+            free(full)
+            s.converge()
 
 
 def all_replicas_are_required(c):
@@ -161,6 +210,7 @@ def errors_name_their_cause(c):
         c.ok('no free slots', status == 507 and 'volume slots' in text, (status, text))
 
 
-run_cases(checks, [writes_go_on_and_the_server_catches_up, deletes_free_a_cluster_with_a_stale_replica, a_purge_frees_a_stale_replica,
-                   all_replicas_are_required, s3_goes_on, errors_name_their_cause], at_once=3)
+run_cases(checks, [writes_go_on_and_the_server_catches_up, deletes_free_a_cluster_with_a_stale_replica, a_purge_frees_stale_replicas,
+                   only_large_files_do_not_fit, a_backfill_leaves_the_reserve_alone, all_replicas_are_required, s3_goes_on,
+                   errors_name_their_cause], at_once=3)
 checks.done()

@@ -143,6 +143,17 @@ static struct replica_version end_of_life(struct pair *p, uint64_t key, uint64_t
     return (struct replica_version){.key = key, .time_ns = time_ns + 1};
 }
 
+/* The engine lets the repair of a journal's volume use the reserve. While puts can do without this replica, its backfill would only
+ * fill the reserve with new data. */
+static bool must_spare_reserve(const struct pair *p)
+{
+    struct volume_facts v;
+
+    if (p->view.role != SET_BACKFILLING || !store_volume_facts(p->store, p->id, &v) || (v.no_write & VOLUME_DISK_LOW) == 0)
+        return false;
+    return p->view.full >= min_replicas_required(p->view.min_replicas, p->view.replicas != 0 ? p->view.replicas : v.copies);
+}
+
 static int store_fetched(void *arg, const struct replica_entry *rows, uint32_t count, struct bytes records)
 {
     struct pull *u = arg;
@@ -151,6 +162,8 @@ static int store_fetched(void *arg, const struct replica_entry *rows, uint32_t c
     size_t at = 0;
     int rc = 0;
 
+    if (records.n > 0 && must_spare_reserve(p))
+        return pair_fail(p, DFS_ENOSPC, "its directory is low on space");
     for (const struct replica_entry *row = rows; row < rows + count && rc == 0; row++) {
         struct bytes record = BYTES_NONE;
         struct needle n;

@@ -89,6 +89,20 @@ static void fail(struct replicated_write *w, int rc)
         rollback(w, finish);
 }
 
+/* A gateway must hear that there is no space, whichever replica has none: a journal then turns to the reserve. */
+static void fail_rejected(struct replicated_write *w, int rc)
+{
+    struct volume_facts v;
+    bool no_space = rc == DFS_ENOSPC;
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        no_space |= w->replicas[i].rc != 0 && w->replicas[i].no_space;
+    if (no_space && store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) && v.role != COLLECTION_USER) {
+        w->error[0] = '\0';
+        rc = DFS_ENOSPC;
+    }
+    fail(w, rc);
+}
+
 static void fail_because(struct replicated_write *w, const char *why)
 {
     snprintf(w->error, sizeof w->error, "cannot %s volume %u: %s", w->is_delete ? "delete in" : "write to", w->fid.volume_id, why);
@@ -108,7 +122,7 @@ static void on_set(struct set_wait *wait, int rc)
     if (rc == 0 || (retries && age_ms(w) < wait_limit_ms(w) && !atomic_load(&data_of(w)->node->stopping)))
         choose(w);
     else if (w->error[0] != '\0')
-        fail(w, DFS_EUNAVAILABLE);
+        fail_rejected(w, DFS_EUNAVAILABLE);
     else
         fail_because(w, "its replica set is changing, and no master has sent the new one yet");
 }
@@ -402,20 +416,6 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
     finish(w, t->wrong_cookie ? DFS_ECOOKIE : t->gone ? DFS_ENOTFOUND : 0);
 }
 
-/* A gateway must hear that there is no space, whichever replica has none: a journal then turns to the reserve. */
-static void fail_rejected(struct replicated_write *w, int rc)
-{
-    struct volume_facts v;
-    bool no_space = rc == DFS_ENOSPC;
-    for (uint32_t i = 0; i < w->replica_count; i++)
-        no_space |= w->replicas[i].rc != 0 && w->replicas[i].no_space;
-    if (no_space && store_volume_facts(data_of(w)->store, w->fid.volume_id, &v) && v.role != COLLECTION_USER) {
-        w->error[0] = '\0';
-        rc = DFS_ENOSPC;
-    }
-    fail(w, rc);
-}
-
 static void judge(struct replicated_write *w)
 {
     struct server_metrics *m = &data_of(w)->metrics;
@@ -456,6 +456,8 @@ static void judge(struct replicated_write *w)
         choose(w);
         return;
     case NO_SPACE:
+        if (w->local_rc == DFS_ENOSPC)
+            sets_report_rejected_put(data_of(w)->sets, w->fid.volume_id, w->generation);
         snprintf(w->error, sizeof w->error, "cannot write to volume %u: one of its replicas has no space left", w->fid.volume_id);
         await_members(w, PUT_AWAIT_OUT);
         return;

@@ -96,6 +96,7 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
     r->why = c->why;
     r->disk_failed = c->disk_failed;
     r->low_space = c->low_space;
+    r->rejected_put = c->rejected_put_until_ms != 0;
     r->stalled = c->stalled;
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
@@ -257,7 +258,8 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN,
-                                c->low_space ? "its directory is low on space" : "the leader requested it");
+                                c->low_space || c->rejected_put_until_ms != 0 ? "its directory is low on space"
+                                                                              : "the leader requested it");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_GIVE_UP)
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
@@ -377,6 +379,7 @@ static void mark_unreported(struct leader_stream *a, bool all)
         c->unreported |= all || agreed;
         c->unreported |= expire_request(&c->needs_out_until_ms);
         c->unreported |= expire_request(&c->put_needs_out_until_ms);
+        c->unreported |= expire_request(&c->rejected_put_until_ms);
     }
     if (all)
         shard_tasks_restart_locked(a->shard_tasks);

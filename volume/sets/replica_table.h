@@ -87,6 +87,7 @@ struct local_replica {
     bool unreported, report_set;
     uint64_t needs_out_until_ms;              /* 0: no change is waiting for a stopped member to be marked OUT */
     uint64_t put_needs_out_until_ms;          /* the same for a put */
+    uint64_t rejected_put_until_ms;           /* 0: it has had space for the recent puts */
     uint64_t first_heartbeat, last_heartbeat; /* heartbeats that reported it; the first is 0 until it has been reported */
     bool confirmed_by_leader;                 /* the leader has responded to first_heartbeat */
 };

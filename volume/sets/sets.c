@@ -327,6 +327,14 @@ void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t gene
     unlock(s);
 }
 
+void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t generation)
+{
+    struct local_replica *c = lock_replica(s, volume_id);
+    if (c != NULL && local_replica_generation(c) == generation && !c->low_space)
+        need_out_locked(s, c, &c->rejected_put_until_ms, NEEDS_OUT_WRITE_MS);
+    unlock(s);
+}
+
 void sets_report_local_change(struct sets *s, uint32_t volume_id)
 {
     struct local_replica *c = lock_replica(s, volume_id);

@@ -107,6 +107,8 @@ void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generati
 /* The same for a put, which may also be waiting for a member that is low on space.  The leader complies only if as many in-sync
  * members remain as a put needs. */
 void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
+/* Reports that the replica has had no space for a put of that generation. For a few seconds the leader may then mark it OUT. */
+void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* As sets_report_needs_out(), after an admin request has changed this replica alone: a stopped member has missed that. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
 /* Reports that the server at "host:port" responded to neither a write nor a Ping. */

@@ -316,10 +316,14 @@ void upload_reply_failed(struct upload *u, int rc, uint64_t last_ns)
 {
     struct data_path *s = u->l->data;
     uint32_t id = u->path.fid.volume_id;
-    if (rc == DFS_ENOSPC && u->replicate && u->terms.generation != 0 && sets_skip_put(s->sets, id, stamps_next(s->stamps)))
-        vs_reply_refused(u->r, 507, "skipped", "no space left for volume %u, which is being backfilled", id);
-    else
-        vs_reply_write_failed(u->r, id, rc, last_ns);
+    if (rc == DFS_ENOSPC && u->replicate && u->terms.generation != 0) {
+        if (sets_skip_put(s->sets, id, stamps_next(s->stamps))) {
+            vs_reply_refused(u->r, 507, "skipped", "no space left for volume %u, which is being backfilled", id);
+            return;
+        }
+        sets_report_rejected_put(s->sets, id, u->terms.generation);
+    }
+    vs_reply_write_failed(u->r, id, rc, last_ns);
 }
 
 static int check_volume(struct upload *u)

@@ -25,10 +25,10 @@
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
- *   v  it has been vacuumed         L  it is low on space
+ *   v  it has been vacuumed         L  it is low on space             N  it has had no space for a put
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhLPn%vw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhLNPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -75,6 +75,7 @@ static void add_replica(const char *word)
     reports[i].needs_out = strchr(word, 'D');
     reports[i].stalled = strchr(word, 'h');
     reports[i].low_space = strchr(word, 'L');
+    reports[i].rejected_put = strchr(word, 'N');
     c->retiring = strchr(word, 'r');
     reports[i].state = state != NULL ? (unsigned)(strchr(states, *state) - states) : 0;
     if ((s.set.flags & SET_IS_PUBLISHED) && strchr(word, '0') == NULL)
@@ -285,7 +286,8 @@ static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
         {2, DEGRADABLE, "F F FL", "..."},   {2, DEGRADABLE, "FP F FL", "..s"},  {2, DEGRADABLE, "F F FLP", "..s"},
         {2, DEGRADABLE, "FP FL FL", "..."}, {2, DEGRADABLE, "FP F? FL", "..."}, {2, DEGRADABLE, "FP FL IL", "..."},
         {3, DEGRADABLE, "FP F FL", "..."},  {1, DEGRADABLE, "FP FL FL", ".ss"}, {1, DEGRADABLE, "FLP FL FL", "..."},
-        {2, MANAGED, "FP F FL", "..."},
+        {2, MANAGED, "FP F FL", "..."},     {2, DEGRADABLE, "FP F FN", "..s"},  {2, DEGRADABLE, "F F FN", "..."},
+        {2, DEGRADABLE, "FP FN FL", "..."},
     };
 
     (void)state;

@@ -207,9 +207,9 @@ void location_cluster_read(struct disk_location *loc);
 /* -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now. Any thread; no I/O. */
 struct min_free disk_location_min_free(const struct disk_location *loc);
 /* Decides whether a record of `bytes` may be appended to a volume with that role, after unwritten_bytes that were admitted before.
- * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
+ * Evicts trash if necessary. is_backfill: a stale replica cannot catch up without it. Returns 0 or DFS_ENOSPC. Writer thread. */
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
-                           bool uses_reserve);
+                           bool uses_reserve, bool is_backfill);
 /* The same for bytes that are added to a staging file. Never on a loop. */
 int location_reserve_admit_staging(struct disk_location *loc, uint64_t bytes);
 

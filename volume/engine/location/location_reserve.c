@@ -92,7 +92,7 @@ static uint64_t find_room(struct disk_location *loc, struct disk_space *space, u
 }
 
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
-                           bool uses_reserve)
+                           bool uses_reserve, bool is_backfill)
 {
     enum reserve_level level = level_of(role, bytes, uses_reserve);
     uint64_t *credit = &loc->credit_bytes[level];
@@ -112,8 +112,9 @@ int location_reserve_admit(struct disk_location *loc, enum collection_role role,
     *credit = min_u64(room - min_u64(room, needed), CREDIT_BYTES_MAX);
     if (room >= needed)
         return 0;
-    /* The masters must assign ids elsewhere, unless the directory lacks room only for an unusually large write. */
-    uint64_t usual = kept + min_u64(bytes, loc->shared->options.stage_bytes);
+    /* The masters must assign ids elsewhere, unless the directory lacks room only for an unusually large write. A backfill cannot
+     * do without its record, so the directory stays low until that fits, unless it is out of all proportion to the disk. */
+    uint64_t usual = kept + min_u64(bytes, max_u64(loc->shared->options.stage_bytes, is_backfill ? space.total_bytes / 2 : 0));
     if (level <= RESERVE_NONE && room < usual)
         disk_location_set_low(loc, &space, usual + CREDIT_BYTES_MAX);
     return DFS_ENOSPC;
