@@ -116,6 +116,7 @@ class S3Checker:
     def __init__(self):
         self.groups, self.findings, self.counts = collections.defaultdict(list), collections.defaultdict(list), collections.Counter()
         self.lock, self.complete = threading.Lock(), []
+        self.may_be_full = False  # whether a write may get 507
 
     @property
     def requests(self):

@@ -36,6 +36,8 @@ class Actor:
         if response and response.status in outcomes:
             request.ended = ended
             outcomes[response.status](response)
+        elif response and response.status == 507 and self.checker.may_be_full and any(request.writes.values()):
+            return False  # it is not recorded, so any effect of it is a violation; a delete must not get 507
         elif response and response.status != 503:
             self.checker.violate(EXPECTED, f'{request}: {response}')
         if request.writes or request.ended == ended:
@@ -122,7 +124,8 @@ class Actor:
 def with_late_error(response):
     """A slow copy or completion has status 200 before its outcome is known."""
     if response.status == 200 and response.xml.tag == 'Error':
-        response.status = {'PreconditionFailed': 412, 'NoSuchKey': 404, 'ServiceUnavailable': 503, 'SlowDown': 503}.get(response.code, 500)
+        response.status = {'PreconditionFailed': 412, 'NoSuchKey': 404, 'ServiceUnavailable': 503, 'SlowDown': 503,
+                           'InsufficientStorage': 507}.get(response.code, 500)
     return response
 
 
