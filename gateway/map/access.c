@@ -287,6 +287,8 @@ void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint
 
 uint32_t map_room(const struct map_txn *t)
 {
+    if (map_is_full(t) && batch_bytes(t) >= LSM_FULL_WRITE_BYTES / 2) /* the last change and the response come on top */
+        return 0;
     return (uint32_t)(MAP_BATCH_MAX - min_u64(batch_bytes(t), MAP_BATCH_MAX));
 }
 

@@ -21,6 +21,7 @@
 
 #define TURN_POLL_MS 20u
 #define RETRY_MS 60000u
+#define FULL_RETRY_MS 10000u
 /* A table is compacted for its tombstones if a quarter of its entries are such, and if that rewrites at most this many entries of
  * the next level for each.  Scattered deletes thus wait for the usual compactions. */
 #define ENTRIES_PER_TOMBSTONE 8u
@@ -272,6 +273,8 @@ static void proceed(struct map *m)
         log_error("cannot compact level %u of the map with id %016llx, because a block is corrupt; the map tries again in a minute",
                   c->level, (unsigned long long)journal_id(m->journal));
         c->retry_ms[c->level] = loop_now_ms(m->loop) + clock_interval_ms(RETRY_MS);
+    } else if (rc == DFS_ENOSPC) { /* waiting would keep the checkpoint from freeing the retired needles */
+        c->retry_ms[c->level] = loop_now_ms(m->loop) + clock_interval_ms(FULL_RETRY_MS);
     } else {
         lsm_succeeded(m, rc);
     }

@@ -120,8 +120,9 @@ static void on_acknowledged(struct journal_write *w)
 static struct lsm_record *record_with_room(struct map *m, size_t bytes)
 {
     struct lsm_record *r = TAILQ_LAST(&m->log.pending, lsm_record_list);
+    size_t limit = journal_is_full(m->journal) ? LSM_FULL_WRITE_BYTES : JOURNAL_PAYLOAD_MAX;
 
-    if (r != NULL && !r->is_sent && LSM_RECORD_HEADER_BYTES + r->changes.n + bytes <= JOURNAL_PAYLOAD_MAX)
+    if (r != NULL && !r->is_sent && LSM_RECORD_HEADER_BYTES + r->changes.n + bytes <= limit)
         return r;
     r = calloc(1, sizeof *r);
     if (r == NULL)

@@ -37,9 +37,12 @@ static void on_stored(struct journal_write *write)
     struct lsm_level *level = &m->tree.levels[is_flush(w) ? 0 : LSM_UNFINISHED];
 
     w->table->needle = write->needle;
-    if (!lsm_succeeded(m, lsm_level_insert(level, level->count, w->table)))
+    if (write->is_rejected)
+        free(w->table);
+    else if (lsm_succeeded(m, lsm_level_insert(level, level->count, w->table)))
+        lsm_cache_warm(m->cache, w->table, w->blob.p);
+    else
         return;
-    lsm_cache_warm(m->cache, w->table, w->blob.p);
     w->table = NULL;
     lsm_builder_release(&w->builder);
     lsm_wake(m);
@@ -52,7 +55,7 @@ static int store_table(struct lsm_rewrite *w)
     if (rc != 0)
         return rc;
     w->blob = bytes_of(w->builder.data.out.p, w->builder.data.out.n);
-    w->write = (struct journal_write){&w->blob, 1, .arg = w, .done = on_stored};
+    w->write = (struct journal_write){&w->blob, 1, .arg = w, .done = on_stored, .is_optional = !is_flush(w)};
     rc = journal_write_blob(w->map->journal, &w->write);
     return rc != 0 ? rc : DFS_EAGAIN;
 }
@@ -95,12 +98,19 @@ static bool frees_inputs_before(const struct lsm_rewrite *w, struct bytes key)
     return passed > 0 && (passed == span.count || lsm_compare(inputs[passed]->first, last) > 0);
 }
 
+static uint64_t table_bytes(const struct lsm_rewrite *w)
+{
+    uint64_t usual = w->map->cache->sizes.table_bytes;
+
+    return is_flush(w) && journal_is_full(w->map->journal) ? min_u64(usual, LSM_FULL_WRITE_BYTES) : usual;
+}
+
 /* A table also ends before it overlaps many tables of the next level, which bounds the work of its own compaction. */
 static bool must_end_before(const struct lsm_rewrite *w, struct bytes key)
 {
     const struct lsm_level *next = next_level(w);
 
-    return w->builder.data.out.n >= w->map->cache->sizes.table_bytes || frees_inputs_before(w, key) ||
+    return w->builder.data.out.n >= table_bytes(w) || frees_inputs_before(w, key) ||
            (next != NULL && w->overlapped_end < next->count && lsm_compare(next->v[w->overlapped_end]->first, key) <= 0);
 }
 
@@ -175,6 +185,8 @@ int lsm_rewrite_step(struct lsm_rewrite *w, uint64_t budget_ns)
 {
     if (w->table != NULL || !lsm_holds_are_ready(&w->holds))
         return DFS_EAGAIN;
+    if (w->write.is_rejected)
+        return DFS_ENOSPC;
     if (w->is_at_end)
         return 0;
     int rc = merge_some(w, budget_ns);

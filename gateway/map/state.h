@@ -10,6 +10,8 @@
 #include "gateway/map/record.h"
 
 #define LSM_STEP_NS 200000u /* after this time a step gives the loop back */
+/* The size of records and flushed tables on a full store.  The last part of the reserve accepts writes of twice as much. */
+#define LSM_FULL_WRITE_BYTES (128u << 10)
 
 /* A transaction from map_start() to done().  It is always in one of the lists of `struct lsm_txns`, or running. */
 struct map_txn {
@@ -94,7 +96,7 @@ struct lsm_compaction {
     struct lsm_span upper, lower;  /* its inputs, in `level` and in the next one */
     bool is_move;                  /* the only input becomes the output as it is */
     bool may_be_due;               /* the tables have changed since the last search found nothing to do */
-    uint64_t retry_ms[LSM_LEVELS]; /* not 0: the last compaction of this level met a corrupt block */
+    uint64_t retry_ms[LSM_LEVELS]; /* not 0: the last compaction of this level met a corrupt block or found no room */
 };
 
 struct lsm_checkpoint {
@@ -209,7 +211,7 @@ void lsm_compaction_stop(struct map *m);
 /* Starts to write tables for that level.  Those of the flush go there at once, and others to the level LSM_UNFINISHED. */
 void lsm_rewrite_start(struct map *m, struct lsm_rewrite *w, uint32_t level);
 /* Continues for about that time, in an open checkpoint.  0: all tables are stored.  DFS_EAGAIN: the map is woken when there is more
- * to do.  DFS_ECORRUPT, DFS_ENOMEM. */
+ * to do.  DFS_ECORRUPT, DFS_ENOMEM.  DFS_ENOSPC: the reserve has rejected an output of a compaction. */
 int lsm_rewrite_step(struct lsm_rewrite *w, uint64_t budget_ns);
 /* Frees its memory.  No table is being stored, or the journal has closed. */
 void lsm_rewrite_stop(struct lsm_rewrite *w);

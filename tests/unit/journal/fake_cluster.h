@@ -54,6 +54,7 @@ static struct {
     uint32_t failure_percent;
     bool is_full, is_silent, lacks_key, holds_reads, holds_deletes, holds_renewals, lease_is_over;
     bool damages_unverified; /* as if the first replica of each needle were corrupt */
+    bool has_low_reserve;    /* a full store accepts only writes of up to 256 KiB */
     uint32_t offline_volume;
     enum journal_needle_kind rejected_kind; /* writes of this kind fail; 0: none */
     uint64_t rejections;
@@ -115,7 +116,8 @@ static inline void fake_run_object(struct fake_event *e)
 
     if (e->needle.fid.volume_id == fake.offline_volume || fake_fails()) {
         e->rc = DFS_ETIMEOUT;
-    } else if (e->object_kind == OBJECT_OVERWRITE && fake.is_full && !e->uses_reserve) {
+    } else if (e->object_kind == OBJECT_OVERWRITE && fake.is_full &&
+               (!e->uses_reserve || (fake.has_low_reserve && e->needle.bytes > 256u << 10))) {
         e->rc = DFS_EPROTO;
         e->status = 507;
     } else if (e->object_kind == OBJECT_OVERWRITE && fake_kind_of(&e->needle) == fake.rejected_kind) {

@@ -564,6 +564,54 @@ static void a_full_store_is_compacted_with_little_room(void **state)
     assert_int_equal(key_count(holder.map), 700);
 }
 
+/* Writes rows of 1,000 bytes for as long as the transaction has room. */
+static int write_wide_rows(struct map_txn *t, void *arg)
+{
+    static const char value[1000];
+    struct rows *r = arg;
+    char key[4] = "w";
+
+    for (; r->first < r->end && map_room(t) >= 2 * sizeof value; r->first++) {
+        be16_put(key + 1, (uint16_t)r->first);
+        map_put(t, bytes_of(key, sizeof key), bytes_of(value, sizeof value));
+    }
+    return 0;
+}
+
+static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
+{
+    struct lsm_retirement object = {new_object(), 1, 1};
+    struct rows rows = {0, 2500, false};
+    struct call calls[40];
+
+    (void)state;
+    cache->sizes.block_bytes = 16u << 10;
+    cache->sizes.table_bytes = 2u << 20;
+    cache->sizes.memtable_bytes = 3u << 20;
+    cache->sizes.level1_bytes = 16u << 20;
+    fake.is_full = fake.has_low_reserve = true;
+    RUN_UNTIL(transact(holder.map, write_wide_rows, &(struct rows){0, 1, false}) == 0 && journal_is_full(holder.map->journal));
+    for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
+        calls[i] = (struct call){.run = write_wide_rows, .arg = &rows};
+        start(holder.map, &calls[i]);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(calls); i++)
+        RUN_UNTIL(calls[i].rc == 0);
+    journal_want_checkpoint(holder.map->journal);
+    RUN_UNTIL(holder.map->compaction.retry_ms[0] != 0);
+    assert_true(holder.map->tree.levels[0].count >= 12);
+
+    skipped_ms += 5000;
+    assert_int_equal(transact(holder.map, retire, &object), 0);
+    RUN_UNTIL(!fake_has(&object.first));
+
+    fake.is_full = false;
+    skipped_ms += 10000;
+    RUN_UNTIL(holder.map->tree.levels[0].count < 4);
+    reopen(map_abort);
+    assert_int_equal(key_count(holder.map), 2500);
+}
+
 /* ---- tables ---- */
 
 static void a_corrupt_block_is_read_again_and_then_reported(void **state)
@@ -717,6 +765,7 @@ int main(void)
         TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
         TEST(a_full_store_can_be_emptied),
         TEST(a_full_store_is_compacted_with_little_room),
+        TEST(the_last_of_the_reserve_is_enough_to_free_space),
         TEST(a_corrupt_block_is_read_again_and_then_reported),
         TEST(a_scan_passes_deleted_keys_once),
         TEST(deleted_ranges_give_their_space_back),
