@@ -12,6 +12,7 @@ import ctypes
 import errno
 import os
 import pathlib
+import shutil
 import subprocess
 
 from kit.system import preload, run, small_disk, temp_dir
@@ -89,6 +90,8 @@ class Namespaces(Network):
         self.fillers.add(path)
         with open(path, 'ab', buffering=0) as f:
             try:
+                with contextlib.suppress(OSError):  # these blocks take no memory in the disk's image
+                    os.posix_fallocate(f.fileno(), f.tell(), shutil.disk_usage(node.mdir).free)
                 while True:
                     f.write(bytes(1 << 20))
             except OSError as e:

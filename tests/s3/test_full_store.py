@@ -92,7 +92,7 @@ def old_trash_and_expired_objects_go_without_a_purge(c):
         s3.delete_many('idle', [str(i) for i in range(COUNT)]).must()
         fill(s, s3)
         c.ok('a partition without requests gives up its trash',
-             eventually(lambda: s3.head('idle').headers['x-dfs-trash-bytes'] == '0'), s.describe())
+             eventually(lambda: s3.head('idle', '', {'x-dfs-usage': 'true'}).headers['x-dfs-trash-bytes'] == '0'), s.describe())
         c.ok('its space can be used again', has_room_for(s3, COUNT * 8 // 10), s.describe())
         fill(s, s3)
         rule = {'ID': 'all', 'Status': 'Enabled', 'Filter': {'Prefix': ''}, 'Expiration': {'Days': 1}}
@@ -124,9 +124,28 @@ def names_alone_can_be_deleted(c):
         s.must('s3', 'check')
 
 
+def the_last_of_the_reserve_is_enough(c):
+    """Release 0.2.0 kept 1 % free, which is a fifth of the reserve on most small disks.  Only small writes are accepted there."""
+    keys = [f'{i:03}'.ljust(1000, 'k') for i in range(150)]
+    with small_store('128m') as (s, s3):
+        for key in keys:
+            s3.put('kept', key, DATA[:300000], UNHASHED).must()
+        s[0].end()
+        os.unlink(os.path.join(s[0].data, 'dfs.ballast'))
+        with open(os.path.join(s[0].disk, 'filler'), 'wb') as f:
+            os.posix_fallocate(f.fileno(), 0, s.free_bytes() - 3 * MIB)
+        s[0].up().wait_serving()
+        c.equal('an upload', put_another(s3), 507)
+        c.equal('errors of a large batch delete', s3.delete_many('kept', keys[1:], quiet=True).must().texts('Error/Code'), [])
+        s.must('purge', 's3://kept')
+        c.ok('the space can be used again', has_room_for(s3, 8), s.describe())
+        c.ok('the other object is intact', s3.get('kept', keys[0]).body == DATA[:300000])
+
+
 o = arguments(__doc__)
 checks = Checks()
 if not use_private_mounts():
     checks.skip_all('file systems on loop devices need root')
-run_cases(checks, [every_way_to_free_space, old_trash_and_expired_objects_go_without_a_purge, names_alone_can_be_deleted], 3)
+run_cases(checks, [every_way_to_free_space, old_trash_and_expired_objects_go_without_a_purge, names_alone_can_be_deleted,
+                   the_last_of_the_reserve_is_enough], 4)
 checks.done()

@@ -41,7 +41,7 @@ class S3Nemesis(GatewayNemesis):
 
     def __init__(self, rig, seed):
         super().__init__(rig, seed)
-        self.load = None
+        self.load, self.was_full = None, False
 
     def any_gateway(self):
         return self.pick(self.rig.gateways)
@@ -127,6 +127,9 @@ class S3Nemesis(GatewayNemesis):
     @contextlib.contextmanager
     def round(self, faults):
         self.rounds += 1
+        is_full = GatewayNemesis.fill_disks in faults
+        # A master may learn of one server's free space only in the next round, when another server is down.
+        self.checker.may_be_full, self.was_full = is_full or self.was_full, is_full
         groups = [(bucket, f'round{self.rounds}/') for bucket in BUCKETS]
         self.load = Load(self.rig.gateways, self.checker, groups, f'{self.seed} {self.rounds}', REQUEST_TIMEOUT_S)
         yield
@@ -134,6 +137,9 @@ class S3Nemesis(GatewayNemesis):
         self.s.settled()
         self.read_all(groups)
         self.load.stop()
+        if is_full:
+            for gateway in self.rig.gateways:
+                self.visit(gateway, groups, [(Actor.put, KEYS[0])])
         self.read_all(groups)
         self.checker.close(groups)
 

@@ -37,6 +37,7 @@ class Actor:
             request.ended = ended
             outcomes[response.status](response)
         elif response and response.status == 507 and self.checker.may_be_full and any(request.writes.values()):
+            self.checker.counts['writes rejected for lack of space'] += 1
             return False  # it is not recorded, so any effect of it is a violation; a delete must not get 507
         elif response and response.status != 503:
             self.checker.violate(EXPECTED, f'{request}: {response}')
