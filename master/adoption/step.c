@@ -10,6 +10,7 @@
 
 #include "master/lookup.h"
 #include "master/sets/controller.h"
+#include "needle/needle.h"
 
 #define STEP(name)           DFS_PB__ADOPTION_STEP__ADOPTION_##name
 #define FOREACH_HOLDER(h, v) for (const struct adoption_holder *(h) = (v)->holders; (h) < (v)->holders + (v)->count; (h)++)
@@ -97,22 +98,26 @@ static bool is_beside_mark(const struct replica *r, uint32_t volume_id)
 }
 
 /* The mark is written before the replica is mounted, so after a crash it may stand beside a .dat that a drained server has brought
- * back.  The planner may even have moved that .dat to the mark, but its copies have revision 0, which a decoded one never has. */
+ * back.  The planner may even have moved that .dat to the mark, but its copies have revision 0, which a decoded one never has.
+ * A .dat that has joined the decoded replica's set counts once it has applied that replica's tombstones, which needs timestamps. */
 static bool is_decoded(const struct adoption_volume *v, const struct topo_volume *replicas)
 {
     uint32_t named = topo_volume_named(replicas), count = named > 0 ? named : replicas->replica_count;
-    bool found = false;
+    const struct replica *decoded = NULL;
 
     FOREACH_HOLDER (h, v)
         if (h->has.held && !h->has.closed) /* a log that is lost had the commit */
             return true;
     for (const struct replica *r = replicas->replicas; r < replicas->replicas + count; r++) {
         if (is_beside_mark(r, v->id) && refuses_all_writes(r) && r->compact_revision != 0)
-            found = true;
+            decoded = r;
         else if (r->node->draining)
             return false;
     }
-    return found;
+    for (const struct replica *r = replicas->replicas; decoded != NULL && r < replicas->replicas + count; r++)
+        if (r != decoded && (replicas->version != NEEDLE_V3 || replica_live_files(r) != replica_live_files(decoded)))
+            return false;
+    return decoded != NULL;
 }
 
 /* Takes turns after each failure.  A holder whose attempt was interrupted serves nothing until the end, so it comes first. */

@@ -162,6 +162,27 @@ def a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding(c):
         check_adopted(c, s, 7, files)
 
 
+def a_leftover_dat_that_joins_the_decoded_replica_brings_no_file_back(c):
+    """The second cluster is as after a crash just before SUPERSEDE, with the replica that the first one has decoded."""
+    with ReplicaCluster(o.dfs, servers=2) as s:
+        with_deletes(s.volume_nodes, 7)
+        finish(s.up())
+        s.end()
+        path = next(p for v in s.volume_nodes if (p := file_of(v, 7, '.dat')).read_bytes()[4:6] != bytes(2))  # has a revision
+        decoded = {suffix: path.with_suffix(suffix).read_bytes() for suffix in ('.dat', '.idx')}
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        *holders, other = s.volume_nodes
+        files = with_deletes(holders, 7)
+        (hold(holders[0], 7) / 'cold_7.ecclosed').write_text('001')
+        for suffix, data in decoded.items():
+            file_of(holders[0], 7, suffix).write_bytes(data[:1] + b'\1' + data[2:] if suffix == '.dat' else data)
+        file_of(holders[0], 7, '.vif').write_text('{"version": 3, "readOnly": true}')
+        file_of(other, 7, '.dat').write_bytes(source.dat[:1] + b'\1' + source.dat[2:])
+        shutil.copy(source.path.with_suffix('.idx'), file_of(other, 7, '.idx'))
+        finish(s.up())
+        check_adopted(c, s, 7, files)
+
+
 def the_shards_stay_until_a_replica_without_its_mark_is_open(c):
     """The files are as after the holder with the mark has been drained and stopped."""
     with ReplicaCluster(o.dfs, servers=3) as s:
@@ -245,6 +266,7 @@ def crashes_do_not_stop_it(c):
 checks = Checks()
 run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back,
                    a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again,
+                   a_leftover_dat_that_joins_the_decoded_replica_brings_no_file_back,
                    a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding,
                    the_shards_stay_until_a_replica_without_its_mark_is_open,
                    a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,

@@ -88,7 +88,8 @@ static int make_replica(struct legacy_decoding *d, struct replica_placement repl
     struct arrival a = {.store = v->store,
                         .volume_id = v->id,
                         .collection = collection,
-                        .expected_bytes = d->live_bytes + d->count * IDX_ROW_BYTES_MAX,
+                        .expected_bytes = d->live_bytes + d->count * IDX_ROW_BYTES_MAX +
+                                          d->deleted_count * (NEEDLE_TOMBSTONE_MAX + IDX_ROW_BYTES_MAX),
                         .from_shards = true,
                         .cancelled = is_cancelled,
                         .arg = d->call};

@@ -7,11 +7,13 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/sys/clock.h"
 #include "volume/base/budget.h"
 #include "volume/legacy_shards/fetch.h"
 
 #define RUN_BYTES (8u << 20)
 #define RUN_ROWS  4096u
+#define TOMBSTONES_PER_WRITE 512u
 /* Dead records between two live ones are read along, up to this length. */
 #define GAP_BYTES (256u << 10)
 
@@ -80,6 +82,16 @@ static int read_superblock(struct legacy_decoding *d)
     return fail(d, rc, "its superblock is corrupt, and cannot be reconstructed");
 }
 
+static int note_deleted(struct legacy_decoding *d, uint64_t key)
+{
+    if (key == 0)
+        return 0;
+    if (!ARRAY_RESERVE(d->deleted_keys, d->deleted_cap, d->deleted_count + 1))
+        return DFS_ENOMEM;
+    d->deleted_keys[d->deleted_count++] = key;
+    return 0;
+}
+
 static int take_row(void *arg, const uint8_t *bytes)
 {
     struct legacy_decoding *d = arg;
@@ -90,10 +102,10 @@ static int take_row(void *arg, const uint8_t *bytes)
         return DFS_ECORRUPT;
     d->last_key = row.key;
     if (idx_row_deletes(&row))
-        return 0;
+        return note_deleted(d, row.key);
     d->dat_bytes = max_u64(d->dat_bytes, end_of(d, &row));
     if (row.key == 0 || legacy_volume_is_deleted(d->volume, row.key))
-        return 0;
+        return note_deleted(d, row.key);
     if (!ARRAY_RESERVE(d->rows, d->cap, d->count + 1))
         return DFS_ENOMEM;
     d->rows[d->count++] = row;
@@ -125,6 +137,8 @@ void legacy_decoding_release(struct legacy_decoding *d)
 {
     free(d->rows);
     d->rows = NULL;
+    free(d->deleted_keys);
+    d->deleted_keys = NULL;
 }
 
 /* ---- copying ---- */
@@ -213,6 +227,27 @@ static int write_heads(const struct legacy_decoding *d, struct arrival *to)
     return rc != 0 ? rc : arrival_append(to, ARRIVAL_VIF, bytes_of(vif, (size_t)n));
 }
 
+/* A .dat that an interrupted ec.encode has left still has the deleted files, and may yet join this replica's set.  Reconciliation
+ * would copy a file of which this replica has no record, so each delete gets a tombstone that is later than any of its versions. */
+static int write_tombstones(const struct legacy_decoding *d, const uint64_t *keys, size_t count, struct arrival *to)
+{
+    uint8_t records[TOMBSTONES_PER_WRITE * NEEDLE_TOMBSTONE_MAX], index[TOMBSTONES_PER_WRITE * IDX_ROW_BYTES_MAX];
+    uint64_t now_ns = clock_wall_ns(), pos = to->bytes[ARRIVAL_DAT];
+    size_t record_bytes = 0, index_bytes = 0;
+
+    if (pos + count * NEEDLE_TOMBSTONE_MAX > idx_addressable_end(d->volume->offset_width))
+        return DFS_ETOOBIG;
+    for (size_t i = 0; i < count; i++) {
+        struct needle_header h = {.cookie = NEEDLE_COOKIE_BATCH_DELETE, .key = keys[i]};
+        struct idx_row row = {keys[i], needle_offset_of(pos + record_bytes), IDX_SIZE_TOMBSTONE};
+
+        record_bytes += needle_encode_tombstone(d->volume->version, &h, 0, now_ns, records + record_bytes);
+        index_bytes += idx_row_encode(d->volume->offset_width, &row, index + index_bytes);
+    }
+    int rc = arrival_append(to, ARRIVAL_DAT, bytes_of(records, record_bytes));
+    return rc != 0 ? rc : arrival_append(to, ARRIVAL_IDX, bytes_of(index, index_bytes));
+}
+
 int legacy_decoding_run(struct legacy_decoding *d, struct arrival *to)
 {
     int rc = to != NULL ? write_heads(d, to) : 0;
@@ -223,5 +258,7 @@ int legacy_decoding_run(struct legacy_decoding *d, struct arrival *to)
         if (rc == 0)
             rc = copy_run(d, d->rows + first, count, to);
     }
+    for (size_t at = 0; rc == 0 && to != NULL && at < d->deleted_count; at += TOMBSTONES_PER_WRITE)
+        rc = write_tombstones(d, d->deleted_keys + at, (size_t)min_u64(d->deleted_count - at, TOMBSTONES_PER_WRITE), to);
     return fail(d, rc, dfs_err_text(rc));
 }

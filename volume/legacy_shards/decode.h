@@ -1,5 +1,5 @@
 /* Reads all live records of a volume from its shards, verifies them, and writes them as the files of an ordinary volume.  It needs
- * 24 bytes of memory for each live record.  Any thread but a loop; calls block. */
+ * 24 bytes of memory for each live record, and 8 for each deleted one.  Any thread but a loop; calls block. */
 #ifndef DFS_VOLUME_LEGACY_SHARDS_DECODE_H
 #define DFS_VOLUME_LEGACY_SHARDS_DECODE_H
 
@@ -21,6 +21,8 @@ struct legacy_decoding {
     /* private */
     struct idx_row *rows; /* by offset */
     size_t count, cap;
+    uint64_t *deleted_keys;
+    size_t deleted_count, deleted_cap;
     uint64_t last_key, rows_read;
 };
 
