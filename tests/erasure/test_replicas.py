@@ -158,7 +158,7 @@ def damaged_files_are_found_offline_and_repaired(c):
         c.equal('the file', s.read_current(server, stubs[1]), files[stubs[1]])
 
 
-def a_lost_stub_is_not_a_missing_file(c):
+def a_lost_stub_is_not_a_missing_file(c, watermark):
     with CodedCluster(o.dfs, servers=6).up() as s:
         volume_id, files = s.coded_volume(random.Random(SEED), '4+2')
         s.wait_coded(volume_id, replicas=3)
@@ -166,15 +166,23 @@ def a_lost_stub_is_not_a_missing_file(c):
         holders = set(s.servers()) - set(replicas)
         stubs = [fid for fid, data in files.items() if len(data) >= 300]
         path = server.dats()[volume_id]
-        s.wait('an agreed watermark',  # or no check is needed
-               lambda: all(int(v.sets().get(volume_id, {}).get('AgreedNs', 0)) for v in replicas))
-        server.end()
+        s.wait('an agreed watermark', lambda: all(int(v.sets().get(volume_id, {}).get('AgreedNs', 0)) for v in replicas))
+        masters, stopped = [s.leader()], replicas if watermark == 'lost' else [server]
+        checkpoints = [v.dats()[volume_id].with_suffix('.ckp') for v in stopped if watermark == 'lost']
+        if watermark == 'lost':  # or the leader would mark the replicas as stale
+            masters[0].end()
+        for v in stopped:
+            v.end()
+        for checkpoint in checkpoints:
+            checkpoint.unlink()
         for number in range(len(stubs)):
             flip_bit(path, TABLE_OFFSET + number * STUB_BYTES + 44)
         path.with_suffix('.idx').unlink()
         for holder in holders:
             holder.kill()
-        server.start().wait_loaded()
+        for v in [*masters * (watermark == 'lost'), *stopped]:
+            v.start()
+        server.wait_loaded()
         c.ok('no file is said to be missing', s.holds(lambda: all(current(server.volume, fid) != 404 for fid in stubs), 5))
         for holder in holders:
             holder.start()
@@ -185,5 +193,6 @@ def a_lost_stub_is_not_a_missing_file(c):
 checks = Checks()
 run_cases(checks, [no_replica_converts_while_a_holder_is_down, writes_and_new_replicas_need_no_shards,
                    a_failed_write_is_rolled_back_from_the_shards, a_replica_moves_to_another_disk,
-                   damaged_files_are_found_offline_and_repaired, a_lost_stub_is_not_a_missing_file], at_once=3)
+                   damaged_files_are_found_offline_and_repaired, (a_lost_stub_is_not_a_missing_file, 'agreed'),
+                   (a_lost_stub_is_not_a_missing_file, 'lost')], at_once=3)
 checks.done()

@@ -168,7 +168,7 @@ int volume_create(struct volume *v, const struct superblock *sb, uint64_t preall
         return rc;
     }
     volume_index_attach(v, idx_fd, 0, 0);
-    digest_state_begin(v->digest_state, &(struct digest_persistent){.summed = true}, 0);
+    digest_state_begin(v->digest_state, &(struct digest_persistent){.summed = true, .in_order = true}, 0);
     v->append_pos = SUPERBLOCK_BYTES;
     v->appends.synced_pos = SUPERBLOCK_BYTES;
     atomic_store(&v->dat_bytes, SUPERBLOCK_BYTES);

@@ -2,6 +2,7 @@
 #include "volume/repair/compare_step.h"
 
 #include "needle/err.h"
+#include "volume/engine/coded/store_coded.h"
 
 DfsPb__Comparison compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns)
 {
@@ -46,7 +47,8 @@ static bool describe(struct store *store, uint32_t volume_id, DfsPb__ReplicaStat
         return false;
     out->version = info.version;
     out->shard_set_id = info.shard_set;
-    out->vacuumed = info.compact_revision != 0;
+    /* If stubs are lost, that explains the files that the replica lacks, and it must get them back. */
+    out->vacuumed = info.compact_revision != 0 && !store_has_lost_stubs(store, volume_id);
     out->live_bytes = info.file_bytes - min_u64(info.deleted_bytes, info.file_bytes);
     if ((info.no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0) {
         out->mark = (info.no_write & VOLUME_MARKED) != 0 ? VOLUME_MARK_READONLY : VOLUME_MARK_DELETES_ONLY;

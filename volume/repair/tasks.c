@@ -155,9 +155,10 @@ static int check_with_peer(struct pair *p)
         rc = reject_wrong_times(p);
     if (rc != 0)
         return rc;
-    /* Data from a release without digests must be served while they are computed. The first round compares it. */
+    /* Data from a release without digests must be served while they are computed. The first round compares it. A volume
+     * that has been coded is no such data: its digest was lost, perhaps together with stubs. */
     bool unsummed = p->mine.outcome == OUTCOME(NOT_SUMMED) || p->theirs.outcome == OUTCOME(NOT_SUMMED);
-    if (unsummed && p->theirs.agreed_ns == 0)
+    if (unsummed && p->theirs.agreed_ns == 0 && p->mine.shard_set_id == 0 && p->theirs.shard_set_id == 0)
         return 0;
     p->repair_volume->notes.check_needs_sum |= unsummed;
     rc = digest_compare_at_watermark(p, &equal);

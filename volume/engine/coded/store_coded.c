@@ -3,6 +3,7 @@
 
 #include "needle/err.h"
 #include "volume/engine/coded/content.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/store_internal.h"
 
@@ -23,6 +24,15 @@ int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_u
     }
     volume_unref(v);
     return rc;
+}
+
+bool store_has_lost_stubs(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    bool lost = v != NULL && atomic_load(&v->digest_state->lost_stubs);
+
+    volume_unref(v);
+    return lost;
 }
 
 int store_read_stub_record(struct store *s, uint64_t shard_set, const struct stub *stub, void *out)

@@ -20,6 +20,8 @@ struct shard_set_uses {
 /* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
  * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
 int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
+/* Whether damage has removed files from the replica without a trace of their keys. Any thread; does not block. */
+bool store_has_lost_stubs(struct store *s, uint32_t volume_id);
 
 /* ---- the record of a stub that needle_read_start() has returned ---- */
 /* Reads all stub_record_bytes() of it from the shards, and checks them against the stub. */

@@ -105,6 +105,7 @@ static void keep_watermarks_only(const struct load *l, struct digest_persistent 
     uint64_t now_ns = clock_wall_ns();
 
     k->summed = false;
+    k->in_order = false;
     k->marks.count = 0;
     k->meta_sums = (struct meta_sums){0};
     k->newest_ns = max_u64(k->newest_ns, max_u64(now_ns, plausible(l->last_append_ns, now_ns)));
@@ -135,7 +136,7 @@ static void find_digest_state(struct load *l, const struct volume_gen *g, uint64
     bool fits = load_has_ckp(l) && l->idx_fd >= 0 && l->idx_bytes >= l->ckp.idx_bytes;
 
     if (fits && !stored && l->ckp.idx_bytes == 0 && l->ckp.revision == 0) /* the checkpoint of a new volume */
-        *f = (struct digest_file){.kept.summed = true};
+        *f = (struct digest_file){.kept.summed = true, .kept.in_order = true};
     else
         fits = fits && stored && volume_end_crc(g, c.dat_bytes, &end_crc) == 0 && end_crc == f->end_crc;
     if (!fits && !(stored && is_successor(l, &c, &f->successor)))

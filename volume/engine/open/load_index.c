@@ -6,6 +6,7 @@
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
+#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 
@@ -68,6 +69,8 @@ int load_apply(struct load *l, const struct idx_row *row)
     bool filler = stub_entry_is_void(l->sb.table_bytes, row);
     int rc = !filler && row->key == 0 && row->offset.units8 != 0 ? is_filler_row(l, row, &filler) : 0;
 
+    if (stub_entry_is_void(l->sb.table_bytes, row))
+        atomic_store(&l->v->digest_state->lost_stubs, true);
     if (rc != 0 || filler)
         return rc;
     l->rows_applied++;

@@ -213,7 +213,7 @@ static int search_entry(void *arg, const struct idx_row *row)
 }
 
 /* Times do not always increase, so whatever follows the reader's last record is new to it, however old. If a vacuum may have
- * removed that record, its position is unknown, and the reader gets everything. */
+ * removed that record, or a conversion may have moved a later arrival before it, the reader gets everything. */
 int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
 {
     struct replica_view *view = &reader_of(r)->view;
@@ -223,6 +223,10 @@ int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row)
         return 0;
     }
     struct search s = {&view->reader, since_ns, replica_view_entry_after(view, since_ns - 1), r->entry_count};
+    if (view->lost_order && s.row == 0) {
+        *row = 0;
+        return 0;
+    }
     int rc = replica_view_each_entry(view, s.row, r->entry_count, search_entry, &s);
     *row = rc != FOUND && r->info.compact_revision != 0 && since_ns <= r->info.last_append_ns ? 0 : s.first;
     return rc == FOUND ? 0 : rc;

@@ -5,7 +5,7 @@
  *       48    8 live needles
  *       56   12 the successor .idx: bytes, CRC-32C
  *       68    4 CRC-32C of the end of the .dat
- *       72    4 flags: 1 = summed, 2 = awaiting, 4 = there is a successor
+ *       72    4 flags: 1 = summed, 2 = awaiting, 4 = there is a successor, 8 = in order, 16 = converted
  *       76    4 marks in use
  *       80 1024 marks: time, entry number
  *     1104 4096 the digest's buckets
@@ -28,6 +28,8 @@
 #define FLAG_SUMMED 1u
 #define FLAG_AWAITING 2u
 #define FLAG_SUCCESSOR 4u
+#define FLAG_IN_ORDER 8u
+#define FLAG_CONVERTED 16u
 
 static const char magic[8] = "DFSLDG01";
 
@@ -47,7 +49,8 @@ void digest_file_encode(const struct digest_file *f, uint8_t out[DIGEST_FILE_BYT
     be32_put(out + 64, f->successor.idx_crc);
     be32_put(out + 68, f->end_crc);
     be32_put(out + 72,
-             (k->summed ? FLAG_SUMMED : 0) | (k->awaiting ? FLAG_AWAITING : 0) | (f->successor.named ? FLAG_SUCCESSOR : 0));
+             (k->summed ? FLAG_SUMMED : 0) | (k->awaiting ? FLAG_AWAITING : 0) | (f->successor.named ? FLAG_SUCCESSOR : 0) |
+                 (k->in_order ? FLAG_IN_ORDER : 0) | (k->converted ? FLAG_CONVERTED : 0));
     be32_put(out + 76, k->marks.count);
     for (size_t i = 0; i < k->marks.count; i++) {
         be64_put(out + MARKS_AT + 16 * i, k->marks.at[i].time_ns);
@@ -90,6 +93,8 @@ int digest_file_decode(struct bytes in, uint64_t entry_count, struct digest_file
         .kept.inherited_ns = be64_get(in.p + INHERITED_AT),
         .kept.summed = (flags & FLAG_SUMMED) != 0,
         .kept.awaiting = (flags & FLAG_AWAITING) != 0,
+        .kept.in_order = (flags & FLAG_IN_ORDER) != 0,
+        .kept.converted = (flags & FLAG_CONVERTED) != 0,
         .kept.marks.count = be32_get(in.p + 76),
         .kept.meta_sums = {.entry_count = entry_count,
                            .gap_from = be64_get(in.p + META_SUMS_AT),

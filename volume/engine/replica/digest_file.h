@@ -17,6 +17,8 @@ struct digest_persistent {
     uint64_t awaited_ns;                      /* the agreed watermark when `awaiting` was set */
     bool awaiting;
     bool summed; /* if false, the buckets hold only the changes */
+    bool in_order;  /* no entry has ever arrived after one with a later time; false if that is unknown */
+    bool converted; /* a conversion has reordered the entries before the first mark */
     struct time_marks marks;
     uint64_t buckets[DIGEST_BUCKETS];
     struct meta_sums meta_sums;

@@ -205,6 +205,7 @@ void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, ui
     }
     if (step + DIGEST_STEPS > newest)
         l->steps[step % DIGEST_STEPS] += delta;
+    l->kept.in_order &= time_ns >= l->kept.newest_ns;
     l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     digest_state_adjust(l, digest_bucket_of(key), delta);
     l->entry_count++;
@@ -213,6 +214,7 @@ void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, ui
 
 void digest_state_skip_to(struct digest_state *l, uint64_t time_ns)
 {
+    l->kept.in_order = false;
     l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
     l->steps_from_ns = max_u64(l->steps_from_ns, l->kept.newest_ns);
     l->changes++;

@@ -52,6 +52,7 @@ struct digest_state {
     _Atomic uint64_t held_until_ms; /* vacuum is blocked until then: replica_view.h */
     atomic_uint views;
     atomic_bool unsaved;           /* a checkpoint is due even if nothing was appended */
+    atomic_bool lost_stubs;        /* opening found a stub whose key is unknown; a conversion clears it */
     pthread_mutex_t lock;          /* protects `shown`; taken last */
     struct replica_facts shown;
 };

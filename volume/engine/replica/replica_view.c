@@ -36,6 +36,7 @@ int replica_view_advance(struct replica_view *view)
     volume_index_flush(v);
     view->entry_count = v->digest_state->entry_count;
     view->inherited_ns = v->digest_state->kept.inherited_ns;
+    view->lost_order = (view->gen->shard_set != 0 || v->digest_state->kept.converted) && !v->digest_state->kept.in_order;
     digest_state_marks(v->digest_state, &view->marks);
     return v->idx_behind ? DFS_EBUSY : 0;
 }

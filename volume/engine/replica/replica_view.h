@@ -16,6 +16,7 @@ struct replica_view {
     int idx_fd;
     uint64_t entry_count;    /* entries of the .idx: all that the writer had accepted when the view was opened */
     struct time_marks marks; /* for those entries */
+    bool lost_order;         /* before the first mark, neither their order nor their times show the order of arrival */
     uint64_t inherited_ns;
     struct version_reader reader;
     struct read_section section;

@@ -54,6 +54,7 @@ int vacuum_digest_save(struct vacuum *r)
 
     if (rc != 0)
         return rc;
+    l->kept.converted |= r->conversion != NULL;
     if (injected_bug != BUG_VACUUM_DROPS_TOMBSTONES)
         l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
     digest_state_publish(l);
@@ -77,6 +78,7 @@ void vacuum_digest_publish(const struct vacuum *r)
     if (vacuum_seeds(r) || r->newest_stub_ns > l->kept.newest_ns) /* the stub of an inherited record has the encoder's time */
         digest_state_skip_to(l, r->newest_stub_ns);
     digest_state_drop_recent(l, r->forgot_ns); /* a tombstone that cannot be sent to a peer must not win over its record */
+    atomic_store(&l->lost_stubs, false);
     l->kept.marks = r->marks;
     l->entry_count = vacuum_copy_rows(r);
     l->kept.meta_sums = (struct meta_sums){.entry_count = l->entry_count, .gap_to = l->entry_count};
