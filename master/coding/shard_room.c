@@ -13,6 +13,8 @@
 #define OVERHEAD_PART    512u
 /* This part of a disk does not count as free when garbage is weighed against free space. */
 #define SHORT_PART       20u
+/* The most that one file takes in a replica that has just been converted. */
+#define CONVERTED_BYTES  (STUB_WHOLE_RECORD_MAX + CODED_FILE_DISK_BYTES - STUB_BYTES)
 /* phrase_bytes() rounds down by less than this part, and the amount that is named must suffice. */
 #define ROUNDING_PART    10u
 
@@ -81,6 +83,12 @@ uint64_t shard_room_missing(const struct coding *c, const struct shard_placement
 
     if (is_reencode(p) && holds_current_shard(p->encoded, n, dir))
         return missing_bytes(c, n, dir, p->shard_bytes + STUB_REENCODE_FACTOR * replica_bytes, true);
+    /* A first encode also frees space.  A full disk accepts no puts, so the conversion writes only stubs and short records. */
+    const struct disk_report *disk = disk_of(n, dir);
+    uint64_t first_bytes = p->shard_bytes + space_content(p->encoded->largest).files * CONVERTED_BYTES;
+
+    if (p->encoded->current == NULL && first_bytes < replica_bytes && disk != NULL && disk->state == DISK_REPORT_FULL)
+        return missing_bytes(c, n, dir, first_bytes, true);
     /* The reserve grows to the length of this shard.  Where there is a replica, its conversion frees that space. */
     uint64_t kept_bytes = max_u64(coding_load_of(c, n)->largest_bytes[dir], replica_bytes);
 

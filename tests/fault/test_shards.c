@@ -108,10 +108,10 @@ static void new_store(struct rig *r)
 static int send_file(struct rig *r, const char *file, uint32_t tolerated)
 {
     size_t half = FILE_BYTES / 2;
-    int rc = store_shard_write(r->e.store, place, half, bytes_of(file + half, FILE_BYTES - half), false);
+    int rc = store_shard_write(r->e.store, place, half, bytes_of(file + half, FILE_BYTES - half), 0);
 
     if (rc == 0)
-        rc = store_shard_write(r->e.store, place, 0, bytes_of(file, half), false);
+        rc = store_shard_write(r->e.store, place, 0, bytes_of(file, half), 0);
     return rc != 0 ? rc : store_shard_commit(r->e.store, place, FILE_BYTES, tolerated, (struct shard_pace){0});
 }
 
@@ -208,7 +208,7 @@ static void test_only_an_intact_own_shard_is_committed(void **state)
     assert_int_equal(send_file(&r, other, 0), DFS_ECORRUPT);
     make_file(other, OTHER_CLUSTER, SET, 1);
     assert_int_equal(send_file(&r, other, 0), DFS_EDENIED);
-    assert_int_equal(store_shard_write(r.e.store, place, UINT64_MAX, BYTES_LIT("x"), false), DFS_ETOOBIG);
+    assert_int_equal(store_shard_write(r.e.store, place, UINT64_MAX, BYTES_LIT("x"), 0), DFS_ETOOBIG);
     assert_int_equal(store_shard_commit(r.e.store, place, FILE_BYTES, 0, (struct shard_pace){0}), DFS_ENOTFOUND);
     assert_false(exists(&r, NAME) || exists(&r, NAME ".tmp"));
 

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_health.h"
 
@@ -156,6 +157,14 @@ int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint
     d->waiting[use]--;
     pthread_mutex_unlock(&b->lock);
     return atomic_load(&b->stopping) ? DFS_EUNAVAILABLE : 0;
+}
+
+int budget_spend_to_free(struct budget *b, uint32_t dir_index, uint64_t bytes)
+{
+    pthread_mutex_lock(&b->lock);
+    bool is_paced = !b->automatic || !store_directory_is_low(b->store, dir_index);
+    pthread_mutex_unlock(&b->lock);
+    return budget_spend(b, dir_index, BUDGET_VACUUM, is_paced ? bytes : 0);
 }
 
 uint64_t budget_rate(struct budget *b, uint32_t dir_index)

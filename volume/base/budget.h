@@ -25,6 +25,8 @@ enum budget_use { BUDGET_REPAIR, BUDGET_VACUUM, BUDGET_SCRUB };
 
 /* Charges bytes to that directory's disk, and sleeps as the rate requires. Not on a loop. DFS_EUNAVAILABLE: the server stops. */
 int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes);
+/* The same for an encode or a conversion.  Writes to a full directory wait for it, so only a configured rate applies there. */
+int budget_spend_to_free(struct budget *b, uint32_t dir_index, uint64_t bytes);
 /* Returns the current rate of that directory's disk, in bytes per second. */
 uint64_t budget_rate(struct budget *b, uint32_t dir_index);
 /* Whether the work on that disk is further below the rate than it is allowed to catch up. */

@@ -10,7 +10,6 @@
 #include "volume/encoding/encoder.h"
 #include "volume/encoding/verifier.h"
 #include "volume/engine/injected_bugs.h"
-#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_raw.h"
 #include "volume/sets/shard_sets.h"
@@ -44,12 +43,9 @@ static int check_cancelled(const struct work_state *w)
     return shard_task_is_cancelled(w->task) ? DFS_ECANCELLED : 0;
 }
 
-/* On a full disk, writes wait for the space that the encode frees, so it is not paced. */
 static int spend(const struct work_state *w, uint64_t bytes)
 {
-    if (store_directory_is_low(w->deps->store, w->dir_index))
-        bytes = 0;
-    return budget_spend(w->deps->budget, w->dir_index, BUDGET_VACUUM, bytes) != 0 ? DFS_ECANCELLED : check_cancelled(w);
+    return budget_spend_to_free(w->deps->budget, w->dir_index, bytes) != 0 ? DFS_ECANCELLED : check_cancelled(w);
 }
 
 /* Returns whether to try again after that result, and pauses first. */
@@ -73,7 +69,7 @@ static int start_calls(void *arg, struct shard_call *calls, uint32_t count)
         return rc;
     for (uint32_t i = 0; i < count; i++) {
         calls[i].dir = w->task->set.holders[calls[i].shard].uuid;
-        calls[i].uses_reserve = w->volume != NULL && w->volume->info.shard_set != 0;
+        calls[i].volume_id = w->task->volume_id;
     }
     w->calls = calls;
     w->call_count = count;

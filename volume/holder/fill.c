@@ -115,7 +115,7 @@ static int write_at(struct fill *f, uint64_t offset, struct bytes data)
 
     if (rc == 0)
         rc = budget_spend(deps->budget, f->from->place.dir_index, BUDGET_REPAIR, data.n);
-    return rc == 0 ? store_shard_write(deps->store, f->from->place, offset, data, false) : rc;
+    return rc == 0 ? store_shard_write(deps->store, f->from->place, offset, data, 0) : rc;
 }
 
 static int write_blocks(struct fill *f)

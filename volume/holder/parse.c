@@ -32,11 +32,14 @@ static handler_fn *parse_path(struct holder_request *q, struct bytes path)
 static const char *take_params(struct holder_request *q, const struct http_params *params)
 {
     struct bytes dir = http_params_get(params, "dir");
+    uint64_t volume_id;
 
     if (http_params_u64(params, "offset", 0, &q->offset) != 0 || http_params_u64(params, "length", 0, &q->length) != 0)
         return "offset and length must be numbers";
+    if (http_params_u64(params, "volume", 0, &volume_id) != 0 || volume_id > UINT32_MAX)
+        return "volume must be a volume id";
+    q->volume_id = (uint32_t)volume_id;
     q->verify = http_params_bool(params, "verify", true);
-    q->uses_reserve = http_params_bool(params, "reserve", false);
     if (dir.n != 0 && !store_find_directory(q->holder->deps.store, dir, &q->place.dir_index))
         return "dir is not the id of a data directory of this server";
     return NULL;

@@ -8,7 +8,7 @@
 
 static int write_chunk(struct holder_request *q)
 {
-    int rc = store_shard_write(q->holder->deps.store, q->place, q->offset, bytes_of(q->chunk, q->filled), q->uses_reserve);
+    int rc = store_shard_write(q->holder->deps.store, q->place, q->offset, bytes_of(q->chunk, q->filled), q->volume_id);
 
     metric_add(&q->holder->received_bytes, q->filled);
     q->offset += q->filled;

@@ -12,7 +12,8 @@ struct holder_request {
     struct http_req *r;
     struct shard_place place;
     uint64_t offset, length; /* the parameters; a transfer advances both */
-    bool verify, uses_reserve;
+    uint32_t volume_id;
+    bool verify;
 
     struct stored_shard *shard; /* these two are released with the request */
     uint8_t *chunk;             /* a request never has more than one, so requests cannot wait for each other */

@@ -7,7 +7,6 @@
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
 #include "volume/engine/coded/store_coded.h"
-#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/sets/shard_sets.h"
 #include "volume/shards/shard_content.h"
@@ -32,13 +31,12 @@ static int check_wanted(const struct run *r)
     return DFS_ECANCELLED;
 }
 
-/* As in a vacuum, what clients append meanwhile is not paced, so that the conversion ends.  Nothing is on a full disk. */
+/* As in a vacuum, what clients append meanwhile is not paced, so that the conversion ends. */
 static int keep_pace(void *arg, uint64_t bytes)
 {
     struct run *r = arg;
     uint64_t total = r->replica.logical_bytes + r->replica.deleted_bytes, due = min_u64(bytes, total);
-    bool is_paced = !store_directory_is_low(r->deps->store, r->replica.location_index);
-    int rc = budget_spend(r->deps->budget, r->replica.location_index, BUDGET_VACUUM, is_paced ? due - r->paid_bytes : 0);
+    int rc = budget_spend_to_free(r->deps->budget, r->replica.location_index, due - r->paid_bytes);
 
     r->paid_bytes = due;
     shard_task_progress(r->task, due, total);

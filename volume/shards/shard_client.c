@@ -143,8 +143,8 @@ static int start_request(struct running_call *x)
         return DFS_EUNAVAILABLE;
     if (call->kind == SHARD_CALL_WRITE) {
         q.method = HTTP_PUT;
-        q.target = holder_target(target, layout->id, call->shard, "?dir=%s&offset=%" PRIu64 "%s", call->dir, call->offset,
-                                 call->uses_reserve ? "&reserve=1" : "");
+        q.target = holder_target(target, layout->id, call->shard, "?dir=%s&offset=%" PRIu64 "&volume=%" PRIu32, call->dir,
+                                 call->offset, call->volume_id);
         q.body = &body;
         q.body_count = 1;
     } else if (call->kind == SHARD_CALL_COMMIT) {
@@ -325,7 +325,7 @@ int shard_client_read(struct shard_client *c, const struct shard_layout *layout,
         for (; count < READ_PIECES && at < range.bytes; count++) {
             uint64_t n = min_u64(READ_PIECE_BYTES, range.bytes - at);
             calls[count] =
-                (struct shard_call){SHARD_CALL_READ, range.shard, range.offset + at, n, (char *)buf + at, flags, NULL, false, 0};
+                (struct shard_call){SHARD_CALL_READ, range.shard, range.offset + at, n, (char *)buf + at, flags, NULL, 0, 0};
             at += n;
         }
         rc = shard_client_run(c, layout, calls, count);

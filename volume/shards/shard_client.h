@@ -36,7 +36,7 @@ struct shard_call {
     void *buf;
     unsigned flags;
     const char *dir; /* the uuid of a data directory */
-    bool uses_reserve; /* a write is accepted even if that directory is low on space */
+    uint32_t volume_id; /* of a write: the volume that is being encoded, as in store_shard_write() */
 
     /* out. A read has the errors of `struct shard_read`. The others have DFS_ENOTFOUND (no such shard), DFS_ECORRUPT, DFS_ENOSPC,
      * DFS_EDENIED, DFS_ETOOBIG (buf is too small), DFS_EPROTO, DFS_EUNAVAILABLE, DFS_ENOMEM and DFS_ECANCELLED. */

@@ -165,8 +165,20 @@ static int write_range(struct shard_dir *d, struct shard_place place, uint64_t o
     return rc;
 }
 
+static bool has_file_of(struct store *s, struct shard_dir *d, uint32_t volume_id)
+{
+    struct volume_info replica;
+    bool found = store_volume_info(s, volume_id, &replica) && shard_dir_at(s, replica.location_index) == d;
+
+    pthread_mutex_lock(&d->lock);
+    for (uint32_t i = 0; i < d->count && !found; i++)
+        found = d->table[i]->has_manifest && d->table[i]->manifest.volume_id == volume_id;
+    pthread_mutex_unlock(&d->lock);
+    return found;
+}
+
 /* A file that cannot be finished for lack of space gives its space back at once. */
-int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, bool uses_reserve)
+int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, uint32_t volume_id)
 {
     struct shard_dir *d = shard_dir_at(s, place.dir_index);
     int rc = check_writable(d);
@@ -175,7 +187,7 @@ int store_shard_write(struct store *s, struct shard_place place, uint64_t offset
         return rc;
     if (offset > SHARD_CONTENT_MAX || data.n > SHARD_CONTENT_MAX - offset)
         return DFS_ETOOBIG;
-    rc = d->loc->low_space && !uses_reserve ? DFS_ENOSPC : write_range(d, place, offset, data);
+    rc = d->loc->low_space && !has_file_of(s, d, volume_id) ? DFS_ENOSPC : write_range(d, place, offset, data);
     if (rc == DFS_ENOSPC || rc == DFS_EIO)
         (void)store_shard_abandon(s, place);
     return rc;

@@ -49,7 +49,7 @@ struct shard_file_info {
 /* ---- listing: any thread, no I/O ---- */
 /* Finds the data directory whose vol_dir.uuid that is.  Returns false if there is none, or it is released. */
 bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
-/* Whether the directory rejects writes for lack of space, so that a re-encode there is not to be paced. */
+/* Whether the directory rejects writes for lack of space. */
 bool store_directory_is_low(struct store *s, uint32_t dir_index);
 /* Whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
 bool store_shards_loaded(struct store *s);
@@ -95,9 +95,10 @@ struct shard_pace {
 };
 
 /* Writes a range of a new file, which has a temporary name until it is committed.  Ranges may come in any order, and from several
- * threads.  A directory that is low on space accepts it only with uses_reserve, which is for a shard that replaces another.
+ * threads.  A directory that is low on space accepts it only if it has a replica or a shard of the volume that is
+ * being encoded, because the encode then frees space there.  volume_id is that volume, or 0 for a rebuild or a move.
  * DFS_ENOSPC, DFS_EBUSY (it is being committed), DFS_EUNAVAILABLE, DFS_EREADONLY, DFS_ETOOBIG, DFS_EIO. */
-int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, bool uses_reserve);
+int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, uint32_t volume_id);
 /* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
  * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
  * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
