@@ -219,7 +219,7 @@ static void test_a_full_disk_gives_its_reserve_before_the_table_is_written(void 
     fault_install(&ops);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .path_has = "3.cpd", .err = ENOSPC});
     assert_int_equal(convert(&c, directions[0]), DFS_ENOSPC);
-    assert_int_equal(location_ballast_bytes(loc), 0);
+    assert_true(location_ballast_bytes(loc) <= LOCATION_BALLAST_VACUUM_BYTES);
     crig_close(&c);
     fault_remove();
     assert_int_equal(expect_whole(&c, dir, directions[0]), 0);

@@ -197,6 +197,10 @@ class Blobs(Load):
         return '' if (status, complete_and_failed(text)) == (0, [(len(self.items), 0)]) else text[-2000:]
 
 
+class TinyBlobs(Blobs):
+    ITEM_BYTES = 128
+
+
 class CodedBlobs(Blobs):
     """No volume reaches the default size limit here, so they are encoded by command."""
     ITEM_BYTES = 256 << 10

@@ -11,7 +11,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, take_free_space, use_private_mounts
+from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, TinyBlobs, take_free_space, use_private_mounts
 from kit.release import released_program
 
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
@@ -113,6 +113,25 @@ def no_free_bytes(c, file_system, size, order):
         c.equal('the objects that differ', objects.wrong_items(), [])
 
 
+def no_room_for_the_index(c, file_system, size):
+    """Deletes have used up their part of the ballast, and the rest is smaller than the index of the live files."""
+    no_vacuum = '-master.vacuumIntervalSeconds=0'
+    with SmallStore(o.dfs, file_system, size, 1, TinyBlobs, ['-master.growth=1', no_vacuum]).up() as s:
+        blobs = TinyBlobs(s)
+        blobs.write(170_000)
+        blobs.delete([blobs.items.pop() for _ in range(500)])
+        while not os.path.getsize(os.path.join(s[0].data, 'dfs.ballast')):
+            take_free_space(s[0].disk)
+            blobs.delete([blobs.items.pop() for _ in range(200)])
+        s.end()
+        s[0].options.remove(no_vacuum)
+        s.up()
+        take_free_space(s[0].disk)
+        blobs.delete([blobs.items.pop() for _ in range(5000)])
+        c.ok('deletes go on after a vacuum', 'reuses the space of the old index' in s[0].log_text(), s.describe())
+        c.ok('everything that was not deleted is read back', not (wrong := blobs.wrong_items()), wrong)
+
+
 def matrix(size):
     for file_system in ('ext4', 'xfs'):
         for nodes in (1, 3):
@@ -120,6 +139,7 @@ def matrix(size):
             yield overwrite, file_system, size, nodes
         yield from ((upgrade, kind, file_system, size) for kind in ('blobs', 'objects'))
         yield from ((no_free_bytes, file_system, size, order) for order in ORDERS)
+        yield no_room_for_the_index, file_system, size
 
 
 SAMPLE = [(refill, 'blobs', 'ext4', '64m', 1), (refill, 'objects', 'xfs', '300m', 1), (no_free_bytes, 'ext4', '128m', ORDERS[0])]

@@ -292,9 +292,10 @@ def g13_leveldb_damage(c):
 
 # ---- B: disk full ----
 def on_small_disk(size, options=()):
+    """Automatic vacuum is off, because on a full disk it would come before the one that a case asks for."""
     folder = temp_dir()
     return folder, ['-master.dir', os.path.join(folder, 'm'), '-volume.minFreeSpace=1KiB', '-master.volumeSizeLimitMB=1000',
-                    *options]
+                    '-master.vacuumIntervalSeconds=0', *options]
 
 
 def fill_up(path, leave_bytes=0):
@@ -455,19 +456,10 @@ def g20_many_volumes_garbage(c):
                 ledger.deleted(p)
             else:
                 ledger.wrote(p, ask(s.volume, p)[2])
-        fill = os.path.join(d, 'fill')
-        fill_up(fill)
-        results = vacuum(s.master)
-        c.ok('G20 without room it is refused with the reason', results and 'the copy may need' in results[0]['Outcome'], results)
+        fill_up(os.path.join(d, 'fill'))
+        c.equal('G20 it is vacuumed in place', [r['Outcome'] for r in vacuum(s.master)], ['vacuumed'])
         c.equal('G20 every live file is intact', ledger.wrong(s.volume), [])
-        c.equal('G20 no leftovers', [f for f in os.listdir(d) if f.endswith(('.cpd', '.cpx', '.cpc'))], [])
-        os.unlink(fill)
-
-        def done():
-            r = vacuum(s.master)
-            return r and r[0]['Outcome'] == 'vacuumed'
-        wait_for('a vacuum once there is room', done)
-        c.equal('G20 with room it is done, nothing lost', ledger.wrong(s.volume), [])
+        c.equal('G20 no leftovers', [f for f in os.listdir(d) if f.endswith(('.cpd', '.cpx', '.cpc', '.cpo', '.cpm'))], [])
         s.end()
 
 
