@@ -1,5 +1,5 @@
 /* A needle map in files is a cache of the .idx.  One that turns out damaged while it is used is thrown away: the volume answers
- * "loading", and is closed and opened once more with a map that is built anew.  So is a volume whose repair had to wait for space. */
+ * "loading", and is closed and opened once more with a map that is built anew.  So is a volume whose repair lacked space. */
 #include <inttypes.h>
 #include <stdio.h>
 

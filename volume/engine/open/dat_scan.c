@@ -248,7 +248,8 @@ uint64_t dat_scan_time(struct dat_scan *s, uint64_t pos, uint32_t body_bytes)
     uint8_t buf[NEEDLE_TIME_BYTES];
 
     if (s->version != NEEDLE_V3 ||
-        deferred_read(s->deferred, s->fd, buf, sizeof buf, pos + NEEDLE_HEADER_BYTES + body_bytes + NEEDLE_CHECKSUM_BYTES, false) != 0)
+        deferred_read(s->deferred, s->fd, buf, sizeof buf, pos + NEEDLE_HEADER_BYTES + body_bytes + NEEDLE_CHECKSUM_BYTES,
+                      false) != 0)
         return 0;
     return be64_get(buf);
 }
