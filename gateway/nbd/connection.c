@@ -69,6 +69,8 @@ struct connection {
     size_t moved_bytes;   /* since then */
     bool seems_stalled;   /* a check has found no progress since then */
     bool is_proven;       /* the client has completed a request that needed the gateway's memory */
+    uint32_t wanted_bytes; /* of the request that waits for that memory, */
+    uint64_t waiting_ms;   /* and since when */
     char client[SOCK_ADDRESS_TEXT_MAX];
 
     uint32_t request_count;
@@ -113,20 +115,35 @@ static void wake_next_waiter(struct connections *set)
         schedule(TAILQ_FIRST(&set->waiting));
 }
 
-/* Proven clients take turns in the order of their arrival.  The others follow, the newest first: a client that is about to stall
- * cannot be told from any other, and each of them would delay all behind it until it is dropped. */
+/* Proven clients take turns in the order of their arrival.  The others follow, the smallest request first and then the
+ * newest: a client that is about to stall cannot be told from any other, and delays all behind it until it is dropped. */
 static void enqueue(struct connection *c)
 {
     struct connections *set = c->set;
     struct connection *other;
+    bool keeps_turn = c->is_proven || c == set->promoted;
 
     TAILQ_FOREACH(other, &set->waiting, waiting_entry) {
-        if (!other->is_proven) {
+        if (!other->is_proven && other != set->promoted && (keeps_turn || c->wanted_bytes <= other->wanted_bytes)) {
             TAILQ_INSERT_BEFORE(other, c, waiting_entry);
             return;
         }
     }
     TAILQ_INSERT_TAIL(&set->waiting, c, waiting_entry);
+}
+
+/* That order alone could starve a client, so the one that has waited longest is queued like a proven one, one at a time. */
+static void promote_oldest(struct connections *set)
+{
+    struct connection *c;
+
+    TAILQ_FOREACH(c, &set->waiting, waiting_entry)
+        if (!c->is_proven && (set->promoted == NULL || c->waiting_ms <= set->promoted->waiting_ms))
+            set->promoted = c;
+    if (set->promoted == NULL)
+        return;
+    TAILQ_REMOVE(&set->waiting, set->promoted, waiting_entry);
+    enqueue(set->promoted);
 }
 
 static void set_waiting(struct connection *c, bool is_waiting)
@@ -137,11 +154,16 @@ static void set_waiting(struct connection *c, bool is_waiting)
         return;
     c->is_waiting = is_waiting;
     if (is_waiting) {
+        c->waiting_ms = loop_now_ms(set->loop);
         enqueue(c);
         set->metrics->waiting_connections++;
     } else {
         TAILQ_REMOVE(&set->waiting, c, waiting_entry);
         set->metrics->waiting_connections--;
+        if (set->promoted == c)
+            set->promoted = NULL;
+        else if (set->promoted == NULL)
+            promote_oldest(set);
         wake_next_waiter(set);
     }
 }
@@ -165,6 +187,7 @@ static bool has_room(struct connection *c, uint32_t capacity)
     bool has_turn = first == NULL || first == c || (!c->is_waiting && !first->is_proven && c->is_proven);
     bool fits = has_turn && (set->shared_bytes == 0 || set->shared_bytes + capacity <= limit_bytes);
 
+    c->wanted_bytes = capacity;
     set_waiting(c, !fits && !holds_memory);
     if (!fits && TAILQ_FIRST(&set->waiting) == c && !has_turn)
         schedule(c);

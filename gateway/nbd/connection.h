@@ -23,6 +23,7 @@ struct connections {
     struct buffer_pool pool;
     LIST_HEAD(, connection) all;
     TAILQ_HEAD(, connection) waiting; /* for the gateway's memory, in the order of their turns */
+    struct connection *promoted;      /* one of them that is not proven, but keeps its turn; or NULL */
 };
 
 /* buffer_limit_bytes: at least NBD_PAYLOAD_MAX. */

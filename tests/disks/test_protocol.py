@@ -17,7 +17,7 @@ from kit.client import metric
 from kit.nbd import BLOCK, Disks, Gateway, Rejected, with_length
 from kit.node import Server
 from kit.system import free_port
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 MIB = 1 << 20
 SIZE, LARGE = 64 * MIB, 1 << 40
@@ -188,15 +188,21 @@ def stalled_clients_hold_up_only_themselves(c, request):
     """They ask for many times the gateway's memory, so a client that queued behind them would wait until most were dropped."""
     with contextlib.ExitStack() as stack:
         stalled = [stack.enter_context(gateway.connect('large')) for _ in range(200)]
+        early = stack.enter_context(gateway.connect('large'))
         for client in stalled:
             client.send(request_header(request, MIB, 32 * MIB) + b'part' * (request == nbd.WRITE))
-        c.ok('they take the memory', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') >= 128 * MIB))
+            if client is stalled[50]:
+                c.ok('they take the memory', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') >= 128 * MIB))
+                early.submit(nbd.WRITE, 0, data=bytes(MIB // 2))
+        c.equal('a client that came in between writes', early.reply().error, 0)
         other, began = stack.enter_context(gateway.connect('large')), time.monotonic()
         for i in range(8):
             other.write(0, bytes([i + 1]) * MIB)
         c.equal('another client writes and reads', other.read(0, MIB), bytes([8]) * MIB)
         print(f'# that took {time.monotonic() - began:.1f} s')
-        c.ok('before the stalled clients had their turns', not all(client.poll(select.POLLRDHUP, 0) for client in stalled[:100]))
+        if request == nbd.WRITE:  # a client that reads nothing does not notice that it was dropped
+            c.ok('the client that has waited longest gets a turn', stalled[7].poll(select.POLLRDHUP, PATIENCE_S))
+            c.ok('before the newer stalled clients had theirs', not all(client.poll(select.POLLRDHUP, 0) for client in stalled[100:]))
         other.trim(0, MIB)
     c.ok('the memory is freed', eventually(lambda: metric(metrics, 'dfs_nbd_buffer_bytes') == 0))
 
