@@ -89,6 +89,8 @@ class Namespaces(Network):
         path = pathlib.Path(node.mdir, 'filler')
         self.fillers.add(path)
         with open(path, 'ab', buffering=0) as f:
+            with contextlib.suppress(OSError):  # written blocks would take the memory that backs the disk
+                os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(path).free)
             try:
                 with contextlib.suppress(OSError):  # these blocks take no memory in the disk's image
                     os.posix_fallocate(f.fileno(), f.tell(), shutil.disk_usage(node.mdir).free)
@@ -102,7 +104,8 @@ class Namespaces(Network):
         while self.deaf:
             sh(*self.deaf.pop().wrap, 'nft', 'flush chain ip cuts arriving')
         while self.fillers:
-            self.fillers.pop().unlink(missing_ok=True)
+            (path := self.fillers.pop()).unlink(missing_ok=True)
+            run(['sync', path.parent])  # or a power cut would bring the file back
 
 
 class Preload(Network):
