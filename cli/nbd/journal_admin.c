@@ -574,7 +574,8 @@ static int wait_until_free(struct journal_admin *a, uint64_t id, bool or_stalled
         if (renewals >= 2 && now->report.clients != 0)
             return journal_admin_fail(a, DFS_EBUSY, "it is in use: the gateway %s has %u %s to it", now->reg.address,
                                       now->report.clients, now->report.clients == 1 ? "connection" : "connections");
-        if (renewals >= 2 && or_stalled && now->report.waiting_ms != 0 && !journal_admin_is_holder(&now->reg))
+        if (renewals >= 2 && or_stalled && now->report.waiting_ms != 0 &&
+            (!journal_admin_is_holder(&now->reg) || holder_is_cleaner(now->reg.address)))
             break;
         rc = ask_holder(&sender, &now->reg, &now->report, now->lease_left_ms);
         if (rc != 0)

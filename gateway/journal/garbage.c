@@ -134,6 +134,7 @@ static void on_batch_done(struct delete_batch *b, int rc)
 
         if (chosen->has_failed) {
             run->due_s = now_s(j) + (is_vanishing ? 1 : RETRY_S);
+            g->has_failed = true;
             continue;
         }
         g->progress_ms = journal_now_ms(j);
@@ -254,6 +255,7 @@ static void on_list_read(struct fetch *f, int rc)
     } else {
         snprintf(j->garbage.error, sizeof j->garbage.error, "cannot read a dead list: %.500s", journal_fetch_error(f));
         list->due_s = now_s(j) + RETRY_S;
+        j->garbage.has_failed = true;
     }
     free(runs.v);
     journal_fetch_release(f);
@@ -303,6 +305,13 @@ void garbage_step(struct journal *j)
     }
     if (j->garbage.state != GARBAGE_IDLE || (!journal_may_commit(j) && j->phase != PHASE_RELEASED))
         return;
+    /* A job may take longer to fail than the pause before it is repeated.  Two such jobs would take turns without a gap, and the
+     * journal could never close, so closing_step() gets a turn after each failure. */
+    if (j->garbage.has_failed) {
+        j->garbage.has_failed = false;
+        journal_wake(j);
+        return;
+    }
     if (choose(j, can_delete, 1, BATCH_RUNS_MAX))
         start_deleting(j);
     else if (journal_may_commit(j) && choose(j, can_move_to_list, INLINE_RUNS_MAX, LIST_RUNS))

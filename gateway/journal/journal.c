@@ -87,6 +87,7 @@ int journal_open(const struct journal_client *client, const struct journal_open_
     j->force = options->force;
     j->accept_loss = options->accept_loss;
     j->skips_manifest = options->skips_manifest;
+    j->takeover.next_epoch = options->next_epoch;
     j->reg.id = options->id;
     snprintf(j->reg.name, sizeof j->reg.name, "%s", name);
     TAILQ_INIT(&j->reads);

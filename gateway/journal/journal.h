@@ -75,6 +75,9 @@ struct journal_open_options {
     bool force;       /* stop the renewals of a live holder, and wait for its lease; otherwise only a silent holder is waited for */
     bool accept_loss; /* a corrupt or unavailable record ends the tail, and a removal skips what it cannot delete */
     bool skips_manifest; /* only for a removal: load() gets an empty manifest, because the real one may be lost */
+    /* If not 0, one more than the epoch that the caller saw.  The opening fails with DFS_EBUSY if anyone has taken the journal
+     * since, so it can depose no other holder than the one that the caller knows of. */
+    uint64_t next_epoch;
 };
 
 /* Takes the journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */

@@ -7,7 +7,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
-#define PROBE_MS 250u
+/* The pause between probes is a fraction of the time for which the store has been full.  Cleaning often makes room in a moment. */
+#define PROBE_PAUSE_DIVISOR 8u
+#define PROBE_PAUSE_MIN_MS 25u
+#define PROBE_PAUSE_MAX_MS 250u
 #define TAIL_DISK_DIVISOR 128u /* so that the copy of a tail fits in the reserve of the smallest disk */
 
 bool journal_is_full(const struct journal *j)
@@ -48,6 +51,7 @@ static void on_abandoned(struct writer_put *p, const struct fid *fid)
 static void on_probed(struct writer_put *p, int rc)
 {
     struct journal *j = CONTAINER_OF(p, struct journal, space.put);
+    uint64_t now_ms = journal_now_ms(j), pause_ms = (now_ms - j->space.full_since_ms) / PROBE_PAUSE_DIVISOR;
 
     if (rc == 0)
         journal_discard_now(j, &p->fid, false);
@@ -57,7 +61,7 @@ static void on_probed(struct writer_put *p, int rc)
         j->has_progress = true;
     }
     p->is_data = rc == 0 && !p->is_data;
-    j->space.next_ms = p->is_data ? 0 : journal_now_ms(j) + PROBE_MS;
+    j->space.next_ms = p->is_data ? 0 : now_ms + min_u64(max_u64(pause_ms, PROBE_PAUSE_MIN_MS), PROBE_PAUSE_MAX_MS);
     journal_wake(j);
 }
 

@@ -69,6 +69,7 @@ struct lease {
 
 struct takeover {
     struct repeated_call call;
+    uint64_t next_epoch;   /* as in struct journal_open_options */
     uint64_t lease_end_ms; /* of the present holder, at the latest */
     uint32_t renewals;     /* by the present holder, seen while waiting */
     struct root_read read;
@@ -134,6 +135,7 @@ struct commit {
 struct garbage {
     enum { GARBAGE_IDLE, GARBAGE_DELETING, GARBAGE_READING, GARBAGE_WRITING } state;
     uint64_t progress_ms; /* when a run was last deleted */
+    bool has_failed;      /* the last job has left work that must be repeated */
     char error[OBJECT_ERROR_MAX];
 
     /* The runs that are being deleted or written to a list, as indexes into root.dead.  Meanwhile that array only grows. */

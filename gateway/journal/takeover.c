@@ -85,6 +85,10 @@ static void take(struct journal *j, uint32_t delay_ms)
     struct repeated_call *c = &j->takeover.call;
 
     j->reg = c->response.reg;
+    if (j->takeover.next_epoch != 0 && j->reg.epoch + 1 != j->takeover.next_epoch) {
+        journal_fail(j, DFS_EBUSY, "another holder has taken '%s'", j->reg.name);
+        return;
+    }
     c->request = (struct register_call){
         .op = REGISTER_TAKE,
         .reg = {.id = j->reg.id, .epoch = j->reg.epoch, .holder = j->client->holder, .lease_ms = j->client->lease_ms},

@@ -23,6 +23,7 @@ struct catalog_entry {
     uint64_t id;         /* of the journal */
     uint64_t checkpoint; /* of a snapshot; 0 for a disk */
     uint64_t size_bytes;
+    uint64_t epoch;
     uint64_t holder; /* 0: none */
     const char *holder_address;
 };

@@ -4,12 +4,20 @@
 #define DFS_GATEWAY_NBD_DISK_NAMES_H
 
 #include <stdbool.h>
+#include <string.h>
 #include <stdint.h>
 
 #include "net/cluster/journal_register.h"
 
 #define DISK_NAME_BYTES_MAX 100u
 #define TOOL_ADDRESS_PREFIX "dfs " /* begins the address of a holder that is a command and not a gateway */
+#define CLEANER_ADDRESS_PREFIX TOOL_ADDRESS_PREFIX "nbd cleaner at "
+
+/* Whether a holder with this address is a gateway's idle cleaner, which has no clients and may be deposed at any time. */
+static inline bool holder_is_cleaner(const char *address)
+{
+    return strncmp(address, CLEANER_ADDRESS_PREFIX, strlen(CLEANER_ADDRESS_PREFIX)) == 0;
+}
 
 /* NAME or NAME@SNAP. */
 struct disk_name {

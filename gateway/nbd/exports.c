@@ -199,10 +199,12 @@ static int open_export(struct exports *x, const struct export_name *name, const 
     if (e == NULL)
         return DFS_ENOMEM;
     *e = (struct export){.exports = x, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
+    bool deposes_cleaner = found->holder != 0 && holder_is_cleaner(found->holder_address);
     const struct vdisk_options options = {
         .client = x->client,
         .cache = x->cache,
-        .journal = {.name = name->parts.disk, .id = found->id},
+        .journal = {.name = name->parts.disk, .id = found->id, .force = deposes_cleaner,
+                    .next_epoch = deposes_cleaner ? found->epoch + 1 : 0},
         .snapshot = is_snapshot(name) ? name->parts.snapshot : NULL,
         .arg = e,
         .opened = on_opened,

@@ -11,11 +11,14 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define ADDRESS_PREFIX TOOL_ADDRESS_PREFIX "nbd cleaner at "
+/* A round costs a group of masters a write to their log, so the next one waits until fast writers could have filled the store. */
 #define ROUND_MS 3000u
+#define ROUND_MAX_MS 60000u
+#define FILL_BYTES_PER_MS (4u << 20)
 #define POLL_MS 100u
-#define OPENING_MS 60000u
-#define VISIT_MS 4000u /* a client waits for the disk meanwhile */
+#define PATIENCE_MS 60000u /* for the opening, and for the closing */
+#define VISIT_MS 4000u
+#define LEASE_MS 5000u /* the longest that a client waits for the disk */
 #define WASTE_MIN_BYTES (2u << 20)
 #define SKIP_AFTER_ERROR_MS 30000u
 #define SKIP_MS 600000u
@@ -39,7 +42,8 @@ struct idle_cleaner {
     bool is_page_last, has_cleaned;
 
     struct vdisk *disk;
-    bool is_open;
+    bool is_open, is_closing;
+    bool is_finished; /* the disk had no more to clean */
     uint64_t deadline_ms;
 
     struct skipped_disk *skipped;
@@ -53,12 +57,12 @@ static uint64_t now_ms(const struct idle_cleaner *ic)
 
 /* ---- choosing a disk ---- */
 
-/* Another gateway that is silent may only be cut off, and would lose its guests.  This one knows whether it serves the disk. */
+/* Another gateway that is silent may only be cut off, and would lose its guests.  This one knows whether it serves the disk.
+ * The page may be old, so start_visit() takes the disk only if nobody has taken it since. */
 static bool is_unused(const struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    if (reg->holder == ic->exports->client->holder)
-        return !exports_have_disk(ic->exports, reg->id);
-    return reg->holder == 0 || strncmp(reg->address, ADDRESS_PREFIX, strlen(ADDRESS_PREFIX)) == 0;
+    return !exports_have_disk(ic->exports, reg->id) &&
+           (reg->holder == 0 || reg->holder == ic->exports->client->holder || holder_is_cleaner(reg->address));
 }
 
 /* This anticipates the rule of the disk's cleaner.  The live bytes of a clone include its parent's, so its waste is unknown. */
@@ -101,10 +105,12 @@ static void on_opened(void *arg)
     ic->deadline_ms = now_ms(ic) + VISIT_MS;
 }
 
-static void on_release_requested(void *arg)
+static void end_visit(void *arg)
 {
     struct idle_cleaner *ic = arg;
 
+    ic->is_closing = true;
+    ic->deadline_ms = now_ms(ic) + PATIENCE_MS;
     vdisk_close(ic->disk);
 }
 
@@ -112,13 +118,14 @@ static void on_closed(void *arg, int rc, const char *error)
 {
     struct idle_cleaner *ic = arg;
     const struct journal_register *reg = &ic->page[ic->next - 1];
+    bool is_taken = rc == DFS_EBUSY || rc == DFS_ESTALE;
 
-    if (rc != 0 && rc != DFS_EBUSY && !ic->is_stopping)
+    if (rc != 0 && !is_taken && !ic->is_stopping)
         log_warning("cannot clean the unused disk '%s': %s", reg->name, error);
-    if (rc == 0 && vdisk_has_found_waste(ic->disk))
+    if (rc == 0 && vdisk_has_cleaned(ic->disk))
         ic->has_cleaned = true;
-    else
-        skip(ic, reg, rc != 0 ? SKIP_AFTER_ERROR_MS : SKIP_MS);
+    else if (!is_taken)
+        skip(ic, reg, rc == 0 && ic->is_finished ? SKIP_MS : SKIP_AFTER_ERROR_MS);
     ic->disk = NULL;
 }
 
@@ -126,16 +133,16 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
 {
     const struct vdisk_options options = {
         .client = &ic->client,
-        .journal = {.name = reg->name, .id = reg->id},
+        .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
         .arg = ic,
         .opened = on_opened,
-        .release_requested = on_release_requested,
+        .release_requested = end_visit,
         .closed = on_closed,
     };
 
     log_info("cleaning the unused disk '%s', because the cluster is low on space", reg->name);
-    ic->is_open = false;
-    ic->deadline_ms = now_ms(ic) + OPENING_MS + reg->lease_ms;
+    ic->is_open = ic->is_closing = ic->is_finished = false;
+    ic->deadline_ms = now_ms(ic) + PATIENCE_MS + reg->lease_ms;
     if (vdisk_open(&options, &ic->disk) != 0)
         skip(ic, reg, SKIP_AFTER_ERROR_MS);
 }
@@ -144,8 +151,10 @@ static void continue_visit(struct idle_cleaner *ic)
 {
     bool is_late = now_ms(ic) >= ic->deadline_ms;
 
-    if (ic->is_open && (is_late || !vdisk_is_cleaning(ic->disk)))
-        vdisk_close(ic->disk);
+    if (ic->is_open && !ic->is_closing)
+        ic->is_finished = !vdisk_is_cleaning(ic->disk);
+    if (!ic->is_closing && (ic->is_finished || (ic->is_open && is_late) || exports_have_disk(ic->exports, ic->last_id)))
+        end_visit(ic);
     else if (is_late)
         vdisk_abort(ic->disk);
 }
@@ -193,7 +202,9 @@ static void step(void *arg)
     } else if (!ic->is_page_last) {
         read_page(ic);
     } else {
-        loop_timer_set(&ic->timer, ic->has_cleaned ? ROUND_MS / 3 : ROUND_MS);
+        uint64_t fill_ms = ic->call.space.room_bytes / FILL_BYTES_PER_MS;
+
+        loop_timer_set(&ic->timer, ic->has_cleaned ? ROUND_MS / 3 : max_u64(ROUND_MS, min_u64(fill_ms, ROUND_MAX_MS)));
         ic->last_id = 0;
         ic->is_page_last = ic->has_cleaned = false;
     }
@@ -208,8 +219,9 @@ int idle_cleaner_new(const struct exports *exports, struct idle_cleaner **out)
     ic->exports = exports;
     ic->client = *exports->client;
     ic->client.holder = holder_id_random();
-    snprintf(ic->client.address, sizeof ic->client.address, ADDRESS_PREFIX "%.*s",
-             (int)(sizeof ic->client.address - sizeof ADDRESS_PREFIX), exports->client->address);
+    ic->client.lease_ms = (uint32_t)min_u64(ic->client.lease_ms, LEASE_MS);
+    snprintf(ic->client.address, sizeof ic->client.address, CLEANER_ADDRESS_PREFIX "%.*s",
+             (int)(sizeof ic->client.address - sizeof CLEANER_ADDRESS_PREFIX), exports->client->address);
     loop_timer_init(&ic->timer, exports->loop, step, ic);
     loop_timer_set(&ic->timer, ROUND_MS);
     *out = ic;

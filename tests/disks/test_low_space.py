@@ -12,7 +12,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
-from kit.nbd import WRITE, Disks, Gateway
+from kit.nbd import WRITE, Disks, Gateway, Registers
 from kit.release import released_program
 from kit.system import small_disk
 
@@ -100,6 +100,20 @@ def the_garbage_of_another_disk_is_freed(c, is_open):
         idle.check(c)
 
 
+def a_guest_takes_its_disk_from_a_cleaner_that_is_stalled(c):
+    """The test plays the cleaner of another gateway, which only renews its lease."""
+    with Store() as s, concurrent.futures.ThreadPoolExecutor(1) as thread:
+        guest, registers = Guest(s.up(), 'vm', 1).fill(), Registers(s.cluster)
+        s.release(guest)
+        register = registers.must('get', name='vm')['register']
+        own = {'id': register['id'], 'holder': f'{1:016x}', 'version': register['version'], 'leaseMs': 2000}
+        registers.must('take', epoch=register['epoch'], address='dfs nbd cleaner at elsewhere', **own)
+        connecting = thread.submit(s.gateway.connect, 'vm')
+        s.cluster.wait('the handshake', lambda: registers.call('renew', epoch=register['epoch'] + 1, **own) and connecting.done())
+        guest.client = connecting.result()
+        guest.check(c)
+
+
 def the_removal_of_a_snapshot_lets_the_guest_go_on(c):
     """The gateway is killed while the snapshot keeps the store full."""
     with Store() as s, concurrent.futures.ThreadPoolExecutor(1) as thread:
@@ -134,6 +148,7 @@ def a_tail_of_release_0961982d_that_exceeds_the_free_space_is_taken_over(c):
 
 
 run_cases(checks, [a_disk_of_80_percent_is_overwritten, (the_garbage_of_another_disk_is_freed, True),
-                   (the_garbage_of_another_disk_is_freed, False), the_removal_of_a_snapshot_lets_the_guest_go_on,
+                   (the_garbage_of_another_disk_is_freed, False), a_guest_takes_its_disk_from_a_cleaner_that_is_stalled,
+                   the_removal_of_a_snapshot_lets_the_guest_go_on,
                    a_tail_of_release_0961982d_that_exceeds_the_free_space_is_taken_over], 2)
 checks.done()

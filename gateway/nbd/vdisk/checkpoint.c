@@ -53,11 +53,11 @@ static int merge_frozen(struct vdisk_checkpoint *k)
     k->merge.is_optional = k->phase == CHECKPOINT_MERGE_CLEANED;
     if ((rc = layer_merge_step(&k->merge)) != 0)
         return rc;
-    if (k->merge.was_rejected)
-        segment_cleaner_back_off(&k->cleaner);
-    k->merge.was_rejected = false;
     if (k->phase == CHECKPOINT_MERGE_TAIL)
         segment_cleaner_begin(&k->cleaner);
+    else
+        segment_cleaner_end_batch(&k->cleaner, k->merge.was_rejected);
+    k->merge.was_rejected = false;
     k->phase = CHECKPOINT_CLEAN;
     return 0;
 }

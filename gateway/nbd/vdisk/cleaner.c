@@ -19,7 +19,9 @@
 /* While space is short, a checkpoint moves up to this many times the tail limit, which keeps up with a store that is 85 % live. */
 #define SHORT_BUDGET_TAILS 4u
 #define FULL_REVIEW_MS 2000u /* for as long as the store stays full, the allowed waste shrinks this often */
-#define BACK_OFF_MS 250u
+/* Each rejected batch costs a manifest and several roots in the last part of the reserve, so the pause after it doubles. */
+#define BACK_OFF_MIN_MS 250u
+#define BACK_OFF_MAX_MS 8000u
 
 /* Whether the disk's own segments, once the chosen ones are packed, cost more than their live blocks plus `percent` of them, or
  * plus what the free space allows.  The last new segment may be small.  Without its cost the cleaner could stop early, gain
@@ -95,10 +97,16 @@ void segment_cleaner_begin(struct segment_cleaner *cl)
         cl->budget_blocks = exceeds(cl, 100, UINT64_MAX) ? URGENT_BUDGET_BLOCKS : BUDGET_BLOCKS;
 }
 
-void segment_cleaner_back_off(struct segment_cleaner *cl)
+void segment_cleaner_end_batch(struct segment_cleaner *cl, bool was_rejected)
 {
+    if (!was_rejected) {
+        cl->has_cleaned = true;
+        cl->back_off_ms = 0;
+        return;
+    }
     cl->budget_blocks = 0;
-    cl->paused_until_ms = max_u64(cl->paused_until_ms, loop_now_ms(cl->context->loop) + BACK_OFF_MS);
+    cl->back_off_ms = (uint32_t)min_u64(max_u64(2ull * cl->back_off_ms, BACK_OFF_MIN_MS), BACK_OFF_MAX_MS);
+    cl->paused_until_ms = max_u64(cl->paused_until_ms, loop_now_ms(cl->context->loop) + cl->back_off_ms);
     cl->has_stale_deferrals = true;
 }
 
@@ -213,7 +221,6 @@ static int take_read(struct segment_cleaner *cl, struct cleaner_read *r)
         rc = copy_live_blocks(&c->layers, r->slot, &segment, &copied);
     if (rc == 0 && copied == c->layers.segments.slots[r->slot].live) {
         segment_table_set_state(&c->layers.segments, r->slot, SEGMENT_DEFERRED); /* in case the batch is rejected */
-        cl->has_found_waste = true;
     } else if (rc == 0 && log_every(&gate, 1000, &suppressed)) {
         char fid[FID_TEXT_MAX];
 

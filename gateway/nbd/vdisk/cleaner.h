@@ -23,7 +23,8 @@ struct cleaner_read {
 struct segment_cleaner {
     struct vdisk_context *context;
     bool is_stopped;        /* the disk is closing; the owner sets it */
-    bool has_found_waste;
+    bool has_cleaned;       /* a batch has been stored */
+    uint32_t back_off_ms;   /* after the last batch, if that was rejected; otherwise 0 */
     uint64_t budget_blocks; /* that this checkpoint may still move */
     uint64_t chosen_blocks; /* live in the segments that were chosen since the last merge */
     uint64_t moved_blocks;  /* by the earlier batches of this checkpoint */
@@ -47,8 +48,8 @@ void segment_cleaner_begin(struct segment_cleaner *cl);
 /* Collects a batch of blocks.  Returns 0 when it is complete; the frozen layer is then empty if this checkpoint has no more to
  * clean.  DFS_EAGAIN: a step follows, at the latest at the disk's next tick.  DFS_ENOMEM. */
 int segment_cleaner_step(struct segment_cleaner *cl);
-/* The store had no room for the last batch.  The cleaner pauses, and then considers its segments again. */
-void segment_cleaner_back_off(struct segment_cleaner *cl);
+/* The merge of a batch has ended.  If the store had no room for it, the cleaner pauses, and then considers its segments again. */
+void segment_cleaner_end_batch(struct segment_cleaner *cl, bool was_rejected);
 /* Cancels the reads. */
 void segment_cleaner_release(struct segment_cleaner *cl);
 

@@ -489,9 +489,9 @@ bool vdisk_is_cleaning(const struct vdisk *d)
     return d->state == DISK_OPEN && (d->checkpoint.is_uncommitted || segment_cleaner_is_behind(&d->checkpoint.cleaner));
 }
 
-bool vdisk_has_found_waste(const struct vdisk *d)
+bool vdisk_has_cleaned(const struct vdisk *d)
 {
-    return d->checkpoint.cleaner.has_found_waste;
+    return d->checkpoint.cleaner.has_cleaned;
 }
 
 void vdisk_set_clients(struct vdisk *d, uint32_t clients)

@@ -50,8 +50,8 @@ struct journal *vdisk_journal(struct vdisk *d);
 
 /* Whether a checkpoint is under way, or the disk wastes more space than the cleaner allows. */
 bool vdisk_is_cleaning(const struct vdisk *d);
-/* Whether the cleaner has read a segment since the disk was opened.  Also valid inside closed(). */
-bool vdisk_has_found_waste(const struct vdisk *d);
+/* Whether the cleaner has moved blocks since the disk was opened.  Also valid inside closed(). */
+bool vdisk_has_cleaned(const struct vdisk *d);
 
 /* VDISK_SYNC completes once the lease is known to be valid; vdisk_extent() is current inside its done(). */
 enum vdisk_op { VDISK_READ, VDISK_WRITE, VDISK_ZERO, VDISK_SYNC };

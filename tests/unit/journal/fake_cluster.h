@@ -52,7 +52,7 @@ static struct {
 
     /* Faults. */
     uint32_t failure_percent;
-    bool is_full, is_silent, lacks_key, holds_reads, holds_deletes, holds_renewals, lease_is_over;
+    bool is_full, is_silent, lacks_key, holds_reads, holds_deletes, holds_renewals, lease_is_over, fails_deletes;
     bool damages_unverified; /* as if the first replica of each needle were corrupt */
     bool has_low_reserve;    /* a full store accepts only writes of up to 256 KiB */
     uint32_t offline_volume;
@@ -114,7 +114,7 @@ static inline void fake_run_object(struct fake_event *e)
 {
     struct fake_needle *n = fake_find(&e->needle.fid);
 
-    if (e->needle.fid.volume_id == fake.offline_volume || fake_fails()) {
+    if (e->needle.fid.volume_id == fake.offline_volume || (e->object_kind == OBJECT_DELETE && fake.fails_deletes) || fake_fails()) {
         e->rc = DFS_ETIMEOUT;
     } else if (e->object_kind == OBJECT_OVERWRITE && fake.is_full &&
                (!e->uses_reserve || (fake.has_low_reserve && e->needle.bytes > 256u << 10))) {

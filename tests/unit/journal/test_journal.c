@@ -780,6 +780,109 @@ static void crash_at_random(uint64_t seed)
     assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT] + fake.stored[JOURNAL_PIN_TABLE]);
 }
 
+/* Changes with every needle that is stored and with every commit. */
+static uint64_t changes(void)
+{
+    return fake.written_bytes + fake_register(1, "")->version;
+}
+
+/* Returns false if the takeover was complete before it had made so many changes. */
+static bool crash_in_takeover(uint32_t steps)
+{
+    begin(steps, 4);
+    struct user *u = open_as(0, 1);
+    fake.failure_percent = steps % 3;
+    for (unsigned i = 0; i < 5; i++) { /* 5 MiB, which is three parts while the free space is unknown */
+        large_percent = 100;
+        append(u, 4);
+        large_percent = 0;
+        append(u, 3);
+    }
+    start_appending(u, 2);
+    crash(u);
+    RUN_UNTIL(fake.event_count == 0);
+
+    fake.is_full = steps % 4 == 0;
+    u = start_opening(0, (struct journal_open_options){.id = 1});
+    for (uint32_t step = 0; step < steps; step++) {
+        uint64_t before = changes();
+
+        RUN_UNTIL(u->is_open || changes() != before);
+    }
+    bool was_open = u->is_open;
+    if (was_open)
+        assert_int_equal(u->checkpoints, 3);
+    crash(u);
+    RUN_UNTIL(fake.event_count == 0);
+
+    fake.failure_percent = 0;
+    u = steps % 5 != 0 ? open_as(0, 1) : start_opening(0, (struct journal_open_options){.id = 1});
+    if (u->is_open) { /* the records of the new epoch must be found too */
+        append(u, 3);
+        crash(u);
+        u = open_as(0, 1);
+    }
+    end(u, journal_remove, 0);
+    assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT]);
+    return !was_open;
+}
+
+static void a_takeover_in_parts_may_crash_at_every_step(void **state)
+{
+    uint32_t steps = 1;
+
+    for (; crash_in_takeover(steps); steps++)
+        teardown(state);
+    assert_true(steps > 6); /* each part stores a manifest and a root */
+}
+
+static void an_opening_for_one_epoch_deposes_no_later_holder(void **state)
+{
+    (void)state;
+    begin(13, 1);
+    struct user *holder = open_as(0, 1);
+    struct user *u = start_opening(1, (struct journal_open_options){.id = 1, .force = true, .next_epoch = 2});
+    RUN_UNTIL(u->j->takeover.call.request.op == REGISTER_TAKE);
+    crash(holder);
+    holder = open_as(0, 1);
+    fake.lease_is_over = true;
+    RUN_UNTIL(u->j == NULL || u->is_open);
+    assert_int_equal(u->rc, DFS_EBUSY);
+    append(holder, 1);
+
+    u = start_opening(1, (struct journal_open_options){.id = 1, .next_epoch = 3});
+    RUN_UNTIL(u->is_open);
+}
+
+/* Lets each batch of deletes take longer than the pause before a failed one is repeated. */
+static bool has_closed_with_slow_deletes(const struct user *u)
+{
+    if (u->j != NULL && u->j->garbage.state == GARBAGE_DELETING)
+        skipped_s += 11;
+    return u->j == NULL;
+}
+
+static void deletes_that_fail_slowly_do_not_prevent_the_closing(void **state)
+{
+    (void)state;
+    begin(14, 1);
+    struct user *u = open_as(0, 1);
+    for (uint32_t i = 1; i <= 2; i++) { /* the garbage of the second checkpoint misses the first batch */
+        append(u, 1);
+        fake.holds_deletes = true;
+        journal_want_checkpoint(u->j);
+        RUN_UNTIL(u->checkpoints == i);
+    }
+    fake.holds_deletes = false;
+    fake.fails_deletes = true;
+    journal_close(u->j);
+    RUN_UNTIL(has_closed_with_slow_deletes(u));
+    assert_int_equal(u->rc, 0);
+    fake.fails_deletes = false;
+    end(open_as(0, 1), journal_remove, 0);
+    expect_nothing_left();
+}
+
 static void crashes_and_failures_lose_nothing(void **state)
 {
     const char *text = getenv("DFS_TEST_ROUNDS");
@@ -808,6 +911,9 @@ int main(void)
         cmocka_unit_test_teardown(pins_keep_much_garbage_outside_the_root, teardown),
         cmocka_unit_test_teardown(the_largest_pin_table_is_not_part_of_each_commit, teardown),
         cmocka_unit_test_teardown(the_last_clone_takes_its_removed_ancestors_with_it, teardown),
+        cmocka_unit_test_teardown(a_takeover_in_parts_may_crash_at_every_step, teardown),
+        cmocka_unit_test_teardown(an_opening_for_one_epoch_deposes_no_later_holder, teardown),
+        cmocka_unit_test_teardown(deletes_that_fail_slowly_do_not_prevent_the_closing, teardown),
         cmocka_unit_test_teardown(crashes_and_failures_lose_nothing, teardown),
     };
 

@@ -907,6 +907,23 @@ static void cleaning_in_a_full_store_frees_more_than_it_takes(void **state)
     finish();
 }
 
+static void a_reserve_without_room_is_tried_ever_more_rarely(void **state)
+{
+    struct disk *d = begin_with_waste(23, false);
+    uint64_t before = d->journal->checkpoint;
+
+    (void)state;
+    store.is_full = true;
+    store.reserve_blobs = 0;
+    let_time_pass(40);
+    assert_in_range(d->journal->checkpoint - before, 4, 12);
+    store.reserve_blobs = UINT32_MAX;
+    let_time_pass(20);
+    assert_in_range(report_of(d).usage.stored_bytes, 32 * MIB, 34 * MIB + MIB / 2);
+    check_disk(d);
+    finish();
+}
+
 static void a_full_store_does_not_clean_what_a_snapshot_keeps(void **state)
 {
     struct disk *d = begin_with_waste(22, true);
@@ -1057,6 +1074,7 @@ int main(void)
         cmocka_unit_test(the_cleaner_bounds_the_space),
         cmocka_unit_test(the_cleaner_follows_the_free_space),
         cmocka_unit_test(cleaning_in_a_full_store_frees_more_than_it_takes),
+        cmocka_unit_test(a_reserve_without_room_is_tried_ever_more_rarely),
         cmocka_unit_test(a_full_store_does_not_clean_what_a_snapshot_keeps),
         cmocka_unit_test(small_segments_are_merged),
         cmocka_unit_test(slices_replace_old_blobs),
