@@ -183,7 +183,8 @@ static int keep_pace(void *arg, uint64_t bytes)
     struct pace *p = arg;
     uint64_t due = min_u64(bytes, p->volume->dat_bytes + p->volume->deleted_bytes); /* deleted bytes are reread for the trash */
     struct auto_vacuum *w = p->auto_vacuum;
-    int rc = is_awaited(w, p->volume) ? 0 : budget_spend(w->deps.budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
+    int rc =
+        is_awaited(w, p->volume) ? 0 : budget_spend(w->deps.budget, p->volume->location_index, BUDGET_VACUUM, due - p->paid_bytes);
 
     p->paid_bytes = due;
     return rc != 0 ? rc : p->progress(p->arg, bytes);
