@@ -515,6 +515,8 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             say('without root and loop devices a power cut is only a kill')
         for node in s.volume_nodes[::2]:
             node.options = [*node.options, '-writeCache=off']
+        for node in s.volume_nodes:  # more than the ballast, which would otherwise hide a full disk from the puts
+            node.options = [*node.options, '-minFreeSpace=10']
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
             s.is_settled = functools.partial(settled_beside_seaweedfs, s, weed)
