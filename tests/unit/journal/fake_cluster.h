@@ -58,6 +58,8 @@ static struct {
     uint32_t offline_volume;
     enum journal_needle_kind rejected_kind; /* writes of this kind fail; 0: none */
     uint64_t rejections;
+    uint32_t changes_left; /* if not 0, the cluster pauses after so many writes and commits, until fake_resume() */
+    bool is_paused;
 } fake;
 
 static inline uint32_t fake_below(uint32_t n)
@@ -263,7 +265,7 @@ static inline int fake_run_register(struct register_call *c)
 static inline void fake_next_event(void *arg)
 {
     (void)arg;
-    if (fake.event_count == 0)
+    if (fake.event_count == 0 || fake.is_paused)
         return;
     loop_timer_set(&fake.timer, 0);
     struct fake_event *at = &fake.events[fake_below(fake.event_count)], e = *at;
@@ -274,6 +276,10 @@ static inline void fake_next_event(void *arg)
         return;
     }
     if (!e.has_run) {
+        bool is_change = e.kind == FAKE_REGISTER ? e.call->op == REGISTER_COMMIT
+                                                 : e.kind == FAKE_OBJECT && e.object_kind == OBJECT_OVERWRITE;
+
+        fake.is_paused = is_change && fake.changes_left > 0 && --fake.changes_left == 0;
         at->has_run = true;
         if (e.kind == FAKE_OBJECT)
             fake_run_object(at);
@@ -293,6 +299,13 @@ static inline void fake_next_event(void *arg)
     }
     free(e.needle.data);
     free(e.call);
+}
+
+static inline void fake_resume(void)
+{
+    fake.changes_left = 0;
+    fake.is_paused = false;
+    loop_timer_set(&fake.timer, 0);
 }
 
 static inline void fake_add(struct fake_event e)

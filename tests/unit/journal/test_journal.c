@@ -780,13 +780,7 @@ static void crash_at_random(uint64_t seed)
     assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT] + fake.stored[JOURNAL_PIN_TABLE]);
 }
 
-/* Changes with every needle that is stored and with every commit. */
-static uint64_t changes(void)
-{
-    return fake.written_bytes + fake_register(1, "")->version;
-}
-
-/* Returns false if the takeover was complete before it had made so many changes. */
+/* Returns false if the takeover was complete before it had made so many writes and commits. */
 static bool crash_in_takeover(uint32_t steps)
 {
     begin(steps, 4);
@@ -804,18 +798,17 @@ static bool crash_in_takeover(uint32_t steps)
 
     fake.is_full = steps % 4 == 0;
     u = start_opening(0, (struct journal_open_options){.id = 1});
-    for (uint32_t step = 0; step < steps; step++) {
-        uint64_t before = changes();
-
-        RUN_UNTIL(u->is_open || changes() != before);
-    }
+    fake.changes_left = steps;
+    RUN_UNTIL(u->is_open || fake.is_paused);
     bool was_open = u->is_open;
     if (was_open)
         assert_int_equal(u->checkpoints, 3);
     crash(u);
+    fake_resume();
     RUN_UNTIL(fake.event_count == 0);
 
     fake.failure_percent = 0;
+    skipped_s += 11; /* deletes that have failed are due again */
     u = steps % 5 != 0 ? open_as(0, 1) : start_opening(0, (struct journal_open_options){.id = 1});
     if (u->is_open) { /* the records of the new epoch must be found too */
         append(u, 3);
@@ -833,7 +826,7 @@ static void a_takeover_in_parts_may_crash_at_every_step(void **state)
 
     for (; crash_in_takeover(steps); steps++)
         teardown(state);
-    assert_true(steps > 6); /* each part stores a manifest and a root */
+    assert_true(steps > 20); /* each part has four blobs, a manifest, a root and a commit */
 }
 
 static void an_opening_for_one_epoch_deposes_no_later_holder(void **state)
@@ -879,6 +872,7 @@ static void deletes_that_fail_slowly_do_not_prevent_the_closing(void **state)
     RUN_UNTIL(has_closed_with_slow_deletes(u));
     assert_int_equal(u->rc, 0);
     fake.fails_deletes = false;
+    skipped_s += 11;
     end(open_as(0, 1), journal_remove, 0);
     expect_nothing_left();
 }
