@@ -128,8 +128,8 @@ static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upp
         for (*upper = (struct lsm_span){0, *level == 0 ? l->count : 1}; upper->first < l->count; upper->first += upper->count) {
             struct group g = group_of(l, *upper);
 
-            if (has_dense_tombstones(m, &g) && overlap_of(l + 1, &g).entries <= ENTRIES_PER_TOMBSTONE * weighted_tombstones(m, &g) &&
-                may_compact(m, *level))
+            if (has_dense_tombstones(m, &g) &&
+                overlap_of(l + 1, &g).entries <= ENTRIES_PER_TOMBSTONE * weighted_tombstones(m, &g) && may_compact(m, *level))
                 return true;
         }
     }
@@ -231,7 +231,8 @@ static void install_early(struct map *m)
         return;
     struct lsm_table *const *inputs = &lower->v[c->lower.first];
     uint32_t count = lsm_tables_find(inputs, c->lower.count, lsm_bound_get(&c->rewrite.position));
-    if (count < c->lower.count && outputs->count > 0 && lsm_compare(inputs[count]->first, outputs->v[outputs->count - 1]->last) <= 0)
+    if (count < c->lower.count && outputs->count > 0 &&
+        lsm_compare(inputs[count]->first, outputs->v[outputs->count - 1]->last) <= 0)
         return;
     m->checkpoint.frees_tables |= count > 0;
     install_outputs(m, count);

@@ -50,7 +50,7 @@ void map_put(struct map_txn *t, struct bytes key, struct bytes value);
 void map_delete(struct map_txn *t, struct bytes key);
 /* Forgets the writes, retired ids, response and remembered error so far.  The transaction goes on, and may still respond. */
 void map_discard(struct map_txn *t);
-/* The bytes that the transaction may still write.  On a full store this drops to 0 after 64 KiB, but further writes still succeed. */
+/* The bytes that the transaction may still write.  On a full store this is 0 after 64 KiB, but further writes succeed. */
 uint32_t map_room(const struct map_txn *t);
 
 /* A number above 0 that is greater than any that a transaction of this map has been given and has committed.  It is also
