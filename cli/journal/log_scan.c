@@ -128,3 +128,38 @@ int found_root_read(struct journal_admin *a, const struct fid *fid, struct journ
         rc = probe_pins(a, &out->pins);
     return rc != DFS_ENOTFOUND ? rc : out->is_removed || manifest_rc != 0 ? DFS_ESTALE : DFS_ECORRUPT;
 }
+
+/* The register is read after the scan, so only one root of the scan can be ahead of it: the one that is being committed. */
+static int check_is_unknown(struct journal_admin *a, const struct found_journal *found, struct journal_label *out)
+{
+    const struct journal_header *highest = &found->needles[0].header;
+    struct register_call call;
+    struct journal_root root;
+    int rc = journal_admin_get(a, found->id, NULL, &call);
+
+    if (rc == 0) {
+        *out = journal_label(call.reg.name, found->id);
+        return highest->epoch > call.reg.epoch || (highest->epoch == call.reg.epoch && highest->number > call.reg.version + 1)
+                   ? 0
+                   : DFS_ENOTFOUND;
+    }
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    rc = found_root_read(a, &found->needles[0].fid, &root);
+    *out = journal_label(root.name, found->id);
+    if (rc == DFS_ESTALE || (rc == 0 && (root.version == 0 || (root.is_removed && root.pins.count == 0))))
+        rc = DFS_ENOTFOUND;
+    journal_root_release(&root);
+    return rc;
+}
+
+int log_scan_find_unknown(struct journal_admin *a, const struct log_scan *scan, struct journal_label *out)
+{
+    int rc = scan->saved.count > 0 ? 0 : DFS_ENOTFOUND;
+
+    *out = (struct journal_label){"the journals of a restored backup"};
+    for (struct found_journal found = {0}; rc == DFS_ENOTFOUND && log_scan_next(scan, &found);)
+        if (found.root_count > 0)
+            rc = check_is_unknown(a, &found, out);
+    return rc;
+}

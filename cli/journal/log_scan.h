@@ -40,5 +40,8 @@ struct found_journal log_scan_find(const struct log_scan *scan, uint64_t id);
  * of all its pins are gone, or for a removed journal its pin table.  Other errors are those of needle_fetch() and the decoders.
  * Release *out in any case; out->id is 0 if the root was not read. */
 int found_root_read(struct journal_admin *a, const struct fid *fid, struct journal_root *out);
+/* Looks for a journal of which the scan has a committed state that the masters do not know, and names it in *out.  Returns
+ * DFS_ENOTFOUND if there is none, or the error of a call. */
+int log_scan_find_unknown(struct journal_admin *a, const struct log_scan *scan, struct journal_label *out);
 
 #endif

@@ -9,6 +9,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_util.h"
 #include "net/text/reporter.h"
 
 #define NEEDLE_BYTES_MAX (512u << 20)
@@ -155,7 +156,8 @@ struct probes {
     struct journal_admin *admin;
     const struct object_client *client;
     const struct fid_list *list;
-    struct fid_list *missing, *unreadable;
+    struct fid_list *missing, *unreadable, *dated; /* the last may be NULL */
+    uint64_t date_s;
     size_t next;
     uint32_t running;
     uint32_t failed_volume; /* its other needles are not tried, because each would wait for the outage */
@@ -171,12 +173,23 @@ static void note_failure(struct probes *p, const struct fid *fid, int rc)
         p->rc = DFS_ENOMEM;
 }
 
+static int on_probe_head(struct object_op *op, const struct http_head *head)
+{
+    struct probes *p = op->req.arg;
+    uint64_t date_s;
+
+    if (p->dated != NULL && http_date_parse(http_header_get(head, "Last-Modified"), &date_s) == 0 && date_s == p->date_s &&
+        fid_list_add(p->dated, op->req.fid, 1) != 0)
+        p->rc = DFS_ENOMEM;
+    return 0;
+}
+
 static void start_probe(struct probes *p, struct object_op *op)
 {
     while (p->next < p->list->count && p->rc == 0) {
         const struct fid *fid = &p->list->v[p->next++];
 
-        op->req = (struct object_request){.kind = OBJECT_HEAD, .fid = *fid, .arg = p, .done = on_probed};
+        op->req = (struct object_request){.kind = OBJECT_HEAD, .fid = *fid, .arg = p, .head = on_probe_head, .done = on_probed};
         if (fid->volume_id != p->failed_volume && object_start(p->client, op) == 0) {
             p->running++;
             return;
@@ -201,6 +214,12 @@ static void on_probed(struct object_op *op, int rc)
 
 int needles_probe(struct journal_admin *a, const struct fid_list *list, struct fid_list *missing, struct fid_list *unreadable)
 {
+    return needles_probe_date(a, list, missing, unreadable, 0, NULL);
+}
+
+int needles_probe_date(struct journal_admin *a, const struct fid_list *list, struct fid_list *missing, struct fid_list *unreadable,
+                       uint64_t date_s, struct fid_list *dated)
+{
     struct probes *p = calloc(1, sizeof *p);
 
     if (p == NULL)
@@ -210,6 +229,8 @@ int needles_probe(struct journal_admin *a, const struct fid_list *list, struct f
     p->list = list;
     p->missing = missing;
     p->unreadable = unreadable;
+    p->dated = dated;
+    p->date_s = date_s;
     for (uint32_t i = 0; i < PROBES_AT_ONCE; i++)
         start_probe(p, &p->ops[i]);
     while (p->running > 0)

@@ -44,6 +44,9 @@ int needle_fetch(struct journal_admin *a, const struct fid *fid, struct bytes *o
 int needle_probe(struct journal_admin *a, const struct fid *fid);
 /* Appends to `missing` the needles that do not exist, and to `unreadable` those whose volume did not respond.  DFS_ENOMEM. */
 int needles_probe(struct journal_admin *a, const struct fid_list *list, struct fid_list *missing, struct fid_list *unreadable);
+/* The same, and appends to `dated` those whose modification time is date_s. */
+int needles_probe_date(struct journal_admin *a, const struct fid_list *list, struct fid_list *missing, struct fid_list *unreadable,
+                       uint64_t date_s, struct fid_list *dated);
 /* It is no error if the needle does not exist. */
 int needle_discard(struct journal_admin *a, const struct fid *fid);
 /* Writes a needle of that journal durably to the log collection, under a new id.  Takes *content. */

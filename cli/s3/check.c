@@ -1,13 +1,15 @@
 /* Lists the needles first, and reads a pinned checkpoint of each partition afterwards.  A listed needle was granted before it was
  * written, so at that checkpoint it is granted, named, or retired.  A retired one is dead in every later root until it is deleted.
- * Whatever is none of these, and still exists at the end, is an orphan.  A needle that a row names must exist while the pin
+ * A chunk that is none of these, and still exists at the end, is an orphan.  A needle that a row names must exist while the pin
  * does. */
 #include "cli/s3/check.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/journal/log_scan.h"
 #include "cli/s3/audit.h"
 #include "cli/s3/bucket_repair.h"
 #include "cli/s3/check_report.h"
@@ -17,6 +19,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/tools.h"
 
@@ -24,6 +27,7 @@ struct check {
     const struct tool_options *o;
     bool is_restore;
     struct partition_client client;
+    struct journal_collections collections;
     struct check_report report;
     struct needle_inventory inventory;
     struct audit_entry *entries; /* the list of buckets, in the order of their ids */
@@ -115,11 +119,13 @@ static int list_needles(struct check *c, const char *collection)
     return c->inventory.is_known != NULL ? 0 : out_of_memory(c);
 }
 
-/* Asks for each needle, and leaves the sorted lists of those that do not exist and of those that could not be asked for. */
-static int probe(struct check *c, struct fid_list *needles, struct fid_list *absent, struct fid_list *unreadable)
+/* Asks for each needle, and leaves the sorted lists of those that do not exist and of those that could not be asked for.  `chunks`
+ * may be NULL, or gets those that a gateway has written. */
+static int probe(struct check *c, struct fid_list *needles, struct fid_list *absent, struct fid_list *unreadable,
+                 struct fid_list *chunks)
 {
     fid_list_sort(needles);
-    if (needles_probe(&c->client.admin, needles, absent, unreadable) != 0)
+    if (needles_probe_date(&c->client.admin, needles, absent, unreadable, S3_CHUNK_DATE_S, chunks) != 0)
         return out_of_memory(c);
     fid_list_sort(absent);
     fid_list_sort(unreadable);
@@ -129,40 +135,47 @@ static int probe(struct check *c, struct fid_list *needles, struct fid_list *abs
     return 0;
 }
 
-/* A rebuild that finds two journals for one partition renames one of them, and the check does not read that one. */
-static bool has_renamed_partition(struct check *c)
-{
-    struct journal_register *regs;
-    uint32_t count, renamed = 0;
+/* ---- orphans ---- */
 
-    if (journal_admin_list(&c->client.admin, &regs, &count) != 0) {
-        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "no orphan is deleted: %s", last_error(c));
-        return true;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        if (regs[i].kind != JOURNAL_KIND_MAP || strchr(regs[i].name, '-') == NULL)
-            continue;
+/* The volumes may hold a partition that the masters do not know, such as one of a backup, and any needle may belong to it. */
+static bool masters_know_all_journals(struct check *c)
+{
+    struct log_scan scan;
+    struct journal_label unknown;
+    bool is_complete = log_scan_run(c->o->server, c->collections.log, &scan) == 0 && scan.incomplete[0] == '\0' && !scan.has_newer;
+    int rc = is_complete ? log_scan_find_unknown(&c->client.admin, &scan, &unknown) : DFS_EUNAVAILABLE;
+
+    if (rc == 0)
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT,
-                         "no orphan is deleted, because they may be the objects of the journal '%s', which no gateway serves. "
-                         "To delete them anyway, add -force", regs[i].name);
-        renamed++;
-    }
-    free(regs);
-    return renamed != 0;
+                         "cannot look for orphans, because the masters do not know the latest state of %s. Stop the gateways, and "
+                         "run: %s", unknown.text, advice_command("dfs journal rebuild -master %s", c->o->server).text);
+    else if (rc != DFS_ENOTFOUND)
+        check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot look for orphans: %s",
+                         is_complete ? last_error(c) : scan.has_newer ? "a newer release has written journals" : scan.incomplete);
+    log_scan_release(&scan);
+    return rc == DFS_ENOTFOUND;
 }
 
-/* A partition that was lost looks like one that was never used, and its needles like orphans.  Only the list of buckets shows
- * it. */
-static bool may_delete_orphans(struct check *c)
+/* Returns false if the orphans may be the objects of a partition that the check has not read, and describes that in `owner`.  A lost
+ * partition looks like one that was never used; only the list of buckets shows it.  A rebuild that finds two journals for one
+ * partition renames one of them. */
+static bool orphans_are_garbage(struct check *c, char *owner, size_t cap)
 {
-    if (!c->o->apply || c->o->force)
-        return c->o->apply;
-    if (c->doubtful_bucket[0] == '\0')
-        return !has_renamed_partition(c);
-    check_report_add(&c->report, FAULT_BUCKET_LIST, (struct check_subject){.bucket = c->doubtful_bucket},
-                     "no orphan is deleted, because they may be the objects of the bucket '%s', whose names may have been lost "
-                     "with its partition. To delete them anyway, add -force", c->doubtful_bucket);
-    return false;
+    struct journal_register *regs;
+    uint32_t count;
+
+    owner[0] = '\0';
+    if (c->doubtful_bucket[0] != '\0') {
+        snprintf(owner, cap, "the bucket '%s', whose names may have been lost with its partition", c->doubtful_bucket);
+    } else if (journal_admin_list(&c->client.admin, &regs, &count) != 0) {
+        snprintf(owner, cap, "a journal that the masters have failed to list");
+    } else {
+        for (uint32_t i = 0; i < count; i++)
+            if (regs[i].kind == JOURNAL_KIND_MAP && strchr(regs[i].name, '-') != NULL)
+                snprintf(owner, cap, "the journal '%s', which no gateway serves", regs[i].name);
+        free(regs);
+    }
+    return owner[0] == '\0';
 }
 
 static void report_orphan(struct check *c, const struct fid *fid, bool deletes)
@@ -176,30 +189,64 @@ static void report_orphan(struct check *c, const struct fid *fid, bool deletes)
     check_report_add(&c->report, FAULT_ORPHAN, subject, "the needle %s belongs to no object or upload", name_of(fid).text);
 }
 
+static void advise_undo(const struct check *c, time_t began)
+{
+    time_t earlier = began - 60; /* the clock of a volume server may be behind */
+    struct tm local;
+    char since[32];
+
+    strftime(since, sizeof since, "%Y-%m-%dT%H:%M", localtime_r(&earlier, &local));
+    printf("The volume servers keep the deleted orphans in their trash for a day. To bring them back, run: %s\n",
+           advice_command("dfs undo -master %s -collection %s -since %s", c->o->server, c->collections.s3, since).text);
+}
+
+static void report_orphans(struct check *c, const struct fid_list *orphans)
+{
+    char owner[JOURNAL_NAME_MAX + 128];
+    bool is_garbage = orphans_are_garbage(c, owner, sizeof owner);
+    time_t began = (time_t)clock_wall_s();
+
+    c->report.withholds_advice = !is_garbage;
+    if (!is_garbage && c->o->apply && !c->o->force)
+        check_report_add(&c->report, c->doubtful_bucket[0] != '\0' ? FAULT_BUCKET_LIST : FAULT_UNVERIFIED,
+                         (struct check_subject){.bucket = c->doubtful_bucket[0] != '\0' ? c->doubtful_bucket : NULL},
+                         "no orphan is deleted, because they may be the objects of %s. To delete them anyway, add -force", owner);
+    else if (!is_garbage && !c->o->apply && !c->o->json)
+        printf("%s to no object, but may belong to %s.\n", phrase_count(orphans->count, "needle belongs", "needles belong").text,
+               owner);
+    else if (c->is_restore)
+        printf("%s to no restored object, as is usual if clients were writing during the backup. To free that space, start a "
+               "gateway and run: %s\n", phrase_count(orphans->count, "needle belongs", "needles belong").text,
+               advice_command("dfs s3 check -master %s -repair", c->o->server).text);
+    for (size_t i = 0; i < orphans->count && !c->is_restore; i++)
+        report_orphan(c, &orphans->v[i], c->o->apply && (is_garbage || c->o->force));
+    if (c->report.repaired[FAULT_ORPHAN] > 0 && !c->o->json)
+        advise_undo(c, began);
+}
+
 static int check_orphans(struct check *c)
 {
-    struct fid_list unknown = {0}, absent = {0}, unreadable = {0};
+    struct fid_list unknown = {0}, absent = {0}, unreadable = {0}, orphans = {0};
     int rc = 0;
 
     for (size_t i = 0; i < c->inventory.needles.count && rc == 0; i++)
         if (!c->inventory.is_known[i])
             rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
-    rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable) : out_of_memory(c);
-    size_t orphans = rc == 0 ? unknown.count - absent.count - unreadable.count : 0;
-    bool deletes = orphans > 0 && may_delete_orphans(c);
-    if (orphans > 0 && c->is_restore && c->doubtful_bucket[0] != '\0')
-        printf("%s to no restored object. They may be the objects of the bucket '%s', whose partition is not in the backup.\n",
-               phrase_count(orphans, "needle belongs", "needles belong").text, c->doubtful_bucket);
-    else if (orphans > 0 && c->is_restore)
-        printf("%s to no restored object, as is usual if clients were writing during the backup. To free that space, start a "
-               "gateway and run: %s\n", phrase_count(orphans, "needle belongs", "needles belong").text,
-               advice_command("dfs s3 check -master %s -repair", c->o->server).text);
-    for (size_t i = 0; i < unknown.count && rc == 0 && !c->is_restore; i++)
-        if (!fid_list_has(&absent, &unknown.v[i]) && !fid_list_has(&unreadable, &unknown.v[i]))
-            report_orphan(c, &unknown.v[i], deletes);
+    rc = rc == 0 ? probe(c, &unknown, &absent, &unreadable, &orphans) : out_of_memory(c);
+    fid_list_sort(&orphans);
+    c->report.withholds_advice = rc == 0 && unknown.count > absent.count && !masters_know_all_journals(c);
+    if (rc == 0 && !c->report.withholds_advice) {
+        for (size_t i = 0; i < unknown.count; i++)
+            if (!fid_list_has(&absent, &unknown.v[i]) && !fid_list_has(&unreadable, &unknown.v[i]) &&
+                !fid_list_has(&orphans, &unknown.v[i]))
+                check_report_add_file(&c->report, &unknown.v[i]);
+        if (orphans.count > 0)
+            report_orphans(c, &orphans);
+    }
     free(unknown.v);
     free(absent.v);
     free(unreadable.v);
+    free(orphans.v);
     return rc;
 }
 
@@ -230,7 +277,7 @@ static int find_lost_chunks(struct check *c)
 
     for (size_t i = 0; i < a->unlisted.count && rc == 0; i++)
         rc = fid_list_add(&wanted, a->unlisted.v[i].fid, 1);
-    rc = rc == 0 ? probe(c, &wanted, &absent, &unreadable) : out_of_memory(c);
+    rc = rc == 0 ? probe(c, &wanted, &absent, &unreadable, NULL) : out_of_memory(c);
     for (size_t i = 0; i < a->unlisted.count; i++)
         if (fid_list_has(&absent, &a->unlisted.v[i].fid) || (c->is_restore && fid_list_has(&unreadable, &a->unlisted.v[i].fid)))
             a->unlisted.v[kept++] = a->unlisted.v[i];
@@ -415,20 +462,21 @@ static void complete_entry(struct check *c, const struct audit_entry *entry)
 {
     enum bucket_completion done;
     struct arena arena = {0};
+    bool may_lack_names = c->map.is_unused && !c->o->force;
 
-    if (bucket_complete(&c->client, &arena, entry->name, entry->id, c->map.is_unused, &done) != 0)
+    if (bucket_complete(&c->client, &arena, entry->name, entry->id, may_lack_names, &done) != 0)
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot restore bucket '%s': %s", entry->name, last_error(c));
-    else if (done == BUCKET_CREATED)
-        printf("The bucket '%s' is empty, because the backup has only its name. Check its settings.\n", entry->name);
-    else if (done == BUCKET_REMOVED)
+    else if (done == BUCKET_CREATED && !c->o->json)
+        printf("The bucket '%s' is empty, because only its name was found. Check its settings.\n", entry->name);
+    else if (done == BUCKET_REMOVED && !c->o->json)
         printf("The bucket '%s' is not restored, because it had been deleted.\n", entry->name);
-    if (done == BUCKET_CREATED && c->map.is_unused)
+    if (done == BUCKET_CREATED && may_lack_names)
         memcpy(c->doubtful_bucket, entry->name, sizeof c->doubtful_bucket);
     arena_release(&arena);
 }
 
 /* An entry without a bucket is no fault: a creation, deletion or undo is under way or was interrupted, and the next one completes
- * it.  After a restore no client will repeat that request. */
+ * it.  After a restore no client will repeat that request, so -repair -force does. */
 static void mention_entries_without_bucket(struct check *c)
 {
     for (size_t i = 0; i < c->entry_count; i++) {
@@ -436,14 +484,15 @@ static void mention_entries_without_bucket(struct check *c)
 
         if (c->entries[i].partition != c->partition || (bucket != NULL && bucket->exists))
             continue;
-        if (c->is_restore) {
+        if (c->is_restore || (c->o->apply && c->o->force)) {
             complete_entry(c, &c->entries[i]);
             continue;
         }
         if (bucket == NULL || !bucket->is_deleted)
             memcpy(c->doubtful_bucket, c->entries[i].name, sizeof c->doubtful_bucket);
         if (!c->o->json)
-            printf("The bucket '%s' is listed, but its creation or deletion is not complete.\n", c->entries[i].name);
+            printf("The bucket '%s' is listed, but its creation or deletion is not complete. Repeat that request.\n",
+                   c->entries[i].name);
     }
 }
 
@@ -548,16 +597,15 @@ static int reach_gateway(struct check *c)
 
 static int check_all(struct check *c)
 {
-    struct journal_collections collections;
     uint32_t count = 0;
     int rc = c->is_restore ? 0 : reach_gateway(c);
 
-    if (rc != 0 || (rc = partition_client_read_label(&c->client, &count, &collections)) != 0)
+    if (rc != 0 || (rc = partition_client_read_label(&c->client, &count, &c->collections)) != 0)
         return rc;
-    if (collections.s3[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
+    if (c->collections.s3[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
         return journal_admin_fail(&c->client.admin, DFS_ELOADING,
                                   "the masters do not know the S3 collection: run `dfs journal rebuild`");
-    if ((rc = list_needles(c, collections.s3)) != 0)
+    if ((rc = list_needles(c, c->collections.s3)) != 0)
         return rc;
     c->has_all_rows = true;
     for (c->partition = 0; c->partition < count; c->partition++)

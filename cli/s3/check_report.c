@@ -57,6 +57,17 @@ void check_report_add(struct check_report *r, enum check_fault kind, struct chec
         tool_complain(CHECK_TOOL, "%s", text);
 }
 
+void check_report_add_file(struct check_report *r, const struct fid *fid)
+{
+    char text[FID_TEXT_MAX];
+
+    if (r->file_count++ >= SHOWN_MAX || !r->options->json)
+        return;
+    if (r->files == NULL)
+        r->files = json_array();
+    json_array_append_new(r->files, json_stringn(text, fid_format(fid, text)));
+}
+
 static void print_json(struct check_report *r, bool is_clean)
 {
     json_t *document = json_pack("{s:b, s:I, s:I, s:I}", "Clean", is_clean, "Buckets", (json_int_t)r->buckets, "Objects",
@@ -65,7 +76,9 @@ static void print_json(struct check_report *r, bool is_clean)
     for (size_t i = 0; i < CHECK_FAULT_KINDS; i++)
         json_object_set_new(document, KINDS[i].json_name, json_integer((json_int_t)r->found[i]));
     json_object_set_new(document, "Findings", r->findings != NULL ? r->findings : json_array());
-    r->findings = NULL;
+    json_object_set_new(document, "OtherFiles", json_integer((json_int_t)r->file_count));
+    json_object_set_new(document, "OtherFids", r->files != NULL ? r->files : json_array());
+    r->findings = r->files = NULL;
     json_dumpf(document, stdout, JSON_INDENT(2));
     putchar('\n');
     json_decref(document);
@@ -90,7 +103,11 @@ int check_report_end(struct check_report *r)
         puts(r->ignores_orphans ? "nothing is missing." : "nothing is missing, and there is no orphan.");
     else
         printf("%s, %s repaired.\n", phrase_count(found, "finding", "findings").text, phrase_number(repaired).text);
-    if (repairable != 0 && !r->options->apply)
+    if (r->file_count > 0)
+        printf("%s written through the blob API, or by a gateway of an earlier release. The check leaves such files alone, "
+               "and lists them with -json.\n",
+               phrase_count(r->file_count, "needle without an object was", "needles without an object were").text);
+    if (repairable != 0 && !r->options->apply && !r->withholds_advice)
         printf("To delete the orphans and correct the counters and the list of buckets, run: %s\n",
                advice_command("dfs s3 check -master %s -repair", r->options->server).text);
     return found != repaired;

@@ -154,9 +154,11 @@ static void on_sent(struct object_op *op, int rc)
 int writer_send_start(struct writer *w, struct writer_send *s, const struct fid *fid, const struct addr *server)
 {
     bool uses_reserve = w->is_full && !s->avoids_reserve;
-    struct bytes query = uses_reserve ? BYTES_LIT("?fsync=true&reserve=true") : BYTES_LIT("?fsync=true");
+    char *query_end = stpcpy(s->query, uses_reserve ? "?fsync=true&reserve=true" : "?fsync=true");
     uint64_t bytes = 0;
 
+    if (s->date_s != 0)
+        snprintf(query_end, sizeof s->query - (size_t)(query_end - s->query), "&ts=%" PRIu64, s->date_s);
     s->uses_reserve = uses_reserve;
     s->writer = w;
     s->is_cancelled = false;
@@ -166,7 +168,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
         .fid = *fid,
         .addr = server,
         .once = true,
-        .query = journal_bug != JOURNAL_BUG_NO_FSYNC ? query : BYTES_NONE,
+        .query = journal_bug != JOURNAL_BUG_NO_FSYNC ? bytes_str(s->query) : BYTES_NONE,
         .body = s->body,
         .body_count = s->body_count,
         .crc = s->crc,

@@ -50,6 +50,7 @@ struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;
     const uint32_t *crc; /* see struct object_request */
+    uint64_t date_s;     /* the needle's modification time; 0: now */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_EUNAVAILABLE: nothing was sent.  After any other error the needle may be stored, or may be
      * stored later. */
@@ -61,6 +62,7 @@ struct writer_send {
     /* private */
     struct writer *writer;
     struct object_op op;
+    char query[64];
     bool is_cancelled;
 };
 

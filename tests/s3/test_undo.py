@@ -11,9 +11,11 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import vacuum
 from kit.s3.client import MIB, PART_MIN, tagging
-from kit.s3.needles import check, stored_needles
+from kit.s3.needles import check, stored_needles, write_orphan
 from kit.s3.servers import S3Server
+from kit.system import run
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -155,20 +157,26 @@ def the_check_finds_lost_and_stray_needles(c):
     others = stored_needles(server)
     s3.put(b, 'large', bytes(5 * MIB)).must()
     lost = min(stored_needles(server) - others)
-    stray = server.assign('collection=s3')['fid']
-    server.write(stray, b'stray')
+    stray, users = write_orphan(server, server.assign('collection=s3')['fid']), server.assign('collection=s3')['fid']
+    server.write(users, b'a file')
     server.delete(lost)
     status, output = server.command('s3', 'check', '-json')
     found = [(x['Kind'], x.get('Bucket'), x.get('Key'), x['Fid']) for x in json.loads(output)['Findings']]
     c.equal('both are named', (status, found), (1, [('Missing', b, 'large', lost), ('Orphans', None, None, stray)]))
+    c.equal("a user's file is listed apart", json.loads(output)['OtherFids'], [users])
     c.equal('a dry run reports them too', server.command('s3', 'check', '-repair', '-dryRun')[0], 1)
     c.ok('the orphan is not deleted unasked', stray in stored_needles(server))
     status, output = server.command('s3', 'check', '-repair')
     c.ok('-repair deletes it, and still reports the loss', status == 1 and stray not in stored_needles(server) and
          f's3://{b}/large has lost' in output, output)
+    vacuum(server.master)
+    status, text = run([o.dfs, *output.partition('run: dfs ')[2].splitlines()[0].split()])
+    c.ok('the command that it prints brings the orphan back', status == 0 and server.read(stray) == b'orphan', text)
     s3.delete(b, 'large').must()
     server.must('purge', f's3://{b}')
+    server.must('s3', 'check', '-repair', '-force')
     c.equal('after the object is purged, the check passes', server.command('s3', 'check')[0], 0)
+    c.equal("not even -force deletes the user's file", server.read(users), b'a file')
 
 
 checks = Checks()

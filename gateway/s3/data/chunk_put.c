@@ -94,6 +94,7 @@ void chunk_put_start(struct s3_data *d, struct chunk_put *p)
     p->send.body[0] = p->needle;
     p->send.body_count = 1;
     p->send.crc = &p->crc;
+    p->send.date_s = S3_CHUNK_DATE_S;
     p->send.avoids_reserve = true;
     p->send.done = on_sent;
     p->send.failures = 0;

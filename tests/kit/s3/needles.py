@@ -2,6 +2,9 @@
 import json
 
 from kit import dat
+from kit.client import BINARY, ask
+
+CHUNK_DATE_S = 0x533343  # gateway/s3/base/gateway.h
 
 
 def stored_needles(server):
@@ -12,6 +15,12 @@ def stored_needles(server):
 
     return {fid(volume_id, record) for volume_id, path in server.made_dats().items()
             if path.name.startswith('s3_') for record in dat.last_records(path).values() if not record.deletes}
+
+
+def write_orphan(server, fid):
+    """Writes a needle as a gateway writes a chunk, and returns its id."""
+    server.wait('a write', lambda: ask(server.volume, f'/{fid}?ts={CHUNK_DATE_S}', 'PUT', b'orphan', BINARY)[0] in (201, 204))
+    return fid
 
 
 def check(server):
