@@ -1,7 +1,6 @@
 /* Maps each command to the function that runs it. */
 #include "cli/commands.h"
 
-#include "cli/admin/saved_policies.h"
 #include "cli/admin/tool.h"
 #include "cli/cert.h"
 #include "cli/dfs_server.h"
@@ -112,7 +111,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_BACKUP:
         return tool_backup(&c->files, argc, argv);
     case CMD_RESTORE:
-        return restore_main(&c->files, saved_policies_seed, saved_journals_for_restore, argc, argv);
+        return tool_restore(&c->files, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);

@@ -21,6 +21,7 @@
 #include "net/sys/log.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
+#include "volume/engine/tools/tools.h"
 
 struct process {
     const struct config *config;
@@ -229,6 +230,15 @@ static bool serves_tls(void)
            tls_is_on(TLS_NBD) || tls_is_on(TLS_S3);
 }
 
+/* A master that started in such a directory could bootstrap another cluster there, so this check comes before either server. */
+static bool has_unfinished_restore(const struct config *c, bool with_master, bool with_volume)
+{
+    for (uint32_t i = 0; with_volume && i < c->volume.dir_count; i++)
+        if (restore_is_unfinished(c->volume.dirs[i]))
+            return true;
+    return with_master && restore_is_unfinished(c->master.dir);
+}
+
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
 {
     struct process p = {.config = c, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
@@ -242,7 +252,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     p.drain_volume.run = on_drain_volume;
     p.drain_master.run = on_drain_master;
     p.master_drained.run = on_master_drained_main;
-    if (daemon_prepare(c) != 0)
+    if (daemon_prepare(c) != 0 || has_unfinished_restore(c, with_master, with_volume))
         return 1;
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)

@@ -999,7 +999,7 @@ const struct command command_table[CMD_COUNT] = {
                         "dfs disk clear 127.0.0.1:8080 /mnt/disk2/dfs", true},
     [CMD_JOURNAL_CHECK] = {"journal check", "[NAME ...]", "verify virtual disks and S3 partitions, and clean up after crashes",
                            "dfs journal check -master 127.0.0.1:9333", true},
-    [CMD_JOURNAL_REBUILD] = {"journal rebuild", NULL, "find disks and S3 buckets after the masters' state was lost or restored",
+    [CMD_JOURNAL_REBUILD] = {"journal rebuild", NULL, "find disks and S3 buckets after the masters' state was lost",
                              "dfs journal rebuild -master 127.0.0.1:9333", true},
     [CMD_JOURNAL_ACCEPT] = {"journal accept", "NAME", "continue with a disk or S3 partition whose latest writes are lost",
                             "dfs journal accept -master 127.0.0.1:9333 vm1", true},

@@ -6,7 +6,6 @@
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
 #include "master/restore/policy_file.h"
-#include "master/restore/seed.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
@@ -112,20 +111,12 @@ int saved_policies_update(const char *masters, const char *backup_dir, bool mast
     return status;
 }
 
-int saved_policies_seed(const char *backup_dir, const char *dir, const char *cluster_id, uint64_t key_ceiling,
-                        uint32_t max_volume_id)
+int saved_policies_load(const char *backup_dir, struct fsm_policies *out)
 {
-    struct fsm_policies policies = {0};
-    int rc = policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &policies);
+    int rc = policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, out);
 
     if (rc != 0)
         tool_complain("restore", "cannot read '%s/" POLICY_FILE_IN_BACKUP "': %s. If you move that file away, the restore goes on "
                                  "without the collections' policies", backup_dir, dfs_err_text(rc));
-    else
-        rc = master_seed(dir, cluster_id, key_ceiling, max_volume_id, &policies);
-    if (rc == 0 && policies.count > 0)
-        printf("The restored master has the policies of %s. A collection accepts new files once the cluster has the servers and "
-               "disks that its policy asks for.\n", phrase_count(policies.count, "collection", "collections").text);
-    fsm_policies_release(&policies);
     return rc;
 }

@@ -2,11 +2,11 @@
 #ifndef DFS_CLI_ADMIN_SAVED_POLICIES_H
 #define DFS_CLI_ADMIN_SAVED_POLICIES_H
 
-#include "volume/engine/tools/tools.h"
+#include "master/raft/fsm_policies.h"
 
 /* The hook save_policies of struct backup_hooks. */
 int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies);
-/* master_seed() with the policies of the backup. */
-master_seed_fn saved_policies_seed;
+/* Adds the policies of the backup to *out, which the caller releases in any case.  Errors as policy_file_read(). */
+int saved_policies_load(const char *backup_dir, struct fsm_policies *out);
 
 #endif

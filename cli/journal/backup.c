@@ -17,7 +17,6 @@
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
-#define SAVED_FILE_NAME "dfs.journals"
 #define PIN_PREFIX      "backup:"
 #define ID_CHARS        8u /* a pin is named backup:ID:RUN */
 #define READ_TRIES      5u
@@ -90,17 +89,6 @@ static int unpin_all(struct journal_admin *a, const char *tool, const char *id, 
 
 /* ---- the file ---- */
 
-/* The caller frees *content, also after a failure. */
-static int read_saved(const char *path, struct bytes *content, struct saved_journals *out)
-{
-    char *text = NULL;
-    size_t n = 0;
-    int rc = disk_read_file(path, SAVED_JOURNALS_BYTES_MAX, &text, &n);
-
-    *content = bytes_of(text, n);
-    return rc != 0 ? rc : saved_journals_decode(*content, out);
-}
-
 static int write_saved(const struct journal_backup *b, struct saved_journals *s)
 {
     struct bytes content = BYTES_NONE;
@@ -111,24 +99,6 @@ static int write_saved(const struct journal_backup *b, struct saved_journals *s)
         rc = disk_replace_file(b->path, content.p, content.n);
     needle_bytes_free(&content);
     return rc == 0 ? 0 : tool_complain("backup", "cannot write '%s': %s", b->path, dfs_err_text(rc));
-}
-
-int saved_journals_for_restore(const char *dir, struct restore_needle *out)
-{
-    struct saved_journals saved = {0};
-    char path[PATH_MAX];
-
-    snprintf(path, sizeof path, "%s/" SAVED_FILE_NAME, dir);
-    int rc = read_saved(path, &out->content, &saved);
-    if (rc == 0 && (out->collection = strdup(saved.collection)) == NULL)
-        rc = DFS_ENOMEM;
-    saved_journals_release(&saved);
-    if (rc == 0 || rc == DFS_ENOTFOUND)
-        return 0;
-    return tool_complain("restore",
-                         "cannot read '%s': %s. If you move that file away, the restore goes on, but virtual disks and S3 "
-                         "buckets that were in use during the backup may be damaged",
-                         path, dfs_err_text(rc));
 }
 
 /* ---- before the volumes are copied ---- */
@@ -230,12 +200,10 @@ static int pin_all(struct journal_backup *b, bool *is_usable)
 /* The state of the last run is read from the file each time, because this run may have moved roots out of `previous`. */
 static int unpin_unsaved(struct journal_backup *b)
 {
-    struct bytes content;
     uint64_t dropped = 0;
 
     saved_journals_release(&b->previous);
-    int rc = read_saved(b->path, &content, &b->previous);
-    needle_bytes_free(&content);
+    int rc = saved_journals_read(b->path, &b->previous);
     if (rc != 0)
         return tool_complain("backup", "cannot read '%s': %s", b->path, dfs_err_text(rc));
     return unpin_all(&b->admin, "backup", b->id, &b->previous, &dropped);
@@ -255,12 +223,10 @@ static int find_collections(struct journal_backup *b)
 static int on_begin(void *arg, const char *dir, const char *id, bool masters_have_journals, bool *has_journals)
 {
     struct journal_backup *b = arg;
-    struct bytes content;
 
-    snprintf(b->path, sizeof b->path, "%s/" SAVED_FILE_NAME, dir);
+    snprintf(b->path, sizeof b->path, "%s/" SAVED_JOURNALS_NAME, dir);
     snprintf(b->id, sizeof b->id, "%.*s", (int)ID_CHARS, id);
-    int rc = read_saved(b->path, &content, &b->previous);
-    needle_bytes_free(&content);
+    int rc = saved_journals_read(b->path, &b->previous);
     if (rc == DFS_ENOTFOUND && !masters_have_journals)
         return 0;
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT)

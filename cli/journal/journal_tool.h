@@ -21,7 +21,7 @@ int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
 /* backup_main() with the hooks that include journals. */
 int tool_backup(const struct file_tool_options *o, int argc, char **argv);
-/* The restore_needle_fn that carries the saved journals into the restored cluster, where the rebuild finds them. */
-int saved_journals_for_restore(const char *dir, struct restore_needle *out);
+/* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */
+int tool_restore(const struct file_tool_options *o, int argc, char **argv);
 
 #endif

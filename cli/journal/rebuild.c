@@ -1,5 +1,5 @@
-/* `dfs journal rebuild`: replaces the masters' registers with the roots that the log collection contains, or after a restore with
- * the roots that the backup has saved. */
+/* `dfs journal rebuild`: replaces the masters' registers with the roots that the log collection contains, or with the saved roots
+ * that a restore of release 0961982d has left there. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "cli/journal/cleanup.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/log_scan.h"
-#include "cli/journal/saved.h"
+#include "cli/journal/new_roots.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
@@ -22,11 +22,13 @@ struct rebuild {
     const struct tool_options *options;
     restored_partitions_fn *check_partitions;
     struct journal_admin admin;
+    struct needle_access access;
     struct journal_collections collections;
     struct journal_register *old; /* as the masters had them at the beginning */
     uint32_t old_count;
     struct log_scan scan;
     struct saved_journals chosen; /* the roots to register */
+    struct fid_list foreign;      /* roots that a restore has written for another cluster */
     bool is_restore;
     bool has_gap; /* a volume that may matter is unavailable */
 };
@@ -106,10 +108,24 @@ static int probe_old_registers(struct rebuild *r)
 
 /* ---- choosing the highest roots ---- */
 
+/* An operator may have replaced a lost volume with a restored one.  Its roots have the highest epoch, but are old. */
+static bool is_foreign(const struct rebuild *r, const struct journal_header *root)
+{
+    for (uint32_t i = 0; i < r->old_count; i++)
+        if (r->old[i].id == root->journal_id)
+            return epoch_restores(root->epoch) > epoch_restores(r->old[i].epoch);
+    return false;
+}
+
 static int choose_highest(struct rebuild *r, const struct found_journal *found)
 {
+    const struct found_needle *highest = found->needles, *end = found->needles + found->root_count;
     struct journal_root root;
-    int rc = found_root_read(&r->admin, &found->needles[0].fid, &root);
+
+    for (; highest + 1 < end && is_foreign(r, &highest->header); highest++)
+        if (fid_list_add(&r->foreign, highest->fid, 1) != 0)
+            return DFS_ENOMEM;
+    int rc = found_root_read(&r->admin, &highest->fid, &root);
     struct journal_label label = journal_label(root.name, found->id);
 
     if (rc == DFS_ESTALE) {
@@ -131,12 +147,6 @@ static int choose_highest(struct rebuild *r, const struct found_journal *found)
 }
 
 /* ---- choosing the saved roots ---- */
-
-/* Far above every epoch of the original cluster, whose later roots are in the restored volumes too. */
-static uint64_t restored_epoch(const struct journal_root *saved)
-{
-    return (saved->epoch | UINT32_MAX) + 1;
-}
 
 /* The saved journals can also be in a cluster whose disks are in use: a volume was offline during the rebuild that used them, or
  * an operator has replaced a lost volume with a restored one.  A newly restored cluster has no registers but those of an
@@ -176,86 +186,45 @@ static int load_saved(struct rebuild *r)
     return rc;
 }
 
-/* Sets *is_whole to whether the backup has all that the pin keeps.  Its other needles belong to the restored checkpoint. */
-static int probe_pin(struct rebuild *r, const struct journal_root *root, struct journal_pin *pin, bool *is_whole)
-{
-    struct fid_list needles = {0}, missing = {0}, unreadable = {0};
-    int rc = fid_list_add(&needles, pin->manifest.fid, 1);
+/* ---- what both have in common ---- */
 
-    if (rc == 0)
-        rc = root_list_pinned(root, &(struct journal_pins){pin, 1}, &needles);
-    if (rc == 0)
-        rc = needles_probe(&r->admin, &needles, &missing, &unreadable);
+static int probe_needles(void *rebuild, const struct journal_root *owner, const struct fid_list *needles, bool *is_whole)
+{
+    struct rebuild *r = rebuild;
+    struct fid_list missing = {0}, unreadable = {0};
+    int rc = needles_probe(&r->admin, needles, &missing, &unreadable);
+
     if (unreadable.count > 0)
-        note_gap(r, journal_label(root->name, root->id).text, r->admin.error);
+        note_gap(r, journal_label(owner->name, owner->id).text, r->admin.error);
     *is_whole = missing.count == 0;
-    free(needles.v);
     free(missing.v);
     free(unreadable.v);
     return rc;
 }
 
-/* A snapshot that was removed after the backup had pinned its disk may have lost needles before they were copied. */
-static int prepare_saved(struct rebuild *r, struct journal_root *root)
+static int store_needle(void *rebuild, const struct journal_root *owner, struct bytes *content, struct fid *out)
+{
+    struct rebuild *r = rebuild;
+
+    return needle_store(&r->admin, &r->collections, owner, content, out);
+}
+
+static int prepare_chosen(struct rebuild *r)
 {
     int rc = 0;
 
-    root->epoch = restored_epoch(root);
-    for (uint32_t i = root->pins.count; i-- > 0 && rc == 0;) {
-        struct journal_pin *pin = &root->pins.v[i];
-        uint64_t clone_id;
-        bool keep = false;
-
-        if (clone_pin_parse(pin->name, &clone_id))
-            keep = saved_journals_find(&r->chosen, clone_id) != NULL;
-        else if (pin_is_snapshot(pin->name) && (rc = probe_pin(r, root, pin, &keep)) == 0 && !keep)
-            printf("Snapshot '%s@%s' is not restored, because the backup has only a part of it.\n", root->name, pin->name);
-        if (!keep)
-            root_drop_pin(root, i);
+    new_roots_drop_orphans(&r->chosen, r->is_restore);
+    new_roots_make_names_unique(&r->chosen);
+    for (struct journal_root *root = r->chosen.roots; root < r->chosen.roots + r->chosen.count && rc == 0; root++) {
+        if (!r->has_gap && !root->is_removed && saved_journals_lack_parent(&r->chosen, root))
+            note_gap(r, journal_label(root->name, 0).text, "the disk that it was cloned from was not found");
+        if (!r->is_restore)
+            continue;
+        rc = new_root_restore(&r->chosen, root, &r->access);
+        if (rc == 0 && !root->is_removed && needle_probe(&r->admin, &root->manifest.fid) != 0)
+            note_gap(r, journal_label(root->name, root->id).text, r->admin.error);
     }
-    if (rc == 0 && !root->is_removed && needle_probe(&r->admin, &root->manifest.fid) != 0)
-        note_gap(r, journal_label(root->name, root->id).text, r->admin.error);
     return rc;
-}
-
-/* ---- what both have in common ---- */
-
-static bool lacks_parent(const struct rebuild *r, const struct journal_root *root)
-{
-    return !root->is_removed && saved_journals_lack_parent(&r->chosen, root);
-}
-
-/* A clone without a pin was never registered, unless it has been used; a backup can also miss the parent of a new clone.  Dropping
- * one clone may orphan another, so the search then starts over. */
-static void drop_orphans(struct rebuild *r)
-{
-    for (uint32_t i = 0; i < r->chosen.count;) {
-        struct journal_root *root = &r->chosen.roots[i++];
-
-        if (!lacks_parent(r, root) || (!r->is_restore && root->version != 0))
-            continue;
-        printf("Skipped %s, a clone %s.\n", journal_label(root->name, root->id).text,
-               r->is_restore ? "whose parent is not in the backup" : "that was being created");
-        journal_root_release(root);
-        *root = r->chosen.roots[--r->chosen.count];
-        i = 0;
-    }
-    for (uint32_t i = 0; i < r->chosen.count && !r->has_gap; i++)
-        if (lacks_parent(r, &r->chosen.roots[i]))
-            note_gap(r, journal_label(r->chosen.roots[i].name, 0).text, "the disk that it was cloned from was not found");
-}
-
-/* An interrupted `dfs nbd create` can leave a root with a name that another disk has.  The one with more commits keeps it. */
-static void make_name_unique(const struct rebuild *r, struct journal_root *root)
-{
-    for (uint32_t i = 0; i < r->chosen.count && !root->is_removed; i++) {
-        const struct journal_root *other = &r->chosen.roots[i];
-
-        if (other == root || other->is_removed || strcmp(other->name, root->name) != 0 || other->version < root->version)
-            continue;
-        snprintf(root->name, sizeof root->name, "%.80s-%016" PRIx64, other->name, root->id);
-        printf("Two journals are named '%s'. The one with fewer commits is now named '%s'.\n", other->name, root->name);
-    }
 }
 
 static int choose(struct rebuild *r)
@@ -272,57 +241,10 @@ static int choose(struct rebuild *r)
     for (struct found_journal found = {0}; rc == 0 && !r->is_restore && log_scan_next(&r->scan, &found);)
         if (found.root_count > 0)
             rc = choose_highest(r, &found);
-    if (rc == 0)
-        drop_orphans(r);
-    for (uint32_t i = 0; i < r->chosen.count && rc == 0; i++) {
-        make_name_unique(r, &r->chosen.roots[i]);
-        rc = r->is_restore ? prepare_saved(r, &r->chosen.roots[i]) : 0;
-    }
-    return rc;
+    return rc != 0 ? rc : prepare_chosen(r);
 }
 
 /* ---- registering ---- */
-
-/* Moves the dead runs of a saved root, which may be too many for a root, to dead lists. */
-static int store_dead_lists(struct rebuild *r, struct journal_root *root)
-{
-    struct dead_lists *lists = &root->lists;
-    int rc = 0;
-
-    free(lists->v);
-    lists->cap = root->dead.count / DEAD_LIST_RUNS_MAX + 1;
-    lists->v = calloc(lists->cap, sizeof *lists->v);
-    if (lists->v == NULL)
-        return DFS_ENOMEM;
-    root->usage.pins = root->pins.count;
-    root->usage.pinned_bytes = 0;
-    for (uint32_t at = 0; at < root->dead.count && rc == 0; at += DEAD_LIST_RUNS_MAX) {
-        uint32_t count = (uint32_t)min_u64(root->dead.count - at, DEAD_LIST_RUNS_MAX);
-        struct dead_list *list = &lists->v[lists->count++];
-        struct bytes needle = BYTES_NONE;
-
-        for (uint32_t i = at; i < at + count; i++)
-            list->pinned_bytes += journal_pins_keep(&root->pins, &root->dead.v[i]) ? root->dead.v[i].bytes : 0;
-        root->usage.pinned_bytes += list->pinned_bytes;
-        rc = dead_list_encode(root, root->dead.v + at, count, &needle);
-        if (rc == 0)
-            rc = needle_store(&r->admin, &r->collections, root, &needle, &list->fid);
-    }
-    root->dead.count = 0;
-    return rc;
-}
-
-static int store_root(struct rebuild *r, struct journal_root *root, struct fid *fid)
-{
-    struct bytes needle = BYTES_NONE;
-    int rc = r->is_restore ? store_dead_lists(r, root) : 0;
-
-    if (rc == 0 && r->is_restore && root->pins.count > 0 && (rc = journal_pins_encode(root, &root->pins, &needle)) == 0)
-        rc = needle_store(&r->admin, &r->collections, root, &needle, &root->pin_table);
-    if (rc == 0 && (rc = journal_root_encode(root, &needle)) == 0)
-        rc = needle_store(&r->admin, &r->collections, root, &needle, fid);
-    return rc;
-}
 
 /* Another rebuild has ended first.  This root may have a higher epoch than the registered one, so a later rebuild would prefer it
  * to all that the disk commits meanwhile. */
@@ -338,18 +260,10 @@ static void withdraw_root(struct rebuild *r, uint64_t id, const struct fid *fid)
 static int register_root(struct rebuild *r, struct journal_root *root)
 {
     struct register_call call = {.op = REGISTER_REBUILD_PUT};
-    struct fid fid = {0};
-    int rc = store_root(r, root, &fid);
+    int rc = new_root_store(root, r->is_restore, &r->access, &call.reg);
+    struct fid fid = call.reg.root;
 
     memcpy(call.collections.s3, root->s3_collection, sizeof call.collections.s3);
-    call.reg.root = fid;
-    call.reg.id = root->id;
-    call.reg.kind = root->kind;
-    call.reg.epoch = root->epoch;
-    call.reg.version = root->version;
-    call.reg.usage = root->usage;
-    if (!root->is_removed)
-        memcpy(call.reg.name, root->name, sizeof call.reg.name);
     if (rc == 0 && (rc = journal_admin_call(&r->admin, &call)) == DFS_ESTALE)
         withdraw_root(r, root->id, &fid);
     return rc == 0 ? 0 : journal_admin_fail(&r->admin, rc, "cannot register %s: %s", journal_label(root->name, root->id).text,
@@ -366,6 +280,8 @@ static int discard_restored(struct rebuild *r)
         rc = needle_discard(&r->admin, &r->scan.needles[i].fid);
     for (size_t i = 0; i < r->scan.records.count && rc == 0 && r->is_restore; i++)
         rc = needle_discard(&r->admin, &r->scan.records.v[i]);
+    for (size_t i = 0; i < r->foreign.count && rc == 0; i++)
+        rc = needle_discard(&r->admin, &r->foreign.v[i]);
     for (size_t i = 0; i < r->scan.saved.count && rc == 0; i++)
         rc = needle_discard(&r->admin, &r->scan.saved.v[i]);
     return rc == 0 ? 0 : journal_admin_fail(&r->admin, rc, "%s. Wait until the volumes have all their replicas", r->admin.error);
@@ -428,22 +344,83 @@ static int report(struct rebuild *r)
     return r->chosen.count > 0 && !r->has_gap ? status | journal_cleanup(&r->admin, TOOL, r->options->server, false) : status;
 }
 
+/* ---- after `dfs restore` ---- */
+
+/* Whether the masters accept calls, and have registers that come from a restore. */
+static bool has_restored_registers(struct rebuild *r, uint32_t *disks, uint32_t *partitions)
+{
+    struct journal_register *regs;
+    uint32_t count;
+    bool is_restored = false;
+
+    if (journal_collections_get(&r->admin, &r->collections) != 0 || journal_admin_list(&r->admin, &regs, &count) != 0)
+        return false;
+    for (uint32_t i = 0; i < count; i++) {
+        is_restored |= epoch_restores(regs[i].epoch) > 0;
+        *(regs[i].kind == JOURNAL_KIND_MAP ? partitions : disks) += regs[i].name[0] != '\0';
+    }
+    free(regs);
+    return is_restored;
+}
+
+/* A holder may replace a root at any time, so one counts as lost only if its register still names it afterwards. */
+static bool has_lost_root(struct rebuild *r)
+{
+    struct journal_register *regs;
+    struct register_call now;
+    uint32_t count;
+    bool is_lost = false;
+
+    if (journal_admin_list(&r->admin, &regs, &count) != 0)
+        return false;
+    for (uint32_t i = 0; i < count && !is_lost; i++)
+        is_lost = needle_probe(&r->admin, &regs[i].root) != 0 && journal_admin_get(&r->admin, regs[i].id, NULL, &now) == 0 &&
+                  fid_equal(&now.reg.root, &regs[i].root);
+    free(regs);
+    return is_lost;
+}
+
+/* Earlier releases needed this command after a restore, so it succeeds there.  Returns false if a rebuild has work to do. */
+static bool confirm_restore(struct rebuild *r)
+{
+    struct log_scan scan = {0};
+    struct journal_label unknown;
+    uint32_t disks = 0, partitions = 0;
+    bool is_confirmed = has_restored_registers(r, &disks, &partitions) &&
+                        log_scan_run(r->options->server, r->collections.log, &scan) == 0 &&
+                        log_scan_find_unknown(&r->admin, &scan, &unknown) == DFS_ENOTFOUND &&
+                        (scan.incomplete[0] != '\0' || !has_lost_root(r));
+
+    if (is_confirmed)
+        printf("%s %s registered since the restore, so nothing is changed.\n", journal_phrase(disks, partitions).text,
+               disks + partitions == 1 ? "is" : "are");
+    if (is_confirmed && scan.incomplete[0] != '\0')
+        printf("The cluster is not complete yet: %s. See `dfs status`.\n", scan.incomplete);
+    log_scan_release(&scan);
+    return is_confirmed;
+}
+
+static int rebuild(struct rebuild *r)
+{
+    if (!r->options->force && confirm_restore(r))
+        return 0;
+    snprintf(r->admin.error, sizeof r->admin.error, "%s", dfs_err_text(DFS_ENOMEM)); /* every other failure writes its own */
+    if (!r->options->force && look_before_stopping(r) != 0)
+        return tool_complain(TOOL, "%s", r->admin.error);
+    if (replace_registers(r) == 0)
+        return report(r);
+    tool_complain(TOOL, "%s", r->admin.error);
+    return tool_complain(TOOL, "disks and S3 buckets stay unavailable until this command has succeeded");
+}
+
 int tool_journal_rebuild(const struct tool_options *o, restored_partitions_fn *check_partitions)
 {
-    struct rebuild r = {.options = o, .check_partitions = check_partitions};
-    int status;
+    struct rebuild r = {.options = o, .check_partitions = check_partitions, .access = {&r, probe_needles, store_needle}};
 
     if (journal_admin_open(&r.admin, TOOL, o->server, o->timeout_ms) != 0)
         return tool_complain(TOOL, "%s", r.admin.error);
-    snprintf(r.admin.error, sizeof r.admin.error, "%s", dfs_err_text(DFS_ENOMEM)); /* every other failure writes its own */
-    if (!o->force && look_before_stopping(&r) != 0) {
-        status = tool_complain(TOOL, "%s", r.admin.error);
-    } else if (replace_registers(&r) != 0) {
-        tool_complain(TOOL, "%s", r.admin.error);
-        status = tool_complain(TOOL, "disks and S3 buckets stay unavailable until this command has succeeded");
-    } else {
-        status = report(&r);
-    }
+    int status = rebuild(&r);
+    free(r.foreign.v);
     free(r.old);
     saved_journals_release(&r.chosen);
     log_scan_release(&r.scan);

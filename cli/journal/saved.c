@@ -5,6 +5,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 
 #define MAGIC       "DFSSAVED"
 #define MAGIC_BYTES 8u
@@ -195,6 +196,18 @@ int saved_journals_decode(struct bytes in, struct saved_journals *out)
         rc = DFS_ECORRUPT;
     if (rc != 0)
         saved_journals_release(out);
+    return rc;
+}
+
+int saved_journals_read(const char *path, struct saved_journals *out)
+{
+    char *content = NULL;
+    size_t n = 0;
+    int rc = disk_read_file(path, SAVED_JOURNALS_BYTES_MAX, &content, &n);
+
+    if (rc == 0)
+        rc = saved_journals_decode(bytes_of(content, n), out);
+    free(content);
     return rc;
 }
 

@@ -1,4 +1,5 @@
-/* The journals that a backup has saved: the file dfs.journals of a backup directory, which a restore turns into a needle.
+/* The journals that a backup has saved: the file dfs.journals of a backup directory.  A restore of release 0961982d turned it into
+ * a needle, which `dfs journal rebuild` still accepts.
  *
  * OFFSET SIZE MEANING (big endian)
  *      0    8 "DFSSAVED"
@@ -9,12 +10,13 @@
  *             bytes, and a length of 0 ends the dead lists
  *    end    4 CRC-32C of all bytes before
  *
- * Pure; any thread. */
+ * Any thread.  Only saved_journals_read() blocks. */
 #ifndef DFS_CLI_JOURNAL_SAVED_H
 #define DFS_CLI_JOURNAL_SAVED_H
 
 #include "gateway/journal/root.h"
 
+#define SAVED_JOURNALS_NAME      "dfs.journals"
 #define SAVED_JOURNALS_BYTES_MAX (480u << 20)
 
 /* Zeroed, it is empty.  Each root has all its dead runs in `dead`, and no ranges and no dead lists. */
@@ -30,6 +32,8 @@ bool saved_journals_recognize(struct bytes start);
 int saved_journals_encode(const struct saved_journals *s, struct bytes *out);
 /* Takes any bytes.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM; *out is empty then. */
 int saved_journals_decode(struct bytes in, struct saved_journals *out);
+/* The same for a file, with the errors of disk_read_file(). */
+int saved_journals_read(const char *path, struct saved_journals *out);
 /* Frees the roots, and leaves the set empty. */
 void saved_journals_release(struct saved_journals *s);
 

@@ -250,15 +250,22 @@ static bool needs_s3_name(const struct journal_call *call)
            registers_of(call)->s3_collection[0] == '\0';
 }
 
-/* An S3 gateway enables journals by itself when it starts.  After a restore, the server that has the old journals may register
- * later than empty ones, and the gateway would then serve a new, empty S3. */
-static bool may_hide_journals(const struct journal_call *call)
+/* A log that has not seen the whole life of its cluster learns of earlier journals only from the volume servers.  Returns one that
+ * the log knows and that is offline, or NULL. */
+static const char *server_that_may_have_journals(const struct journal_call *call)
 {
-    const struct master_server *m = call->master;
+    struct master_server *m = call->master;
+    const struct fsm *state = raft_cluster_fsm(m->raft);
 
-    return needs_s3_name(call) && !fsm_journals_enabled(registers_of(call)) &&
-           loop_now_ms(m->loop) - m->start_ms < MASTER_WARM_UP_MS &&
-           (sequencer_is_unconfirmed(m->sequencer) || m->topology.nodes_up < raft_view(m->raft)->member_count);
+    if (fsm_journals_enabled(&state->journals) || state->journals.searched || !sequencer_is_unconfirmed(m->sequencer))
+        return NULL;
+    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
+        const struct data_node *n = topology_node_at(&m->topology, bytes_str(l->server));
+
+        if (l->use == LOCATION_IN_USE && (n == NULL || !n->up))
+            return l->server;
+    }
+    return NULL;
 }
 
 /* Proposes the change that enables journals.  The names are the caller's, the earlier ones for a rebuild, or new ones. */
@@ -267,9 +274,14 @@ static int enable(struct journal_call *call, enum journal_action action)
     struct master_server *m = call->master;
     struct journal_collections names = call->request.collections;
     struct journal_change change = {.action = action};
+    const char *offline = action == JOURNAL_ENABLE ? server_that_may_have_journals(call) : NULL;
 
-    if (lookup_may_miss(m) || may_hide_journals(call))
+    if (lookup_may_miss(m))
         return await_poll(call, "not all volume servers have reported their volumes yet: try again");
+    if (offline != NULL)
+        return fail(call, DFS_EUNAVAILABLE,
+                    "the volume server %.100s is offline, and may have disks or S3 partitions that the masters do not know: start "
+                    "or drain it", offline);
     if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_JOURNALS)
         return raise_feature_version(call);
     if (action == JOURNAL_ENABLE)

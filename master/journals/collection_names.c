@@ -98,6 +98,13 @@ bool collection_names_find(struct master_server *m, struct journal_collections *
 {
     uint64_t number = search_layouts(m).highest_log;
 
+    for (uint64_t next = number + 1;; next++) {
+        name_pair(next, out);
+        if (has_replica_sets(m, out->log))
+            number = next;
+        else if (!has_replica_sets(m, out->data))
+            break;
+    }
     name_pair(number, out);
     return number != 0;
 }

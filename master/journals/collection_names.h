@@ -13,8 +13,8 @@ struct master_server;
 
 /* Sets *out to two names that have no volumes.  Call it only when every volume server has reported its volumes. */
 void collection_names_choose(struct master_server *m, struct journal_collections *out);
-/* Sets *out to the pair with the highest N whose log collection has volumes.  If there is none, it returns false and sets the
- * first pair. */
+/* Sets *out to the pair with the highest N whose log collection has volumes, online or not.  If there is none, it returns false
+ * and sets the first pair. */
 bool collection_names_find(struct master_server *m, struct journal_collections *out);
 /* Sets out->s3 to the first of s3, dfs-s3, dfs-s3-2, ... that has no volumes, under the condition of collection_names_choose().
  * No search could tell this collection from a user's, so the roots of the partitions keep its name for a rebuild. */

@@ -85,7 +85,7 @@ static bool has_moved(const struct node *n)
 static int open_log(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
     struct raftlog *j = &n->raftlog;
-    bool moved = has_moved(n);
+    bool moved = has_moved(n), is_seed = state_dir_is_seed(j);
     struct member_list member_list;
     int rc = 0;
 
@@ -103,10 +103,11 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
     if (state->feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&member_list, j->self_id))
         rc = import_state_file(n, state, in_file, ids);
     j->recovered &= n->options.recover && !moved;
-    if (rc == 0 && moved && !n->options.recover)
+    if (rc == 0 && moved && (is_seed || !n->options.recover))
         bootstrap_with(n, state);
     else if (rc == 0)
         node_start_log(n);
+    n->is_from_seed = is_seed;
     return rc;
 }
 
@@ -127,21 +128,19 @@ static int open_port(struct node *n)
     return peers_listen(&n->peers);
 }
 
-/* `state` has the ids from the file of that name.  A restore may have left policies beside it. */
+/* `state` has the ids from the file of that name.  A restore of release 0961982d may have left policies beside it. */
 static int bootstrap_from_files(struct node *n, struct fsm *state)
 {
     int rc = policy_file_read(n->options.dir, POLICY_FILE_IN_STATE_DIR, &state->policies);
 
-    if (state->policies.count > 0)
-        state->feature_version = FEATURE_POLICIES;
-    for (uint32_t i = 0; i < state->policies.count; i++)
-        if (policy_sets(&state->policies.all[i], POLICY_CODE))
-            state->feature_version = FEATURE_SHARDS;
-    if (rc == 0)
-        bootstrap_with(n, state);
-    else
+    state->feature_version = fsm_policies_feature_version(&state->policies);
+    if (rc != 0)
         log_error("cannot read '%s/" POLICY_FILE_IN_STATE_DIR "': %s.  Remove that file to start without the collections' policies",
                   n->options.dir, dfs_err_text(rc));
+    else if (state->policies.count > 0 && !n->next.quarantine) /* the first write replaces `state` before it writes the log */
+        rc = state_dir_write_seed(&n->state_dir, state);
+    if (rc == 0)
+        bootstrap_with(n, state);
     fsm_release(state);
     return rc;
 }
@@ -260,7 +259,7 @@ static void meet_duplicate(struct node *n, const struct peer_status *self, const
 {
     if (!outranks(&p->status, self))
         return;
-    if (!has_counted_further(self, &p->status))
+    if (!has_counted_further(self, &p->status) || (n->is_from_seed && !n->served)) /* each restore has its own safety margin */
         restart_empty(n, p, "has a different Raft log of the same cluster, which covers everything in this one");
     else if (p->status.has_leader)
         node_halt(n, NODE_HALTED,

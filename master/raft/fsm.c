@@ -189,6 +189,14 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
         ids->term_base = old.term_base;
 }
 
+enum feature_version fsm_policies_feature_version(const struct fsm_policies *p)
+{
+    for (uint32_t i = 0; i < p->count; i++)
+        if (policy_sets(&p->all[i], POLICY_CODE))
+            return FEATURE_SHARDS;
+    return p->count > 0 ? FEATURE_POLICIES : FEATURE_STATE_FILE;
+}
+
 static int put_location(struct fsm *a, const struct fsm_location *location)
 {
     if (location->number == 0 || location->number > a->location_count + 1 || location->number > FSM_LOCATIONS_MAX)

@@ -14,6 +14,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "master/raft/codec.h"
 #include "master/raft/fsm_journals.h"
@@ -73,6 +74,15 @@ struct fsm_location {
     char uuid[UUID_BYTES + 1];
     char server[ADDR_TEXT_MAX]; /* "host:port" */
 };
+
+/* A restore does not know which servers will have its volumes.  It gives each volume a set whose only member is this location, which
+ * no server has, and the first replica that is reported replaces that member. */
+#define FSM_LOCATION_OF_BACKUP ((struct fsm_location){1, LOCATION_REPLACED, "00000000-0000-0000-0000-000000000000", "the backup"})
+
+static inline bool fsm_location_is_backup(const struct fsm_location *l)
+{
+    return l->number == 1 && strcmp(l->uuid, FSM_LOCATION_OF_BACKUP.uuid) == 0;
+}
 
 static inline bool fsm_location_server_drains(const struct fsm_location *l)
 {
@@ -187,6 +197,8 @@ int entry_decode(struct bytes in, struct entry *out);
 int fsm_apply(struct fsm *a, const struct entry *e);
 /* Decodes and applies consecutive entries, up to the first failure.  Errors as for entry_decode() and fsm_apply(). */
 int fsm_apply_bytes(struct fsm *a, struct bytes in);
+/* The lowest feature version that can store these policies. */
+enum feature_version fsm_policies_feature_version(const struct fsm_policies *p);
 /* What IMPORT and KEYS do. */
 void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer);
 

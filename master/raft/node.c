@@ -246,7 +246,7 @@ void node_end_log(struct node *n)
     consensus_release(&n->consensus);
     raftlog_release(&n->raftlog);
     n->feature_index = 0;
-    n->served = n->unannounced = n->removed = n->handing_over = n->keeps_file = false;
+    n->served = n->is_from_seed = n->unannounced = n->removed = n->handing_over = n->keeps_file = false;
 }
 
 void node_give_up_log(struct node *n)

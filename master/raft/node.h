@@ -41,6 +41,7 @@ struct node {
     uint64_t question; /* peer_status.h */
     uint64_t asked;    /* sum of the incarnations of the peers that were asked */
     bool was_used;     /* the directory was used before, but has lost its state */
+    bool is_from_seed; /* this process has bootstrapped the log from the seed of a restore */
     bool served;       /* peer_status.h */
     bool unannounced;  /* it has bootstrapped the cluster again, and that is not on disk yet */
     bool removed;

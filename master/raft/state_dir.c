@@ -290,3 +290,30 @@ int state_dir_write(struct state_dir *f, struct state_dir_write *w)
         make_reserve(f);
     return rc;
 }
+
+int state_dir_write_seed(struct state_dir *f, const struct fsm *state)
+{
+    struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
+    struct raftlog j = {.raft_cluster_id = 1, .self_id = 1};
+    struct state_dir_write w = {0};
+    struct codec bytes = {0};
+
+    fsm_encode(state, &bytes);
+    s.state = codec_written(&bytes);
+    member_list_put(&s.member_list, &(struct member){j.self_id, MEMBER_VOTER, j.self});
+    raftlog_set_vote(&j, s.term, 0);
+    int rc = bytes.rc != 0 ? bytes.rc : raftlog_install(&j, &s);
+    if (rc == 0) {
+        raftlog_take(&j, &w.log);
+        rc = state_dir_write(f, &w);
+        raftlog_write_release(&w.log);
+    }
+    raftlog_release(&j);
+    codec_release(&bytes);
+    return rc;
+}
+
+bool state_dir_is_seed(const struct raftlog *j)
+{
+    return j->self_id != 0 && j->self.port == 0;
+}

@@ -2,7 +2,7 @@
  *
  *   state.lock      keeps a second master out; has a few bytes once anything was written beside it
  *   state           state_file.h; a damaged one is kept as state.damaged
- *   policies        policy_file.h; left by a restore, and read only when the cluster is bootstrapped from `state`
+ *   policies        policy_file.h; left by a restore of release 0961982d, and read only when the cluster is bootstrapped from `state`
  *   raft/log        raftlog.h; one that is damaged or abandoned is kept as raft/log.aside
  *   raft/reserve    space that is released when the disk is full, so that a leader can still delete data
  *
@@ -42,6 +42,11 @@ int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state
 
 /* Everything is flushed when this returns 0.  After a failure the next write must rewrite the whole log. */
 int state_dir_write(struct state_dir *f, struct state_dir_write *w);
+/* Atomically replaces the Raft log with a seed: a log that has only this state, and belongs to no address.  The first master that
+ * starts in the directory bootstraps a cluster from it. */
+int state_dir_write_seed(struct state_dir *f, const struct fsm *state);
+/* Whether no master has started on this log yet. */
+bool state_dir_is_seed(const struct raftlog *j);
 /* Frees the reserve; false if there was none. */
 bool state_dir_release_reserve(struct state_dir *f);
 /* Unlocks it. */

@@ -55,7 +55,7 @@ void count_traits(struct repair_stats *c, unsigned traits)
 
 static void count_absent(struct repair *r, const struct condition *v, const struct replica_view *c)
 {
-    struct repair_node *d = repair_nodes_at(&r->repair_nodes, c->url);
+    struct repair_node *d = v->set_view.awaits_restore ? NULL : repair_nodes_at(&r->repair_nodes, c->url);
 
     if (d == NULL || v->full >= v->set_view.wanted)
         return;
@@ -158,8 +158,13 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     }
     if (collection != NULL && collection[0] != '\0')
         snprintf(of_collection, sizeof of_collection, " of collection '%.80s'", collection);
-    reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
-            advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
+    if (v->set_view.awaits_restore)
+        reportf(&s, "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start the "
+                    "volume server on the restored directory. If the volume is not going to be restored, write it off: %s",
+                id, of_collection, advice_to_accept(id, "none", r->master->self).text);
+    else
+        reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
+                advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
 /* Neither server knows of the other, so neither forwards.  A replica from VolumeCopy is part of a move, and soon the only one. */

@@ -1,4 +1,5 @@
-/* A file of policies: dfs.policies in a backup directory, and `policies` in the state directory that a restore has created.
+/* A file of policies: dfs.policies in a backup directory, and `policies` in the state directory that a restore of release
+ * 0961982d has created.
  *
  *   OFFSET  SIZE  MEANING (big endian)
  *   0       8     "DFSPOLCY"

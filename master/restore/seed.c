@@ -5,45 +5,66 @@
 
 #include "master/raft/safety_margin.h"
 #include "master/raft/state_dir.h"
-#include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-static int write_state(struct state_dir *f, const char *cluster_id, uint64_t key_high_water, uint32_t max_volume_id,
-                       const struct fsm_policies *policies)
+int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collection, uint8_t replication)
 {
-    struct fsm_ids ids = {.key_high_water = key_high_water, .max_volume_id = max_volume_id};
-    struct state_dir_write w = {0};
+    struct entry backup = {.op = ENTRY_LOCATION, .location = FSM_LOCATION_OF_BACKUP};
+    struct set_record set = {.volume_id = volume_id, .generation = 1, .collection = fsm_collection_hash(collection),
+                             .replication = replication, .flags = SET_IS_UNMANAGED};
+    struct codec change = {0};
+    int rc = fsm_apply(state, &backup);
 
-    snprintf(ids.cluster_id, sizeof ids.cluster_id, "%s", cluster_id);
-    cluster_key_generate(ids.cluster_key);
-    safety_margin_apply(&ids);
-    ids.servers = 0; /* new volumes need not wait: no server can have a greater id */
-    state_file_format(&ids, w.state);
-    int rc = policy_file_write(f->dir, POLICY_FILE_IN_STATE_DIR, policies);
+    set_record_put(&set, backup.location.number, ROLE_FULL);
+    set_change_code(&change, &(uint32_t){0}, &set);
     if (rc == 0)
-        rc = state_dir_write(f, &w);
+        rc = change.rc != 0 ? change.rc : fsm_sets_change(&state->sets, codec_written(&change), state->location_count);
+    codec_release(&change);
+    return rc;
+}
+
+/* The log goes first, because a master starts from a log without `state`, but takes `state` without a log for a loss. */
+static int write_state(struct state_dir *f, struct fsm *state)
+{
+    uint32_t least = fsm_journals_enabled(&state->journals) ? FEATURE_JOURNALS : FEATURE_SETS;
+
+    state->feature_version = (uint32_t)max_u64(least, fsm_policies_feature_version(&state->policies));
+    cluster_key_generate(state->ids.cluster_key);
+    safety_margin_apply(&state->ids);
+    state->ids.servers = 0; /* new volumes need not wait: no server can have a greater id */
+    int rc = state_dir_write_seed(f, state);
+    if (rc == 0)
+        rc = state_dir_write(f, &(struct state_dir_write){.state = STATE_TEXT_IN_LOG});
     if (rc != 0)
         log_error("cannot write the master's state in '%s': %s", f->dir, dfs_err_text(rc));
     return rc;
 }
 
-int master_seed(const char *dir, const char *cluster_id, uint64_t key_high_water, uint32_t max_volume_id,
-                const struct fsm_policies *policies)
+int seed_write(const char *dir, struct fsm *state)
 {
     enum state_found found = STATE_NONE;
-    struct fsm_ids had = {0};
+    struct raftlog log = {0};
+    struct fsm had = {0};
+    struct fsm_ids in_file = {0};
     struct state_dir f;
+    bool is_damaged = false;
     int rc = state_dir_open(&f, dir);
 
     if (rc == 0)
-        rc = state_dir_read_state(&f, &found, &had);
-    if (rc == 0 && found == STATE_NONE) {
-        rc = write_state(&f, cluster_id, key_high_water, max_volume_id, policies);
-    } else if (rc == 0 && strcmp(had.cluster_id, cluster_id) != 0) {
+        rc = state_dir_read_state(&f, &found, &in_file);
+    if (rc == 0)
+        rc = state_dir_read_log(&f, &log, &had, false, &is_damaged);
+    bool has_log = raftlog_last(&log) != 0, is_empty = found == STATE_NONE && !has_log && !is_damaged;
+
+    if (rc == 0 && !is_empty && strcmp(has_log ? had.ids.cluster_id : in_file.cluster_id, state->ids.cluster_id) != 0) {
         log_error("a master has already used '%s': name an empty directory with -mdir", dir);
         rc = DFS_EEXIST;
+    } else if (rc == 0 && (!has_log || state_dir_is_seed(&log))) {
+        rc = write_state(&f, state);
     }
+    fsm_release(&had);
+    raftlog_release(&log);
     state_dir_close(&f);
     return rc;
 }

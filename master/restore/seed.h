@@ -1,13 +1,16 @@
-/* Creates the state directory of a master for a cluster that is restored from a backup. */
+/* Creates the state directory of a master for a cluster that is restored from a backup.  The state names every volume and journal
+ * of the backup, so the masters wait for them however late their servers start. */
 #ifndef DFS_MASTER_RESTORE_SEED_H
 #define DFS_MASTER_RESTORE_SEED_H
 
-#include "master/raft/fsm_policies.h"
+#include "master/raft/fsm.h"
 
-/* Writes a state whose ids continue above these, with a safety margin (safety_margin.h), and the policies that the master
- * imports at its first start.  A directory of that cluster is left unchanged.  Blocks, and logs failures.  DFS_EEXIST: it belongs
- * to another cluster; DFS_EBUSY: a master uses it. */
-int master_seed(const char *dir, const char *cluster_id, uint64_t key_high_water, uint32_t max_volume_id,
-                const struct fsm_policies *policies);
+/* Records a volume that some server will report.  `replication` is a replica_placement_to_byte().  DFS_ENOMEM. */
+int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collection, uint8_t replication);
+/* Writes the state, in which the caller has set the cluster id, the highest key and volume id, and any volumes, journals and
+ * policies.  It completes the state with a safety margin (safety_margin.h).  If a master of that cluster has already run in the
+ * directory, it is left unchanged.  Blocks, and logs failures.  DFS_EEXIST: it belongs to another cluster; DFS_EBUSY: a master uses
+ * it. */
+int seed_write(const char *dir, struct fsm *state);
 
 #endif

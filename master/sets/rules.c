@@ -422,12 +422,13 @@ static void create_set(const struct set_view *s, struct decision *v)
     uint32_t holding = 0;
 
     FOREACH_REPLICA (c, s) {
-        if (!c->heard && !c->fenced) /* it may be about to report a set */
+        if (c->role == ROLE_OUTSIDE && !c->heard && !c->fenced) /* it may be about to report a set */
             return;
         holding += holds(c);
     }
     if (holding == 0 || s->partial)
         return;
+    v->set.count = 0; /* after a restore, the backup was its member */
     v->again = s->being_made && holding < s->wanted;
     if (v->again)
         return;
@@ -784,7 +785,7 @@ void rules_judge(const struct set_view *s, struct decision *out)
     begin(s, out);
     if (ask_those_ahead(s, out))
         return;
-    if (s->set.generation == 0) {
+    if (s->set.generation == 0 || (s->awaits_restore && !(s->set.flags & SET_IS_DELETED))) {
         create_set(s, out);
     } else if (s->set.flags & SET_IS_DELETED) {
         judge_deleted(s, out);

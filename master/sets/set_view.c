@@ -243,12 +243,13 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     out->being_made = fsm_plan(k->fsm, volume_id) != NULL;
     out->partial = false;
     out->unverified = !(out->set.flags & SET_IS_UNMANAGED) && set_coding_replicas(&out->set.coding, out->replication) > 1;
+    out->awaits_restore = out->set.count == 1 && fsm_location_is_backup(&k->fsm->locations[out->set.members[0].location - 1]);
     out->count = 0;
     for (uint32_t i = 0; i < out->set.count; i++) {
         add_replica(k, out, out->set.members[i].location, out->set.members[i].role);
         out->replicas[i].leaving = out->set.members[i].leaving;
     }
-    if (out->volume != NULL && is_described(out)) {
+    if (out->volume != NULL && (is_described(out) || (out->awaits_restore && !(out->set.flags & SET_IS_DELETED)))) {
         describe(out);
         add_those_outside(k, out);
     } else if (out->volume == NULL || fsm_collection_hash(out->volume->layout->collection) == out->collection) {

@@ -86,6 +86,7 @@ struct set_view {
     uint32_t required;          /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
     bool log_has_min_replicas;  /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
     bool changing;              /* a change of the set is in flight */
+    bool awaits_restore;        /* no server has reported the volume since `dfs restore` */
     bool partial;               /* a replica is left out: its directory is not known yet */
     bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */
     bool undecodable;           /* too few shards are found of its current shard set, or of one that a full member uses */

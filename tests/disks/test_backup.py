@@ -50,20 +50,16 @@ def cluster(servers=1):
 
 @contextlib.contextmanager
 def restored(c, directory, servers=1, intact=True):
-    """A new cluster from the backup, after the rebuild; also yields what the rebuild has printed."""
+    """A new cluster from the backup; also yields what the restore has printed."""
     with ReplicaCluster(o.dfs, servers=servers) as s:
         for attempt in ('the restore succeeds', 'it can be repeated'):
             status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
-            c.ok(f'{attempt}, and advises the rebuild', (status == 0 or not intact) and 'dfs journal rebuild' in text, text)
+            c.ok(attempt, (status == 0 or not intact) and 'The restored master has' in text, text)
         s.up(2 if servers > 1 else 0)
         if servers > 1:
             s.wait('the replicas', lambda: s.command('repair', '-now') and not s.not_converged())
         wait_readable(s)
         disks = Disks(o.dfs, s.masters)
-        status, text = disks.run('ls')
-        c.ok('before the rebuild, the commands advise it', status == 1 and 'dfs journal rebuild' in text, text)
-        status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
-        c.ok('the rebuild succeeds', status == 0, text)
         status, checked = journal_command(o.dfs, s.masters, 'check')
         c.ok('the check finds every needle', status == 0, checked)
         c.equal('no pin of a backup is restored', pins(s), [])
@@ -236,7 +232,19 @@ def a_removed_disk_is_freed_by_the_next_run(c):
         c.equal('the next run replaces it', run([o.dfs, 'restore', f'-dir={temp_dir()}', directory], PATIENCE_S)[0], 0)
 
 
-def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c):
+def needles_of_this_restore(directory):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', directory], PATIENCE_S)
+        roots = [x.data for x in journal_needles(s.volume_nodes, 'root')]
+    assert roots
+    return roots
+
+
+def needles_of_an_older_restore(directory):
+    return [pathlib.Path(directory, 'dfs.journals').read_bytes()]
+
+
+def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, restored_needles):
     directory, vm = temp_dir(), History(BLOCKS)
     with cluster() as (s, disks, gateway):
         disks.create('vm', SIZE)
@@ -245,7 +253,8 @@ def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c):
         with gateway.attach('vm') as disk:
             vm.write(disk, 20)
         gateway.end()
-        s.put(pathlib.Path(directory, 'dfs.journals').read_bytes(), '000', 'collection=dfs-log')  # as in every restored log volume
+        for needle in restored_needles(directory):
+            s.put(needle, '000', 'collection=dfs-log')
         status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
         c.ok('the rebuild keeps the disks and their writes',
              status == 0 and names(disks) == ['newer', 'vm'] and read(gateway.start(), 'vm') == vm.state(), text)
@@ -254,5 +263,7 @@ def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c):
 checks = Checks()
 run_cases(checks, [busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state,
                    a_broken_disk_keeps_its_previous_state, pins_belong_to_their_directory, a_removed_disk_is_freed_by_the_next_run,
-                   a_disk_that_has_lost_data_keeps_its_previous_state, a_restored_volume_rolls_back_no_disk_of_a_running_cluster], 2)
+                   a_disk_that_has_lost_data_keeps_its_previous_state,
+                   (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_this_restore),
+                   (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_an_older_restore)], 2)
 checks.done()

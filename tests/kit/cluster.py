@@ -220,8 +220,8 @@ class Cluster:
         return {x['Id']: x for x in doc.get('Sets') or []}
 
     def full(self, volume_id):
-        """The servers whose replicas are in sync."""
-        return [self.at(url) for url in self.sets().get(volume_id, {}).get('Full') or []]
+        """The servers whose replicas are in sync.  A restored volume has none until one reports it."""
+        return [self.at(url) for url in self.sets().get(volume_id, {}).get('Full') or [] if url != 'the backup']
 
     def listed(self, volume_id):
         """The servers that a lookup names."""

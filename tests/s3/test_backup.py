@@ -9,20 +9,19 @@ import re
 import struct
 import sys
 import threading
-import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, vacuum
+from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import crc32c
 from kit.nbd import ROOT_ID, Registers
-from kit.s3.needles import check
+from kit.s3.needles import check, write_orphan
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run, temp_dir
 from kit.vdisk.history import journal_command, journal_needles, wait_readable
-from kit.wait import PATIENCE_S, eventually, wait_for
+from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 SAVED_HEAD_BYTES = 144
@@ -35,7 +34,7 @@ def backed_up(c, s, directory):
 
 def restore(c, directory, data, mdir):
     status, text = run([o.dfs, 'restore', f'-dir={data}', f'-mdir={mdir}', directory], PATIENCE_S)
-    c.ok('the restore advises the rebuild', 'dfs journal rebuild' in text, text)
+    c.ok('the restore counts the partitions', 'S3 partition' in text, text)
     return status
 
 
@@ -46,15 +45,13 @@ def cluster(partitions):
 
 
 @contextlib.contextmanager
-def restored(c, directory, status=0, env=None):
-    """A new cluster from the backup, its gateway, and what the rebuild has printed while no gateway was running."""
+def restored(c, directory, env=None):
+    """A new cluster from the backup, and its gateway."""
     with ReplicaCluster(o.dfs, servers=1) as s:
         restore(c, directory, s.volume_nodes[0].data, s[0].mdir)
         wait_readable(s.up(0))
-        result, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
-        c.ok(f'the rebuild exits with {status}', result == status, text)
         with S3Gateway(o.dfs, s.masters, env=env).up() as gateway:
-            yield s, gateway, text
+            yield s, gateway
 
 
 def contents(s3, bucket):
@@ -67,15 +64,23 @@ def everything(s3):
 
 def orphans_are_kept(c, gateway):
     before = check(gateway)['Orphans']
+    c.ok('the check does not advise a repair', '-repair' not in (text := gateway.command('s3', 'check')[1]), text)
     status, text = gateway.command('s3', 'check', '-repair')
     c.ok('orphans that may be objects of a lost partition are kept',
          status == 1 and 'no orphan is deleted' in text and 0 < before <= check(gateway)['Orphans'], text)
 
 
 def repair_and_check(c, gateway, *options):
-    gateway.must('s3', 'check', '-repair', *options)
+    """Returns what the repair has printed."""
+    text = gateway.must('s3', 'check', '-repair', *options)
     report = check(gateway)
-    c.ok('after a repair, the check finds nothing', report['Clean'], report)
+    c.ok('after a repair, the check finds nothing', report['Clean'] and report['OtherFiles'] == 0, report)
+    return text
+
+
+def add_orphan(s):
+    fid, server = s.assign('000', 'collection=s3')
+    write_orphan(server, fid)
 
 
 class Writer:
@@ -142,7 +147,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
         s.wait('the replicas', lambda: s.command('repair', '-now') and not s.not_converged())
         wait_readable(s)
         status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
-        c.ok('the rebuild verifies the objects beside running gateways', status == 0 and 'nothing is missing' in text, text)
+        c.ok('a rebuild succeeds beside running gateways', status == 0 and 'nothing is changed' in text, text)
         s3 = s[1].wait_serving().client()
         for w, least in zip(writers, before):
             steps = w.steps_of(contents(s3, w.bucket))
@@ -152,28 +157,6 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
         expected = everything(s3)
         repair_and_check(c, s[0])
         c.equal('which has deleted no object', everything(s3), expected)
-
-
-def the_restored_server_registers_last(c):
-    """A new master waits 15 s for such a server.  On a machine that is slower than that, there is nothing to check."""
-    directory = temp_dir()
-    with cluster(1) as (s, _, s3):
-        s3.create_bucket('kept')
-        backed_up(c, s, directory)
-    with ReplicaCluster(o.dfs, servers=2) as s, S3Gateway(o.dfs, s.masters) as gateway:
-        empty, late = s.volume_nodes
-        restore(c, directory, late.data, s[0].mdir)
-        began = time.monotonic()
-        for process in (s[0], empty, gateway):
-            process.start()
-        eventually(lambda: ask(gateway.s3, '/-/ready')[0] == 200, 3)
-        late.start()
-        s.settled()
-        if time.monotonic() - began < 14:
-            wait_readable(s)
-            status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
-            c.ok('the gateway has not created an empty S3', status == 0, text)
-            c.equal('and serves the old one', gateway.wait_serving().client().get('').texts('Buckets/Bucket/Name'), ['kept'])
 
 
 def saved_journals(directory):
@@ -227,27 +210,27 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         c.equal('each bucket can be deleted', everything(s3), {})
 
     save_journals(directory, earlier | {'s3/0': later['s3/0']})
-    with restored(c, directory, env={'DFS_TEST_TIMER_FACTOR': '100'}) as (s, gateway, text):
+    with restored(c, directory, env={'DFS_TEST_TIMER_FACTOR': '100'}) as (s, gateway):
         s3 = gateway.client()
+        orphans_are_kept(c, gateway)  # the partitions of two buckets were not saved
+        text = repair_and_check(c, gateway, '-force')
         found = everything(s3)
         c.equal('with a newer list, every bucket has the objects of its own pin', renamed(found),
                 {'stays': {'k': b'stays'}, 'deleted': {'k': b'deleted'}, 'restored': {'k': b'reused'}, 'undone': {'k': b'undone'},
                  'reused': {}, 'created': {}})
         other = next(x for x in found if x.startswith('restored'))
-        c.ok('the rebuild names the renamed and the empty buckets', other in text and "'created' is empty" in text, text)
+        c.ok('the repair names the empty buckets', "'created' is empty" in text, text)
         c.equal('a renamed bucket is private', s3.with_key(None).get(other, 'k').status, 403)
         c.equal('a bucket that is listed again has its rights', s3.with_key(reader).get('deleted', 'k').status, 200)
-        c.ok('the content of the newer objects can be reclaimed', 'needles belong to no restored object' in text, text)
-        orphans_are_kept(c, gateway)  # the partitions of the two empty buckets were not saved
-        repair_and_check(c, gateway, '-force')
         s.wait('the end of the restored grants', lambda: len(content_needles(s)) <= 4)
         c.equal('they delete only what is newer than the pins', everything(s3), found)
-        s.put(b'an orphan', '000', 'collection=s3')
+        add_orphan(s)
         repair_and_check(c, gateway)  # -force is needed only once
         all_can_be_deleted(s3)
 
     save_journals(directory, later | {'s3/0': earlier['s3/0']})
-    with restored(c, directory) as (_, gateway, text):
+    with restored(c, directory) as (_, gateway):
+        repair_and_check(c, gateway, '-force')
         s3 = gateway.client()
         expected = {'stays': {'k': b'stays'}, 'undone': {'k': b'undone'}, 'reused': {'new': b'new'}, 'created': {'new': b'new'}}
         c.equal('with an older list too', everything(s3), expected)
@@ -283,13 +266,14 @@ def a_backup_recovers_the_tail_of_a_killed_gateway(c):
         c.equal('the pins can be dropped', journal_command(o.dfs, s.masters, 'unpin', re.search(r'Backup (\w+)', pins)[1])[0], 0)
         gateway.up()
         s.wait('the deletion of that content', lambda: len(content_needles(s)) == 1)
-    with restored(c, directory) as (_, gateway, _):
+    with restored(c, directory) as (_, gateway):
         c.equal('every acknowledged object is restored', everything(gateway.client()), expected)
 
     for path in pathlib.Path(directory).glob('s3_*'):
         path.unlink()
-    with restored(c, directory, 1) as (_, _, text):
-        c.ok('the rebuild names the objects that lack their content', 's3://first/k' in text and 's3://second/k' in text, text)
+    with restored(c, directory) as (_, gateway):
+        status, text = gateway.command('s3', 'check')
+        c.ok('the check fails if the backup lacks a volume of content', status == 1 and 'unavailable' in text, text)
 
 
 def a_rebuild_keeps_every_acknowledged_object(c):
@@ -330,8 +314,22 @@ def a_new_master_waits_for_offline_partitions(c):
         c.ok('the rebuild finds the partition', status == 0 and '1 S3 partition is registered' in text, text)
         c.equal('with its object', everything(gateway.up().client()), {'first': {'k': b'k'}})
         Registers(s).must('create', id='a1', name='s3/0-00000000000000a1', kind=2, root=ROOT_ID)  # as a rebuild names a second s3/0
-        s.put(b'its content', '000', 'collection=s3')
+        add_orphan(s)
         orphans_are_kept(c, gateway)
+
+
+def the_content_of_an_unknown_partition_is_kept(c):
+    with cluster(1) as (s, gateway, s3):
+        s3.put(s3.create_bucket('old'), 'k', b'k').must()
+        gateway.end()
+        registers = Registers(s)
+        s.wait('the release', lambda: not registers.must('get', name='s3/0').get('leaseLeftMs'))
+        registers.forget(registers.must('get', name='s3/0')['register']['id'])
+        c.equal('a new S3 is empty', everything(gateway.up().client()), {})
+        for options in ([], ['-repair', '-force']):
+            status, text = gateway.command('s3', 'check', *options)
+            c.ok(f'the check with {options} advises only the rebuild', status == 1 and 'journal rebuild' in text and '-repair' not in text, text)
+        c.equal('the content is kept', len(content_needles(s)), 1)
 
 
 def a_lost_record_can_be_accepted(c):
@@ -376,9 +374,9 @@ def a_lost_partition_is_replaced_only_on_request(c):
 
 
 checks = Checks()
-run_cases(checks, [the_restored_server_registers_last, a_busy_cluster_is_restored_after_the_loss_of_all_nodes,
+run_cases(checks, [a_busy_cluster_is_restored_after_the_loss_of_all_nodes,
                    the_list_of_buckets_is_reconciled_with_the_partitions,
                    a_backup_recovers_the_tail_of_a_killed_gateway, a_rebuild_keeps_every_acknowledged_object,
                    a_new_master_waits_for_offline_partitions, a_lost_record_can_be_accepted,
-                   a_lost_partition_is_replaced_only_on_request], 2)
+                   a_lost_partition_is_replaced_only_on_request, the_content_of_an_unknown_partition_is_kept], 2)
 checks.done()

@@ -15,12 +15,12 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import NoResponse, ask
 from kit.erasure.steps import LINE_BYTES
 from kit.nbd import BLOCK, Client, Disks
+from kit.power_cut import DAMAGES, damage_unflushed
 from kit.s3.client import ADMIN, Key
 from kit.s3.servers import S3Server
 from kit.system import free_port, preload
 
 SAMPLES = 6
-DAMAGES = {'kept': lambda data: data, 'emptied': lambda _: b'', 'zeroed': lambda data: bytes(len(data))}
 
 
 class NewServer(S3Server):
@@ -48,13 +48,6 @@ class NewServer(S3Server):
             return s3.get('').status == 200
 
 
-def never_flushed(steps):
-    """The files that these steps write, and do not flush."""
-    def paths(verb):
-        return {x.split(' ', 1)[1] for x in steps if x.startswith(verb)}
-    return [path for path in map(pathlib.Path, paths('write') - paths('flush')) if path.is_file()]
-
-
 def count_steps():
     with NewServer(0).up() as server:
         return len(server.steps())
@@ -66,8 +59,7 @@ def a_start_follows(c, nth, damage):
         server.kill()
         steps = server.steps()
         print(f'# step {nth}: {steps[nth - 1:nth]}', flush=True)
-        for path in never_flushed(steps[:nth - 1] + steps[nth:]):
-            path.write_bytes(DAMAGES[damage](path.read_bytes()))
+        damage_unflushed(steps[:nth - 1] + steps[nth:], damage)
         server.trace.unlink()
 
         s3 = server.up().client()

@@ -68,7 +68,6 @@ def the_backup_is_restored(c):
         g.start().settled()
         g.wait('the repair to be requested', lambda: g.tool('cluster repair', '-now')[0] == 0)
         g.wait('the repair', lambda: g.replica_status().get('Settled'))
-        g.wait('the rebuild', lambda: g.tool('journal rebuild', '-now')[0] == 0)
         compare(c, g, root, 'Backup')
 
 

@@ -1,32 +1,84 @@
 /* dfs restore: imports the volumes of a backup into a store, in the same way as volumes from another server.
  *
- * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster. */
+ * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster.  Each directory has
+ * a marker file from before its first volume until the restore is complete, and no server starts on a directory with that file. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
-#include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/log.h"
 #include "net/text/reporter.h"
 #include "volume/engine/store.h"
 #include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
+#include "volume/engine/tools/restore_source.h"
 #include "volume/engine/tools/tools.h"
 
-#define SLOTS 1000000u /* only free space limits a restore */
-#define ADDED_COOKIE 0x72737472u
+#define SLOTS       1000000u /* only free space limits a restore */
+#define MARKER_NAME "dfs.restoring"
+#define MARKER_TEXT "`dfs restore` has not finished in this directory. Run it again.\n"
 
 struct restore {
     const struct file_tool_options *options;
+    const struct restore_hooks *hooks;
     struct console console;
     struct backup_dir backup_dir;
     struct store *store;
-    struct restore_needle added;
+    struct restore_source source;
+    struct restore_changes changes;
     char *piece; /* RAW_PIECE_BYTES */
     uint64_t volumes, files;
     bool left_out;
 };
+
+/* ---- the marker ---- */
+
+static const char *marker_path(const char *dir, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/" MARKER_NAME, dir);
+    return out;
+}
+
+bool restore_is_unfinished(const char *dir)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    if (disk_stat(marker_path(dir, path), &st) != 0)
+        return false;
+    log_error("`dfs restore` has not finished in '%s': run it again.  To start without the volumes that it cannot restore, remove "
+              "'%s'", dir, path);
+    return true;
+}
+
+static int set_marker(struct restore *r, const char *dir, bool is_set)
+{
+    char path[PATH_MAX];
+    int rc = is_set ? disk_replace_file(marker_path(dir, path), MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(marker_path(dir, path));
+
+    if (rc == 0 && !is_set)
+        rc = disk_sync_folder(dir);
+    if (rc != 0)
+        console_error(&r->console, "cannot %s '%s': %s", is_set ? "write" : "remove", path, dfs_err_text(rc));
+    return rc;
+}
+
+static int set_markers(struct restore *r, bool is_set)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; i < store_location_count(r->store) && rc == 0; i++) {
+        struct location_info location;
+
+        store_location_info(r->store, i, &location);
+        rc = set_marker(r, location.dir_as_given, is_set);
+    }
+    return rc;
+}
+
+/* ---- volumes ---- */
 
 /* Sets *changed if the file differs from what the backup wrote. */
 static int copy_file(struct restore *r, const struct backup_volume *n, struct arrival *a, enum arrival_file file, bool *changed)
@@ -58,43 +110,27 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
     return rc;
 }
 
-/* Describes the needle that is added to this volume, if any.  Its key is above all that were assigned before the volumes were
- * copied. */
-static bool gets_needle(const struct restore *r, const struct backup_volume *n, struct needle *out)
+static int change_volume(struct restore *r, const struct backup_volume *n, restore_append_fn *append, void *arg)
 {
-    if (r->added.collection == NULL || strcmp(r->added.collection, n->collection) != 0)
-        return false;
-    *out = (struct needle){.cookie = ADDED_COOKIE,
-                           .key = r->backup_dir.info.key_ceiling + 1,
-                           .data_bytes = (uint32_t)r->added.content.n,
-                           .checksum = needle_checksum_for(NEEDLE_V3, crc32c(0, r->added.content.p, r->added.content.n)),
-                           .append_at_ns = clock_wall_ns()};
-    return needle_body_bytes(NEEDLE_V3, out, &out->body_bytes) == 0;
+    return restore_source_change(&r->source, (size_t)(n - r->backup_dir.volumes), &r->changes, append, arg);
 }
 
-static uint64_t restored_bytes(const struct restore *r, const struct backup_volume *n)
+static int append_to_arrival(void *arrival, enum arrival_file file, struct bytes piece)
 {
-    struct needle added;
-
-    return n->bytes[ARRIVAL_DAT] + (gets_needle(r, n, &added) ? needle_record_bytes(NEEDLE_V3, added.body_bytes) : 0);
+    return arrival_append(arrival, file, piece);
 }
 
-static int add_needle(struct restore *r, const struct backup_volume *n, struct arrival *a)
+static int count_dat_bytes(void *bytes, enum arrival_file file, struct bytes piece)
 {
-    uint8_t *piece = (uint8_t *)r->piece;
-    struct needle added;
+    *(uint64_t *)bytes += file == ARRIVAL_DAT ? piece.n : 0;
+    return 0;
+}
 
-    if (!gets_needle(r, n, &added))
-        return 0;
-    struct idx_row row = {added.key, needle_offset_of(a->bytes[ARRIVAL_DAT]), added.body_bytes};
-    int rc = arrival_append(a, ARRIVAL_DAT, bytes_of(piece, needle_encode_head(NEEDLE_V3, &added, piece)));
-    if (rc == 0)
-        rc = arrival_append(a, ARRIVAL_DAT, r->added.content);
-    if (rc == 0)
-        rc = arrival_append(a, ARRIVAL_DAT, bytes_of(piece, needle_encode_trail(NEEDLE_V3, &added, piece)));
-    if (rc == 0)
-        rc = arrival_append(a, ARRIVAL_IDX, bytes_of(piece, idx_row_encode(n->offset_width == 4 ? 4 : 5, &row, piece)));
-    return rc;
+static bool is_restored(struct restore *r, const struct backup_volume *n, const struct volume_info *info)
+{
+    uint64_t bytes = n->bytes[ARRIVAL_DAT];
+
+    return change_volume(r, n, count_dat_bytes, &bytes) == 0 && info->dat_bytes == bytes && info->compact_revision == n->revision;
 }
 
 static bool never(void *arg)
@@ -127,7 +163,7 @@ static void bring(struct restore *r, const struct backup_volume *n)
     for (enum arrival_file f = ARRIVAL_DAT; f < ARRIVAL_FILES && rc == 0; f++)
         rc = copy_file(r, n, &a, f, &changed);
     if (rc == 0)
-        rc = add_needle(r, n, &a);
+        rc = change_volume(r, n, append_to_arrival, &a);
     if (rc == 0)
         rc = arrival_verify(&a);
     if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
@@ -152,8 +188,9 @@ static void restore_volume(struct restore *r, const struct backup_volume *n)
         console_error(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
     else if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
-    else if (info.dat_bytes != restored_bytes(r, n) || info.compact_revision != n->revision)
-        console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty directory", n->id);
+    else if (!is_restored(r, n, &info))
+        r->left_out |= console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty directory",
+                                     n->id) != 0;
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
@@ -185,6 +222,8 @@ static void restore_all(struct restore *r)
         console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
 }
 
+/* ---- directories ---- */
+
 /* Each directory must be empty, or belong to an interrupted restore. */
 static int check_dirs(struct restore *r)
 {
@@ -201,14 +240,17 @@ static int check_dirs(struct restore *r)
     return 0;
 }
 
-/* The ids are made durable before the first volume is restored. */
-static int populate_store(struct restore *r, master_seed_fn *seed, const char *master_dir)
+/* The master's state is durable before the first volume is restored.  It names all volumes, so a master may start at any time from
+ * then on. */
+static int populate_store(struct restore *r, const char *master_dir)
 {
     const struct backup_info *l = &r->backup_dir.info;
     struct cluster_mark mark = {.volume_id = (uint32_t)l->max_volume_id};
-    int rc = master_dir[0] != '\0' ? seed(r->backup_dir.dir, master_dir, l->restored_id, l->key_ceiling, mark.volume_id) : 0;
+    int rc = set_markers(r, true);
 
     memcpy(mark.id, l->restored_id, sizeof l->restored_id);
+    if (rc == 0 && master_dir[0] != '\0')
+        rc = r->hooks->seed(r->hooks->arg, &r->source, master_dir);
     if (rc == 0)
         rc = store_join_cluster(r->store, &mark, true);
     if (rc == 0)
@@ -218,18 +260,16 @@ static int populate_store(struct restore *r, master_seed_fn *seed, const char *m
     store_load_wait(r->store);
     restore_all(r);
     if (r->left_out)
-        console_say(&r->console, "Fix the errors and run this command again before you start a server there: after that, the "
-                                 "restore cannot be resumed.");
-    if (r->added.collection != NULL)
-        console_say(&r->console, "The backup includes virtual disks or S3 buckets. When the restored cluster is up and has all its "
-                                 "replicas, run `dfs journal rebuild -now` to make them available.");
-    if (master_dir[0] != '\0') /* this machine's dfs.ini would select the ports and peers of the original cluster */
+        console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, add "
+                                 "a directory to -dir. To do without the missing volumes, remove the file " MARKER_NAME
+                                 " from each directory.");
+    else if (set_markers(r, false) == 0 && master_dir[0] != '\0') /* dfs.ini would select the ports and peers of the original */
         console_say(&r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
                     advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
     return 0;
 }
 
-static int restore_into(struct restore *r, master_seed_fn *seed, char *dirs)
+static int restore_into(struct restore *r, char *dirs)
 {
     const struct file_tool_options *o = r->options;
     struct store_options so;
@@ -247,15 +287,15 @@ static int restore_into(struct restore *r, master_seed_fn *seed, char *dirs)
     if (rc != 0)
         return rc;
     if (check_dirs(r) == 0)
-        rc = populate_store(r, seed, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
+        rc = populate_store(r, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
     store_stop(r->store);
     store_free(r->store);
     return rc;
 }
 
-int restore_main(const struct file_tool_options *o, master_seed_fn *seed, restore_needle_fn *load, int argc, char **argv)
+int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv)
 {
-    struct restore r = {.options = o};
+    struct restore r = {.options = o, .hooks = hooks};
     int rc = 0;
 
     if (argc != 1 || o->dirs[0] == '\0')
@@ -265,14 +305,15 @@ int restore_main(const struct file_tool_options *o, master_seed_fn *seed, restor
     char *dirs = strdup(o->dirs);
     r.piece = malloc(RAW_PIECE_BYTES);
     if (backup_dir_open(&r.backup_dir, argv[0], false, &r.console) == 0)
-        r.console.status = load(argv[0], &r.added);
-    if (r.console.status == 0)
-        rc = dirs != NULL && r.piece != NULL ? restore_into(&r, seed, dirs) : DFS_ENOMEM;
+        rc = dirs != NULL && r.piece != NULL ? restore_source_init(&r.source, &r.backup_dir) : DFS_ENOMEM;
+    if (rc == 0 && r.console.status == 0)
+        r.console.status = hooks->prepare(hooks->arg, &r.source, &r.changes);
+    if (rc == 0 && r.console.status == 0)
+        rc = restore_into(&r, dirs);
     if (rc != 0)
         console_error(&r.console, "nothing is restored: %s", dfs_err_text(rc));
+    restore_source_release(&r.source);
     backup_dir_close(&r.backup_dir);
-    free(r.added.collection);
-    free((void *)(uintptr_t)r.added.content.p);
     free(r.piece);
     free(dirs);
     return r.console.status;

@@ -9,6 +9,7 @@
 
 #include "needle/bytes.h"
 #include "needle/fid.h"
+#include "needle/superblock.h"
 
 struct file_tool_options {
     const char *masters;
@@ -19,10 +20,6 @@ struct file_tool_options {
 
 /* Returns NULL if the text is a valid list of volumes, or else the reason why not. */
 const char *volume_choice_check(const char *text);
-
-/* Creates a master's directory whose ids continue after these, with the policies of the backup. Reports any failure. */
-typedef int master_seed_fn(const char *backup_dir, const char *dir, const char *cluster_id, uint64_t key_ceiling,
-                           uint32_t max_volume_id);
 
 /* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
  * locked, prints its own errors, and returns an exit status. */
@@ -38,18 +35,61 @@ struct backup_hooks {
     int (*save_policies)(const char *masters, const char *dir, bool masters_have_policies);
 };
 
-/* A needle that a restore adds to every volume of one collection. */
+/* A volume of the backup that is being restored. */
+struct restore_volume {
+    uint32_t id;
+    const char *collection;
+    struct replica_placement placement;
+    bool expires_soon; /* by its TTL, so that its server may never report it */
+};
+
+/* The backup that is being restored, with all its volumes, whatever -volumes selects.  Valid during a hook. */
+struct restore_source {
+    const char *dir, *cluster_id;
+    uint64_t key_ceiling;
+    uint32_t max_volume_id;
+    struct restore_volume *volumes; /* by id */
+    size_t count;
+
+    /* private */
+    const struct backup_dir *backup_dir;
+    struct backup_index *indexes; /* of each volume, once it is needed */
+};
+
+/* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
+int restore_source_find(struct restore_source *s, const struct fid *fid);
+
 struct restore_needle {
-    char *collection; /* NULL: there is no such needle */
+    struct fid fid;
     struct bytes content;
 };
 
-/* Reads that needle from the backup directory; the caller frees both members.  Prints any error, and returns an exit status. */
-typedef int restore_needle_fn(const char *dir, struct restore_needle *out);
+/* How a restore changes the volumes of one collection.  Every run on the same backup must ask for the same changes, because the
+ * volumes may be restored on different machines. */
+struct restore_changes {
+    const char *collection;                  /* NULL: no volume is changed */
+    bool (*is_obsolete)(struct bytes start); /* by the first RESTORE_START_BYTES of its data; such a needle is deleted */
+    const struct restore_needle *added;
+    size_t added_count;
+};
+
+#define RESTORE_START_BYTES 64u
+
+/* How a restore includes the masters' state.  Each hook prints its own errors. */
+struct restore_hooks {
+    void *arg;
+    /* Runs before anything is written.  What *changes points to stays the hook's.  Returns 0 if the restore can go on. */
+    int (*prepare)(void *arg, struct restore_source *source, struct restore_changes *changes);
+    /* Creates a master's directory, before the first volume is restored.  Returns 0 or an error code. */
+    int (*seed)(void *arg, const struct restore_source *source, const char *master_dir);
+};
+
+/* Whether a restore has begun in that data or state directory and has not finished; logs it as an error if so. */
+bool restore_is_unfinished(const char *dir);
 
 /* argv: the backup directory. */
 int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, int argc, char **argv);
-int restore_main(const struct file_tool_options *o, master_seed_fn *seed, restore_needle_fn *load, int argc, char **argv);
+int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv);
 
 #define COLLECTION_SCAN_WHY_MAX 800u
 

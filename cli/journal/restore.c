@@ -1,0 +1,172 @@
+/* The masters' part of `dfs restore`: turns the saved journals into roots in the restored log volumes, and gives the new master
+ * their registers, the list of all volumes, and the policies.  Roots and their ids follow from the backup alone, so the parts of a
+ * restore that is split over several machines agree. */
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/saved_policies.h"
+#include "cli/admin/tool_run.h"
+#include "cli/journal/journal_tool.h"
+#include "cli/journal/new_roots.h"
+#include "master/restore/seed.h"
+#include "needle/array.h"
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "net/text/reporter.h"
+
+#define TOOL     "restore"
+#define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/journals/collection_names.h) */
+
+struct journal_restore {
+    struct restore_source *source;
+    struct saved_journals saved;
+    struct restore_needle *needles; /* the new roots and tables; their keys follow the backup's highest */
+    size_t count, cap;
+    struct fsm state; /* of the new master */
+    uint32_t disks, partitions;
+    int status;
+};
+
+/* ---- the journals ---- */
+
+static int probe_backup(void *restore, const struct journal_root *owner, const struct fid_list *needles, bool *is_whole)
+{
+    const struct journal_restore *r = restore;
+    int rc = 0;
+
+    (void)owner;
+    for (size_t i = 0; i < needles->count && rc == 0; i++)
+        rc = restore_source_find(r->source, &needles->v[i]);
+    *is_whole = rc == 0;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* The first of the log volumes with the most replicas, or NULL. */
+static const struct restore_volume *volume_for_roots(const struct journal_restore *r)
+{
+    const struct restore_volume *best = NULL;
+
+    for (const struct restore_volume *v = r->source->volumes; v < r->source->volumes + r->source->count; v++)
+        if (strcmp(v->collection, r->saved.collection) == 0 &&
+            (best == NULL || replica_placement_copies(v->placement) > replica_placement_copies(best->placement)))
+            best = v;
+    return best;
+}
+
+/* The content has the cookies of other needles, so a checksum of it is as hard to guess as a random cookie. */
+static int add_needle(void *restore, const struct journal_root *owner, struct bytes *content, struct fid *out)
+{
+    struct journal_restore *r = restore;
+
+    (void)owner;
+    if (!ARRAY_RESERVE(r->needles, r->cap, r->count + 1)) {
+        needle_bytes_free(content);
+        return DFS_ENOMEM;
+    }
+    *out = (struct fid){.volume_id = volume_for_roots(r)->id,
+                        .key = r->source->key_ceiling + 1 + r->count,
+                        .cookie = crc32c(0, content->p, content->n)};
+    r->needles[r->count++] = (struct restore_needle){*out, *content};
+    *content = BYTES_NONE;
+    return 0;
+}
+
+/* No restored journal uses anything that the original cluster had in the log collection, and a rebuild must not find its roots. */
+static bool is_obsolete(struct bytes start)
+{
+    struct journal_header header;
+
+    return saved_journals_recognize(start) ||
+           (journal_header_peek(start, &header) == 0 && header.kind != JOURNAL_BLOB && header.kind != JOURNAL_MANIFEST);
+}
+
+static int register_root(struct journal_restore *r, struct journal_root *root)
+{
+    const struct needle_access access = {r, probe_backup, add_needle};
+    struct fsm_journals *registers = &r->state.journals;
+    struct fsm_journal journal = {0};
+    int rc = new_root_restore(&r->saved, root, &access);
+
+    if (rc == 0 && !root->is_removed && restore_source_find(r->source, &root->manifest.fid) != 0)
+        r->status = tool_complain(TOOL, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
+                                  journal_label(root->name, root->id).text, root->manifest.fid.volume_id);
+    if (rc == 0)
+        rc = new_root_store(root, true, &access, &journal.reg);
+    if (root->kind == JOURNAL_KIND_MAP)
+        memcpy(registers->s3_collection, root->s3_collection, sizeof registers->s3_collection);
+    *(root->kind == JOURNAL_KIND_MAP ? &r->partitions : &r->disks) += !root->is_removed;
+    return rc != 0 ? rc : fsm_journals_restore(registers, &journal);
+}
+
+static int register_all(struct journal_restore *r)
+{
+    struct fsm_journals *registers = &r->state.journals;
+    int rc = strncmp(r->saved.collection, LOG_NAME, strlen(LOG_NAME)) == 0 ? 0 : DFS_ECORRUPT;
+
+    memcpy(registers->log_collection, r->saved.collection, sizeof registers->log_collection);
+    snprintf(registers->data_collection, sizeof registers->data_collection, "dfs-data%.100s", r->saved.collection + strlen(LOG_NAME));
+    new_roots_drop_orphans(&r->saved, true);
+    new_roots_make_names_unique(&r->saved);
+    for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
+        rc = register_root(r, &r->saved.roots[i]);
+    return rc;
+}
+
+static int on_prepare(void *restore, struct restore_source *source, struct restore_changes *changes)
+{
+    struct journal_restore *r = restore;
+    char path[PATH_MAX];
+
+    r->source = source;
+    snprintf(path, sizeof path, "%s/" SAVED_JOURNALS_NAME, source->dir);
+    int rc = saved_journals_read(path, &r->saved);
+    if (rc == DFS_ENOTFOUND)
+        return 0;
+    bool lacks_volumes = rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL;
+    if (rc != 0 || lacks_volumes || (rc = register_all(r)) != 0)
+        return tool_complain(TOOL,
+                             "cannot use '%s': %s. If you move that file away, the restore goes on, but virtual disks and S3 "
+                             "buckets need `dfs journal rebuild`, and may be damaged if they were in use during the backup",
+                             path, lacks_volumes ? "the backup has no volume of the log collection" : dfs_err_text(rc));
+    *changes = (struct restore_changes){r->saved.collection, is_obsolete, r->needles, r->count};
+    return 0;
+}
+
+/* ---- the master ---- */
+
+static int on_seed(void *restore, const struct restore_source *source, const char *master_dir)
+{
+    struct journal_restore *r = restore;
+    struct fsm *state = &r->state;
+    int rc = saved_policies_load(source->dir, &state->policies);
+
+    state->ids = (struct fsm_ids){.key_high_water = source->key_ceiling + r->count, .max_volume_id = source->max_volume_id};
+    snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
+    for (const struct restore_volume *v = source->volumes; v < source->volumes + source->count && rc == 0; v++) {
+        state->ids.max_volume_id = (uint32_t)max_u64(state->ids.max_volume_id, v->id);
+        if (!v->expires_soon)
+            rc = seed_add_volume(state, v->id, v->collection, replica_placement_to_byte(v->placement));
+    }
+    if (rc == 0)
+        rc = seed_write(master_dir, state);
+    if (rc == 0 && r->disks + r->partitions > 0)
+        printf("The restored master has %s.\n", journal_phrase(r->disks, r->partitions).text);
+    if (rc == 0 && state->policies.count > 0)
+        printf("The restored master has the policies of %s. A collection accepts new files once the cluster has the servers and "
+               "disks that its policy asks for.\n", phrase_count(state->policies.count, "collection", "collections").text);
+    return rc;
+}
+
+int tool_restore(const struct file_tool_options *o, int argc, char **argv)
+{
+    struct journal_restore r = {0};
+    int status = restore_main(o, &(struct restore_hooks){&r, on_prepare, on_seed}, argc, argv);
+
+    for (size_t i = 0; i < r.count; i++)
+        needle_bytes_free(&r.needles[i].content);
+    free(r.needles);
+    fsm_release(&r.state);
+    saved_journals_release(&r.saved);
+    return status != 0 ? status : r.status;
+}
