@@ -464,12 +464,16 @@ static void complete_entry(struct check *c, const struct audit_entry *entry)
     struct arena arena = {0};
     bool may_lack_names = c->map.is_unused && !c->o->force;
 
+    if (c->map.is_unused && !c->is_restore && !masters_know_all_journals(c))
+        return;
+    c->client.takes_vacant |= c->map.is_unused; /* no gateway creates a partition that is marked as used */
     if (bucket_complete(&c->client, &arena, entry->name, entry->id, may_lack_names, &done) != 0)
         check_report_add(&c->report, FAULT_UNVERIFIED, NO_SUBJECT, "cannot restore bucket '%s': %s", entry->name, last_error(c));
     else if (done == BUCKET_CREATED && !c->o->json)
         printf("The bucket '%s' is empty, because only its name was found. Check its settings.\n", entry->name);
     else if (done == BUCKET_REMOVED && !c->o->json)
         printf("The bucket '%s' is not restored, because it had been deleted.\n", entry->name);
+    c->client.takes_vacant = c->is_restore;
     if (done == BUCKET_CREATED && may_lack_names)
         memcpy(c->doubtful_bucket, entry->name, sizeof c->doubtful_bucket);
     arena_release(&arena);

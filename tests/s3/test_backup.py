@@ -369,7 +369,8 @@ def a_lost_partition_is_replaced_only_on_request(c):
         c.equal('a partition beyond the last is not created', journal_command(o.dfs, s.masters, 'accept', 's3/2')[0], 1)
         status, text = journal_command(o.dfs, s.masters, 'accept', 's3/1')
         c.ok('the loss is accepted', status == 0 and 'continues empty' in text, text)
-        orphans_are_kept(c, gateway)
+        status, text = gateway.command('s3', 'check', '-repair')
+        c.ok('its content is kept while its root exists', status == 1 and len(content_needles(s)) == 1, text)
         c.equal('the partition serves again', s3.put(s3.create_bucket('second'), 'k', b'new').status, 200)
 
 
