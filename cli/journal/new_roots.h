@@ -1,5 +1,5 @@
 /* Turns the roots that a restore or a rebuild has chosen into needles and registers.  A restore works on the files of a backup, and
- * a rebuild on a running cluster, so each brings its own access to needles.  What is left out or renamed is printed.  One thread. */
+ * a rebuild on a running cluster, so each brings its own access to needles.  Omissions and renames are printed.  One thread. */
 #ifndef DFS_CLI_JOURNAL_NEW_ROOTS_H
 #define DFS_CLI_JOURNAL_NEW_ROOTS_H
 

@@ -105,7 +105,8 @@ static int register_all(struct journal_restore *r)
     int rc = strncmp(r->saved.collection, LOG_NAME, strlen(LOG_NAME)) == 0 ? 0 : DFS_ECORRUPT;
 
     memcpy(registers->log_collection, r->saved.collection, sizeof registers->log_collection);
-    snprintf(registers->data_collection, sizeof registers->data_collection, "dfs-data%.100s", r->saved.collection + strlen(LOG_NAME));
+    snprintf(registers->data_collection, sizeof registers->data_collection, "dfs-data%.100s",
+             r->saved.collection + strlen(LOG_NAME));
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)

@@ -156,7 +156,7 @@ static bool masters_know_all_journals(struct check *c)
     return rc == DFS_ENOTFOUND;
 }
 
-/* Returns false if the orphans may be the objects of a partition that the check has not read, and describes that in `owner`.  A lost
+/* Returns false if the orphans may belong to a partition that the check has not read, and describes that in `owner`.  A lost
  * partition looks like one that was never used; only the list of buckets shows it.  A rebuild that finds two journals for one
  * partition renames one of them. */
 static bool orphans_are_garbage(struct check *c, char *owner, size_t cap)

@@ -75,7 +75,7 @@ struct fsm_location {
     char server[ADDR_TEXT_MAX]; /* "host:port" */
 };
 
-/* A restore does not know which servers will have its volumes.  It gives each volume a set whose only member is this location, which
+/* A restore does not know which servers will have its volumes.  Each volume gets a set whose only member is this location, which
  * no server has, and the first replica that is reported replaces that member. */
 #define FSM_LOCATION_OF_BACKUP ((struct fsm_location){1, LOCATION_REPLACED, "00000000-0000-0000-0000-000000000000", "the backup"})
 

@@ -2,7 +2,7 @@
  *
  *   state.lock      keeps a second master out; has a few bytes once anything was written beside it
  *   state           state_file.h; a damaged one is kept as state.damaged
- *   policies        policy_file.h; left by a restore of release 0961982d, and read only when the cluster is bootstrapped from `state`
+ *   policies        policy_file.h; left by a restore of release 0961982d, and read only for a bootstrap from `state`
  *   raft/log        raftlog.h; one that is damaged or abandoned is kept as raft/log.aside
  *   raft/reserve    space that is released when the disk is full, so that a leader can still delete data
  *

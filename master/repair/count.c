@@ -159,8 +159,8 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     if (collection != NULL && collection[0] != '\0')
         snprintf(of_collection, sizeof of_collection, " of collection '%.80s'", collection);
     if (v->set_view.awaits_restore)
-        reportf(&s, "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start the "
-                    "volume server on the restored directory. If the volume is not going to be restored, write it off: %s",
+        reportf(&s, "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start "
+                    "the volume server on the restored directory. If the volume will not be restored, write it off: %s",
                 id, of_collection, advice_to_accept(id, "none", r->master->self).text);
     else
         reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,

@@ -12,10 +12,9 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
-from kit.erasure.steps import LINE_BYTES
+from kit.erasure.steps import DAMAGES, LINE_BYTES, damage_unflushed
 from kit.files import directory_digest
 from kit.nbd import Disks, Gateway, Registers
-from kit.power_cut import DAMAGES, damage_unflushed
 from kit.process import Process
 from kit.release import released_program
 from kit.s3.needles import check

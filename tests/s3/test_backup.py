@@ -328,7 +328,7 @@ def the_content_of_an_unknown_partition_is_kept(c):
         c.equal('a new S3 is empty', everything(gateway.up().client()), {})
         for options in ([], ['-repair', '-force']):
             status, text = gateway.command('s3', 'check', *options)
-            c.ok(f'the check with {options} advises only the rebuild', status == 1 and 'journal rebuild' in text and '-repair' not in text, text)
+            c.ok(f'the check with {options} advises a rebuild', status == 1 and 'journal rebuild' in text and '-repair' not in text, text)
         c.equal('the content is kept', len(content_needles(s)), 1)
 
 

@@ -13,9 +13,8 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import NoResponse, ask
-from kit.erasure.steps import LINE_BYTES
+from kit.erasure.steps import DAMAGES, LINE_BYTES, damage_unflushed
 from kit.nbd import BLOCK, Client, Disks
-from kit.power_cut import DAMAGES, damage_unflushed
 from kit.s3.client import ADMIN, Key
 from kit.s3.servers import S3Server
 from kit.system import free_port, preload

@@ -11,6 +11,7 @@ import pathlib
 from kit.system import preload, temp_dir
 
 LINE_BYTES = 1024
+DAMAGES = {'kept': lambda data: data, 'emptied': lambda _: b'', 'zeroed': lambda data: bytes(len(data))}
 
 
 class Trap:
@@ -53,3 +54,12 @@ class Steps:
 
     def stopped(self):
         return next((n for n in self.s.everybody() if n.running and not n.frozen and n.proc_status('State') == 'T'), None)
+
+
+def damage_unflushed(steps, damage):
+    """Imitates a power cut: applies one of DAMAGES to the files that these steps write, and never flush."""
+    def paths(verb):
+        return {x.split(' ', 1)[1] for x in steps if x.startswith(verb)}
+    for path in map(pathlib.Path, paths('write') - paths('flush')):
+        if path.is_file():
+            path.write_bytes(DAMAGES[damage](path.read_bytes()))

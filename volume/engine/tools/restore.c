@@ -56,8 +56,9 @@ bool restore_is_unfinished(const char *dir)
 static int set_marker(struct restore *r, const char *dir, bool is_set)
 {
     char path[PATH_MAX];
-    int rc = is_set ? disk_replace_file(marker_path(dir, path), MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(marker_path(dir, path));
 
+    marker_path(dir, path);
+    int rc = is_set ? disk_replace_file(path, MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(path);
     if (rc == 0 && !is_set)
         rc = disk_sync_folder(dir);
     if (rc != 0)
@@ -189,8 +190,8 @@ static void restore_volume(struct restore *r, const struct backup_volume *n)
     else if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
     else if (!is_restored(r, n, &info))
-        r->left_out |= console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty directory",
-                                     n->id) != 0;
+        r->left_out |= console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty "
+                                                  "directory", n->id) != 0;
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
@@ -260,8 +261,8 @@ static int populate_store(struct restore *r, const char *master_dir)
     store_load_wait(r->store);
     restore_all(r);
     if (r->left_out)
-        console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, add "
-                                 "a directory to -dir. To do without the missing volumes, remove the file " MARKER_NAME
+        console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, "
+                                 "add a directory to -dir. To do without the missing volumes, remove the file " MARKER_NAME
                                  " from each directory.");
     else if (set_markers(r, false) == 0 && master_dir[0] != '\0') /* dfs.ini would select the ports and peers of the original */
         console_say(&r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",

@@ -141,7 +141,8 @@ static void describe_volume(struct restore_source *s, size_t index)
         uint64_t ttl_s = ttl_minutes(sb.ttl) * 60ull;
 
         out->placement = has_vif ? volume_vif_placement(&vif, sb.placement) : sb.placement;
-        out->expires_soon = ttl_s != 0 && (sb.version != NEEDLE_V3 || newest_record_s(s, index, fd) + ttl_s < clock_wall_s() + SOON_S);
+        out->expires_soon = ttl_s != 0 &&
+                            (sb.version != NEEDLE_V3 || newest_record_s(s, index, fd) + ttl_s < clock_wall_s() + SOON_S);
     }
     disk_close(&fd);
 }
