@@ -40,7 +40,7 @@ static bool has_failed_or_full_disk(const struct data_node *n)
 }
 
 /* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed or full disk has left it
- * without room.  One that has used its slots, is drained or is in maintenance is not absent, because that is the operator's choice. */
+ * without room.  One that has used its slots, is drained or is in maintenance is not absent, because the operator chose that. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
 {
     if (p->absent_max == 0)

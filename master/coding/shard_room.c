@@ -176,7 +176,8 @@ bool shard_room_explain(const struct coding *c, const struct shard_placement *p,
         if (bytes > 0 && n < cap)
             n += (size_t)snprintf(out + n, cap - n, "%s %s in '%s' on %s",
                                   n == 0 ? "its new shards do not fit beside the old ones, until you add or free" : ",",
-                                  phrase_bytes(bytes + bytes / ROUNDING_PART).text, disk_of(h->node, h->dir)->path_as_given, h->url);
+                                  phrase_bytes(bytes + bytes / ROUNDING_PART).text, disk_of(h->node, h->dir)->path_as_given,
+                                  h->url);
     }
     return true;
 }

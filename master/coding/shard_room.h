@@ -1,7 +1,7 @@
 /* Decides whether a directory has the space for a shard or for a decoded replica.
  *
  * A coded volume's garbage is freed only by encoding it again, which writes the new shards beside the old ones.  Each directory
- * therefore keeps a reserve of the size of its largest shard, and counts as full before that is touched.  Only an encode or a decode
+ * therefore keeps a reserve as large as its largest shard, and counts as full before that is touched.  Only an encode or a decode
  * that gives the space back afterwards may use the reserve.  Runs on the leader's loop. */
 #ifndef DFS_MASTER_CODING_SHARD_ROOM_H
 #define DFS_MASTER_CODING_SHARD_ROOM_H

@@ -60,7 +60,7 @@ struct journal_request {
 struct s3_totals {
     uint64_t buckets, objects, bytes, trash_objects, trash_bytes;
     uint64_t old_bytes, upload_bytes; /* the parts of `bytes` that noncurrent versions and open uploads take */
-    uint64_t lock_bytes;              /* of the objects and versions in buckets with object lock, whether or not they are retained */
+    uint64_t lock_bytes;              /* of the objects and versions in buckets with object lock, retained or not */
     uint64_t full_buckets; /* have used at least S3_FULL_PERCENT of their quota */
     char full_bucket[64];  /* the name of one of those, or "" */
 };

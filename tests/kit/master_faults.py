@@ -147,7 +147,8 @@ class MasterNemesis(Nemesis):
         self.network.heal()
         last = self.g.leader().group().get('LastIndex', 0)
         self.g.wait(f'{full} to write its log again', lambda: move_log(self.w, a, 1) and full.group().get('LastIndex', 0) > last)
-        self.g.wait(f'space on {full}', lambda: [d['State'] for d in self.g.ask_leader(f'/disk/ls?node={full.volume}').get('Disks', [])] == ['ok'])
+        self.g.wait(f'space on {full}',
+                    lambda: [d['State'] for d in self.g.ask_leader(f'/disk/ls?node={full.volume}').get('Disks', [])] == ['ok'])
 
     @fault('all')
     def fill_disk_of_follower(self, leader, a, b):

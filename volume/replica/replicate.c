@@ -403,7 +403,9 @@ static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
         return OTHER_SET;
     if (!put_rule_can_exclude(&set, replicas_wanted(w), full | set.stopped | w->duplicates, !is_full_here))
         return REJECTED;
-    return !is_full_here && full == *skipped && (*skipped & ((1ull << set.full) - 1)) == 0 ? STORED : may_wait ? NO_SPACE : REJECTED;
+    if (!is_full_here && full == *skipped && (*skipped & ((1ull << set.full) - 1)) == 0)
+        return STORED;
+    return may_wait ? NO_SPACE : REJECTED;
 }
 
 /* The response of the in-sync member becomes the client's. */

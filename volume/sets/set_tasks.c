@@ -282,7 +282,8 @@ static void on_space_timer(void *arg)
     set_tasks_wake(h);
 }
 
-int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s, bool yields_to_writes)
+int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s,
+                   bool yields_to_writes)
 {
     h->table = table;
     h->quarantine_s = quarantine_s;

@@ -31,7 +31,8 @@ struct set_tasks {
 };
 
 /* With yields_to_writes, a redundant replica is removed early when its directory is low on space. DFS_ENOMEM, DFS_ENOTHREAD. */
-int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s, bool yields_to_writes);
+int set_tasks_init(struct set_tasks *h, struct replica_table *table, struct loop *control, uint64_t quarantine_s,
+                   bool yields_to_writes);
 void set_tasks_start(struct set_tasks *h);
 /* Starts the next task that an entry of the table needs. */
 void set_tasks_wake(struct set_tasks *h);

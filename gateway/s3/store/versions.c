@@ -241,7 +241,8 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
     if (marker == NULL)
         return DFS_ENOMEM;
     if (exceeds_reserve(t, RESERVE_MARKER_BYTES))
-        return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE, "The cluster has no room for a delete marker. Delete versions by their ids.");
+        return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE,
+                             "The cluster has no room for a delete marker. Delete versions by their ids.");
     marker->is_marker = true;
     marker->owner = (char *)owner;
     count_rows(t, key, marker);
