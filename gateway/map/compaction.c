@@ -221,13 +221,13 @@ static void install_outputs(struct map *m, uint32_t count)
     c->lower = rest;
 }
 
-/* With an empty builder, the outputs have all that is left of the entries before the position. */
+/* With an empty builder, the outputs have all that is left of the entries before the position, unless one was rejected. */
 static void install_early(struct map *m)
 {
     struct lsm_compaction *c = &m->compaction;
     const struct lsm_level *lower = &m->tree.levels[c->rewrite.level], *outputs = &m->tree.levels[LSM_UNFINISHED];
 
-    if (c->lower.count == 0 || c->rewrite.builder.entries != 0)
+    if (c->lower.count == 0 || c->rewrite.builder.entries != 0 || c->rewrite.write.is_rejected)
         return;
     struct lsm_table *const *inputs = &lower->v[c->lower.first];
     uint32_t count = lsm_tables_find(inputs, c->lower.count, lsm_bound_get(&c->rewrite.position));

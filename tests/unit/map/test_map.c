@@ -564,15 +564,37 @@ static void a_full_store_is_compacted_with_little_room(void **state)
     assert_int_equal(key_count(holder.map), 700);
 }
 
-/* Writes rows of 1,000 bytes for as long as the transaction has room. */
+static void a_rejected_output_replaces_no_input(void **state)
+{
+    (void)state;
+    cache->sizes.level1_bytes = 1u << 20;
+    for (uint32_t i = 0; i < 800; i += 100) {
+        change_rows(i, i + 100, false);
+        flush(&holder);
+    }
+    fake.is_full = true;
+    assert_int_equal(transact(holder.map, delete_every_eighth_row, &(struct rows){0, 800, true}), 0);
+    skipped_ms += 5000;
+    lsm_wake(holder.map);
+    RUN_UNTIL(holder.map->compaction.rewrite.is_running);
+    fake.rejected_kind = JOURNAL_BLOB;
+    RUN_UNTIL(holder.map->compaction.retry_ms[0] != 0);
+    fake.rejected_kind = 0;
+    assert_int_equal(key_count(holder.map), 700);
+    flush(&holder);
+    reopen(map_abort);
+    assert_int_equal(key_count(holder.map), 700);
+}
+
+/* Writes rows of 1,000 bytes for as long as the transaction has room.  It changes nothing in `arg`, because it may be run again. */
 static int write_wide_rows(struct map_txn *t, void *arg)
 {
     static const char value[1000];
-    struct rows *r = arg;
+    const struct rows *r = arg;
     char key[4] = "w";
 
-    for (; r->first < r->end && map_room(t) >= 2 * sizeof value; r->first++) {
-        be16_put(key + 1, (uint16_t)r->first);
+    for (uint32_t i = r->first; i < r->end && map_room(t) >= 2 * sizeof value; i++) {
+        be16_put(key + 1, (uint16_t)i);
         map_put(t, bytes_of(key, sizeof key), bytes_of(value, sizeof value));
     }
     return 0;
@@ -581,8 +603,8 @@ static int write_wide_rows(struct map_txn *t, void *arg)
 static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
 {
     struct lsm_retirement object = {new_object(), 1, 1};
-    struct rows rows = {0, 2500, false};
-    struct call calls[40];
+    struct rows rows[40];
+    struct call calls[ARRAY_LEN(rows)];
 
     (void)state;
     cache->sizes.block_bytes = 16u << 10;
@@ -592,7 +614,8 @@ static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
     fake.is_full = fake.has_low_reserve = true;
     RUN_UNTIL(transact(holder.map, write_wide_rows, &(struct rows){0, 1, false}) == 0 && journal_is_full(holder.map->journal));
     for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
-        calls[i] = (struct call){.run = write_wide_rows, .arg = &rows};
+        rows[i] = (struct rows){(uint32_t)i * 100, (uint32_t)i * 100 + 100, false};
+        calls[i] = (struct call){.run = write_wide_rows, .arg = &rows[i]};
         start(holder.map, &calls[i]);
     }
     for (size_t i = 0; i < ARRAY_LEN(calls); i++)
@@ -609,7 +632,7 @@ static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
     skipped_ms += 10000;
     RUN_UNTIL(holder.map->tree.levels[0].count < 4);
     reopen(map_abort);
-    assert_int_equal(key_count(holder.map), 2500);
+    assert_int_equal(key_count(holder.map), ARRAY_LEN(calls) * 65); /* rows to the 64 KiB of a batch */
 }
 
 /* ---- tables ---- */
@@ -765,6 +788,7 @@ int main(void)
         TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
         TEST(a_full_store_can_be_emptied),
         TEST(a_full_store_is_compacted_with_little_room),
+        TEST(a_rejected_output_replaces_no_input),
         TEST(the_last_of_the_reserve_is_enough_to_free_space),
         TEST(a_corrupt_block_is_read_again_and_then_reported),
         TEST(a_scan_passes_deleted_keys_once),
