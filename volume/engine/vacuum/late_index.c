@@ -101,10 +101,3 @@ void late_index_roll_back(struct vacuum *r)
     volume_set_no_write(r->volume, VOLUME_DAMAGED, "a vacuum could not restore its index (%s): it is rebuilt", dfs_err_text(rc));
     atomic_store(&r->volume->reopen_free_bytes, VOLUME_REOPEN_AT_ONCE);
 }
-
-void late_index_release(struct late_index *late)
-{
-    disk_close(&late->old_fd);
-    free(late->entries);
-    free(late->old_entries);
-}

@@ -479,7 +479,7 @@ static int compact(struct vacuum *r, struct vacuum_outcome *out)
         rc = catch_up(r);
     if (rc == 0)
         rc = vacuum_copy_flush(r);
-    return rc == 0 ? on_writer(r->volume, r, run_ready) : rc;
+    return rc;
 }
 
 static int finish_in_place(struct volume *v, struct vacuum_outcome *out)
@@ -530,7 +530,6 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
         return rc;
     }
     rc = compact(r, &told);
-    count_step(&s->compactions, rc, start_ns);
     if (out != NULL)
         *out = told;
     /* Its argument lives as long as this call; the commit copies too, for another caller. */
@@ -540,6 +539,9 @@ int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, in
     after = r->dat_bytes;
     bool is_in_place = r->deferred != NULL;
 
+    if (rc == 0) /* Once the run is ready, the writer thread may free it. */
+        rc = on_writer(v, r, run_ready);
+    count_step(&s->compactions, rc, start_ns);
     if (rc != 0) {
         log_warning("vacuum of '%s' aborted after %" PRIu64 " bytes: %s", v->base, after,
                     told.why[0] != '\0' ? told.why : dfs_err_text(rc));

@@ -49,7 +49,9 @@ void vacuum_run_free(struct vacuum *r)
     disk_close(&r->idx_fd);
     disk_close(&r->deferred_map_fd);
     deferred_free(r->deferred);
-    late_index_release(&r->late);
+    disk_close(&r->late.old_fd);
+    free(r->late.entries);
+    free(r->late.old_entries);
     if (r->has_ballast)
         location_ballast_take_back(v->location);
     needle_map_free(r->map);

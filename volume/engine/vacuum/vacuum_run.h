@@ -171,8 +171,6 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n);
 int late_index_write(struct vacuum *r);
 /* If the swap has not happened after that, and before writes go on: restores the old index, or marks the volume as damaged. */
 void late_index_roll_back(struct vacuum *r);
-/* Closes and frees what `late` holds. */
-void late_index_release(struct late_index *late);
 
 /* ---- vacuum_commit.c ---- */
 /* The files take the volume's names.  0: they have them.  *swapped tells, after a failure, whether there is no way back: then the
