@@ -264,11 +264,11 @@ static void test_connections_get_memory_in_turn(void **state)
     send_request(large, NBD_CMD_READ, 0, 2, 32 * MIB);
     send_request(medium, NBD_CMD_READ, 0, 3, MIB);
     send_request(small, NBD_CMD_READ, 0, 4, 4096);
-    assert_int_equal(metrics.waiting_connections, 2);
-    assert_true(submit_count == 3 && submitted[2]->offset == 4);
+    assert_int_equal(metrics.waiting_connections, 1); /* among new clients, the smaller requests go first */
+    assert_true(submit_count == 4 && submitted[2]->offset == 3 && submitted[3]->offset == 4);
     complete(0, DFS_EIO);
     settle();
-    assert_true(submit_count == 5 && submitted[3]->offset == 2 && submitted[4]->offset == 3);
+    assert_true(submit_count == 5 && submitted[4]->offset == 2);
     close(full);
     close(large);
     close(medium);
