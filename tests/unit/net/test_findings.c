@@ -55,7 +55,9 @@ static const char *trimmed(const char *text, size_t cap)
 {
     static char out[128];
 
-    snprintf(out, cap, "%s", text);
+    int length = snprintf(out, cap, "%s", text);
+
+    assert_int_equal(length, strlen(text));
     sentence_trim(out, cap);
     return out;
 }
