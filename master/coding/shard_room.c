@@ -117,7 +117,7 @@ bool shard_room_is_short(const struct coding *c, const struct coded_volume *v)
 
         if (disk == NULL)
             continue;
-        double wanted_bytes = (double)(v->current->record.shard_bytes + disk->total_bytes / SHORT_PART) +
+        double wanted_bytes = (double)v->current->record.shard_bytes + (double)disk->total_bytes / SHORT_PART +
                               garbage * (double)shard_sets_usage(c->master->controller, h->location).bytes;
 
         if (disk->state == DISK_REPORT_FULL || (double)(disk->free_bytes + disk->trash_bytes) < wanted_bytes)
