@@ -152,12 +152,11 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
 {
     struct deletion_call *c = arg;
     struct deletion *d = c->deletion;
-    bool is_loading = status == GRPC_RESOURCE_EXHAUSTED && bytes_eq(message, bytes_str(dfs_err_text(DFS_ELOADING)));
 
     (void)response;
     if (status == GRPC_OK) {
         forget_all(d, c->node);
-    } else if (d->logged && (!c->node->up || is_loading || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
+    } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
         log_warning("%s does not respond: collection '%s' is deleted there when it does", c->node->url, d->name);
         adoption_drop_collection(d->master, c->node, d->name);
     } else {
