@@ -160,7 +160,7 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
         log_warning("%s does not respond: collection '%s' is deleted there when it does", c->node->url, d->name);
         adoption_drop_collection(d->master, c->node, d->name);
     } else {
-        d->rc = DFS_EIO;
+        d->rc = bytes_eq(message, bytes_str(dfs_err_text(DFS_ELOADING))) ? DFS_EAGAIN : DFS_EIO; /* the client retries the first */
         snprintf(d->why, sizeof d->why, "collection '%.80s' could not be deleted at %.60s: %.*s", d->name, c->node->url,
                  BYTES_SHOWN(message, 80));
     }
