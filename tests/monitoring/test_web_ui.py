@@ -77,7 +77,7 @@ def a_disk_is_full(c):
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
         for addr, name, table in ((s[0].master, 'disk-full', '#servers'), (server.volume, 'disk-full-volume', '#folders')):
-            s.wait('the finding', lambda addr=addr: ' is full' in source(addr))
+            s.wait('the finding', lambda addr=addr: f'{server.volume} is full' in source(addr))
             visit(addr, False, **dict.fromkeys(('find', 'sort', 'rows', 'span', 'collectionFind'), MARKUP))
             expect(c, '#health', 'At risk', f"'{server.data}' on {server.volume} is full", 'Free some space')
             expect(c, table + ' .risk', 'full')
