@@ -1,6 +1,7 @@
 #include "cli/s3/holder_call.h"
 
 #include "needle/err.h"
+#include "net/sys/clock.h"
 
 int holder_call(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket, S3__Call *call, S3__Result **out)
 {
@@ -48,4 +49,17 @@ int holder_get_entry(struct partition_client *c, struct arena *arena, const char
 int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket)
 {
     return holder_call(c, arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), NULL);
+}
+
+int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena)
+{
+    for (uint32_t attempts = 1;; attempts++) {
+        int rc = holder_call(c, arena, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), NULL);
+
+        if (rc != S3_NOT_IMPLEMENTED)
+            return rc;
+        if (attempts == S3_UPGRADE_CHECKS)
+            return journal_admin_fail(&c->admin, rc, S3_NOT_UPGRADED);
+        clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
+    }
 }

@@ -232,7 +232,7 @@ void client_peer_dispatch(struct client_peer *peer)
 
 void client_call_lost(struct http_call *call, bool conn_was_kept)
 {
-    bool harmless = call->method == HTTP_GET || call->method == HTTP_HEAD || !call->has_body;
+    bool harmless = call->method == HTTP_GET || call->method == HTTP_HEAD || !call->has_body || call->client->foreign_host != NULL;
     bool unsent = call->sent_bytes < call->send_bytes;
     struct client_peer *peer = call->peer;
 

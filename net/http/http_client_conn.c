@@ -207,13 +207,23 @@ void client_conn_use(struct client_conn *conn, struct http_call *call)
     conn_begin(conn);
 }
 
+static bool start_tls(struct client_conn *conn)
+{
+    const struct http_client *c = conn->client;
+    const struct addr *to = &conn->peer->addr;
+
+    if (c->foreign_host == NULL)
+        return tls_connect(&conn->sock, tls_use_towards(to->role), addr_name(to));
+    return c->foreign_tls == NULL || tls_connect_foreign(&conn->sock, c->foreign_tls, addr_name(to));
+}
+
 static int connect_to(struct client_conn *conn, const union addr_socket *to)
 {
     int fd = sock_connect(&to->any, addr_socket_len(to));
     if (fd == -1)
         return DFS_EUNAVAILABLE;
     sock_init(&conn->sock, loop_base(conn->client->o.loop), fd, on_recv, on_send, conn);
-    if (!tls_connect(&conn->sock, tls_use_towards(conn->peer->addr.role), addr_name(&conn->peer->addr)))
+    if (!start_tls(conn))
         return DFS_ENOMEM;
     return sock_wait_send(&conn->sock, true) ? 0 : DFS_ENOMEM;
 }

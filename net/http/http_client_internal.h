@@ -1,6 +1,6 @@
 /* What the files of the HTTP client share: http_client.c (calls, addresses, who waits for whom), http_client_request.c (the
- * text of a request), http_client_conn.c (a connection) and http_client_answer.c (what arrives on it).  Nobody else includes
- * this.
+ * text of a request), http_client_conn.c (a connection) and http_client_answer.c (what arrives on it).  Only http_foreign.c,
+ * which makes a client foreign, also includes this.
  *
  *   client 1 --- n peer 1 --- n conn 0..1 --- 0..1 call
  *                       1 --- n call   (waiting in line)
@@ -128,6 +128,9 @@ struct http_client {
     char *read_buf;
     uint32_t free_call_count, free_conn_count, peer_count, waiting;
     bool closing;
+    /* A foreign client calls one host outside the cluster, and sends it no proof, token or certificate. */
+    const char *foreign_host;        /* its Host header; NULL: the client is not foreign */
+    struct tls_context *foreign_tls; /* NULL: plain HTTP */
     struct http_client_stats stats;
 };
 

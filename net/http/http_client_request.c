@@ -111,8 +111,10 @@ static int build_text(struct http_call *call, const struct http_call_request *re
 {
     const char *method = method_texts[req->method];
     const struct client_peer *peer = call->peer;
-    size_t need = strlen(method) + req->target.n + peer->host_n + req->headers.n + NUMBER_TEXT_MAX + 64;
-    bool with_proofs = keyring_count() != 0;
+    const char *foreign = call->client->foreign_host;
+    struct bytes host = foreign != NULL ? bytes_str(foreign) : bytes_of(peer->host_text, peer->host_n);
+    size_t need = strlen(method) + req->target.n + host.n + req->headers.n + NUMBER_TEXT_MAX + 64;
+    bool with_proofs = foreign == NULL && keyring_count() != 0;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
@@ -124,7 +126,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     *w++ = ' ';
     w = put(w, req->target.p, req->target.n);
     w = put(w, " HTTP/1.1\r\nHost: ", 17);
-    w = put(w, peer->host_text, peer->host_n);
+    w = put(w, host.p, host.n);
     w = put(w, "\r\n", 2);
     if (with_length) {
         char number[NUMBER_TEXT_MAX];
@@ -135,7 +137,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     if (call->multiplex)
         w = stpcpy(w, MUX_OFFER_LINE);
     w = put(w, req->headers.p, req->headers.n);
-    w = put_token(w, req);
+    if (foreign == NULL)
+        w = put_token(w, req);
     call->target_n = req->target.n;
     call->body_is_form = req->body_is_form;
     call->proofs_at = with_proofs ? (size_t)(w - call->text) : 0;

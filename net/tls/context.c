@@ -390,6 +390,46 @@ struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_c
     return NULL;
 }
 
+static bool trust_text(struct tls_context *c, const char *pem)
+{
+    static char no_passphrase[] = "";
+    X509_STORE *store = SSL_CTX_get_cert_store(c->ssl);
+    BIO *text = BIO_new_mem_buf(pem, -1);
+    bool has_one = false;
+
+    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+    for (X509 *cert; text != NULL && (cert = PEM_read_bio_X509(text, NULL, NULL, no_passphrase)) != NULL; X509_free(cert))
+        has_one |= X509_STORE_add_cert(store, cert) == 1;
+    BIO_free(text);
+    ERR_clear_error();
+    if (!has_one)
+        snprintf(last_error, sizeof last_error, "the CA is not a PEM certificate");
+    return has_one;
+}
+
+struct tls_context *tls_context_new_foreign(const char *ca)
+{
+    static const struct setting none = {"TLS", "", "", 0};
+    const struct tls_plan plan = {.on = true,
+                                  .trusts_anybody = ca[0] != '\0', /* so that the system's CAs are not loaded */
+                                  .cert = &none,
+                                  .key = &none,
+                                  .ca = &none,
+                                  .min_version = &none,
+                                  .max_version = &none,
+                                  .cipher_suites = &none};
+    struct tls_context *c = tls_context_new(&plan, NULL);
+
+    if (c == NULL || !plan.trusts_anybody)
+        return c;
+    c->verifies = true;
+    SSL_CTX_set_verify(c->ssl, SSL_VERIFY_PEER, NULL);
+    if (trust_text(c, ca))
+        return c;
+    tls_context_free(c);
+    return NULL;
+}
+
 void tls_context_free(struct tls_context *c)
 {
     if (c == NULL)

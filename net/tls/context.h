@@ -32,6 +32,7 @@ struct tls_context {
     int64_t expires_s;   /* Unix time of the earliest expiry in its chain */
     int64_t warn_s;      /* Unix time at which the expiry warning starts */
     uint32_t users;      /* reference count, kept by net/tls/setup.c */
+    const char *failure; /* of a foreign context: why a handshake has last failed, as a static text */
 
     /* what `plan` points to */
     struct setting settings[6];
@@ -41,6 +42,9 @@ struct tls_context {
 /* Reads files.  before: the context that it is to replace, or NULL; an invalid certificate does not replace a valid one.
  * The result has one user.  NULL: see tls_error_text().  Any thread. */
 struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_context *before);
+/* A client's context for a host outside the cluster.  It has no certificate, and trusts those in the PEM text `ca`, or the system's
+ * if that is "".  It has one user.  Blocks on the disk.  NULL: see tls_error_text().  Any thread, after openssl_init(). */
+struct tls_context *tls_context_new_foreign(const char *ca);
 /* A number that changes when one of the plan's files does.  Blocks on the disk.  Any thread. */
 uint64_t tls_plan_stamp(const struct tls_plan *p);
 /* After the last of its sessions.  NULL is allowed. */

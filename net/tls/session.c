@@ -68,7 +68,7 @@ struct session {
     struct held_write *held;
     uint64_t deadline_ms;
     uint64_t client_turn_ms, client_took_ms; /* when the current wait for the client began; the sum of earlier waits */
-    enum tls_use use;
+    enum tls_use use;                        /* TLS_NEVER: the context is a foreign one */
     enum phase phase;
     enum direction handshake_needs, recv_needs, send_needs;
     int error;     /* BROKEN: the errno of every call */
@@ -207,11 +207,14 @@ static void log_failure(struct session *s, int reason)
 {
     static struct log_gate gates[TLS_USES];
     char other[SOCK_ADDRESS_TEXT_MAX];
+    const char *why = failure_text(s, reason);
     uint64_t swallowed;
 
+    if (s->use == TLS_NEVER)
+        s->context->failure = why;
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))
         log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
-                    s->host[0] == '\0' ? sock_other_address(&s->wire.sock, other) : s->host, failure_text(s, reason));
+                    s->host[0] == '\0' ? sock_other_address(&s->wire.sock, other) : s->host, why);
     if (reason == SSL_R_HTTP_REQUEST)
         reject_plain_http(s);
 }
@@ -248,7 +251,8 @@ static ssize_t result(struct session *s, size_t n)
 
 static bool make_ssl(struct session *s)
 {
-    s->context = tls_context_get(s->use);
+    if (s->context == NULL)
+        s->context = tls_context_get(s->use);
     s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
     return s->ssl != NULL && tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it());
 }
@@ -604,6 +608,15 @@ bool tls_accept(struct sock *s, enum tls_use use)
 bool tls_connect(struct sock *s, enum tls_use use, const char *host)
 {
     return !tls_is_on(use) || session_new(s, use, false, host);
+}
+
+bool tls_connect_foreign(struct sock *s, struct tls_context *context, const char *host)
+{
+    if (!session_new(s, TLS_NEVER, false, host))
+        return false;
+    context->users++;
+    session_of(s->layer)->context = context;
+    return true;
 }
 
 bool tls_is_under_way(const struct sock *s)

@@ -8,6 +8,7 @@
 #include "net/addr.h"
 
 struct sock;
+struct tls_context;
 
 enum tls_use {
     TLS_NEVER,
@@ -33,6 +34,8 @@ enum tls_use tls_use_towards(enum addr_role role);
 bool tls_accept(struct sock *s, enum tls_use use);
 /* host: what the server's certificate must name, or ""; copied.  s counts as connected when the handshake is over. */
 bool tls_connect(struct sock *s, enum tls_use use, const char *host);
+/* The same with a context of tls_context_new_foreign(), which only this thread uses. */
+bool tls_connect_foreign(struct sock *s, struct tls_context *context, const char *host);
 
 /* TCP is connected.  The handshake has its own timeout, so the owner's connect timeout no longer applies. */
 bool tls_is_under_way(const struct sock *s);

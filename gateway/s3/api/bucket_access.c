@@ -7,10 +7,6 @@
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
-/* Together they outlast the time for which partitions_all_have_revision() may be false in an upgraded cluster. */
-#define UPGRADE_CHECKS 11u
-#define UPGRADE_PAUSE_MS 500u
-
 /* ---- rolling upgrades ----
  * A gateway of release 0.2.0 keeps these settings but ignores them, so a client must not be told that they are in effect. */
 
@@ -31,10 +27,10 @@ static void on_gateways_checked(struct s3_request *r, S3__Result *result)
         c->next(r);
     } else if (result->error != S3_NOT_IMPLEMENTED) {
         s3_fail_with(r, result);
-    } else if (++c->attempts < UPGRADE_CHECKS) {
-        s3_wait(r, UPGRADE_PAUSE_MS, check_gateways);
+    } else if (++c->attempts < S3_UPGRADE_CHECKS) {
+        s3_wait(r, S3_UPGRADE_PAUSE_MS, check_gateways);
     } else {
-        s3_failf(r, S3_NOT_IMPLEMENTED, "A gateway of an earlier release would not enforce this setting. Upgrade all gateways.");
+        s3_failf(r, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
     }
 }
 

@@ -6,9 +6,13 @@
 
 #include "net/pb/s3.pb-c.h"
 
-/* A gateway's partitions_options.revision.  From this one on, it enforces ownership controls, the public access block and the
- * blocking of SSE-C.  Release 0.2.0 has revision 0. */
+/* A gateway's partitions_options.revision.  From this one on, it enforces ownership controls, the public access block, the blocking
+ * of SSE-C, and the policies of keys, and it knows roles, sessions and notifications.  Release 0.2.0 has revision 0. */
 #define S3_REVISION_RESTRICTIONS 1u
+/* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
+#define S3_UPGRADE_CHECKS        11u
+#define S3_UPGRADE_PAUSE_MS      500u
+#define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
 
 /* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
 #define S3_CALL(CASE, member, value) \
