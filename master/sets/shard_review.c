@@ -208,7 +208,8 @@ void shard_review_on_change(void *arg, const struct shard_record *before, const 
 
     if (note == NULL)
         return;
-    note->changed_ms = loop_now_ms(k->loop);
+    if (after->generation != 0) /* or each erased record would make the others wait again */
+        note->changed_ms = loop_now_ms(k->loop);
     soft_state_index_shards(k, before, after);
     soft_state_touch(k, after->volume_id);
     updates_add_shard_set(k, before);

@@ -92,10 +92,15 @@ def an_id_is_not_encoded_again_after_a_crash(c):
         c.equal('wrong files', s.wrong_files(files), {})
 
 
-def a_replica_from_before_a_retirement_is_replaced(c):
+def a_replica_from_before_a_retirement_is_replaced(c, earlier_encodes):
+    """The records of earlier shard sets are erased meanwhile, each after 10 s without a change."""
     with CodedCluster(o.dfs, master_options=['-repairDelay=1s']).up() as s:
         volume_id, files = s.coded_volume(random.Random(seed), '2+1')
         [first] = s.wait_shards('2+1')
+        for _ in range(earlier_encodes):
+            s.must('ec', 'status', volume_id, '-wait')
+            s.encode(volume_id)
+            [first] = s.wait_shards('2+1', other_than=[first])
         s.must('ec', 'status', volume_id, '-wait')  # the .idx is replaced after the .dat
         server, dat = next(iter(s.replicas(volume_id).items()))
         backup = {path: path.read_bytes() for path in (dat, dat.with_suffix('.idx'))}
@@ -169,6 +174,6 @@ o = arguments(__doc__)
 seed = seed_of('shard sets')
 checks = Checks()
 run_cases(checks, [files_are_read_without_a_master, an_encode_ends_well_under_a_new_leader, an_id_is_not_encoded_again_after_a_crash,
-                   a_replica_from_before_a_retirement_is_replaced, nothing_is_retired_while_a_replica_is_away,
+                   *((a_replica_from_before_a_retirement_is_replaced, n) for n in (0, 30)), nothing_is_retired_while_a_replica_is_away,
                    a_deleted_collection_takes_its_shards_and_returns_with_them], at_once=3)
 checks.done()
