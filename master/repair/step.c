@@ -13,7 +13,7 @@
 
 /* The backfills into a server are abandoned when all have stalled for this long. */
 #define STALL_MS     900000u
-/* A backfill that the volume can do without is abandoned when it has stalled for this long, if writes to its server time out. */
+/* A backfill that the volume can do without is abandoned when it has stalled for this long, if writes cannot reach its server. */
 #define UNREACHABLE_MS 30000u
 /* An operator who copies a replica may be about to delete another, and gets at least this long, whatever the repair delay. */
 #define BROUGHT_MS   120000u

@@ -11,12 +11,15 @@ import random
 import re
 import sys
 import threading
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
+from kit.network import Simulated
 from kit.system import preload, run, small_disk, temp_dir
 
 o = arguments(__doc__)
@@ -314,6 +317,26 @@ def the_named_replica_moves(c):
         check_files(c, s, files, 2)
 
 
+def a_move_to_a_server_that_its_peers_cannot_reach_ends(c, delay_ms):
+    """The link drops everything, or refuses connections.  Only the leader reaches the target."""
+    with Simulated() as network, ReplicaCluster(o.dfs, servers=0, master_options=NEVER) as s:
+        for _ in range(3):
+            network.connect(s.add_server('r1', network.new_host()))
+        files = fill(s.up(), 1, '001')
+        volume = volume_of(fid := next(iter(files)))
+        source, stays = s.converge().full(volume)
+        target, = set(s.volume_nodes) - {source, stays}
+        for peer in (source, stays):
+            simulation.impair_link(peer.host, target.host, 0, delay_ms)
+            simulation.impair_link(target.host, peer.host, 0, delay_ms)
+        for server in s.volume_nodes:
+            server.restart()
+        s.converge().wait('the start', lambda: dfs(s, 'volume move', volume, source.volume, target.volume, '-wait=false')[0] == 0)
+        s.wait('the backfill', lambda: s.sets()[volume]['Filling'])
+        s.wait('its end', lambda: time.sleep(1) or (source.write(fid, b'later') in (201, 204) and not s.sets()[volume]['Filling']))
+        c.equal('the replicas stay', set(s.full(volume)), {source, stays})
+
+
 def a_new_disk_gets_its_share(c):
     with small_disk('200m') as first, small_disk('200m') as second, ReplicaCluster(o.dfs, masters=3, servers=1, server_options=SLOW) as s:
         node, = s.volume_nodes
@@ -358,4 +381,6 @@ run_cases(checks, [(a_failing_disk_is_rebuilt_on_its_own_server, fault)
            the_only_replica_is_rescued_from_a_disk_that_cannot_write, a_new_disk_gets_its_share,
            a_retirement_waits_for_the_drain_of_a_read_only_disk,
            a_drained_disk_has_no_free_space_and_may_hold_the_master, a_conversion_names_the_local_move_that_fails], at_once=5)
+if simulation.ACTIVE:
+    run_cases(checks, [(a_move_to_a_server_that_its_peers_cannot_reach_ends, delay_ms) for delay_ms in (-1, -2)])
 checks.done()

@@ -68,8 +68,9 @@ void sim_set_latency(int us)
 void sim_impair_link(const char *from, const char *to, int port, int delay_ms)
 {
     uint32_t from_ip = host_with(from)->ip;
+    uint64_t delay_ns = delay_ms == -2 ? LINK_REFUSES : delay_ms < 0 ? LINK_CUT : (uint64_t)delay_ms * MS;
 
-    tcp_add_rule((struct link_rule){from_ip, host_with(to)->ip, (uint16_t)port, delay_ms < 0 ? LINK_CUT : (uint64_t)delay_ms * MS});
+    tcp_add_rule((struct link_rule){from_ip, host_with(to)->ip, (uint16_t)port, delay_ns});
 }
 
 void sim_heal_links(void)

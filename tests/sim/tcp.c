@@ -261,7 +261,8 @@ static void break_connection(struct tcp_socket *s, int error)
 static void finish_handshake(struct tcp_socket *s)
 {
     SOCKETS_EACH (listener) {
-        if (listener->state != SOCKET_LISTENING || !covers(listener, s->remote))
+        if (listener->state != SOCKET_LISTENING || !covers(listener, s->remote) ||
+            link_delay_ns(s->local, s->remote) == LINK_REFUSES)
             continue;
         struct tcp_socket *peer = tcp_new(listener->owner), *last = listener;
 

@@ -12,6 +12,7 @@
 #define SOCKET_BUFFER_BYTES (1u << 20) /* the send buffer and the peer's receive buffer together */
 #define LINK_RULES_MAX      1024
 #define LINK_CUT            UINT64_MAX
+#define LINK_REFUSES        1u /* a delay, in ns, which stands for a firewall that refuses new connections */
 
 struct process;
 

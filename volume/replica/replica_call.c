@@ -195,10 +195,23 @@ static bool try_again(struct replica_call *s, int rc)
     return call_now(s, true) == 0;
 }
 
+/* A backfilling peer that refuses connections blocks the volume's writes, although the leader may still hear from it. */
+static void report_refusal(const struct replica_call *s)
+{
+    struct set_view set;
+
+    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
+    for (uint32_t i = set.full; i < set.count; i++)
+        if (set.peers[i] == s->peer)
+            sets_report_silent(s->l->data->sets, s->url);
+}
+
 static void call_ended(struct replica_call *s, int rc, int status)
 {
     if (try_again(s, rc))
         return;
+    if (rc == DFS_EUNAVAILABLE && s->peer != NULL && s->owner != NULL)
+        report_refusal(s);
     if (rc != 0) {
         s->error[0] = '\0';
         end(s, rc);

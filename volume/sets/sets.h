@@ -112,7 +112,7 @@ void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t gene
 void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* As sets_report_needs_out(), after an admin request has changed this replica alone: a stopped member has missed that. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
-/* Reports that the server at "host:port" responded to neither a write nor a Ping. */
+/* Reports that the server at "host:port" responded to neither a write nor a Ping, or has refused the connection for a write. */
 void sets_report_silent(struct sets *s, const char *url);
 
 #endif

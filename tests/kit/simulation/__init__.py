@@ -93,7 +93,8 @@ def set_latency(us: int) -> None:
 
 
 def impair_link(sender: str, receiver: str, port: int = 0, delay_ms: int = -1) -> None:
-    """Delays what one address sends to another, or by default drops it, until control.sim_heal_links()."""
+    """Delays what one address sends to another, or by default drops it, until control.sim_heal_links().  With -2, new connections are
+    refused instead."""
     control.sim_impair_link(sender.encode(), receiver.encode(), port, delay_ms)
 
 
