@@ -2,6 +2,7 @@
 import collections
 import contextlib
 import os
+import pathlib
 import re
 import time
 
@@ -13,13 +14,24 @@ from kit.workload import version_in
 DIRECTORY_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'dfs.collections',
                    'dfs.shard-scrub', 'dfs.issued-key', 'dfs.shards', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(?:\w+_)?(\d+)\.(dat|idx|vif|ckp|cut-\d+)')  # what an opening has cut off is kept on purpose
+OLDER_SOURCE_REMAINS = 2  # volume/engine/move/move_mark.h
 FINDINGS_TOLD, LINES_TOLD = 3, 20
+
+
+def stays_on_purpose(path, homes):
+    """A quarantine that began by a clock that was ahead lasts longer.  A mark of a move stays while an earlier source may return."""
+    if aside := re.search(r'\.aside-(\d+)-', path.name):
+        return int(aside[1]) > time.time()
+    if (mark := re.fullmatch(r'(?:\w+_)?(\d+)\.move', path.name)) and homes.get(int(mark[1])) == str(path.parent):
+        return bool(int.from_bytes(path.read_bytes()[84:88], 'big') & OLDER_SOURCE_REMAINS)
+    return False
 
 
 def leftovers(server):
     homes = {volume_id: str(path.parent) for volume_id, path in server.dats().items()}
     return [f'{server}: {directory}/{name}' for directory in server.directories() for name in os.listdir(directory)
-            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and homes.get(int(m[1])) == directory)]
+            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and homes.get(int(m[1])) == directory)
+            and not stays_on_purpose(pathlib.Path(directory, name), homes)]
 
 
 def replicas_of(s, server):

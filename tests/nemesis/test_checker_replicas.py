@@ -3,12 +3,16 @@
 scale: full
 tier: quick"""
 import os
+import pathlib
 import sys
+import time
+import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import checker, dat
+from kit import audit, checker, dat
 from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, STALE, NO_RESPONSE, Ack, Green, History, Replica, Request, Volume
 from kit.checks import Checks, arguments
+from kit.system import temp_dir
 from kit.workload import NO_ID, bytes_of, version_in
 
 arguments(__doc__)
@@ -119,6 +123,12 @@ for rule, cases in {None: ['000', '010 d/s', '100 e/r', '011 d/s d/s', '111 d/r 
     for replication, *places in map(str.split, cases):
         judged(f'{replication} in d/r and {places}', rule, volumes=volume(*map(replica, 'bcd', places), replication=replication))
 judged('a leftover', checker.leftovers, leftovers=['a: 1.cpd'])
+disk, now_s = pathlib.Path(temp_dir()), int(time.time())
+wrong = {'2.move': 1, '3.move': 2, f'4.aside-{now_s - 1}-dat': 0}
+for name, flags in {'1.dat': 0, '1.move': 3, '2.dat': 0, f'5.aside-{now_s + 3600}-dat': 0, **wrong}.items():
+    (disk / name).write_bytes(bytes(87) + bytes([flags]) + bytes(4))
+server = types.SimpleNamespace(dats=lambda: {i: disk / f'{i}.dat' for i in (1, 2)}, directories=lambda: [str(disk)])
+c.equal('files that stay on purpose are no leftovers', {os.path.basename(x) for x in audit.leftovers(server)}, set(wrong))
 judged('a status that is not green', checker.unrest, unrest='a copy fills')
 c.equal('every rule was tried', tried, {None, *checker.REPLICA_RULES})
 data = bytes_of(KEPT, 7)
