@@ -881,6 +881,8 @@ const struct option option_table[] = {
      "Show the progress until the work is done.", NULL},
     {"since", NULL, IN(UNDO), OPTION_TEXT, TOOL(since), 0, 0, 0, NULL, "", "time",
      "Restore what was deleted, overwritten or dropped since this time, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d.", NULL},
+    {"overwrite", NULL, IN(UNDO), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
+     "With -since and an fs:// directory, also put earlier versions in place of files that exist.", NULL},
     {"prefix", NULL, IN(UNDO) | IN(PURGE), OPTION_BOOL, TOOL(is_prefix), 0, 0, 0, NULL, "false", NULL,
      "Act on all S3 objects whose keys begin with the KEY of s3://BUCKET/KEY.", NULL},
     {"all", NULL, IN(PURGE), OPTION_BOOL, TOOL(purge_all), 0, 0, 0, NULL, "false", NULL, "Act on all volumes of the cluster.",

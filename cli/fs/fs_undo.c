@@ -12,7 +12,8 @@
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
-#define SCHEME "fs://"
+#define SCHEME          "fs://"
+#define CENSUS_PAUSE_MS 200u
 
 struct target {
     char name[FS_SYSTEM_NAME_MAX + 1];
@@ -29,6 +30,7 @@ struct command {
     /* Of the present target. */
     struct target target;
     uint64_t done, failed, bytes;
+    uint64_t versions, journals; /* that an undo has left in the trash */
 };
 
 #define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
@@ -112,6 +114,8 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
         for (size_t i = 0; rc == 0 && i < result->n_changes; i++)
             take(c, result->changes[i]);
         *position = rc == 0 ? result->position : NULL;
+        if (*position != NULL && result->has_more)
+            clock_sleep_ms(CENSUS_PAUSE_MS);
         arena_release(&previous);
         previous = c->admin.arena;
     } while (*position != NULL);
@@ -134,6 +138,11 @@ static const char *explain(const Fs__Change *change)
     default:
         return strerror((int)change->error);
     }
+}
+
+static const char *loss_of(const Fs__Change *change)
+{
+    return change->was_truncated ? "truncated" : change->was_replaced ? "replaced" : "removed";
 }
 
 /* Counts a change, and reports it if it has failed.  Returns whether it has succeeded. */
@@ -197,17 +206,26 @@ static int restore_file_system(struct command *c, Fs__Entry **entry)
 
 static void take_restored(struct command *c, const Fs__Change *change)
 {
-    if (count_change(c, "restore", change))
+    if (change->error == EALREADY || change->error == ECANCELED)
+        ++*(change->error == EALREADY ? &c->versions : &c->journals);
+    else if (count_change(c, "restore", change))
         printf("%s%s %s; it was %s at %s.%s\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
-               c->o->dry_run ? "would be restored" : "is restored", change->was_truncated ? "truncated" : "removed",
-               phrase_time(change->deleted_ms / 1000).text, change->replaces ? " What it replaces goes to the trash." : "");
+               c->o->dry_run ? "would be restored" : "is restored", loss_of(change), phrase_time(change->deleted_ms / 1000).text,
+               change->replaces ? " What it replaces goes to the trash." : "");
 }
 
 static int undo_files(struct command *c, const Fs__Entry *entry)
 {
-    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run);
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
+                                .overwrites = c->o->overwrite);
     int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
 
+    if (c->versions != 0)
+        printf("Left in the trash: %s. To put files back as they were at that time, name each one, or add -overwrite.\n",
+               phrase_count(c->versions, "earlier version", "earlier versions").text);
+    if (c->journals != 0)
+        printf("Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
+               phrase_count(c->journals, "old journal", "old journals").text);
     if (rc == EDQUOT)
         return fs_admin_fail(&c->admin, rc, "a quota is reached after %s: raise it with `dfs fs set`, and run this again",
                              phrase_files(c->done).text);
@@ -258,7 +276,7 @@ static void take_purged(struct command *c, const Fs__Change *change)
 {
     if (count_change(c, "purge", change) && c->o->dry_run)
         printf("%s%s, which was %s at %s, would be purged.\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
-               change->was_truncated ? "truncated" : "removed", phrase_time(change->deleted_ms / 1000).text);
+               loss_of(change), phrase_time(change->deleted_ms / 1000).text);
 }
 
 static int purge_files(struct command *c, const Fs__Entry *entry)
@@ -338,7 +356,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
         printf("Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
     for (int i = 0; i < argc; i++) {
         (void)parse_target(argv[i], &c->target);
-        c->done = c->failed = c->bytes = 0;
+        c->done = c->failed = c->bytes = c->versions = c->journals = 0;
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(c, path_of(&c->target)).text, c->admin.client.admin.error);
         arena_release(&c->admin.arena);
@@ -349,13 +367,12 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
 
 int tool_fs_undo(const struct tool_options *o, int argc, char **argv)
 {
-    struct command c = {.tool = "undo", .o = o};
-    time_t since = 0;
+    struct time_range range;
+    const char *why = time_range_parse(o->since, "", &range);
 
-    if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
-        return tool_usage(c.tool, SINCE_USAGE);
-    c.since_s = (uint64_t)since;
-    return run(&c, argc, argv, undo_target);
+    if (why != NULL)
+        return tool_usage("undo", why);
+    return run(&(struct command){.tool = "undo", .o = o, .since_s = range.since_s}, argc, argv, undo_target);
 }
 
 int tool_fs_purge(const struct tool_options *o, int argc, char **argv)

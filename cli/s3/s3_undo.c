@@ -12,7 +12,6 @@
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
-#include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
 struct command {
@@ -384,13 +383,12 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
 
 int tool_s3_undo(const struct tool_options *o, int argc, char **argv)
 {
-    struct command c = {.tool = "undo", .o = o};
-    time_t since = 0;
+    struct time_range range;
+    const char *why = time_range_parse(o->since, "", &range);
 
-    if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
-        return tool_usage(c.tool, SINCE_USAGE);
-    c.since_s = (uint64_t)since;
-    return run(&c, argc, argv, undo_target);
+    if (why != NULL)
+        return tool_usage("undo", why);
+    return run(&(struct command){.tool = "undo", .o = o, .since_s = range.since_s}, argc, argv, undo_target);
 }
 
 int tool_s3_purge(const struct tool_options *o, int argc, char **argv)

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """What the commands do to mounted file systems: undo, purge, quotas, eviction and removal.  Needs root and FUSE."""
+import contextlib
 import errno
 import fcntl
 import json
 import os
 import random
 import shutil
+import sqlite3
 import sys
-import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -43,6 +44,47 @@ def undo_after_rm_r_gives_the_same_tree(c):
         c.ok('a second run changes nothing', '\n0 files' in dfs('undo', 'fs://tree', '-since=1h')[1])
 
 
+def a_directory_that_was_in_use_returns(c):
+    with Mount(server, server.create('held')) as m:
+        (m / 'd').mkdir()
+        (m / 'd/f').touch()
+        with opened(m / 'd', os.O_RDONLY):
+            shutil.rmtree(m / 'd')
+            c.equal('the undo', dfs('undo', 'fs://held', '-since=1h')[0], 0)
+            c.equal('it has its file, and takes another', (os.listdir(m / 'd'), error_of((m / 'd/g').touch)), (['f'], 0))
+
+
+def sql(path, script):
+    with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as db:
+        return [db.execute(x).fetchall() for x in script.split(';')][-1]
+
+
+def an_early_time_harms_no_file(c):
+    with Mount(server, server.create('early')) as m:
+        (top := m / 'top').mkdir()
+        for version in '123':
+            (top / 'truncated').write_text(version)
+            (top / 'new').write_text(version)
+            os.rename(top / 'new', top / 'replaced')
+            (top / 'recreated').unlink(missing_ok=True)
+            (top / 'recreated').write_text(version)
+        modes = 'delete', 'truncate', 'wal'
+        for mode in modes:
+            sql(top / mode, f'pragma journal_mode={mode}; create table t(x); insert into t values (1); insert into t values (2)')
+        want = {name: fields for name, fields in trees.describe(top).items() if name != '.'}
+        for accident in ('nothing', 'rm -r'):
+            if accident == 'rm -r':
+                shutil.rmtree(top)
+            status, text = dfs('undo', 'fs://early', '-since=1h')
+            c.ok(f'after {accident} it says what it leaves', status == 0 and '-overwrite' in text and 'journals' in text, text)
+            got = {name: fields for name, fields in trees.describe(top).items() if name != '.' and name != 'wal-shm'}
+            c.equal('the files are the last ones', trees.differences(got, want), [])
+        c.ok('a second run changes nothing', '\n0 files' in dfs('undo', 'fs://early', '-since=1h')[1])
+        c.equal('-overwrite', (dfs('undo', 'fs://early', '-since=1h', '-overwrite')[0], (top / 'truncated').read_text(),
+                               (top / 'replaced').read_text()), (0, '1', '1'))
+        c.equal('the databases are whole', [sql(top / mode, 'select x from t') for mode in modes], [[(1,), (2,)]] * 3)
+
+
 def single_files_are_restored_and_purged(c):
     with Mount(server, server.create('files')) as m:
         for name in ('truncated', 'replaced', 'purged', 'new'):
@@ -52,8 +94,8 @@ def single_files_are_restored_and_purged(c):
         os.unlink(m / 'purged')
         c.equal('the trash', json_of('info', 'files')['TrashFiles'], 3)
         for name in ('truncated', 'replaced'):
-            c.equal(name, (dfs('undo', 'fs://files/' + name)[0], (m / name).read_text()), (0, name))
-    server.restart().wait_serving()  # the holder forgets the files that happened to be open at the mount's first report
+            status, text = dfs('undo', 'fs://files/' + name)
+            c.equal(name, (status, f'it was {name} at' in text, (m / name).read_text()), (0, True, name))
     c.ok('a dry purge', 'fs://files/purged, which was removed' in dfs('purge', 'fs://files/purged', '-dryRun')[1])
     c.ok('the purge', '1 file with' in dfs('purge', 'fs://files/purged')[1])
     c.equal('nothing is left to restore', dfs('undo', 'fs://files/purged')[0], 1)
@@ -61,16 +103,16 @@ def single_files_are_restored_and_purged(c):
 
 
 def a_purge_leaves_open_files(c):
-    def is_kept(name):
-        return 'has it open' in dfs('purge', 'fs://open/' + name, '-dryRun')[1]
     with mounted(server, server.create('open'), 2) as (a, b):
-        for name, remover in (('own', a), ('other', b)):
+        for name, remover in (('own', a), ('other', b), ('takeover', b)):
             (a / name).write_bytes(b'x' * 100000)
-            time.sleep(1)  # a new mount has reported its open files
             with open(a / name, 'rb') as f:
                 os.unlink(remover / name)
-                c.ok(f'{name}: the holder learns of it', eventually(lambda x=name: is_kept(x)))
-                c.equal(f'{name}: it stays', (dfs('purge', f'fs://open/{name}')[0], len(f.read())), (1, 100000))
+                if name == 'takeover':
+                    server.restart().wait_serving()
+                status, text = dfs('purge', f'fs://open/{name}')
+                c.equal(f'{name}: it stays', (status, 'has it open' in text, len(f.read())), (1, True, 100000))
+            c.ok(f'{name}: until it is closed', eventually(lambda x=name: '1 file with' in dfs('purge', f'fs://open/{x}')[1]))
 
 
 def quotas_give_edquot(c):
@@ -83,6 +125,10 @@ def quotas_give_edquot(c):
         c.ok('the trash does not count', eventually(lambda: error_of((m / 'b').write_bytes, bytes(600000)) == 0))
         status, text = dfs('undo', 'fs://small/a')
         c.ok('an undo does', status == 1 and 'quota' in text, text)
+        fd = os.open(m / 'b', os.O_WRONLY | os.O_APPEND)
+        os.unlink(m / 'b')
+        c.equal('so does a file that grows in the trash', error_of(os.write, fd, bytes(600000)) or error_of(os.fsync, fd), errno.EDQUOT)
+        error_of(os.close, fd)
         server.must('set', 'small', '-quota=0')
         c.equal('until the quota is removed', (dfs('undo', 'fs://small/a')[0], (m / 'a').stat().st_size), (0, 600000))
 
@@ -136,7 +182,8 @@ def a_removed_file_system_returns_with_its_files(c):
 checks = Checks()
 isolate(checks)
 with FsServer(o.dfs).up() as server:
-    run_cases(checks, [undo_after_rm_r_gives_the_same_tree, single_files_are_restored_and_purged, a_purge_leaves_open_files,
+    run_cases(checks, [undo_after_rm_r_gives_the_same_tree, a_directory_that_was_in_use_returns, an_early_time_harms_no_file,
+                       single_files_are_restored_and_purged, a_purge_leaves_open_files,
                        quotas_give_edquot, an_unlock_reports_a_failed_commit, an_eviction_releases_the_locks,
                        a_removed_file_system_returns_with_its_files])
 checks.done()

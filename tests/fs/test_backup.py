@@ -64,10 +64,7 @@ def has_tree(c, what, gateway, source, expected):
     c.equal(what, trees.differences(tree_of(gateway, source), expected, ignored=()), [])
 
 
-def purge(s, gateway, address):
-    """A holder spares the files that a mount happened to have open at a report, even after the unmount.  A new one knows none."""
-    gateway.end()
-    gateway.up()
+def purge(s, address):
     status, text = run([o.dfs, 'purge', f'-master={s.masters}', address])
     assert status == 0, text
 
@@ -88,7 +85,7 @@ def a_snapshot_keeps_its_tree(c):
         with Mount(gateway, 'home') as mount:
             shutil.rmtree(mount / 'top')
             (mount / 'new').write_bytes(rng.randbytes(20000))
-        purge(s, gateway, 'fs://home')
+        purge(s, 'fs://home')
         c.ok('the check is clean, and counts the present files', (report := check(gateway))['Clean'] and report['Files'] == 1, report)
         vacuum(s[0].master)
         with Mount(gateway, 'home@monday') as mount:
@@ -175,7 +172,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
         with Mount(gateway, 'home') as mount:
             os.remove(mount / 'top/a/300000')
             expected = trees.describe(mount)
-        purge(s, gateway, 'fs://home')
+        purge(s, 'fs://home')
         with Mount(gateway, gateway.create('busy')) as mount, Writer(mount) as writer:
             least = writer.acknowledged
             c.ok('the check is clean during writes', (report := check(gateway))['Clean'], report)

@@ -2,6 +2,7 @@
 """Two mounts of one file system: what each sees of the other, appends, overlapping writes, renames, listings and locks."""
 import collections
 import concurrent.futures
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -9,6 +10,7 @@ import mmap
 import os
 import random
 import shutil
+import sqlite3
 import struct
 import sys
 import threading
@@ -20,7 +22,7 @@ from kit.client import metric
 from kit.fs import trees
 from kit.fs.mounts import Mount, c_call, error_of, isolate, mounted, opened
 from kit.fs.servers import FsServer
-from kit.system import free_port
+from kit.system import free_port, run
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -79,6 +81,52 @@ def a_file_has_grown_elsewhere(c):
             append(a / 'f', b'x' * 5000)
             with opened(b / 'f', os.O_RDONLY) as fd, mmap.mmap(fd, 0, prot=mmap.PROT_READ) as mapping:
                 c.ok(f'a new open maps {size} bytes', mapping[:] == b'x' * size, len(mapping))
+
+
+def kernels_size(fd):
+    """The size at which a read ends if the kernel discards the response to its GETATTR."""
+    at_empty_path, at_statx_dont_sync, statx = 0x1000, 0x4000, ctypes.create_string_buffer(256)
+    c_call('statx', fd, '', at_empty_path | at_statx_dont_sync, 0, statx)
+    return struct.unpack_from('Q', statx, 40)[0]
+
+
+def an_open_and_a_lock_raise_the_size_of_the_kernel(c):
+    a, b = directories(c)
+    append(a / 'f', b'x')
+    with opened(b / 'f', os.O_RDONLY) as earlier:
+        for size in range(2, 12, 2):
+            os.fstat(earlier)
+            append(a / 'f', b'x')
+            with opened(b / 'f', os.O_RDONLY) as fd:
+                c.equal('an open', kernels_size(fd), size)
+                append(a / 'f', b'x')
+                fcntl.flock(fd, fcntl.LOCK_SH)
+                c.equal('a lock', kernels_size(fd), size + 1)
+
+
+def an_open_sees_an_append_that_another_has_overtaken(c):
+    a, b = directories(c)
+    for name in 'fgh':
+        with opened(a / name, APPEND) as fd, opened(b / name, APPEND) as other:
+            os.write(fd, b'a')
+            os.write(other, b'bb')
+            os.fsync(other)
+            with opened(a / name, os.O_RDONLY) as reader:
+                os.fstat(reader)
+        c.equal('all bytes', sorted((a / name).read_text()), ['a', 'b', 'b'])
+
+
+def sqlite_in_wal_mode_has_one_mount_at_a_time(c):
+    a, b = directories(c)
+    with contextlib.closing(sqlite3.connect(a / 'db', isolation_level=None)) as first:
+        first.executescript('pragma journal_mode=wal; create table t(x); insert into t values (1)')
+        insert = 'import sqlite3, sys; sqlite3.connect(sys.argv[1], 1, isolation_level=None).execute("insert into t values (2)")'
+        c.equal('another process of that mount', run([sys.executable, '-c', insert, a / 'db']), (0, ''))
+        status, text = run([sys.executable, '-c', insert, b / 'db'])
+        c.ok('one of another mount', status == 1 and 'lock' in text, text)
+    c.equal('the same afterwards', run([sys.executable, '-c', insert, b / 'db']), (0, ''))
+    with contextlib.closing(sqlite3.connect(a / 'db')) as last:
+        c.equal('the rows', last.execute('select x from t').fetchall(), [(1,), (2,), (2,)])
 
 
 def replace(directory, text):
@@ -150,11 +198,13 @@ def capabilities_are_dropped_by_a_write(c):
     def reading_calls():
         return metric(metrics_address, 'dfs_fs_calls_total', {'kind': 'read'})
     with opened(b / 'f') as fd:
+        os.setxattr(fd, 'user.other', b'x')
         before, began = reading_calls(), time.monotonic()
         for i in range(2000):
             os.pwrite(fd, b'x', i)
         calls, seconds = reading_calls() - before, time.monotonic() - began
         c.ok('without one, the mounts only poll', before > 0 and calls < 20 + 10 * seconds, (before, calls, seconds))
+        os.removexattr(fd, 'user.other')
     os.setxattr(a / 'f', 'security.capability', struct.pack('<5I', 0x02000000, 1 << 13, 0, 0, 0))
     with opened(b / 'f') as fd:
         c.equal('it is seen elsewhere', os.listxattr(fd), ['security.capability'])
@@ -319,7 +369,9 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
     with mounted(server, server.create('home'), 2) as mounts:
         run_cases(checks, [
             a_tree_is_the_same_on_both, an_open_sees_the_last_close, a_file_has_grown_elsewhere, an_open_sees_a_rename_over_its_name,
-            absence_is_not_cached, one_create_wins, an_open_file_follows, a_thread_without_an_id_sees_no_estale,
+            an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
+            sqlite_in_wal_mode_has_one_mount_at_a_time, absence_is_not_cached, one_create_wins,
+            an_open_file_follows, a_thread_without_an_id_sees_no_estale,
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,

@@ -160,6 +160,10 @@ static void end_invalidation(struct inode *n)
     if (!n->is_invalidating || n->running_reads > 0)
         return;
     n->is_invalidating = false;
+    if (*mount_least_size(mount, n->id) > n->size) {
+        n->size = *mount_least_size(mount, n->id);
+        drop_attributes(n);
+    }
     mount_invalidated(mount, n->id);
 }
 

@@ -3,6 +3,7 @@
 #ifndef DFS_TESTS_SUPPORT_FS_STORE_RIG_H
 #define DFS_TESTS_SUPPORT_FS_STORE_RIG_H
 
+#include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/holder.h"
 #include "gateway/service/grants.h"
 #include "needle/order.h"
@@ -193,13 +194,21 @@ static inline Fs__Result *rig_repeat(Fs__Call *call, Fs__Position **position)
             CHECK(txn_append(&t, &all->changes, &all->n_changes, r->changes[i]) == 0);
         all->error = r->error;
         *position = r->position;
+        rig.now_ms += r->has_more ? FS_CENSUS_MS : 0;
     } while (*position != NULL);
     return all;
 }
 
 static inline Fs__Result *rig_undo(const char *path, uint64_t since_ms, bool is_dry)
 {
-    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = rig_text(path), .since_ms = since_ms, .is_dry = is_dry);
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = rig_text(path), .since_ms = since_ms, .is_dry = is_dry, .overwrites = true);
+
+    return rig_repeat(FS_CALL(UNDO, undo, undo), &undo->position);
+}
+
+static inline Fs__Result *rig_undo_removals(const char *path, uint64_t since_ms)
+{
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = rig_text(path), .since_ms = since_ms);
 
     return rig_repeat(FS_CALL(UNDO, undo, undo), &undo->position);
 }

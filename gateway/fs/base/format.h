@@ -12,6 +12,8 @@
 #define FS_XATTR_BYTES_MAX 65536u /* of a value, and of the list of an inode's names */
 #define FS_CLIENTS_MAX     1000u
 
+#define FS_CAPABILITY_XATTR "security.capability"
+
 /* The limits of one call or result. */
 #define FS_LIST_MAX           1024u
 #define FS_LAYOUT_EXTENTS_MAX 2048u

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fuse.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #define CONNECTIONS    "/sys/fs/fuse/connections/"
@@ -122,4 +124,16 @@ bool kernel_thread_is_killed(uint32_t thread)
     }
     fclose(f);
     return (pending & ~harmless) != 0;
+}
+
+/* The kernel raises the size for a store before it copies the bytes, but only if there are any.  So this announces one byte that
+ * cannot be copied, and always ends with EFAULT. */
+void kernel_raise_size(int fd, uint64_t node, uint64_t size)
+{
+    struct fuse_notify_store_out store = {.nodeid = node, .offset = size - 1, .size = 1};
+    struct fuse_out_header header = {.len = sizeof header + sizeof store + 1, .error = FUSE_NOTIFY_STORE};
+    const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {NULL, 1}};
+
+    if (size != 0)
+        (void)!writev(fd, parts, 3);
 }

@@ -1,4 +1,5 @@
-/* What a FUSE server needs from /proc and /sys.  None of these calls sends a request to a mount, so the loop may make them. */
+/* What a FUSE server needs from the kernel beside libfuse.  None of these calls sends a request to a mount, so the loop may make
+ * all but the last. */
 #ifndef DFS_GATEWAY_FS_FUSE_KERNEL_H
 #define DFS_GATEWAY_FS_FUSE_KERNEL_H
 
@@ -14,5 +15,8 @@ void kernel_set_read_ahead(uint32_t connection, uint32_t bytes);
 int kernel_abort_at_exit(uint32_t connection);
 /* Whether a signal is ending this thread.  False if that cannot be told. */
 bool kernel_thread_is_killed(uint32_t thread);
+/* Raises the kernel's size of a file to `size`, if it is lower, and changes no page.  `fd` is the device.  It waits for the lock of
+ * the last page, so it must not run on the loop. */
+void kernel_raise_size(int fd, uint64_t node, uint64_t size);
 
 #endif

@@ -36,8 +36,7 @@ static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, co
 {
     double timeout_s = e->timeout_ms / 1000.0;
 
-    return (struct fuse_entry_param){
-        .ino = channel_node(r->channel, e->id), .attr = e->attributes, .attr_timeout = timeout_s, .entry_timeout = timeout_s};
+    return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, timeout_s};
 }
 
 static struct fuse_file_info file_for_kernel(const struct mount_request *core)

@@ -16,6 +16,7 @@ struct invalidation {
     struct fuse_channel *channel;
     uint64_t id;
     bool is_for_core;
+    const _Atomic uint64_t *least_size; /* only for the core */
 };
 
 /* It waits for locked pages, and so for requests that the loop must serve.  An error means that the kernel has nothing to drop. */
@@ -24,6 +25,8 @@ static void run_invalidation(struct work *w)
     const struct invalidation *i = CONTAINER_OF(w, struct invalidation, work);
 
     libfuse.lowlevel_notify_inval_inode(i->channel->session, channel_node(i->channel, i->id), 0, 0);
+    if (i->least_size != NULL)
+        kernel_raise_size(libfuse.session_fd(i->channel->session), channel_node(i->channel, i->id), *i->least_size);
 }
 
 static void on_invalidated(struct work *w)
@@ -49,7 +52,8 @@ int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core)
         return DFS_ENOMEM;
     /* Every thread of a pool takes privileged work. */
     *i = (struct invalidation){
-        {.loop = c->loop, .privileged = true, .run = run_invalidation, .done = on_invalidated}, c, id, is_for_core};
+        {.loop = c->loop, .privileged = true, .run = run_invalidation, .done = on_invalidated}, c, id, is_for_core, NULL};
+    i->least_size = is_for_core && c->mount != NULL ? mount_least_size(c->mount, id) : NULL;
     c->invalidations++;
     if (c->invalidators != NULL) {
         work_submit(c->invalidators, &i->work);

@@ -195,7 +195,7 @@ void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
         FS_MESSAGE(GetXattr, get_xattr, .inode = id, .name = binary_of(name != NULL ? bytes_str(name) : BYTES_NONE));
     struct operation *op;
 
-    if (v != NULL && !v->has_xattrs)
+    if (v != NULL && !(name != NULL && strcmp(name, FS_CAPABILITY_XATTR) == 0 ? v->has_capability : v->has_xattrs))
         r->done(r, name != NULL ? ENODATA : 0);
     else if ((op = operation_new(m, r, sizeof *op)) != NULL)
         operation_call(op, FS_CALL(GET_XATTR, get_xattr, get), end_with_value);

@@ -384,6 +384,8 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
     v->file->commit = NULL;
     if (outcome->error == 0 && outcome->result->inodes[0]->version < v->version) /* reads have put the batches over newer bytes */
         vnode_outdate(m, v);
+    if (v->file->last_append_batch > v->file->done_batch) /* they may end beyond the size that the kernel was given for them */
+        vnode_outdate(m, v);
     if (c->batch_count == 0)
         vnode_outdate(m, v);
     else if (outcome->error == 0)

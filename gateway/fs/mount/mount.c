@@ -111,35 +111,48 @@ static void register_again(struct mount *m)
 
 static void on_polled(struct operation *op, const struct outcome *outcome)
 {
-    op->mount->polls--;
-    if (outcome->error != 0)
-        op->mount->reported_ms = 0;
+    struct mount *m = op->mount;
+    bool is_asked = outcome->result->census != m->census;
+
+    m->polls--;
+    m->census = outcome->result->census;
+    if (outcome->error != 0 || is_asked)
+        m->reported_ms = 0;
     operation_free(op);
 }
 
-static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count)
+static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint64_t census)
 {
+    bool is_idle = LIST_EMPTY(&m->files) && LIST_EMPTY(&m->operations);
+    Fs__Poll *poll =
+        FS_MESSAGE(Poll, poll, .n_open_inodes = count, .open_inodes = open_inodes, .census = census, .has_no_open_files = is_idle);
     struct operation *op = operation_new(m, NULL, sizeof *op);
 
     if (op == NULL)
         return;
     m->polls++;
     m->polled_ms = mount_now_ms(m);
-    operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .n_open_inodes = count, .open_inodes = open_inodes)), on_polled);
+    operation_call(op, FS_CALL(POLL, poll, poll), on_polled);
 }
 
 static void report_open_files(struct mount *m)
 {
     const struct open_file *f;
     uint64_t *ids = NULL;
-    size_t count = 0, cap = 0;
+    size_t count = 0, cap = 0, all = 0;
 
-    LIST_FOREACH (f, &m->files, link)
+    LIST_FOREACH (f, &m->files, link) {
+        all++;
         if (ARRAY_RESERVE(ids, cap, count + 1))
             ids[count++] = f->vnode->id;
+    }
     m->reported_ms = mount_now_ms(m);
-    for (size_t sent = 0; sent < count; sent += FS_POLL_INODES_MAX)
-        send_poll(m, ids + sent, min_u64(count - sent, FS_POLL_INODES_MAX));
+    if (all == 0)
+        send_poll(m, NULL, 0, m->census);
+    for (size_t sent = 0, n; sent < count; sent += n) {
+        n = min_u64(count - sent, FS_POLL_INODES_MAX);
+        send_poll(m, ids + sent, n, n == all ? m->census : 0);
+    }
     free(ids);
 }
 
@@ -151,7 +164,7 @@ static void poll_holder(struct mount *m)
     if (m->reported_ms == 0 || now_ms - m->reported_ms >= REPORT_MS)
         report_open_files(m);
     if (m->polls == 0 && (is_in_use || now_ms - m->polled_ms >= IDLE_POLL_MS))
-        send_poll(m, NULL, 0);
+        send_poll(m, NULL, 0, 0);
 }
 
 static void drop_idle_read_ahead(struct mount *m, struct vnode *v)

@@ -38,6 +38,7 @@ struct mount_entry {
     uint64_t id;
     struct stat attributes;
     uint32_t timeout_ms;
+    uint32_t generation; /* see Inode in fs.proto */
 };
 
 struct mount_dirent {
@@ -99,6 +100,10 @@ void mount_stop(struct mount *m, struct mount_request *r);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */
 void mount_free(struct mount *m);
+/* The size to which the caller raises its own when it has dropped the pages of an inode.  It covers all that the waiting opens and
+ * locks must see, and no page that was read meanwhile ends before it.  Any thread may read it, from invalidate() until
+ * mount_invalidated(). */
+const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
 /* The bytes that were written and are not committed. */

@@ -29,9 +29,9 @@ struct vnode {
     uint64_t version; /* 0: none */
     uint64_t size, live_bytes;
     struct timespec atime, mtime, ctime;
-    uint32_t mode, uid, gid, links, device;
+    uint32_t mode, uid, gid, links, device, generation;
     uint64_t parent;
-    bool has_xattrs;
+    bool has_xattrs, has_capability;
     bool is_current;       /* as of the mount's position in the feed */
     bool is_from_old_feed; /* a restore may have taken the version back since */
 
@@ -55,6 +55,7 @@ struct open_file {
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
     uint64_t wanted_invalidation, running_invalidation, done_invalidation;
     struct operation_queue invalidation_waiters;
+    _Atomic uint64_t least_size; /* that has been committed since the running one began */
 
     /* The writes that are not committed, oldest first.  Batches are numbered too. */
     TAILQ_HEAD(batch_queue, batch) batches;
@@ -128,6 +129,7 @@ struct mount {
     bool is_registering;
     uint32_t polls; /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
+    uint64_t census; /* the last for which the holder has asked */
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */
 

@@ -132,6 +132,7 @@ void vnodes_release(struct mount *m)
 static void start_invalidation(struct mount *m, struct vnode *v)
 {
     v->file->running_invalidation = v->file->wanted_invalidation;
+    v->file->least_size = S_ISREG(v->mode) ? v->size : 0;
     v->references++;
     m->options.invalidate(m->options.arg, v->id);
 }
@@ -144,6 +145,11 @@ void vnode_refresh_kernel(struct mount *m, struct vnode *v)
     v->file->wanted_invalidation++;
     if (v->file->running_invalidation == 0)
         start_invalidation(m, v);
+}
+
+const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id)
+{
+    return &vnode_find(m, id)->file->least_size;
 }
 
 void vnode_invalidated(struct mount *m, struct vnode *v)
@@ -195,7 +201,7 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
         vnode_outdate(m, v);
         if (have_lost_names)
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
-        if (have_lost_names && v->file != NULL) /* a purge spares only the files that were reported as open */
+        if (have_lost_names && v->file != NULL) /* in case a purge cannot reach the mount */
             m->reported_ms = 0;
     }
 }
@@ -291,7 +297,9 @@ static void copy_inode(struct vnode *v, const Fs__Inode *in)
     v->links = in->links;
     v->device = in->device;
     v->parent = in->parent;
+    v->generation = in->generation;
     v->has_xattrs = in->xattrs != 0;
+    v->has_capability = in->has_capability;
 }
 
 static bool is_later(struct timespec a, struct timespec b)
@@ -317,6 +325,10 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
         copy_inode(v, inode);
+        if (v->file != NULL && v->file->running_invalidation != 0 && v->size < v->file->least_size) {
+            v->file->least_size = v->size;
+            vnode_outdate(m, v); /* the caller may have taken the greater size already */
+        }
         v->is_current = false;
         if (is_change && v->file != NULL && is_later(v->ctime, v->file->changed)) /* the next commit must not set it back */
             v->file->changed = v->ctime;
@@ -386,7 +398,7 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
         bytes = min_u64(bytes + f->dirty_bytes, (uint64_t)st.st_size);
     }
     st.st_blocks = (blkcnt_t)((bytes + S_BLKSIZE - 1) / S_BLKSIZE);
-    return (struct mount_entry){v->id, st, v->is_current ? lease_left_ms(m) : 0};
+    return (struct mount_entry){v->id, st, v->is_current ? lease_left_ms(m) : 0, v->generation};
 }
 
 struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t name_hash)

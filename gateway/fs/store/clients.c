@@ -6,12 +6,15 @@
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 #define HOST_MAX 255u
 #define STALL_MS (3 * FS_CLIENTS_PERIOD_MS)
 
 struct fs_heard {
     uint64_t client, time_ms;
+    uint64_t census;        /* the last for which it has reported */
+    bool has_no_open_files; /* as its last call has said */
 };
 
 /* ---- hearing ---- */
@@ -24,6 +27,7 @@ void fs_hearing_init(struct fs_hearing *h)
 void fs_hearing_release(struct fs_hearing *h)
 {
     free(h->clients);
+    readers_release(&h->open_inodes);
     *h = (struct fs_hearing){0};
 }
 
@@ -37,8 +41,17 @@ static void hear(struct fs_hearing *h, uint64_t client)
             return;
         }
         memmove(h->clients + i + 1, h->clients + i, (h->count++ - i) * sizeof *h->clients);
+        h->clients[i].census = 0;
     }
-    h->clients[i] = (struct fs_heard){client, clock_mono_ms()};
+    h->clients[i] = (struct fs_heard){client, clock_mono_ms(), h->clients[i].census, false};
+}
+
+/* NULL: this holder has not heard it. */
+static struct fs_heard *find_heard(const struct fs_hearing *h, uint64_t client)
+{
+    uint32_t i = lower_bound_u64(h->clients, sizeof *h->clients, h->count, client);
+
+    return i < h->count && h->clients[i].client == client ? &h->clients[i] : NULL;
 }
 
 /* While the holder's own job cannot run, mounts wait for responses and send nothing.  That time is not their silence. */
@@ -50,11 +63,11 @@ static void forgive_stall(struct fs_hearing *h, uint64_t now_ms)
 
 static uint64_t silent_ms(struct fs_hearing *h, uint64_t client)
 {
-    uint32_t i = lower_bound_u64(h->clients, sizeof *h->clients, h->count, client);
+    const struct fs_heard *heard = find_heard(h, client);
     uint64_t now_ms = clock_mono_ms();
 
     forgive_stall(h, now_ms);
-    return now_ms - max_u64(h->since_ms, i < h->count && h->clients[i].client == client ? h->clients[i].time_ms : 0);
+    return now_ms - max_u64(h->since_ms, heard != NULL ? heard->time_ms : 0);
 }
 
 /* A client without an entry has been silent at least as long as one that is dropped here. */
@@ -168,6 +181,55 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     return visit_clients(t, expire_or_count, &report->mounts);
 }
 
+/* ---- the census ---- */
+
+void fs_census_begin(struct fs_txn *t)
+{
+    struct fs_hearing *h = &t->holder->hearing;
+
+    h->census = rand_u64() | 1;
+    h->census_ms = clock_mono_ms();
+    readers_release(&h->open_inodes);
+}
+
+static int judge_client(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+{
+    struct fs_hearing *h = &t->holder->hearing;
+    const struct fs_heard *heard = find_heard(h, id);
+    enum fs_census_state *state = arg;
+
+    (void)value;
+    if (*state != FS_CENSUS_RUNNING && (heard == NULL || (heard->census != h->census && !heard->has_no_open_files)))
+        *state = max_u64(silent_ms(h, id), clock_mono_ms() - h->census_ms) < FS_CENSUS_MS ? FS_CENSUS_RUNNING : FS_CENSUS_PARTIAL;
+    return 0;
+}
+
+int fs_census_judge(struct fs_txn *t, enum fs_census_state *out)
+{
+    *out = FS_CENSUS_COMPLETE;
+    return visit_clients(t, judge_client, out);
+}
+
+bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, uint64_t inode)
+{
+    return readers_have(&t->holder->hearing.open_inodes, inode, 0) ||
+           (state != FS_CENSUS_COMPLETE && sweep_is_read(t->holder->sweep, inode));
+}
+
+static void take_report(struct fs_hearing *h, uint64_t client, const Fs__Poll *poll)
+{
+    struct fs_heard *heard = find_heard(h, client);
+
+    if (heard == NULL)
+        return;
+    heard->has_no_open_files = poll->has_no_open_files;
+    if (poll->census != h->census || h->census == 0)
+        return;
+    heard->census = h->census;
+    for (size_t i = 0; i < poll->n_open_inodes; i++)
+        readers_add(&h->open_inodes, poll->open_inodes[i], 0, UINT64_MAX);
+}
+
 /* ---- calls ---- */
 
 int fs_serve_register(struct fs_txn *t)
@@ -205,6 +267,8 @@ int fs_serve_poll(struct fs_txn *t)
         return EINVAL;
     for (size_t i = 0; i < poll->n_open_inodes; i++)
         sweep_note_read(t->holder->sweep, poll->open_inodes[i]);
+    take_report(&t->holder->hearing, t->client, poll);
+    t->result.census = t->holder->hearing.census;
     return fs_txn_respond_usage(t);
 }
 

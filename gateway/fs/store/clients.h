@@ -7,6 +7,7 @@
 #define FS_CLIENT_SILENT_MS  60000u   /* from then on it loses its locks to a client that wants one of them */
 #define FS_CLIENT_EXPIRY_MS  3600000u /* and from then on in any case */
 #define FS_CLIENTS_PERIOD_MS 10000u   /* of fs_clients_sweep(), while there are clients */
+#define FS_CENSUS_MS         20000u   /* longer than the time between two polls of an idle mount */
 
 /* Every client counts as heard now. */
 void fs_hearing_init(struct fs_hearing *h);
@@ -23,6 +24,19 @@ int fs_client_remove(struct fs_txn *t, uint64_t id);
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
 /* A job of the sweep: removes the clients that have expired, and fills in step->sums, which is a struct fs_report. */
 int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step);
+
+/* A census asks all mounts for their open files, through the results of their polls. */
+enum fs_census_state {
+    FS_CENSUS_RUNNING,
+    FS_CENSUS_COMPLETE,
+    FS_CENSUS_PARTIAL, /* a mount has not responded within FS_CENSUS_MS */
+};
+
+/* It takes the place of an earlier one. */
+void fs_census_begin(struct fs_txn *t);
+int fs_census_judge(struct fs_txn *t, enum fs_census_state *out);
+/* After a partial census, the reports of the last SWEEP_SILENCE_MS count too. */
+bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, uint64_t inode);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_register(struct fs_txn *t);

@@ -164,12 +164,20 @@ int fs_serve_get_inode(struct fs_txn *t)
     return fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
 }
 
+/* The trash does not count, but a file cannot grow in it by more than it could with a name. */
+static bool exceeds_quota_in_trash(const struct fs_txn *t, const Fs__Inode *inode, uint64_t earlier_bytes)
+{
+    return inode->links == 0 && inode->live_bytes > earlier_bytes && t->system->quota_bytes != 0 &&
+           t->counters->bytes + inode->live_bytes > t->system->quota_bytes;
+}
+
 int fs_serve_commit(struct fs_txn *t)
 {
     const Fs__Commit *commit = t->call->commit;
     struct batch b = {commit->needles, commit->extents, commit->n_needles, commit->n_extents, false};
     struct fs_content c;
     int rc = b.needle_count + b.extent_count != 0 ? begin_batch(t, commit->inode, &b, &c) : fs_node_load(t, commit->inode, &c.node);
+    uint64_t earlier_bytes = rc == 0 ? c.node->inode->live_bytes : 0;
 
     for (size_t i = 0; i < b.needle_count && rc == 0; i++)
         rc = fs_content_add_needle(&c, b.needles[i], b.needles[i]->size);
@@ -179,8 +187,8 @@ int fs_serve_commit(struct fs_txn *t)
 
         rc = offset + e->length <= FS_FILE_BYTES_MAX ? fs_txn_defer(t, fs_content_write(&c, offset, e, needle_of(&b, e))) : EFBIG;
     }
-    if (rc != 0)
-        return rc;
+    if (rc != 0 || exceeds_quota_in_trash(t, c.node->inode, earlier_bytes))
+        return rc != 0 ? rc : EDQUOT;
     t->result.cleaning = cleaning_of(c.node);
     return set_attributes(t, c.node, commit->attributes);
 }

@@ -3,6 +3,8 @@
 
 #include "gateway/fs/store/clients.h"
 
+#define SQLITE_WAL_USER_BYTE 128u
+
 /* What the locks of an inode mean for a wanted one. */
 struct survey {
     Fs__LockRow *own; /* the row of the call's client, or NULL */
@@ -47,11 +49,19 @@ static int judge(struct fs_txn *t, const struct fs_locks *locks, const Fs__Lock 
     return 0;
 }
 
+/* Each user of a database in WAL mode holds a shared lock on one byte of the file that they all map.  That mapping is not coherent
+ * between mounts, so they must exclude each other. */
+static bool is_for_one_mount(const struct fs_node *n, const Fs__Lock *lock)
+{
+    return lock->type == FS__LOCK_TYPE__SHARED && lock->first == SQLITE_WAL_USER_BYTE && lock->last == SQLITE_WAL_USER_BYTE &&
+           fs_name_ends_with(fs_bytes(n->row->name), "-shm");
+}
+
 /* It stops at the first conflict. */
 static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct survey *out)
 {
     struct row_key k;
-    struct fs_node *n;
+    struct fs_node *n = NULL;
     struct map_cursor *cursor;
     struct bytes key, value;
 
@@ -64,6 +74,9 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     int rc = fs_txn_defer(t, fs_node_load(t, inode, &n));
     if (rc != 0 || t->holder->is_snapshot)
         return rc;
+    Fs__Lock for_others = *wanted;
+    if (n != NULL && is_for_one_mount(n, wanted))
+        for_others.type = FS__LOCK_TYPE__EXCLUSIVE;
     rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCKS, inode), &cursor);
     while (rc == 0 && t->result.conflict == NULL && (rc = map_next(cursor, &key, &value)) == 0) {
         struct fs_locks locks;
@@ -73,7 +86,7 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
         if (locks.client == t->client)
             out->own = locks.row;
         out->count += locks.row->n_locks;
-        rc = judge(t, &locks, wanted);
+        rc = judge(t, &locks, locks.client == t->client ? wanted : &for_others);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }

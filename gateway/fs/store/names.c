@@ -115,11 +115,11 @@ void fs_name_mark_restored(struct fs_txn *t, uint64_t directory, const struct fs
     map_put(t->rows.map, row_of_key(&k, FS_ROW_NAME, directory, fs_bytes(g->row->name)), bytes_of(value, sizeof value));
 }
 
-int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
+int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n, bool is_replaced)
 {
-    const Fs__Garbage *lost =
-        FS_MESSAGE(Garbage, garbage, .inode = n->id, .directory = directory->id, .name = fs_binary(name),
-                   .directory_mtime_s = directory->inode->mtime_s, .directory_mtime_ns = directory->inode->mtime_ns);
+    const Fs__Garbage *lost = FS_MESSAGE(Garbage, garbage, .inode = n->id, .directory = directory->id, .name = fs_binary(name),
+                                         .was_replaced = is_replaced, .directory_mtime_s = directory->inode->mtime_s,
+                                         .directory_mtime_ns = directory->inode->mtime_ns);
 
     detach(t, directory, name, n);
     n->inode->links = is_directory(n) || n->inode->links == 0 ? 0 : n->inode->links - 1;
@@ -255,7 +255,7 @@ int fs_serve_unlink(struct fs_txn *t)
 
     if (rc != 0 || p.node == NULL)
         return rc != 0 ? rc : ENOENT;
-    return (rc = check_removal(p.node, unlink->is_directory)) != 0 ? rc : fs_name_remove(t, p.directory, p.name, p.node);
+    return (rc = check_removal(p.node, unlink->is_directory)) != 0 ? rc : fs_name_remove(t, p.directory, p.name, p.node, false);
 }
 
 /* ---- renaming ---- */
@@ -307,7 +307,7 @@ int fs_serve_rename(struct fs_txn *t)
         detach(t, to.directory, to.name, to.node);
         rc = attach(t, from.directory, from.name, to.node);
     } else if (to.node != NULL) {
-        rc = fs_name_remove(t, to.directory, to.name, to.node);
+        rc = fs_name_remove(t, to.directory, to.name, to.node, true);
     }
     return rc == 0 ? attach(t, to.directory, to.name, from.node) : rc;
 }

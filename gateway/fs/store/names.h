@@ -13,7 +13,7 @@ void fs_name_mark_restored(struct fs_txn *t, uint64_t directory, const struct fs
 /* Gives the inode a name that is free, in a directory that has links.  The name is borrowed until the transaction ends.  EMLINK. */
 int fs_name_add(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
 /* Takes a name from a file or an empty directory, and puts it in the trash.  The inode goes there with its last one. */
-int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
+int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n, bool is_replaced);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_lookup(struct fs_txn *t);

@@ -51,6 +51,13 @@ static inline struct fid fs_needle_fid(const Fs__Needle *needle)
     return (struct fid){.volume_id = needle->volume, .cookie = needle->cookie, .key = needle->key};
 }
 
+static inline bool fs_name_ends_with(struct bytes name, const char *suffix)
+{
+    size_t n = strlen(suffix);
+
+    return name.n > n && memcmp(name.p + name.n - n, suffix, n) == 0;
+}
+
 /* 0 for the name of a directory entry, and otherwise EINVAL or ENAMETOOLONG. */
 int fs_check_name(struct bytes name);
 /* Whether a mode has a type that an inode can have, and no unknown bit. */

@@ -166,8 +166,6 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
         return (rc = fs_trash_take(t, g)) == 0 ? discard(t, 0, g->row->truncated->content, budget) : rc;
     if ((rc = fs_trash_load_inode(t, g, &n)) != 0)
         return rc == ESTALE ? fs_trash_take(t, g) : rc;
-    if (sweep_is_read(t->holder->sweep, n->id))
-        return EBUSY;
     fs_node_remove(t, n);
     return (rc = fs_trash_take(t, g)) == 0 ? discard(t, n->id, n->row->content, budget) : rc;
 }
@@ -193,6 +191,7 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
 {
     uint64_t due_ms = g->time_ms + retention_ms(t), bytes = 0;
     struct fs_node *n;
+    bool is_open = false;
 
     if (g->row->kind == FS__GARBAGE__KIND__CONTENT) {
         bytes = g->row->truncated->inode->live_bytes;
@@ -202,15 +201,15 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
         if (rc < 0)
             return rc;
         bytes = rc == 0 ? n->inode->live_bytes : 0;
+        is_open = rc == 0 && sweep_is_read(t->holder->sweep, n->id);
     }
-    int rc = fs_trash_purge(t, g, budget);
-    if (rc == EBUSY)
+    if (is_open)
         step->wait_ms = min_u64(step->wait_ms, clock_interval_ms(SWEEP_POLL_MS));
     else if (due_ms > t->rows.now_ms)
         step->early_bytes += max_u64(bytes, EARLY_BYTES_MIN);
     else
         step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - due_ms);
-    return rc == EBUSY ? 0 : rc;
+    return is_open ? 0 : fs_trash_purge(t, g, budget);
 }
 
 /* FS_UNFINISHED.  DFS_ENOTFOUND: it is not due, and so is no later one. */

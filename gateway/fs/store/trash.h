@@ -16,8 +16,7 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n);
 int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g);
 /* The inode that an entry of the kind INODE keeps.  ESTALE: the entry is only one name of a file with hard links. */
 int fs_trash_load_inode(struct fs_txn *t, const struct fs_garbage *g, struct fs_node **out);
-/* Removes an entry of the trash permanently, and as many of its rows as the budget allows.  The others are queued.  EBUSY: a mount
- * has the inode open, and nothing was written. */
+/* Removes an entry of the trash permanently, and as many of its rows as the budget allows.  The others are queued. */
 int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budget);
 /* The time until what was deleted at `time_ms` is due. */
 uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms);

@@ -11,6 +11,7 @@
 #include "gateway/fs/store/feed.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/fs/store/store.h"
+#include "gateway/service/readers.h"
 #include "gateway/service/sweep.h"
 #include "gateway/service/txn.h"
 #include "needle/err.h"
@@ -23,6 +24,9 @@ struct fs_hearing {
     uint32_t count, cap;
     uint64_t since_ms; /* no client has been silent for longer */
     uint64_t awake_ms; /* when FS_JOB_CLIENTS ran last */
+
+    uint64_t census, census_ms; /* the random id of the last one, or 0; when it began */
+    struct readers open_inodes; /* that were reported for it */
 };
 
 /* The state of a partition that this gateway holds.  That of a snapshot has only `is_snapshot` and the id of its feed. */

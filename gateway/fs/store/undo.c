@@ -2,6 +2,7 @@
  * from its directory, through directories in the trash too. */
 #include "gateway/fs/store/undo.h"
 
+#include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/trash.h"
@@ -26,12 +27,13 @@ struct walk {
     struct fs_txn *txn;
     struct bytes path;
     uint64_t since_ms;
-    bool is_dry, is_single;
+    bool is_dry, is_single, overwrites;
     Fs__Position *position;
     int (*visit)(struct walk *w, const struct fs_garbage *g, struct bytes path);
     struct ancestry ancestry; /* of the last entry */
     size_t path_bytes;        /* of the changes */
     uint32_t budget;          /* of rows to purge */
+    enum fs_census_state census;
 };
 
 /* ---- paths ---- */
@@ -124,6 +126,7 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
         return DFS_ENOMEM;
     change->path = fs_binary(bytes_of(path.p, min_u64(path.n, FS_TARGET_MAX)));
     change->was_truncated = g->row->kind == FS__GARBAGE__KIND__CONTENT;
+    change->was_replaced = g->row->was_replaced;
     change->type = change->was_truncated ? S_IFREG : row->inode->mode & S_IFMT;
     change->size = row->inode->size;
     change->deleted_ms = g->time_ms;
@@ -181,6 +184,9 @@ static int begin(struct walk *w, const Fs__Position *given)
         p->number = given->number;
         p->choice_ms = given->choice_ms;
         p->choice_number = given->choice_number;
+        p->has_journals = given->has_journals;
+        p->is_at_journals = given->is_at_journals;
+        p->census_feed = given->census_feed;
     }
     return is_valid_path(w->path) ? 0 : EINVAL;
 }
@@ -211,11 +217,13 @@ static void mark_restored(struct fs_node *n, const struct fs_garbage *g)
 static int exchange_name(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory, struct fs_node *n,
                          struct fs_node *present)
 {
-    int rc = present != NULL ? fs_name_remove(t, directory, fs_bytes(g->row->name), present) : 0;
+    int rc = present != NULL ? fs_name_remove(t, directory, fs_bytes(g->row->name), present, true) : 0;
 
     n->row->trash_ms = n->row->trash_number = 0; /* if that is another entry, it stays as a name */
-    if (S_ISDIR(n->inode->mode))
+    if (S_ISDIR(n->inode->mode)) {
         mark_restored(n, g);
+        n->inode->generation++;
+    }
     return rc == 0 ? fs_name_add(t, directory, fs_bytes(g->row->name), n) : rc;
 }
 
@@ -288,6 +296,47 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
     return rc;
 }
 
+static bool may_overwrite(const struct walk *w, struct bytes path)
+{
+    return w->overwrites || path.n == w->path.n;
+}
+
+/* Whether the name has only what an undo has taken from an earlier entry than `g`. */
+static bool is_provisional(const struct fs_name *name, const struct fs_node *present, const struct fs_garbage *g)
+{
+    return present->row->provisional_version == present->inode->version && name->restored_ms != 0 &&
+           name->restored_number < g->number;
+}
+
+/* The name of the SQLite database that would apply this file as its journal.  Empty if there is none, or the user has named the
+ * file. */
+static struct bytes database_of(const struct walk *w, const struct fs_garbage *g, struct bytes path)
+{
+    struct bytes name = fs_bytes(g->row->name);
+
+    if (path.n == w->path.n || !(fs_name_ends_with(name, "-journal") || fs_name_ends_with(name, "-wal")))
+        return BYTES_NONE;
+    return bytes_of(name.p, (size_t)((const char *)memrchr(name.p, '-', name.n) - name.p));
+}
+
+/* ECANCELED: the database was written after the journal, which would take committed changes back. */
+static int check_journal(struct fs_txn *t, const struct fs_node *directory, struct bytes database_name, const Fs__Inode *journal)
+{
+    struct fs_node *n = NULL;
+    int rc = S_ISREG(journal->mode) && fs_check_name(database_name) == 0 ? fs_name_find(t, directory->id, database_name, &n) : 0;
+
+    if (rc != 0 || n == NULL || !S_ISREG(n->inode->mode))
+        return rc;
+    bool is_older =
+        journal->mtime_s != n->inode->mtime_s ? journal->mtime_s < n->inode->mtime_s : journal->mtime_ns < n->inode->mtime_ns;
+    return is_older ? ECANCELED : 0;
+}
+
+static bool is_reported(int error)
+{
+    return error == ENOENT || error == EEXIST || error == EISDIR || error == EMLINK || error == EALREADY || error == ECANCELED;
+}
+
 static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
@@ -297,23 +346,31 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
 
     if (rc != 0 || (S_ISDIR(n->inode->mode) && n->row->trash_number != g->number)) /* the latter was restored as an ancestor */
         return rc == ESTALE ? 0 : rc;
+    bool overwrites = may_overwrite(w, path);
+    if (g->row->was_replaced && !overwrites)
+        return report(w, g, path, n->row, false, EALREADY);
     rc = w->is_single && S_ISDIR(n->inode->mode) ? EISDIR : restore_ancestors(w, &directory);
+    if (rc == 0 && directory != NULL)
+        rc = check_journal(t, directory, database_of(w, g, path), n->inode);
     if (rc == 0 && directory != NULL)
         rc = fs_name_read(t, directory->id, fs_bytes(g->row->name), &name, &present);
     if (rc == 0 && present != NULL) {
-        if (has_older_state(w, name.restored_ms, name.restored_number, g) ||
+        bool yields = is_provisional(&name, present, g);
+
+        if ((overwrites && has_older_state(w, name.restored_ms, name.restored_number, g)) ||
             (S_ISDIR(n->inode->mode) && S_ISDIR(present->inode->mode)))
             return 0;
         if (present == n) /* it was linked there again */
             return w->is_dry ? 0 : put_back(t, g, directory, n, n);
-        rc = S_ISDIR(n->inode->mode) || S_ISDIR(present->inode->mode) ? EEXIST : 0;
+        rc = S_ISDIR(n->inode->mode) || S_ISDIR(present->inode->mode) ? EEXIST : overwrites || yields ? 0 : EALREADY;
     }
     if (rc == 0 && n->inode->links >= FS_LINKS_MAX)
         rc = EMLINK;
     if (rc != 0)
-        return rc == ENOENT || rc == EEXIST || rc == EISDIR || rc == EMLINK ? report(w, g, path, n->row, false, rc) : rc;
+        return is_reported(rc) ? report(w, g, path, n->row, false, rc) : rc;
     if ((rc = report(w, g, path, n->row, present != NULL, 0)) != 0 || w->is_dry)
         return rc;
+    n->row->provisional_version = overwrites ? 0 : fs_txn_version(t);
     return put_back(t, g, directory, n, present);
 }
 
@@ -322,8 +379,10 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
 {
     struct fs_txn *t = w->txn;
     struct fs_node *n;
-    int rc = fs_node_load(t, g->row->inode, &n);
 
+    if (!may_overwrite(w, path) || database_of(w, g, path).n != 0)
+        return report(w, g, path, g->row->truncated, false, may_overwrite(w, path) ? ECANCELED : EALREADY);
+    int rc = fs_node_load(t, g->row->inode, &n);
     if (rc == ESTALE || (rc == 0 && w->is_single && n->inode->links == 0))
         return report(w, g, path, g->row->truncated, false, ENOENT);
     if (rc != 0 || has_older_state(w, n->row->restored_ms, n->row->restored_number, g))
@@ -341,8 +400,14 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     return 0;
 }
 
+/* Journals have a pass of their own, because their databases must be back first. */
 static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
+    bool is_journal = database_of(w, g, path).n != 0;
+
+    w->position->has_journals |= is_journal;
+    if (is_journal != w->position->is_at_journals)
+        return 0;
     return g->row->kind == FS__GARBAGE__KIND__CONTENT ? restore_content(w, g, path) : restore_name(w, g, path);
 }
 
@@ -369,13 +434,20 @@ static int restore_choice(struct walk *w)
 int fs_serve_undo(struct fs_txn *t)
 {
     const Fs__Undo *undo = t->call->undo;
-    struct walk w = {t, fs_bytes(undo->path), undo->since_ms, undo->is_dry, .is_single = undo->since_ms == 0};
+    struct walk w = {
+        t, fs_bytes(undo->path), undo->since_ms, undo->is_dry, .is_single = undo->since_ms == 0, .overwrites = undo->overwrites};
     int rc = begin(&w, undo->position);
 
     t->client = 0;
     w.visit = w.is_single ? choose : restore;
     if (rc == 0 && (rc = walk_trash(&w)) == 0 && w.is_single)
         rc = restore_choice(&w);
+    if (rc == 0 && w.position->has_journals && !w.position->is_at_journals) {
+        w.position->is_at_journals = true;
+        w.position->time_ms = max_u64(w.since_ms, 1);
+        w.position->number = 0;
+        rc = FS_UNFINISHED;
+    }
     return end(&w, rc);
 }
 
@@ -391,10 +463,10 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
         return w->is_dry ? 0 : fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    if (!w->is_dry)
-        rc = fs_trash_purge(t, g, &w->budget);
-    else if (n != NULL && sweep_is_read(t->holder->sweep, n->id))
+    if (n != NULL && fs_census_may_be_open(t, w->census, n->id))
         rc = EBUSY;
+    else if (!w->is_dry)
+        rc = fs_trash_purge(t, g, &w->budget);
     return rc == 0 || rc == EBUSY ? report(w, g, path, n != NULL ? n->row : g->row->truncated, false, rc) : rc;
 }
 
@@ -404,6 +476,13 @@ int fs_serve_purge(struct fs_txn *t)
     struct walk w = {t, fs_bytes(p->path), p->since_ms, p->is_dry, .visit = purge, .budget = PURGED_ROWS_MAX};
     int rc = begin(&w, p->position);
 
+    if (rc == 0 && w.position->census_feed != t->holder->feed.id) {
+        fs_census_begin(t);
+        w.position->census_feed = t->holder->feed.id;
+    }
+    if (rc != 0 || (rc = fs_census_judge(t, &w.census)) != 0)
+        return rc;
     t->client = 0;
-    return end(&w, rc == 0 ? walk_trash(&w) : rc);
+    t->result.has_more = w.census == FS_CENSUS_RUNNING;
+    return end(&w, t->result.has_more ? FS_UNFINISHED : walk_trash(&w));
 }

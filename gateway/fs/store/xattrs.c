@@ -73,6 +73,8 @@ int fs_serve_set_xattr(struct fs_txn *t)
     Fs__InodeRow *row = x.node->row;
     struct bytes key = bytes_of(x.key.p, x.key.n);
     fs_node_change(t, x.node);
+    if (bytes_eq(fs_bytes(set->name), bytes_str(FS_CAPABILITY_XATTR)))
+        row->inode->has_capability = !set->removes;
     if (x.exists) {
         row->inode->xattrs--;
         row->xattr_name_bytes -= (uint32_t)set->name.len + 1;

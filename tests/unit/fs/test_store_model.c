@@ -359,8 +359,8 @@ static void write_to(struct node *n)
             new_extent(appends ? 0 : offset, after.data + offset, length, number != 0 ? needles[number - 1] : NULL, number);
         extents[commit->n_extents++]->appends = appends;
     }
-    uint64_t growth = n->names != 0 ? live_bytes(after.data) - live_bytes(n->data) : 0;
-    bool exceeds = m.quota_bytes != 0 && growth != 0 && usage().bytes + growth > m.quota_bytes;
+    uint64_t growth = live_bytes(after.data) - live_bytes(n->data), in_trash = n->names == 0 ? live_bytes(n->data) : 0;
+    bool exceeds = m.quota_bytes != 0 && growth != 0 && usage().bytes + in_trash + growth > m.quota_bytes;
     memory_map.miss_at = pick(16);
     if (expect(rig_call(FS_CALL(COMMIT, commit, commit)), file_error(n) != 0 ? file_error(n) : exceeds ? EDQUOT : 0))
         *n = after;

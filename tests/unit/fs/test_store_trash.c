@@ -94,9 +94,13 @@ static void an_open_file_is_neither_swept_nor_purged(void **state)
     remove_name(FS_ROOT_ID, "closed", false);
     rig.now_ms += RIG_DAY_MS;
     assert_int_equal(RIG_CALL(POLL, Poll, poll, .n_open_inodes = 1, .open_inodes = &open)->error, 0);
-    rig.now_ms += SWEEP_SILENCE_MS - 1;
+    uint64_t reported_ms = rig.now_ms;
+    uint64_t client = rig.client;
+    rig.client = 0; /* the mount is silent */
+    expect_change(rig_purge("open", false), 0, "open", EBUSY);
+    rig.client = client;
+    rig.now_ms = reported_ms + SWEEP_SILENCE_MS - 1;
     rig_sweep();
-    expect_change(rig_purge("", false), 0, "open", EBUSY);
     assert_true(rig_inode(open) != NULL && rig_inode(closed) == NULL);
     rig.now_ms++;
     rig_sweep();
@@ -192,6 +196,42 @@ static void undo_keeps_to_its_path_and_time_and_uses_a_new_directory(void **stat
     assert_true(r->n_changes == 600 && r->changes[1]->replaces && !r->changes[2]->replaces);
     assert_true(size_of(directory, "2") == 2 && size_of(directory, "600") == 600);
     assert_true(size_of(directory, "old") == 0 && size_of(FS_ROOT_ID, "dd") == 0);
+}
+
+static void undo_by_default_gives_free_names_their_last_files(void **state)
+{
+    uint64_t since_ms = rig.now_ms;
+
+    (void)state;
+    for (uint32_t size = 1; size <= 3; size++) {
+        make_file(FS_ROOT_ID, "free", size);
+        remove_name(FS_ROOT_ID, "free", false);
+    }
+    make_file(FS_ROOT_ID, "taken", 1);
+    remove_name(FS_ROOT_ID, "taken", false);
+    rewrite(make_file(FS_ROOT_ID, "taken", 2), 3);
+    for (int run = 0; run < 2; run++) {
+        rig_undo_removals("", since_ms);
+        assert_true(size_of(FS_ROOT_ID, "free") == 3 && size_of(FS_ROOT_ID, "taken") == 3);
+    }
+    rig_undo_removals("taken", since_ms);
+    assert_int_equal(size_of(FS_ROOT_ID, "taken"), 1);
+}
+
+/* Either may be removed before its database. */
+static void undo_restores_only_a_journal_that_is_newer_than_its_database(void **state)
+{
+    static const char *const names[] = {"db-journal", "db", "db-wal"};
+    uint64_t since_ms = rig.now_ms;
+
+    (void)state;
+    for (size_t i = 0; i < 3; i++, rig.now_ms++)
+        make_file(FS_ROOT_ID, names[i], 1);
+    for (size_t i = 0; i < 3; i++)
+        remove_name(FS_ROOT_ID, names[2 * i % 3], false);
+    expect_change(rig_undo_removals("", since_ms), 1, "db-journal", ECANCELED);
+    assert_true(size_of(FS_ROOT_ID, "db-journal") == 0 && size_of(FS_ROOT_ID, "db") == 1 && size_of(FS_ROOT_ID, "db-wal") == 1);
+    expect_change(rig_undo("db-journal", 0, false), 0, "db-journal", 0);
 }
 
 static void add_link(uint64_t id, uint64_t directory, const char *name)
@@ -344,6 +384,38 @@ static void purge_keeps_to_its_path(void **state)
     assert_true(memory_map.retired_count == 2 && rig_inode(kept) != NULL && rig_inode(directory) == NULL);
 }
 
+static const Fs__Result *purge_as_command(Fs__Position *position)
+{
+    uint64_t client = rig.client;
+
+    rig.client = 0;
+    const Fs__Result *r = RIG_CALL(PURGE, Purge, purge, .position = position);
+    rig.client = client;
+    return r;
+}
+
+static void purge_waits_until_the_mounts_have_reported(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "f", 1);
+
+    (void)state;
+    remove_name(FS_ROOT_ID, "f", false);
+    const Fs__Result *r = purge_as_command(NULL);
+    uint64_t census = RIG_CALL(POLL, Poll, poll, .census = 0)->census;
+    assert_true(r->has_more && purge_as_command(r->position)->has_more);
+    RIG_CALL(POLL, Poll, poll, .census = census, .n_open_inodes = 1, .open_inodes = &id);
+    expect_change(purge_as_command(r->position), 0, "f", EBUSY);
+
+    rig_take_over();
+    assert_true((r = purge_as_command(r->position))->has_more);
+    RIG_CALL(POLL, Poll, poll, .census = census);
+    RIG_CALL(POLL, Poll, poll, .has_no_open_files = true);
+    rig_inode(id);
+    assert_true(purge_as_command(r->position)->has_more);
+    RIG_CALL(POLL, Poll, poll, .has_no_open_files = true);
+    expect_change(purge_as_command(r->position), 0, "f", 0);
+}
+
 /* ---- file systems ---- */
 
 static uint32_t create_system(uint64_t generation)
@@ -453,6 +525,8 @@ int main(void)
         TEST(deletions_do_not_fill_the_reserve_of_a_full_store),
         TEST(undo_without_a_time_reverts_the_last_loss_of_one_path),
         TEST(undo_keeps_to_its_path_and_time_and_uses_a_new_directory),
+        TEST(undo_by_default_gives_free_names_their_last_files),
+        TEST(undo_restores_only_a_journal_that_is_newer_than_its_database),
         TEST(undo_restores_every_name_of_a_file),
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),
         TEST(a_restored_content_does_not_hide_the_file_that_it_has_replaced),
@@ -462,6 +536,7 @@ int main(void)
         TEST(a_move_that_has_read_before_an_undo_replaces_nothing),
         TEST(undo_respects_the_quota),
         TEST(purge_keeps_to_its_path),
+        TEST(purge_waits_until_the_mounts_have_reported),
         TEST(a_removed_file_system_is_restored_only_by_a_later_generation),
         TEST(a_partition_is_used_again_once_it_is_swept),
         TEST(the_list_keeps_a_partition_until_it_is_freed),
