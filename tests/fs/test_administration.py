@@ -77,7 +77,7 @@ def an_early_time_harms_no_file(c):
                 shutil.rmtree(top)
             status, text = dfs('undo', 'fs://early', '-since=1h')
             c.ok(f'after {accident} it says what it leaves', status == 0 and '-overwrite' in text and 'journals' in text, text)
-            got = {name: fields for name, fields in trees.describe(top).items() if name != '.' and name != 'wal-shm'}
+            got = {name: fields for name, fields in trees.describe(top).items() if name not in ('.', 'wal-shm')}
             c.equal('the files are the last ones', trees.differences(got, want), [])
         c.ok('a second run changes nothing', '\n0 files' in dfs('undo', 'fs://early', '-since=1h')[1])
         c.equal('-overwrite', (dfs('undo', 'fs://early', '-since=1h', '-overwrite')[0], (top / 'truncated').read_text(),

@@ -20,8 +20,8 @@ EXPORT int sim_listens(int pid, int port);
 /* Sets the mean time that a segment takes on every link. */
 EXPORT void sim_set_latency(int us);
 
-/* Delays what one host sends to another, or drops it if delay_ms is negative.  A port other than 0 limits that to its connections.
- */
+/* Delays what one host sends to another, or drops it if delay_ms is -1.  With -2 new connections are refused.  A port other than 0
+ * limits that to its connections. */
 EXPORT void sim_impair_link(const char *from, const char *to, int port, int delay_ms);
 EXPORT void sim_heal_links(void);
 
