@@ -9,6 +9,7 @@
 #include "cli/fs/mount_command.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/disk_commands.h"
+#include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
 #include "cli/s3/address.h"
 #include "cli/s3/check.h"
@@ -100,6 +101,11 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_NBD_RM:
     case CMD_NBD_SNAPSHOT:
     case CMD_NBD_CLONE:
+    case CMD_NBD_ROLLBACK:
+    case CMD_NBD_RENAME:
+    case CMD_NBD_IMPORT:
+    case CMD_NBD_EXPORT:
+    case CMD_NBD_RESTORE:
         return disk_command(cmd, &c->tool, argc, argv);
     case CMD_FS_CREATE:
     case CMD_FS_LS:
@@ -116,10 +122,19 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_LS:
         return argc != 0 ? tool_s3_ls(&c->tool, argc, argv) : tool_ls(&c->tool, argc, argv);
     case CMD_UNDO:
+        if (disk_is_named(argc, argv))
+            return tool_disk_undo(&c->tool, argc, argv);
         if (fs_is_named(argc, argv))
             return tool_fs_undo(&c->tool, argc, argv);
         return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : tool_undo(&c->tool, argc, argv);
     case CMD_PURGE:
+        if (disk_is_named(argc, argv))
+            return tool_disk_purge(&c->tool, argc, argv);
+        if (c->tool.purge_all && argc == 0 && c->tool.collection[0] == '\0') { /* first, because it deletes needles */
+            int status = tool_disk_purge(&c->tool, 0, NULL);
+
+            return status | tool_purge(&c->tool, 0, argv);
+        }
         if (fs_is_named(argc, argv))
             return tool_fs_purge(&c->tool, argc, argv);
         return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : tool_purge(&c->tool, argc, argv);

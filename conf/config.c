@@ -458,6 +458,8 @@ static int finish_nbd(struct config *c, int cmd)
 
     if (o->listen[0] == '\0' && o->unix_path[0] == '\0')
         o->listen = NBD_DEFAULT_LISTEN;
+    if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(NBD)))
+        o->undo_days = c->volume.undo_days;
     return finish_gateway(c, cmd, CMD_NBD, SERVICE_NBD, &o->core) != 0 ? -1 : check_nbd_access(c, prefix_of(cmd, "nbd."));
 }
 

@@ -65,6 +65,11 @@ enum command_id {
     CMD_NBD_RM,
     CMD_NBD_SNAPSHOT,
     CMD_NBD_CLONE,
+    CMD_NBD_ROLLBACK,
+    CMD_NBD_RENAME,
+    CMD_NBD_IMPORT,
+    CMD_NBD_EXPORT,
+    CMD_NBD_RESTORE,
     CMD_S3_KEY,
     CMD_S3_ALLOW,
     CMD_S3_BUCKET,
@@ -142,8 +147,10 @@ typedef __uint128_t option_scope;
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
 #define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
-#define IN_DISKS \
-    (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE))
+#define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
+#define IN_DISKS                                                                                                                   \
+    (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) |               \
+     IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN_DISK_COPIES)
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_CHECK))
 #define IN_FS_TOOLS   (IN_FS_REPORTS | IN(FS_RM) | IN(FS_EVICT) | IN(FS_SNAPSHOT) | IN(MOUNT))
@@ -152,7 +159,7 @@ typedef __uint128_t option_scope;
 /* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \
-     IN(FS_RM) | IN(FS_CHECK))
+     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

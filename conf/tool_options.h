@@ -27,6 +27,8 @@ struct tool_options {
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */
+    bool reconnects;                 /* nbd resize */
+    const char *backup_time;         /* nbd restore: -at, or "" */
     bool is_admin, may_create;       /* s3 key new */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */

@@ -130,6 +130,9 @@ static int save_root(struct journal_backup *b, struct journal_root *root)
     const struct journal_pin *pin = journal_pins_find(&root->pins, b->pin);
     if (pin == NULL && !root->is_removed)
         return journal_admin_fail(&b->admin, DFS_ESTALE, "its pin is missing");
+    for (uint32_t i = 0; pin != NULL && i < root->pins.count; i++) /* the root lacks the runs that a rollback has revived */
+        if (journal_pin_is_undo(root->pins.v[i].name) && root->pins.v[i].checkpoint >= pin->checkpoint && !root->is_removed)
+            return journal_admin_fail(&b->admin, DFS_ESTALE, "it was rolled back just now");
     root_roll_back(root, pin);
     if (journal_kind_is_map(root->kind)) { /* each deleted needle may be a run; the service's check finds those that are left out */
         root->dead.count = (uint32_t)min_u64(root->dead.count, PARTITION_RUNS_MAX - b->partition_runs);

@@ -216,6 +216,8 @@ static int clean_all(struct cleanup *c, const char *collection)
     for (uint32_t i = 0; i < count; i++)
         clean_journal(c, &regs[i]);
     free(regs);
+    if (c->status == 0 && journal_admin_finish_removals(c->admin) != 0)
+        return tool_complain(c->tool, "cannot remove an unfinished import: %s", c->admin->error);
     return c->status;
 }
 

@@ -12,6 +12,7 @@
 #include "gateway/journal/holder_id.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/nbd/disk_names.h"
+#include "gateway/nbd/trash_sweeper.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -509,7 +510,7 @@ int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin)
     return journal_admin_apply(a, id, &request);
 }
 
-/* ---- release and removal ---- */
+/* ---- release ---- */
 
 /* Asks the holder to release the disk, and waits until it has or its lease has ended; *now has the register then.  The holder's
  * last report may count a client that has just left, so only the second renewal from now on proves that the disk is in use.
@@ -551,6 +552,102 @@ int journal_admin_release(struct journal_admin *a, uint64_t id, bool force)
     }
 }
 
+/* ---- rollback and rename ---- */
+
+int journal_admin_settle(struct journal_admin *a, uint64_t id, uint64_t *next_epoch)
+{
+    for (;;) {
+        struct root_read r = {.id = id};
+        struct register_call now;
+        int rc = wait_until_free(a, id, false, &now);
+
+        if (rc == 0)
+            rc = journal_admin_read(a, &r);
+        bool has_tail = journal_root_may_have_tail(&r.root);
+        root_read_release(&r);
+        *next_epoch = r.reg.epoch + 1;
+        if (rc != 0 || (r.reg.holder == 0 && !has_tail))
+            return rc;
+        if (r.lease_left_ms != 0)
+            continue;
+        rc = has_tail ? journal_admin_hold(a, &(struct journal_open_options){.id = id, .next_epoch = *next_epoch}, NULL, 0)
+                      : journal_admin_finish_removal(a, id);
+        if (rc != 0 && !lost_race(rc))
+            return rc;
+    }
+}
+
+int journal_admin_prepare_name(struct journal_admin *a, const char *name)
+{
+    struct register_call call = {.op = REGISTER_RENAME};
+
+    snprintf(call.reg.name, sizeof call.reg.name, "%s", name);
+    int rc = journal_admin_call(a, &call);
+    if (rc == DFS_EINVAL)
+        return journal_admin_fail(a, DFS_EUNSUPPORTED, "the masters run a version without this command: upgrade all masters first");
+    return rc == DFS_EEXIST ? journal_admin_fail(a, rc, "the disk '%s' already exists", name) : rc;
+}
+
+/* A rebuild would choose the root whose name the masters have rejected, so a later one must supersede it. */
+static int supersede_if_rejected(struct journal_admin *a, uint64_t id, int rc)
+{
+    struct journal_admin copy = *a; /* keeps the cause in `a` */
+
+    if (rc == DFS_EEXIST)
+        (void)journal_admin_finish_removal(&copy, id);
+    return rc;
+}
+
+int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name)
+{
+    static const struct journal_ops ops = {.opened = close_when_opened, .closed = on_closed};
+    int rc = journal_admin_prepare_name(a, name);
+
+    while (rc == 0) {
+        struct hold h = {.admin = a, .id = id};
+        struct register_call now;
+
+        if ((rc = wait_until_free(a, id, false, &now)) != 0 || strcmp(now.reg.name, name) == 0)
+            break;
+        if (now.reg.name[0] == '\0')
+            return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
+        const struct journal_open_options options = {.id = id, .next_epoch = now.reg.epoch + 1};
+        if ((rc = result(a, journal_open(&a->client, &options, &ops, &h, &h.journal), "")) != 0)
+            break;
+        journal_rename(h.journal, name);
+        if (!lost_race(rc = await_step(&h)))
+            return supersede_if_rejected(a, id, rc);
+        rc = 0;
+    }
+    return rc;
+}
+
+static void on_rolled_back(struct journal_rollback *r, int rc)
+{
+    on_closed(r->arg, rc, r->error);
+}
+
+int journal_admin_roll_back(struct journal_admin *a, struct journal_rollback *r)
+{
+    struct hold h = {.admin = a, .id = r->journal_id};
+
+    r->arg = &h;
+    r->done = on_rolled_back;
+    int rc = result(a, journal_rollback_start(&a->client, r), "");
+    h.journal = r->journal;
+    if (rc == 0 && (rc = await_step(&h)) != 0 && h.closed.rc == 0) /* only the release has timed out */
+        rc = 0;
+    r->arg = NULL;
+    return lost_race(rc) ? DFS_ESTALE : supersede_if_rejected(a, h.id, rc);
+}
+
+/* ---- removal ---- */
+
+static bool goes_with_disk(const char *pin)
+{
+    return pin_is_snapshot(pin) || journal_pin_is_undo(pin);
+}
+
 /* Reads the root into *r, which the caller releases.  DFS_EEXIST if the journal has a snapshot that may not be dropped. */
 static int check_snapshots(struct journal_admin *a, bool may_drop, struct root_read *r)
 {
@@ -577,7 +674,7 @@ static int take_and_remove(struct journal_admin *a, const struct journal_open_op
         struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
 
         memcpy(request.name, r.root.pins.v[i].name, sizeof request.name);
-        if (pin_is_snapshot(request.name))
+        if (goes_with_disk(request.name) && !options->sets_undo_pin)
             apply_to_held(&h, &request);
     }
     root_read_release(&r);
@@ -590,26 +687,33 @@ static int advise_damaged(struct journal_admin *a, int rc)
 }
 
 /* A gateway that still holds the disk is stalled in its last checkpoint, which the removal does not need.  A map that cannot be
- * read now may become readable again, so only the user can give it up. */
+ * read now may become readable again, so only the user can give it up.  The trash keeps a checkpoint, so a tail is recovered
+ * first; the result is then DFS_ESTALE, and the removal starts over. */
 static int remove_unused_disk(struct journal_admin *a, const struct register_call *now, bool with_snapshots)
 {
     struct journal_open_options options = {.id = now->reg.id, .force = now->lease_left_ms != 0, .accept_loss = a->removes_damaged};
-    int rc = take_and_remove(a, &options, with_snapshots);
+    bool is_full =
+        trash_lacks_space(&now->space) || strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0;
 
+    options.sets_undo_pin = !a->removes_damaged && !a->skips_trash && !is_full;
+    int rc = take_and_remove(a, &options, with_snapshots);
+    if (rc == DFS_EAGAIN && (rc = journal_admin_hold(a, &(struct journal_open_options){.id = options.id}, NULL, 0)) == 0)
+        return DFS_ESTALE;
     if (rc != DFS_ECORRUPT && rc != DFS_ETIMEOUT)
         return rc;
     options.skips_manifest = true;
     return a->removes_damaged ? take_and_remove(a, &options, with_snapshots) : advise_damaged(a, rc);
 }
 
-/* A snapshot that was taken while its disk was being removed has no name by which a user could remove it. */
+/* Outside the trash, a snapshot that was taken while its disk was being removed has no name by which a user could remove it. */
 static int drop_late_snapshots(struct journal_admin *a, uint64_t id)
 {
     struct root_read r = {.id = id};
     int rc = journal_admin_read(a, &r);
 
-    for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++)
-        if (pin_is_snapshot(r.root.pins.v[i].name))
+    bool is_gone = r.root.is_removed && journal_removal_pin(&r.root, &r.root.pins) == NULL;
+    for (uint32_t i = 0; rc == 0 && is_gone && i < r.root.pins.count; i++)
+        if (goes_with_disk(r.root.pins.v[i].name))
             rc = journal_admin_unpin(a, id, r.root.pins.v[i].name);
     root_read_release(&r);
     return rc;
@@ -663,4 +767,30 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
         rc = 0;
     }
     return rc == DFS_ENOTFOUND ? 0 : rc; /* the register went with the last pin, or another command was faster */
+}
+
+/* An import that is running keeps its lease, so taking its journal fails. */
+static int finish_one(struct journal_admin *a, const struct journal_register *reg)
+{
+    struct register_call now;
+    int rc = journal_admin_finish_removal(a, reg->id);
+
+    if (rc == 0 && reg->name[0] != '\0' && (rc = journal_admin_get(a, reg->id, NULL, &now)) == 0 && disk_is_import(now.reg.name))
+        rc = take_and_remove(a, &(struct journal_open_options){.id = reg->id, .next_epoch = now.reg.epoch + 1}, true);
+    return lost_race(rc) || rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int journal_admin_finish_removals(struct journal_admin *a)
+{
+    struct journal_register *all;
+    uint32_t count;
+    int rc = journal_admin_list(a, &all, &count);
+
+    if (rc != 0)
+        return rc == DFS_EUNSUPPORTED ? 0 : rc;
+    for (uint32_t i = 0; i < count && rc == 0; i++)
+        if ((all[i].name[0] == '\0' && all[i].usage.pins == 0) || disk_is_import(all[i].name))
+            rc = finish_one(a, &all[i]);
+    free(all);
+    return rc;
 }

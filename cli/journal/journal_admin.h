@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/map.h"
 #include "net/client/sync_client.h"
@@ -24,6 +25,7 @@ struct journal_admin {
     uint32_t first_contact_ms;
     /* Lets a removal leave behind the needles that it cannot find or delete.  The caller may set it. */
     bool removes_damaged;
+    bool skips_trash; /* so does that, and a cluster that is low on space.  The caller may set it */
     char error[JOURNAL_ADMIN_ERROR_MAX];
 
     /* private */
@@ -60,11 +62,22 @@ int journal_admin_hold(struct journal_admin *a, const struct journal_open_option
 int journal_admin_transact(struct journal_admin *a, uint64_t id, struct map_call *call);
 /* Ends when nobody holds the disk.  DFS_EBUSY: it has clients, and `force` is not set. */
 int journal_admin_release(struct journal_admin *a, uint64_t id, bool force);
-/* Removes a disk.  DFS_EBUSY: it has clients.  DFS_EEXIST: it has snapshots, and with_snapshots is not set. */
+/* Waits until nobody holds the disk and it has no tail.  *next_epoch lets an opening fail if that has changed.  DFS_EBUSY: it is in
+ * use. */
+int journal_admin_settle(struct journal_admin *a, uint64_t id, uint64_t *next_epoch);
+/* Has the masters move to the feature version that a new name needs.  DFS_EEXIST: the name is in use. */
+int journal_admin_prepare_name(struct journal_admin *a, const char *name);
+/* DFS_EBUSY: the disk is in use.  DFS_EEXIST. */
+int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name);
+/* Runs the rollback, and sets its `done` and `arg`.  DFS_ESTALE: another process has taken the journal, so start over. */
+int journal_admin_roll_back(struct journal_admin *a, struct journal_rollback *r);
+/* Moves a disk to the trash.  DFS_EBUSY: it has clients.  DFS_EEXIST: it has snapshots, and with_snapshots is not set. */
 int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapshots);
 /* Takes a journal without its disk, deletes its garbage, and releases it.  This completes an interrupted removal as far as the
  * journal's pins allow.  It is no error if the journal is gone.  DFS_EBUSY: a live process holds it. */
 int journal_admin_finish_removal(struct journal_admin *a, uint64_t id);
+/* Does that for all removed disks without pins, and removes the imports whose commands were killed. */
+int journal_admin_finish_removals(struct journal_admin *a);
 
 /* Whether the register's holder is a process like this one, and not a gateway. */
 bool journal_admin_is_holder(const struct journal_register *reg);

@@ -57,7 +57,8 @@ static int probe_pin(const struct journal_root *root, struct journal_pin *pin, c
     return rc;
 }
 
-/* A snapshot that was removed after the backup had pinned its disk may have lost needles before they were copied. */
+/* A snapshot that was removed after the backup had pinned its disk may have lost needles before they were copied.  The trash is
+ * not restored. */
 int new_root_restore(const struct saved_journals *roots, struct journal_root *root, const struct needle_access *access)
 {
     int rc = 0;
@@ -70,7 +71,7 @@ int new_root_restore(const struct saved_journals *roots, struct journal_root *ro
 
         if (clone_pin_parse(pin->name, &clone_id))
             keep = saved_journals_find(roots, clone_id) != NULL;
-        else if (pin_is_snapshot(pin->name) && (rc = probe_pin(root, pin, access, &keep)) == 0 && !keep)
+        else if (pin_is_snapshot(pin->name) && !root->is_removed && (rc = probe_pin(root, pin, access, &keep)) == 0 && !keep)
             printf("Snapshot '%s@%s' is not restored, because the backup has only a part of it.\n", root->name, pin->name);
         if (!keep)
             root_drop_pin(root, i);

@@ -7,7 +7,9 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
+#include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_report.h"
+#include "cli/nbd/disk_undo.h"
 #include "conf/size.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/vdisk/vdisk.h"
@@ -16,12 +18,14 @@
 #include "needle/label.h"
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
+#include "volume/engine/tools/restore_source.h"
 
 struct invocation {
     const struct tool_options *options;
     const char *tool;
-    const char *subject; /* the first word, which `name` is parsed from */
-    struct disk_name name, clone;
+    const char *subject; /* the word that `name` is parsed from */
+    const char *path;    /* of an image or a backup */
+    struct disk_name name, new_name;
     uint64_t size_bytes;
     struct journal_admin admin;
 };
@@ -225,7 +229,8 @@ static int clone_snapshot(struct invocation *v)
 {
     struct journal_admin *a = &v->admin;
     struct journal_request copy = {.kind = JOURNAL_REQUEST_COPY_PIN};
-    struct journal_create create = {.name = v->clone.disk, .kind = JOURNAL_KIND_DISK, .id = random_id(), .parent_pin = copy.name};
+    struct journal_create create = {
+        .name = v->new_name.disk, .kind = JOURNAL_KIND_DISK, .id = random_id(), .parent_pin = copy.name};
     struct journal_pin pin;
     int rc = find_snapshot(v, &create.parent_id, &pin);
 
@@ -248,11 +253,92 @@ static int clone_snapshot(struct invocation *v)
         return journal_admin_fail(a, rc, "%s", why);
     }
     if (read_pin(v, create.parent_id, copy.name, &pin) == DFS_ENOTFOUND) { /* this command was suspended for that long */
+        a->skips_trash = true;
         (void)journal_admin_remove(a, create.id, true);
         return journal_admin_fail(a, DFS_ESTALE, "cannot clone '%s': the clone's pin was dropped meanwhile", v->subject);
     }
     printf("created the disk '%s' from '%s'\n", create.name, v->subject);
     return 0;
+}
+
+static int roll_back_disk(struct invocation *v)
+{
+    struct journal_pin pin = {0};
+    uint64_t id = 0;
+    int rc = find_snapshot(v, &id, &pin);
+
+    v->admin.removes_damaged = v->options->is_damaged;
+    if (rc == 0 && v->options->dry_run)
+        printf("would roll '%s' back to its state of %s, unless it is in use\n", v->name.disk, phrase_time(pin.created_s).text);
+    else if (rc == 0 && (rc = cannot(v, disk_roll_back(&v->admin, id, pin.name), "roll back to")) == 0)
+        printf("rolled '%s' back to '%s'; `dfs undo " DISK_SCHEME "%s` reverts that\n", v->name.disk, v->subject, v->name.disk);
+    return rc;
+}
+
+static int rename_disk(struct invocation *v)
+{
+    struct register_call found;
+    int rc = find_disk(v, &found);
+
+    if (rc == 0)
+        rc = cannot(v, journal_admin_rename(&v->admin, found.reg.id, v->new_name.disk), "rename");
+    if (rc == 0)
+        printf("renamed '%s' to '%s'\n", v->subject, v->new_name.disk);
+    return rc;
+}
+
+static struct disk_copy begin_copy(struct invocation *v)
+{
+    struct disk_copy c = {.admin = &v->admin, .replication = v->options->replication};
+
+    (void)console_start(&c.console, v->tool);
+    return c;
+}
+
+static int end_copy(struct invocation *v, struct disk_copy *c, int rc, const char *verb, const char *result)
+{
+    console_clear(&c->console);
+    if (rc != 0)
+        return journal_admin_fail(&v->admin, rc, "cannot %s '%s': %s", verb, v->subject, v->admin.error);
+    printf("created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text, phrase_bytes(c->copied_bytes).text);
+    return 0;
+}
+
+static int import_disk(struct invocation *v)
+{
+    struct disk_copy c = begin_copy(v);
+
+    return end_copy(v, &c, disk_import(&c, v->path, v->name.disk), "import", v->name.disk);
+}
+
+static int export_disk(struct invocation *v)
+{
+    bool is_snapshot = v->name.snapshot[0] != '\0';
+    struct disk_copy c = begin_copy(v);
+    struct register_call found;
+    struct journal_pin pin;
+    int rc = is_snapshot ? find_snapshot(v, &found.reg.id, &pin) : find_disk(v, &found);
+
+    return rc != 0 ? rc : end_copy(v, &c, disk_export(&c, found.reg.id, is_snapshot ? pin.name : NULL, v->path), "export", v->path);
+}
+
+/* A backup that cannot be opened has printed its own line. */
+static int restore_disk(struct invocation *v)
+{
+    const char *name = v->new_name.disk[0] != '\0' ? v->new_name.disk : v->name.disk;
+    struct disk_copy c = begin_copy(v);
+    struct restore_source source = {0};
+    struct backup_dir dir;
+    int rc = DFS_ENOTFOUND;
+
+    if (backup_dir_open(&dir, v->path, false, &c.console) == 0) {
+        rc = restore_source_init(&source, &dir);
+        rc = rc == 0 ? disk_restore(&c, &source, &v->name, name) : journal_admin_fail(&v->admin, rc, "%s", dfs_err_text(rc));
+        rc = end_copy(v, &c, rc, "restore", name);
+    }
+    restore_source_release(&source);
+    backup_dir_close(&dir);
+    return rc;
 }
 
 static int remove_snapshot(struct invocation *v)
@@ -272,9 +358,21 @@ static int remove_snapshot(struct invocation *v)
 static int remove_disk(struct invocation *v)
 {
     struct register_call found;
+    struct root_read r = {0};
     int rc = find_disk(v, &found);
 
-    return rc != 0 ? rc : cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove");
+    if (rc != 0 || (rc = cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove")) != 0)
+        return rc;
+    r.id = found.reg.id;
+    rc = journal_admin_read(&v->admin, &r);
+    if (rc == 0 && journal_removal_pin(&r.root, &r.root.pins) != NULL)
+        printf("removed '%s'; `dfs undo " DISK_SCHEME "%s` restores it for -undoDays\n", v->subject, v->subject);
+    else
+        printf("removed '%s'%s\n", v->subject,
+               v->options->is_damaged || (rc != 0 && rc != DFS_ENOTFOUND) ? ""
+                                                                          : " permanently, because the cluster is low on space");
+    root_read_release(&r);
+    return 0;
 }
 
 /* A removal gives up the name before it deletes the data, so a command that is repeated cannot find its disk.  It therefore
@@ -329,7 +427,7 @@ static int remove_subject(struct invocation *v)
     v->admin.removes_damaged = v->options->is_damaged;
     rc = v->name.snapshot[0] != '\0' ? remove_snapshot(v) : remove_disk(v);
     memcpy(why, v->admin.error, sizeof why);
-    if (rc == 0)
+    if (rc == 0 && v->name.snapshot[0] != '\0')
         printf("removed '%s'\n", v->subject);
     if (rc == DFS_ENOTFOUND)
         finish_interrupted_removals(v);
@@ -344,12 +442,21 @@ enum subject { NO_SUBJECT = 0, A_DISK = 1, A_SNAPSHOT = 2 };
 static const struct verb {
     int (*run)(struct invocation *v);
     int words;
-    unsigned subjects; /* what the first word may name */
+    unsigned subjects; /* what the word of the disk may name */
 } verbs[CMD_COUNT] = {
-    [CMD_NBD_CREATE] = {create_disk, 1, A_DISK},         [CMD_NBD_LS] = {list_disks, 0, NO_SUBJECT},
-    [CMD_NBD_INFO] = {show_disk, 1, A_DISK},             [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
-    [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},       [CMD_NBD_RM] = {remove_subject, 1, A_DISK | A_SNAPSHOT},
-    [CMD_NBD_SNAPSHOT] = {take_snapshot, 1, A_SNAPSHOT}, [CMD_NBD_CLONE] = {clone_snapshot, 2, A_SNAPSHOT},
+    [CMD_NBD_CREATE] = {create_disk, 1, A_DISK},
+    [CMD_NBD_LS] = {list_disks, 0, NO_SUBJECT},
+    [CMD_NBD_INFO] = {show_disk, 1, A_DISK},
+    [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
+    [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},
+    [CMD_NBD_RM] = {remove_subject, 1, A_DISK | A_SNAPSHOT},
+    [CMD_NBD_SNAPSHOT] = {take_snapshot, 1, A_SNAPSHOT},
+    [CMD_NBD_CLONE] = {clone_snapshot, 2, A_SNAPSHOT},
+    [CMD_NBD_RENAME] = {rename_disk, 2, A_DISK},
+    [CMD_NBD_ROLLBACK] = {roll_back_disk, 1, A_SNAPSHOT},
+    [CMD_NBD_IMPORT] = {import_disk, 2, A_DISK},
+    [CMD_NBD_EXPORT] = {export_disk, 2, A_DISK | A_SNAPSHOT},
+    [CMD_NBD_RESTORE] = {restore_disk, 2, A_DISK | A_SNAPSHOT},
 };
 
 /* These three return false after an error message. */
@@ -382,18 +489,21 @@ static bool check_size(const struct invocation *v, bool is_number, const char *e
 static bool parse_words(struct invocation *v, enum command_id cmd, int argc, char **argv)
 {
     const struct verb *verb = &verbs[cmd];
+    bool path_is_first = cmd == CMD_NBD_IMPORT || cmd == CMD_NBD_RESTORE;
+    bool has_new_name = cmd == CMD_NBD_CLONE || cmd == CMD_NBD_RENAME || (cmd == CMD_NBD_RESTORE && argc == 3);
 
-    if (argc != verb->words) {
+    if (argc != verb->words + (cmd == CMD_NBD_RESTORE && has_new_name)) {
         tool_complain(v->tool, "wrong number of arguments; for example: %s", command_table[cmd].example);
         return false;
     }
     if (argc == 0)
         return true;
-    v->subject = argv[0];
-    if (!parse_name(v, argv[0], v->options->with_snapshots ? A_DISK : verb->subjects, &v->name))
+    v->subject = argv[path_is_first];
+    v->path = argv[path_is_first ? 0 : argc - 1];
+    if (!parse_name(v, v->subject, v->options->with_snapshots ? A_DISK : verb->subjects, &v->name))
         return false;
-    if (cmd == CMD_NBD_CLONE)
-        return parse_name(v, argv[1], A_DISK, &v->clone);
+    if (has_new_name)
+        return parse_name(v, argv[argc - 1], A_DISK, &v->new_name);
     if (cmd == CMD_NBD_RESIZE)
         return check_size(v, size_parse_bytes(argv[1], &v->size_bytes), "20g");
     v->size_bytes = v->options->size_bytes;
@@ -413,5 +523,5 @@ int disk_command(enum command_id cmd, const struct tool_options *o, int argc, ch
         rc = verbs[cmd].run(&v);
         journal_admin_close(&v.admin);
     }
-    return rc == 0 ? 0 : tool_complain(v.tool, "%s", v.admin.error);
+    return rc == 0 ? 0 : v.admin.error[0] == '\0' ? 1 : tool_complain(v.tool, "%s", v.admin.error);
 }

@@ -1,4 +1,4 @@
-/* `dfs nbd create`, `ls`, `info`, `resize`, `release`, `rm`, `snapshot` and `clone`.  Used by cli only. */
+/* The commands below `dfs nbd`, such as `create` and `rm`.  Used by cli only. */
 #ifndef DFS_CLI_NBD_DISK_COMMANDS_H
 #define DFS_CLI_NBD_DISK_COMMANDS_H
 

@@ -91,7 +91,7 @@ static int list_as_json(struct journal_admin *a, const struct registers *all)
     for (int removed = 0; removed <= 1; removed++) {
         jsonw_put_array(&w, removed ? "Removed" : "Disks");
         for (const struct journal_register *reg = all->v; reg < all->v + all->count; reg++) {
-            if ((reg->name[0] == '\0') != removed)
+            if ((reg->name[0] == '\0' || disk_is_import(reg->name)) != removed)
                 continue;
             jsonw_object(&w);
             put_register(&w, reg);
@@ -115,7 +115,8 @@ static void list_as_text(const struct registers *all)
                phrase_bytes(reg->usage.live_bytes).text, phrase_bytes(reg->usage.stored_bytes).text,
                phrase_bytes(reg->usage.pinned_bytes).text, reg->holder != 0 ? reg->address : "-");
     if (all->count != 0 && all->v[all->count - 1].name[0] == '\0')
-        printf("\nA removed disk is listed for as long as clones or backups use its blocks.\n");
+        printf("\nA removed disk is listed for as long as it is in the trash, or clones or backups use its blocks.\n"
+               "`dfs purge -all -dryRun` lists the trash.\n");
 }
 
 int disk_report_list(struct journal_admin *a, bool as_json)
@@ -141,7 +142,7 @@ int disk_report_list(struct journal_admin *a, bool as_json)
 
 /* ---- dfs nbd info ---- */
 
-enum pin_use { PIN_SNAPSHOT, PIN_CLONE, PIN_BACKUP, PIN_USES };
+enum pin_use { PIN_SNAPSHOT, PIN_CLONE, PIN_BACKUP, PIN_UNDO, PIN_USES };
 
 /* Returns what the pin is for, and the name under which a user knows that. */
 static enum pin_use describe_pin(const struct registers *all, const struct journal_pin *pin, struct label *name)
@@ -153,12 +154,12 @@ static enum pin_use describe_pin(const struct registers *all, const struct journ
         return PIN_CLONE;
     }
     memcpy(name->text, pin->name, sizeof name->text);
-    return pin_is_snapshot(pin->name) ? PIN_SNAPSHOT : PIN_BACKUP;
+    return pin_is_snapshot(pin->name) ? PIN_SNAPSHOT : journal_pin_is_undo(pin->name) ? PIN_UNDO : PIN_BACKUP;
 }
 
 static int info_as_json(struct journal_admin *a, const struct root_read *disk, const struct registers *all)
 {
-    static const char *const keys[PIN_USES] = {"Snapshots", "Clones", "Backups"};
+    static const char *const keys[PIN_USES] = {"Snapshots", "Clones", "Backups", "Trash"};
     const struct journal_pins *pins = &disk->root.pins;
     struct jsonw w;
 
@@ -207,7 +208,7 @@ static void print_holder(const struct root_read *disk)
 
 static void info_as_text(const struct root_read *disk, const struct registers *all)
 {
-    static const char *const headings[PIN_USES] = {"snapshot:", "clone:", "backup:"};
+    static const char *const headings[PIN_USES] = {"snapshot:", "clone:", "backup:", "trash:"};
     const struct journal_usage *usage = &disk->reg.usage;
     const struct journal_pins *pins = &disk->root.pins;
 
@@ -221,7 +222,8 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
     printf("live:         %s that clients can read\n", phrase_bytes(usage->live_bytes).text);
     printf("stored:       %s per replica for the current state%s\n", phrase_bytes(usage->stored_bytes).text,
            disk->root.parent_id != 0 ? ", without the blocks of the parent" : "");
-    printf("pinned:       %s per replica that only snapshots, clones and backups keep\n", phrase_bytes(usage->pinned_bytes).text);
+    printf("pinned:       %s per replica that only snapshots, clones, backups and the trash keep\n",
+           phrase_bytes(usage->pinned_bytes).text);
     for (enum pin_use use = 0; use < PIN_USES; use++) {
         for (uint32_t i = 0; i < pins->count; i++) {
             struct label name;

@@ -101,7 +101,7 @@ int journal_checkpoint_finish(struct journal *j, struct bytes manifest)
     struct checkpoint *c = &j->checkpoint;
 
     CHECK(c->state == CHECKPOINT_WRITING && TAILQ_EMPTY(&c->blobs) && (manifest.n > 0 || j->goal == GOAL_REMOVE));
-    CHECK(manifest.n == 0 || !j->skips_manifest);
+    CHECK(manifest.n == 0 || !j->skips_manifest || j->rollback.request != NULL);
     if (manifest.n > JOURNAL_BLOB_MAX)
         return DFS_ETOOBIG;
     char *copy = manifest.n > 0 ? malloc(manifest.n) : NULL;
@@ -168,6 +168,8 @@ static void store_next(struct journal *j)
     /* The root has many runs when they die faster than they are deleted. */
     if (c->dead.count > (j->root.dead.count < 2 * LIST_RUNS ? INLINE_RUNS_MAX : 0)) {
         write_list(j);
+    } else if (rollback_reads_lists(j)) {
+        return;
     } else if (c->manifest.n > 0) {
         write_own_blob(j, JOURNAL_MANIFEST, c->manifest, on_manifest_stored);
     } else {
@@ -183,8 +185,10 @@ bool checkpoint_is_due(const struct journal *j)
     const struct appends *a = &j->appends;
     bool has_tail = a->acked > a->covered;
 
-    if (!journal_may_commit(j) || !journal_has_user(j) || j->root.is_removed)
+    if (!journal_may_commit(j) || !journal_has_user(j) || journal_stays_removed(j))
         return false;
+    if (j->rollback.request != NULL)
+        return true;
     if (j->goal != GOAL_SERVE && a->acked == a->last && (has_tail || j->goal == GOAL_REMOVE))
         return true;
     if (j->checkpoint.is_wanted || pins_need_checkpoint(j))
@@ -244,6 +248,8 @@ void checkpoint_apply(struct journal *j)
     CHECK(root->checkpoint == c->committed && root->last_record <= c->last_record && c->last_record <= j->appends.acked);
     if (!journal_allocated(j, has_room ? 0 : DFS_ENOMEM))
         return;
+    pins_prepare_undo(j);
+    rollback_apply(j);
     for (uint32_t i = 0; i < c->dead.count; i++) {
         c->dead.v[i].version = root->version;
         root->dead.v[root->dead.count++] = c->dead.v[i];

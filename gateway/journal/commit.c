@@ -22,8 +22,12 @@ static void committed(struct journal *j)
         c->pins = (struct journal_pins){0};
         garbage_review_lists(j);
     }
+    if (c->has_name) {
+        memcpy(j->reg.name, j->root.name, sizeof j->reg.name);
+        c->new_name[0] = '\0';
+    }
     c->has_inherited = j->ranges.inherited_count > 0;
-    c->is_running = c->has_pins = c->has_checkpoint = false;
+    c->is_running = c->has_pins = c->has_checkpoint = c->has_name = false;
     if (j->phase == PHASE_RELEASING)
         j->phase = PHASE_RELEASED;
     if (had_checkpoint)
@@ -39,6 +43,8 @@ static void on_response(struct repeated_call *call, int rc)
         return;
     if (rc == 0)
         committed(j);
+    else if (rc == DFS_EEXIST)
+        journal_fail(j, rc, "the name '%s' is in use", j->root.name);
     else if (j->phase == PHASE_RELEASING) /* all was committed before, and a successor may have followed a lost response */
         journal_end(j);
     else
@@ -81,6 +87,10 @@ static void on_root_stored(struct writer_put *p, int rc)
         return;
     call->request = (struct register_call){
         .op = REGISTER_COMMIT, .reg = j->reg, .release = j->phase == PHASE_RELEASING, .drop_name = j->root.is_removed};
+    if (j->commit.has_name) {
+        call->request.op = REGISTER_RENAME;
+        memcpy(call->request.reg.name, j->root.name, sizeof call->request.reg.name);
+    }
     call->request.reg.root = p->fid;
     call->request.reg.usage = report_usage(j);
     call->is_persistent = true;
@@ -94,6 +104,9 @@ static void write_root(struct journal *j)
 
     if (c->has_pins)
         garbage_review_lists(j);
+    c->has_name = c->new_name[0] != '\0' && !j->root.is_removed;
+    if (c->has_name)
+        memcpy(j->root.name, c->new_name, sizeof j->root.name);
     journal_discard(j, &j->reg.root, false);
     ranges_list(j);
     j->root.usage.pins = c->has_pins ? c->pins.count : j->root.pins.count;

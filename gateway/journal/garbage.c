@@ -328,7 +328,7 @@ void garbage_step(struct journal *j)
         interrupt_job(j);
         return;
     }
-    if (j->garbage.state != GARBAGE_IDLE || (!journal_may_commit(j) && j->phase != PHASE_RELEASED))
+    if (j->garbage.state != GARBAGE_IDLE || j->rollback.request != NULL || (!journal_may_commit(j) && j->phase != PHASE_RELEASED))
         return;
     /* A job may take longer to fail than the pause before it is repeated.  Two such jobs would take turns without a gap, and the
      * journal could never close, so closing_step() gets a turn after each failure. */

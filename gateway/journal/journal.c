@@ -19,6 +19,7 @@ static void stop_parts(struct journal *j)
     ranges_stop(j);
     commit_stop(j);
     garbage_stop(j);
+    journal_fetch_release(&j->rollback.fetch);
     writer_put_cancel(&j->space.put);
     closing_stop(j);
     reads_stop(j);
@@ -91,6 +92,7 @@ int journal_open(const struct journal_client *client, const struct journal_open_
     j->force = options->force;
     j->accept_loss = options->accept_loss;
     j->skips_manifest = options->skips_manifest;
+    j->undo.is_wanted = options->sets_undo_pin;
     j->takeover.next_epoch = options->next_epoch;
     j->reg.id = options->id;
     snprintf(j->reg.name, sizeof j->reg.name, "%s", name);
@@ -119,6 +121,13 @@ void journal_remove(struct journal *j)
 {
     CHECK(journal_has_user(j) && !j->ranges.has_unread_tail);
     j->goal = GOAL_REMOVE;
+    journal_wake(j);
+}
+
+void journal_rename(struct journal *j, const char *name)
+{
+    snprintf(j->commit.new_name, sizeof j->commit.new_name, "%s", name);
+    j->commit.is_wanted = true;
     journal_wake(j);
 }
 

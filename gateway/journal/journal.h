@@ -78,6 +78,9 @@ struct journal_open_options {
     /* If not 0, one more than the epoch that the caller saw.  The opening fails with DFS_EBUSY if anyone has taken the journal
      * since, so it can depose no other holder than the one that the caller knows of. */
     uint64_t next_epoch;
+    /* Only for a removal: its commit also sets an undo pin on the checkpoint before it (root.h).  The opening fails with DFS_EAGAIN
+     * if the journal may have a tail, and with DFS_ETOOBIG if it has JOURNAL_PINS_MAX pins. */
+    bool sets_undo_pin;
 };
 
 /* Takes the journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */
@@ -92,6 +95,8 @@ void journal_close(struct journal *j);
  * that it has, and finishes with an empty manifest.  The register goes when the last pin does, and so does a
  * clone's pin in its parent.  Call it before load(), or after opened(). */
 void journal_remove(struct journal *j);
+/* Gives the journal this name with its next commit.  If the name is in use by then, the journal ends with DFS_EEXIST. */
+void journal_rename(struct journal *j, const char *name);
 /* Stops at once, as a crash would, and calls closed().  Allowed in every state. */
 void journal_abort(struct journal *j);
 /* Cancels everything and frees the journal, without closed().  Not allowed inside one of its callbacks. */

@@ -1,7 +1,9 @@
-/* Queues requests about pins, and carries them out when a root is built.  A new pin always names the checkpoint of that root, so a
- * needle that is dead and unpinned in a committed root never becomes pinned again. */
+/* Queues requests about pins, and carries them out when a root is built.  A new pin names the checkpoint of that root or of the
+ * committed one, so a needle that is dead and unpinned in a committed root never becomes pinned again. */
 #include "gateway/journal/state.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/array.h"
@@ -55,7 +57,7 @@ void pins_request(struct journal *j, const struct journal_request *request)
     struct pin_requests *queue = &j->pin_requests;
 
     if (!is_name(request->name) || (request->kind == JOURNAL_REQUEST_COPY_PIN && !is_name(request->source)) ||
-        queue->count == REQUESTS_MAX || is_repeated(queue, request))
+        queue->count == REQUESTS_MAX || j->rollback.request != NULL || is_repeated(queue, request))
         return;
     if (!journal_allocated(j, ARRAY_RESERVE(queue->v, queue->cap, queue->count + 1ull) ? 0 : DFS_ENOMEM))
         return;
@@ -120,6 +122,28 @@ static bool drop_pin(struct journal_pins *pins, const struct journal_request *re
     return true;
 }
 
+static struct journal_pin pin_of_checkpoint(const struct journal_root *root)
+{
+    return (struct journal_pin){.checkpoint = root->checkpoint,
+                                .manifest = root->manifest,
+                                .size_bytes = root->usage.size_bytes,
+                                .live_bytes = root->usage.live_bytes};
+}
+
+void pins_prepare_undo(struct journal *j)
+{
+    j->undo = (struct undo){.is_due = j->undo.is_wanted && !j->root.is_removed, .pin = pin_of_checkpoint(&j->root)};
+}
+
+static bool add_undo_pin(struct journal *j, struct journal_pins *pins)
+{
+    struct journal_request request = {0};
+
+    snprintf(request.name, sizeof request.name, JOURNAL_UNDO_PREFIX "%" PRIu64, j->undo.pin.checkpoint);
+    j->undo.is_due = false;
+    return add_pin(pins, j->undo.pin, &request);
+}
+
 /* Returns whether the pins have changed.  A request that cannot be met is dropped; its tool sees why in the root. */
 static bool carry_out(const struct journal *j, struct journal_pins *pins, const struct journal_request *request)
 {
@@ -132,9 +156,7 @@ static bool carry_out(const struct journal *j, struct journal_pins *pins, const 
 
         return source != NULL && add_pin(pins, *source, request);
     }
-    struct journal_pin pin = {.checkpoint = root->checkpoint, .manifest = root->manifest, .size_bytes = root->usage.size_bytes,
-                              .live_bytes = root->usage.live_bytes};
-    return !root->is_removed && j->ranges.inherited_count == 0 && add_pin(pins, pin, request);
+    return !root->is_removed && j->ranges.inherited_count == 0 && add_pin(pins, pin_of_checkpoint(root), request);
 }
 
 bool pins_apply(struct journal *j, struct journal_pins *out)
@@ -144,17 +166,23 @@ bool pins_apply(struct journal *j, struct journal_pins *out)
     bool has_changed = false;
     uint32_t done = 0;
 
-    if (queue->count == 0)
+    if (queue->count == 0 && !j->undo.is_due)
         return false;
-    pins.v = calloc(pins.count + queue->count, sizeof *pins.v);
+    pins.v = calloc(pins.count + queue->count + 1, sizeof *pins.v);
     if (pins.v == NULL)
         return journal_allocated(j, DFS_ENOMEM);
     for (uint32_t i = 0; i < pins.count; i++)
         pins.v[i] = j->root.pins.v[i];
+    if (j->undo.is_due)
+        has_changed = add_undo_pin(j, &pins);
+    bool was_in_trash = journal_removal_pin(&j->root, &pins) != NULL;
     for (; done < queue->count && !must_wait(j, &pins, &queue->v[done]); done++)
         has_changed |= carry_out(j, &pins, &queue->v[done].request);
+    if (was_in_trash && journal_removal_pin(&j->root, &pins) == NULL)
+        journal_pins_drop_trash(&pins);
     queue->count -= done;
-    memmove(queue->v, queue->v + done, queue->count * sizeof *queue->v);
+    if (done > 0)
+        memmove(queue->v, queue->v + done, queue->count * sizeof *queue->v);
     if (has_changed)
         *out = pins;
     else

@@ -123,7 +123,7 @@ void ranges_step(struct journal *j)
     /* Orders that are under way may add one range of each kind. */
     uint32_t count = j->ranges.own_count + j->ranges.inherited_count + RANGE_KINDS;
 
-    if (!journal_may_commit(j) || !journal_has_user(j) || j->root.is_removed)
+    if (!journal_may_commit(j) || !journal_has_user(j) || journal_stays_removed(j))
         return;
     if (count > ROOT_RANGES_MAX) {
         journal_fail(j, DFS_ETOOBIG, "too many writes of one checkpoint of '%s' have failed: %s", j->root.name, j->writer.trouble);
@@ -233,7 +233,8 @@ static bool is_needed(const struct journal *j, const struct range *r)
 {
     if (has_open_needles(j, r))
         return true;
-    if (j->phase == PHASE_RELEASING || j->root.is_removed || r->has_failed || position(r, j->appends.acked + 1) >= r->ids.count)
+    if (j->phase == PHASE_RELEASING || journal_stays_removed(j) || r->has_failed ||
+        position(r, j->appends.acked + 1) >= r->ids.count)
         return false;
     return is_fresh(j, r) || count_fresh(j, r->ids.kind, true) == 0;
 }

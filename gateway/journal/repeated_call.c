@@ -13,7 +13,8 @@ bool repeated_call_is_unanswered(int rc)
 static void on_response(struct register_call *call, int rc)
 {
     struct repeated_call *c = call->arg;
-    bool is_final = rc == 0 || rc == DFS_ESTALE || rc == DFS_ENOTFOUND || (!c->is_persistent && !repeated_call_is_unanswered(rc));
+    bool is_final = rc == 0 || rc == DFS_ESTALE || rc == DFS_ENOTFOUND || rc == DFS_EEXIST ||
+                    (!c->is_persistent && !repeated_call_is_unanswered(rc));
 
     if (rc != 0)
         memcpy(c->error, call->error, sizeof c->error);

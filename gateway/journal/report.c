@@ -57,7 +57,7 @@ static void find_reason(const struct journal *j, struct journal_report *out)
         consider(j, out, record->started_ms, "a write is not stored", j->writer.trouble);
     if (blob != NULL && (blob->range == NULL || blob->send.failures > 0) && j->writer.trouble[0] != '\0')
         consider(j, out, blob->started_ms, "a checkpoint is not stored", j->writer.trouble);
-    consider_read(j, out, reads_oldest(j), "a read");
+    consider_read(j, out, j->rollback.is_reading ? &j->rollback.fetch : reads_oldest(j), "a read");
 }
 
 /* The root describes only its checkpoint.  Until the user has the predecessor's tail, the register has the better figures. */
@@ -66,7 +66,7 @@ struct journal_usage report_usage(struct journal *j)
     struct journal_usage usage = j->root.usage;
     struct journal_report now = {.usage = j->ranges.inherited_count > 0 ? j->reg.usage : usage};
 
-    if (j->phase == PHASE_SERVING && journal_has_user(j) && !j->root.is_removed) {
+    if (j->phase == PHASE_SERVING && journal_has_user(j) && !j->root.is_removed && j->rollback.request == NULL) {
         now = (struct journal_report){0};
         j->ops->report(j->arg, &now);
     }
@@ -80,7 +80,7 @@ void report_fill(struct journal *j, struct journal_report *out)
     struct journal_report own = {0};
 
     *out = (struct journal_report){0};
-    if (j->phase == PHASE_SERVING && journal_has_user(j))
+    if (j->phase == PHASE_SERVING && journal_has_user(j) && j->rollback.request == NULL)
         j->ops->report(j->arg, out);
     else
         out->usage = j->phase <= PHASE_LOADING ? j->reg.usage : report_usage(j);

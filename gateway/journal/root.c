@@ -294,6 +294,29 @@ const struct journal_pin *journal_pins_find(const struct journal_pins *pins, con
     return NULL;
 }
 
+bool journal_pin_is_undo(const char *name)
+{
+    return strncmp(name, JOURNAL_UNDO_PREFIX, strlen(JOURNAL_UNDO_PREFIX)) == 0;
+}
+
+const struct journal_pin *journal_removal_pin(const struct journal_root *root, const struct journal_pins *pins)
+{
+    for (uint32_t i = 0; root->is_removed && i < pins->count; i++)
+        if (pins->v[i].checkpoint + 1 == root->checkpoint && journal_pin_is_undo(pins->v[i].name))
+            return &pins->v[i];
+    return NULL;
+}
+
+void journal_pins_drop_trash(struct journal_pins *pins)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < pins->count; i++)
+        if (strchr(pins->v[i].name, ':') != NULL && !journal_pin_is_undo(pins->v[i].name))
+            pins->v[kept++] = pins->v[i];
+    pins->count = kept;
+}
+
 static int is_after_pin(const void *checkpoint, const void *pin)
 {
     return *(const uint64_t *)checkpoint > ((const struct journal_pin *)pin)->checkpoint;

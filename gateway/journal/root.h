@@ -17,6 +17,7 @@
 #define ROOT_RANGE_IDS_MAX 16384u /* also of a run of dead ids */
 #define DEAD_LIST_RUNS_MAX 16384u
 #define DEAD_NEVER UINT64_MAX
+#define JOURNAL_UNDO_PREFIX "undo:" /* and the number of the checkpoint */
 
 /* The values are stored. */
 enum range_kind { RANGE_SMALL_RECORDS, RANGE_LARGE_RECORDS, RANGE_BLOBS, RANGE_KINDS };
@@ -115,6 +116,12 @@ int journal_pins_encode(const struct journal_root *owner, const struct journal_p
 int journal_pins_decode(const struct journal_root *owner, struct bytes needle, struct journal_pins *out);
 /* The pin with that name, or NULL. */
 const struct journal_pin *journal_pins_find(const struct journal_pins *pins, const char *name);
+/* Whether the name is that of an undo pin, which keeps the checkpoint before a removal or a rollback. */
+bool journal_pin_is_undo(const char *name);
+/* The undo pin of the root's removal among `pins`, or NULL.  A removed journal is in the trash for as long as it has that pin. */
+const struct journal_pin *journal_removal_pin(const struct journal_root *root, const struct journal_pins *pins);
+/* Drops the pins that go with that one: all undo pins, and the snapshots, which are the pins without a colon in their names. */
+void journal_pins_drop_trash(struct journal_pins *pins);
 /* Whether a pin keeps the run. */
 bool journal_pins_keep(const struct journal_pins *pins, const struct dead_run *run);
 

@@ -72,6 +72,11 @@ bool journal_may_commit(const struct journal *j)
     return j->phase == PHASE_RECOVERING || j->phase == PHASE_SERVING;
 }
 
+bool journal_stays_removed(const struct journal *j)
+{
+    return j->root.is_removed && j->rollback.request == NULL;
+}
+
 bool journal_is_vanishing(const struct journal *j)
 {
     return j->root.is_removed && j->checkpoint.committed == j->root.checkpoint && j->root.pins.count == 0;

@@ -128,6 +128,8 @@ struct commit {
     bool has_checkpoint, has_pins; /* what is new in the root on its way */
     bool has_inherited;            /* the committed root lists record ranges of an earlier epoch */
     bool has_written;
+    bool has_name;                   /* the root on its way has `new_name` */
+    char new_name[JOURNAL_NAME_MAX]; /* until it is committed; otherwise "" */
     struct journal_pins pins;
     struct writer_put put;
     struct repeated_call call;
@@ -153,6 +155,21 @@ struct garbage {
     uint32_t list; /* the index of the one that is being read */
     struct fetch fetch;
     struct writer_put put;
+};
+
+/* The pin that the commit of a removal or a rollback sets on the checkpoint before it. */
+struct undo {
+    bool is_wanted; /* until that checkpoint is in the next root */
+    bool is_due;    /* from then until the pin is */
+    struct journal_pin pin;
+};
+
+struct rollback {
+    const struct journal_rollback *request; /* until its checkpoint is in the next root; otherwise NULL */
+    struct journal_usage usage;             /* of that checkpoint */
+    uint32_t lists_read;                    /* of the root's dead lists */
+    bool is_reading;
+    struct fetch fetch;
 };
 
 struct space_probe {
@@ -201,6 +218,8 @@ struct journal {
     struct pin_requests pin_requests;
     struct commit commit;
     struct garbage garbage;
+    struct undo undo;
+    struct rollback rollback;
     struct space_probe space;
     struct closing closing;
 };
@@ -223,6 +242,8 @@ bool journal_allocated(struct journal *j, int rc);
 bool journal_has_user(const struct journal *j);
 /* Whether the journal has read the tail and is not being released, so that it may write roots. */
 bool journal_may_commit(const struct journal *j);
+/* Whether the next root is that of a removed journal, and no rollback is about to change that. */
+bool journal_stays_removed(const struct journal *j);
 /* Whether the committed root says that the journal is removed and has no pins, so that nothing of it may remain. */
 bool journal_is_vanishing(const struct journal *j);
 /* Lists an id that no checkpoint has used as dead, in the next root. */
@@ -298,6 +319,8 @@ void checkpoint_stop(struct journal *j);
 void pins_request(struct journal *j, const struct journal_request *request);
 /* Whether the oldest request needs a checkpoint first. */
 bool pins_need_checkpoint(const struct journal *j);
+/* Prepares the undo pin, if one is wanted, just before a checkpoint replaces that of j->root. */
+void pins_prepare_undo(struct journal *j);
 /* Carries out the requests that j->root permits.  Returns true if the pins have changed; the caller then owns *out. */
 bool pins_apply(struct journal *j, struct journal_pins *out);
 
@@ -318,6 +341,11 @@ void garbage_review_lists(struct journal *j);
 uint64_t garbage_pinned_bytes(const struct journal *j);
 /* Cancels the work in progress. */
 void garbage_stop(struct journal *j);
+
+/* Reads the next dead list for the checkpoint of a rollback.  Returns false if there is no rollback, or all are read. */
+bool rollback_reads_lists(struct journal *j);
+/* Revives the needles of a rollback's pin, just before its checkpoint moves into j->root. */
+void rollback_apply(struct journal *j);
 
 /* Takes note of the free space in a response of the masters. */
 void space_update(struct journal *j, const struct journal_space *space);

@@ -33,14 +33,23 @@ static void adopt_root(struct journal *j, struct journal_root *root)
     ranges_inherit(j);
 }
 
+static bool accepts_removed(const struct journal *j)
+{
+    return !journal_has_user(j) || j->rollback.request != NULL;
+}
+
 static void on_root(struct root_read *r, int rc)
 {
     struct journal *j = r->arg;
 
     if (rc != 0)
         journal_fail(j, rc, "%s", r->error);
-    else if (r->root.is_removed && journal_has_user(j))
+    else if (r->root.is_removed && !accepts_removed(j))
         journal_fail(j, DFS_ENOTFOUND, "it has been removed");
+    else if (j->undo.is_wanted && journal_root_may_have_tail(&r->root))
+        journal_fail(j, DFS_EAGAIN, "it was not closed cleanly, and must be recovered first");
+    else if (j->undo.is_wanted && r->root.pins.count == JOURNAL_PINS_MAX && !r->root.is_removed)
+        journal_fail(j, DFS_ETOOBIG, "it has the maximum number of pins; remove a snapshot first");
     else
         adopt_root(j, &r->root);
     if (!j->is_ending && journal_has_user(j)) {
@@ -107,7 +116,7 @@ static void on_response(struct repeated_call *c, int rc)
         return;
     if (rc == 0 && is_take)
         read_root(j, &c->response);
-    else if ((rc == 0 || rc == DFS_EBUSY || rc == DFS_ESTALE) && c->response.reg.name[0] == '\0' && journal_has_user(j))
+    else if ((rc == 0 || rc == DFS_EBUSY || rc == DFS_ESTALE) && c->response.reg.name[0] == '\0' && !accepts_removed(j))
         journal_fail(j, DFS_ENOTFOUND, "it has been removed");
     else if (rc == 0)
         take(j, 0);

@@ -215,7 +215,7 @@ static void list_step(void *arg)
         const struct journal_register *reg = &q->page[q->at++];
 
         q->last_id = reg->id;
-        if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0')
+        if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0' || disk_is_import(reg->name))
             continue;
         q->each_name(q->arg, reg->name);
         if (reg->usage.pins != 0)

@@ -19,6 +19,13 @@ static inline bool holder_is_cleaner(const char *address)
     return strncmp(address, CLEANER_ADDRESS_PREFIX, strlen(CLEANER_ADDRESS_PREFIX)) == 0;
 }
 
+/* Whether a register is that of an import or a restore that is not complete.  It has the disk's name with this suffix. */
+#define IMPORT_SUFFIX ":import"
+static inline bool disk_is_import(const char *name)
+{
+    return strstr(name, IMPORT_SUFFIX) != NULL;
+}
+
 /* NAME or NAME@SNAP. */
 struct disk_name {
     char disk[JOURNAL_NAME_MAX];

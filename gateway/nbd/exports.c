@@ -254,6 +254,16 @@ bool exports_have_disk(const struct exports *x, uint64_t id)
     return false;
 }
 
+bool exports_are_full(const struct exports *x)
+{
+    const struct export *e;
+
+    LIST_FOREACH (e, &x->open, entry)
+        if (vdisk_journal(e->disk) != NULL && journal_is_full(vdisk_journal(e->disk)))
+            return true;
+    return false;
+}
+
 static bool stays_busy(const struct export_user *u, const struct catalog_entry *found)
 {
     uint64_t since_ms = u->attempt->busy_since_ms;

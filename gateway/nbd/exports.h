@@ -59,6 +59,9 @@ void export_detach(struct export_user *u);
 /* Whether the journal with this id is an export, in any state. */
 bool exports_have_disk(const struct exports *x, uint64_t id);
 
+/* Whether the writes of a disk wait for space. */
+bool exports_are_full(const struct exports *x);
+
 /* Closes each export as soon as it has no user. */
 void exports_stop(struct exports *x);
 /* Ends all exports as a crash would. */

@@ -31,6 +31,7 @@ struct skipped_disk {
 
 struct idle_cleaner {
     const struct exports *exports;
+    struct trash_sweeper *sweeper;
     struct journal_client client;
     struct loop_timer timer;
     bool is_stopping;
@@ -167,6 +168,8 @@ static void on_page(struct register_call *call, int rc)
 
     if (rc != 0)
         call->page_count = 0;
+    else if (trash_lacks_space(&call->space) || exports_are_full(ic->exports))
+        trash_sweeper_make_room(ic->sweeper);
     ic->is_page_last = call->page_count < REGISTER_PAGE_MAX;
     loop_timer_set(&ic->timer, 0);
 }
@@ -210,13 +213,14 @@ static void step(void *arg)
     }
 }
 
-int idle_cleaner_new(const struct exports *exports, struct idle_cleaner **out)
+int idle_cleaner_new(const struct exports *exports, struct trash_sweeper *sweeper, struct idle_cleaner **out)
 {
     struct idle_cleaner *ic = calloc(1, sizeof *ic);
 
     if (ic == NULL)
         return DFS_ENOMEM;
     ic->exports = exports;
+    ic->sweeper = sweeper;
     ic->client = *exports->client;
     ic->client.holder = holder_id_random();
     ic->client.lease_ms = (uint32_t)min_u64(ic->client.lease_ms, LEASE_MS);

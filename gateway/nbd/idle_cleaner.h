@@ -8,11 +8,12 @@
 #include <stdbool.h>
 
 #include "gateway/nbd/exports.h"
+#include "gateway/nbd/trash_sweeper.h"
 
 struct idle_cleaner;
 
 /* `exports` must have its loop and client, and outlives the cleaner.  DFS_ENOMEM. */
-int idle_cleaner_new(const struct exports *exports, struct idle_cleaner **out);
+int idle_cleaner_new(const struct exports *exports, struct trash_sweeper *sweeper, struct idle_cleaner **out);
 /* Releases the disk that it holds, and takes no other.  With `aborts` it ends the disk as a crash would. */
 void idle_cleaner_stop(struct idle_cleaner *ic, bool aborts);
 /* Whether it has a disk open. */

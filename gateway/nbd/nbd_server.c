@@ -29,6 +29,7 @@ struct nbd_server {
     struct gateway_core core;
 
     struct exports exports;
+    struct trash_sweeper *trash_sweeper;
     struct idle_cleaner *idle_cleaner;
     struct connections connections;
     struct handshakes handshakes;
@@ -83,7 +84,8 @@ static void on_stop_poll(void *arg)
 {
     struct nbd_server *s = arg;
 
-    if (s->metrics.connections == 0 && s->metrics.exports == 0 && !idle_cleaner_is_busy(s->idle_cleaner)) {
+    if (s->metrics.connections == 0 && s->metrics.exports == 0 && !idle_cleaner_is_busy(s->idle_cleaner) &&
+        !trash_sweeper_is_busy(s->trash_sweeper)) {
         gateway_core_stopped(&s->core);
         return;
     }
@@ -115,6 +117,7 @@ static void on_stop(struct gateway_core *core)
     connections_stop(&s->connections);
     exports_stop(&s->exports);
     idle_cleaner_stop(s->idle_cleaner, false);
+    trash_sweeper_stop(s->trash_sweeper);
     on_stop_poll(s);
 }
 
@@ -200,7 +203,9 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     whitelist_init(&s->allowlist);
     loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
 
-    rc = idle_cleaner_new(&s->exports, &s->idle_cleaner);
+    rc = trash_sweeper_new(&s->core.journals, o->undo_days, &s->trash_sweeper);
+    if (rc == 0)
+        rc = idle_cleaner_new(&s->exports, s->trash_sweeper, &s->idle_cleaner);
     if (rc == 0)
         rc = create_cache(s);
     if (rc == 0)
@@ -229,6 +234,7 @@ void nbd_server_free(struct nbd_server *s)
     close_listeners(s);
     connections_release(&s->connections);
     idle_cleaner_free(s->idle_cleaner);
+    trash_sweeper_free(s->trash_sweeper);
     exports_release(&s->exports);
     read_cache_free(s->exports.cache);
     whitelist_release(&s->allowlist);

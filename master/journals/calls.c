@@ -227,11 +227,14 @@ static int run_change(struct journal_call *call, enum journal_action action)
 
 static enum feature_version feature_of(const struct journal_call *call)
 {
-    return call->request.reg.kind == JOURNAL_KIND_FS ? FEATURE_FILE_SYSTEMS : FEATURE_JOURNALS;
+    return call->request.reg.kind == JOURNAL_KIND_FS || call->request.op == REGISTER_RENAME ? FEATURE_FILE_SYSTEMS
+                                                                                            : FEATURE_JOURNALS;
 }
 
-static const char *feature_text(enum feature_version feature)
+static const char *feature_text(const struct journal_call *call, enum feature_version feature)
 {
+    if (call->request.op == REGISTER_RENAME)
+        return "the renaming of disks";
     return feature == FEATURE_FILE_SYSTEMS ? "file systems" : "virtual disks and S3";
 }
 
@@ -243,7 +246,7 @@ static int reject_old_master(struct journal_call *call, enum feature_version fea
     for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
         if (m->up && m->feature_version < feature)
             return fail(call, DFS_EUNSUPPORTED, "the master %s runs a version without %s: upgrade all masters first",
-                        master_name(m->address).text, feature_text(feature));
+                        master_name(m->address).text, feature_text(call, feature));
     return 0;
 }
 
@@ -271,17 +274,19 @@ static int raise_feature_version(struct journal_call *call)
 {
     const struct raft_view *view = raft_view(call->master->raft);
     bool is_for_fs = feature_of(call) == FEATURE_FILE_SYSTEMS;
+    const char *first = is_for_fs ? "file system" : "disk or S3 gateway";
     char why[REGISTER_ERROR_MAX];
     int rc = reject_old_master(call, feature_of(call));
 
     if (rc != 0)
         return rc;
     snprintf(why, sizeof why, "the masters have not moved to the feature version of %s yet: try again",
-             feature_text(feature_of(call)));
+             feature_text(call, feature_of(call)));
     for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
         if (!m->up)
             snprintf(why, sizeof why, "the first %s needs all masters to be up, and %s is down",
-                     is_for_fs ? "file system" : "disk or S3 gateway", master_name(m->address).text);
+                     call->request.op == REGISTER_RENAME ? "rename, import or undo of a disk" : first,
+                     master_name(m->address).text);
     rc = await_poll(call, why);
     if (rc == WAITING && is_for_fs)
         raft_cluster_want_file_systems(call->master->raft, true);
@@ -401,7 +406,7 @@ static bool holder_is_ahead(const struct journal_call *call)
 
     if (have == NULL)
         return false;
-    return claim->epoch > have->epoch || (call->request.op == REGISTER_COMMIT && claim->epoch == have->epoch &&
+    return claim->epoch > have->epoch || (call->request.op != REGISTER_RENEW && claim->epoch == have->epoch &&
                                           claim->holder == have->holder && claim->version > have->version);
 }
 
@@ -492,6 +497,19 @@ static int run_commit(struct journal_call *call)
     return rc != 0 ? rc : run_change(call, JOURNAL_COMMIT);
 }
 
+static int run_rename(struct journal_call *call)
+{
+    int rc = call->request.reg.id != 0 ? check_holder(call) : 0;
+
+    if (rc != 0)
+        return rc;
+    if (call->request.reg.id == 0 && register_of(call) != NULL)
+        return reject(call, DFS_EEXIST);
+    if (lacks_feature(call))
+        return raise_feature_version(call);
+    return call->request.reg.id != 0 ? run_change(call, JOURNAL_RENAME) : 0;
+}
+
 static int run_request(struct journal_call *call)
 {
     const struct journal_register *reg = register_of(call);
@@ -565,6 +583,10 @@ static const char *missing_parameter(const struct journal_message *request)
         return reg->id != 0 && reg->holder != 0 ? NULL : "id and holder";
     case REGISTER_COMMIT:
         return reg->id != 0 && reg->holder != 0 && reg->root.volume_id != 0 ? NULL : "id, holder and root";
+    case REGISTER_RENAME:
+        return reg->name[0] != '\0' && (reg->id == 0 || (reg->holder != 0 && reg->root.volume_id != 0))
+                   ? NULL
+                   : "name, and with an id also holder and root";
     case REGISTER_REMOVE:
         return reg->id != 0 ? NULL : "id";
     case REGISTER_REQUEST:
@@ -642,6 +664,8 @@ static int step(struct journal_call *call)
         return run_rebuild_put(call);
     case REGISTER_REBUILD_END:
         return run_change(call, JOURNAL_REBUILD_END);
+    case REGISTER_RENAME:
+        return run_rename(call);
     }
     return DFS_EINVAL;
 }

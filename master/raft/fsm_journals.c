@@ -49,7 +49,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     uint8_t action = (uint8_t)change->action;
 
     codec_u8(c, &action);
-    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_REBUILD_END);
+    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_RENAME);
     change->action = action;
     code_register(c, &change->reg);
     codec_bool(c, &change->release);
@@ -177,9 +177,12 @@ static int check_register(const struct fsm_journals *j, const struct journal_cha
             return 0;
         return have->epoch == want->epoch ? DFS_EAGAIN : DFS_ESTALE;
     case JOURNAL_COMMIT:
+    case JOURNAL_RENAME:
         if (have != NULL && have->version == want->version + 1 && same_root(have, want))
             return 0;
-        return have != NULL && have->holder != 0 && same_state(have, want) ? DFS_EAGAIN : DFS_ESTALE;
+        if (have == NULL || have->holder == 0 || !same_state(have, want))
+            return DFS_ESTALE;
+        return change->action == JOURNAL_RENAME && fsm_journals_find_name(j, want->name) != NULL ? DFS_EEXIST : DFS_EAGAIN;
     case JOURNAL_REMOVE:
         if (have == NULL) /* remembering the id fences a JOURNAL_CREATE that is still to come */
             return !fsm_journals_enabled(j) || was_removed(j, want->id) ? 0 : DFS_EAGAIN;
@@ -257,6 +260,8 @@ static void commit(struct journal_register *r, const struct journal_change *chan
     r->version++;
     r->root = change->reg.root;
     r->usage = change->reg.usage;
+    if (change->action == JOURNAL_RENAME)
+        memcpy(r->name, change->reg.name, sizeof r->name);
     if (change->drop_name)
         r->name[0] = '\0';
     if (change->release) {
@@ -324,6 +329,7 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
         take(&j->all[at].reg, &change->reg);
         break;
     case JOURNAL_COMMIT:
+    case JOURNAL_RENAME:
         commit(&j->all[at].reg, change);
         break;
     case JOURNAL_REMOVE:

@@ -47,6 +47,7 @@ enum journal_action {
     JOURNAL_REBUILD_BEGIN, /* the collections, which count only if journals are not enabled */
     JOURNAL_REBUILD_PUT,   /* reg, and s3_collection and fs_collection unless they are "" */
     JOURNAL_REBUILD_END,
+    JOURNAL_RENAME, /* as JOURNAL_COMMIT, and reg.name; from FEATURE_FILE_SYSTEMS on */
 };
 
 struct journal_change {

@@ -127,6 +127,7 @@ static const char *const op_names[] = {
     [REGISTER_REBUILD_BEGIN] = "rebuildBegin",
     [REGISTER_REBUILD_PUT] = "rebuildPut",
     [REGISTER_REBUILD_END] = "rebuildEnd",
+    [REGISTER_RENAME] = "rename",
 };
 
 /* The last row stands for every other code and word. */

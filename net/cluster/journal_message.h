@@ -43,6 +43,8 @@ enum register_op {
     REGISTER_REBUILD_PUT,   /* reg: all of it; replaces a register with that id.  collections.s3 or .fs: from the root of a
                              * partition.  DFS_EEXIST, DFS_ETOOBIG, DFS_ESTALE */
     REGISTER_REBUILD_END,   /* drops the registers that were not put, and accepts calls again.  DFS_ESTALE: begin again */
+    REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
+                      * DFS_EEXIST, DFS_ESTALE */
 };
 
 /* What the masters say with every response. */

@@ -113,7 +113,7 @@ def an_interrupted_run_leaves_the_previous_state(c):
             old.write(disk, 20)
             disks.snapshot('old@base')
             disks.clone('old@base', 'child')
-        disks.must('rm', '-snapshots', 'old')
+        disks.remove('old', '-snapshots')
         with gateway.attach('vm') as disk:
             vm.write(disk, count=BLOCKS)
             disks.snapshot('vm@gone')

@@ -173,7 +173,7 @@ def a_snapshot_of_a_busy_disk_has_every_earlier_write(c):
     fails(c, 1, '-snapshots', 'rm', 'busy')
     fails(c, 1, '-snapshots', 'rm', '-dryRun', 'busy')
     c.ok('a dry run of rm names the disk', "would remove 'busy'" in disks.run('rm', '-snapshots', '-dryRun', 'busy')[1])
-    disks.must('rm', '-snapshots', 'busy')
+    disks.remove('busy', '-snapshots')
 
 
 def info_explains_the_space_that_snapshots_keep(c):
@@ -201,7 +201,7 @@ def a_clone_outlives_its_parent(c):
     fails(c, 1, 'already exists', 'clone', 'parent@s', 'child')
     c.equal('each names the other', (disks.info('child')['Parent'], names_of('Clones', 'parent')), ('parent', ['child']))
     parent_id = disks.info('parent')['Id']
-    disks.must('rm', '-snapshots', 'parent')
+    disks.remove('parent', '-snapshots')
     c.ok('the parent is listed as removed', parent_id in [d['Id'] for d in disks.ls()['Removed']], disks.ls())
     with gateway.connect() as client:
         c.ok('the parent is not exported', not [name for name in client.greet().exports() if name.startswith('parent')])
@@ -227,6 +227,7 @@ run_cases(checks, [create_waits_for_a_server_that_is_starting, a_disk_only_grows
                    a_forced_release_keeps_the_acknowledged_writes, a_snapshot_of_a_busy_disk_has_every_earlier_write,
                    info_explains_the_space_that_snapshots_keep, a_clone_outlives_its_parent, commands_may_run_at_once,
                    ls_and_info_use_the_masters_of_the_gateway, without_a_key_the_admin_port_is_found], at_once=8)
+checks.equal('the trash is emptied', disks.trash('purge', '-all')[0], 0)
 checks.equal('no disk is left', disks.ls(), {'Disks': [], 'Removed': []})
 checks.ok('no needle is left', eventually(lambda: not leaked_needles([server])), leaked_needles([server]))
 checks.done()

@@ -27,7 +27,7 @@ def content(offset, length):
 class FullStore(contextlib.ExitStack):
     """The disk 'old' has BALLAST_MB.  The disk 'vm' is written from its start in pieces of `length` until a write waits."""
 
-    def fill(self, length):
+    def fill(self, length, removes_old=False):
         self.cluster = s = ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1024'])
         self.server, self.length, self.written = s.volume_nodes[0], length, 0
         self.server.data = self.enter_context(small_disk(f'{STORE_MB}m'))
@@ -40,9 +40,12 @@ class FullStore(contextlib.ExitStack):
             for i in range(BALLAST_MB):
                 old.write(i * MB, NOISE[:MB])
         self.cluster.wait('the release', lambda: self.disks.run('release', 'old')[0] == 0)
+        if removes_old:
+            self.disks.must('rm', 'old')
         self.writer = self.enter_context(self.gateway.attach('vm'))
         self.submit()
-        s.wait('a write that waits for space', self.is_stalled)
+        if not removes_old:
+            s.wait('a write that waits for space', self.is_stalled)
         return self
 
     def submit(self):
@@ -86,6 +89,16 @@ def a_removal_frees_space(c):
         f.check(c, f.writer)
 
 
+def the_trash_gives_way(c):
+    with FullStore() as f:
+        f.fill(MB, removes_old=True).take_reply()
+        c.equal('the disk is in the trash', f.disks.trash('undo', '-dryRun', 'nbd://old')[0], 0)
+        while f.written < (STORE_MB - BALLAST_MB) * MB:
+            f.submit()
+            f.take_reply()
+        c.equal('its space is used', f.disks.trash('undo', '-dryRun', 'nbd://old')[0], 1)
+
+
 def a_removal_works_after_a_checkpoint_has_used_up_the_reserve(c):
     with FullStore() as f:
         f.fill(32 << 10)
@@ -105,6 +118,6 @@ def a_disk_whose_gateway_cannot_close_it_can_be_removed(c):
             old.write(0, NOISE[:MB])
 
 
-run_cases(checks, [a_trim_frees_space, a_removal_frees_space, a_removal_works_after_a_checkpoint_has_used_up_the_reserve,
-                   a_disk_whose_gateway_cannot_close_it_can_be_removed], 4)
+run_cases(checks, [a_trim_frees_space, a_removal_frees_space, the_trash_gives_way,
+                   a_removal_works_after_a_checkpoint_has_used_up_the_reserve, a_disk_whose_gateway_cannot_close_it_can_be_removed], 4)
 checks.done()

@@ -58,12 +58,12 @@ def every_disk_is_found(c, loss):
             old.write(disk, 20)
             disks.snapshot('old@base')
             disks.clone('old@base', 'child')
-        disks.must('rm', '-snapshots', 'old')
+        disks.remove('old', '-snapshots')
         with gateway.attach('gone') as disk:
             History(BLOCKS).write(disk, 5)
             disks.snapshot('gone@base')
             root = [x for x in journal_needles(s.volume_nodes, 'root') if x.journal == disks.info('gone')['Id']][-1]
-        disks.must('rm', '-snapshots', 'gone')
+        disks.remove('gone', '-snapshots')
         leave_behind(s, root)
         with gateway.attach('vm') as disk:
             vm.write(disk, 30)
@@ -88,7 +88,7 @@ def every_disk_is_found(c, loss):
         status, text = journal(s, 'check')
         c.ok('the check finds every needle', status == 0, text)
         disks.remove('child')
-        disks.must('rm', '-snapshots', 'vm')
+        disks.remove('vm', '-snapshots')
         c.equal('removing the disks leaves no needle', (disks.ls()['Removed'], live_needles(s.volume_nodes)), ([], {}))
 
 
@@ -233,8 +233,8 @@ def check_finishes_interrupted_commands(c):
                 [0, 1, 0, 1])
         for name in names(disks)[0:3:2]:
             Registers(s).forget(disks.info(name)['Id'])
-        disks.must('rm', '-snapshots', 'new')
-        disks.must('rm', '-snapshots', 'vm')
+        disks.remove('new', '-snapshots')
+        disks.remove('vm', '-snapshots')
         c.equal('the pin of a clone that does not exist holds its parent', len(disks.ls()['Removed']), 1)
         status, text = journal(s, 'check', '-force')
         c.equal('with -force nothing is left', (status, disks.ls()['Removed'], live_needles(s.volume_nodes)), (0, [], {}))
@@ -287,7 +287,7 @@ def a_clone_outlives_the_lost_root_of_its_parent(c):
         disks.clone('base@s', 'parent')
         disks.snapshot('parent@s')
         disks.clone('parent@s', 'child')
-        disks.must('rm', '-snapshots', 'base')
+        disks.remove('base', '-snapshots')
         parent = disks.info('parent')['Id']
         for root in (x for x in journal_needles(s.volume_nodes, 'root') if x.journal == parent):
             root.server.delete(root.fid)

@@ -6,8 +6,6 @@ import contextlib
 import glob
 import os
 import random
-import socket
-import subprocess
 import sys
 import threading
 
@@ -16,6 +14,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway, Registers, live_needles
 from kit.vdisk.history import journal_command, journal_needles, leaked_needles
+from kit.vdisk.interruption import run_through_proxy, run_until_response
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -77,7 +76,7 @@ def removal_in_random_order(c, seed):
 
     def remove():
         name = rng.choice(list(contents))
-        disks.must('rm', *['-snapshots'] * ('@' not in name), name)
+        disks.remove(name, *['-snapshots'] * ('@' not in name))
         for gone in [x for x in contents if x == name or x.startswith(name + '@')]:
             del contents[gone]
         c.equal(f'after the removal of {name}, the others are intact', differing(gateway, contents), [])
@@ -94,42 +93,6 @@ def removal_in_random_order(c, seed):
                 name = rng.choice(writable)
                 change(gateway, name, contents[name], rng)
         nothing_is_left(c, s, disks)
-
-
-def run_through_proxy(master, words, must_kill):
-    """Runs a command through a proxy for the master, which first shows each piece to must_kill().  Returns the exit status."""
-    host_and_port = master.master.split(':')
-
-    def relay(source, target):
-        with contextlib.suppress(OSError), source, target:
-            while data := source.recv(1 << 16):
-                if must_kill(data):
-                    process.kill()
-                    return
-                target.sendall(data)
-
-    def serve():
-        with contextlib.suppress(OSError):
-            while True:
-                client, upstream = listener.accept()[0], socket.create_connection(host_and_port)
-                for direction in ((client, upstream), (upstream, client)):
-                    threading.Thread(target=relay, args=direction, daemon=True).start()
-
-    with socket.create_server(('127.0.0.1', 0)) as listener:
-        process = subprocess.Popen([o.dfs, 'nbd', words[0], f'-master=127.0.0.1:{listener.getsockname()[1]}', *words[1:]],
-                                   stdout=subprocess.DEVNULL)
-        threading.Thread(target=serve, daemon=True).start()
-        status = process.wait(PATIENCE_S)
-        listener.shutdown(socket.SHUT_RDWR)
-    return status
-
-
-def run_until_response(master, words, count):
-    """Kills a command in place of its count-th response.  Returns whether it got so far."""
-    responses = iter(range(1, 1 << 30))
-    status = run_through_proxy(master, words, lambda data: data.startswith(b'HTTP/') and next(responses) >= count)
-    assert status in (0, -9), f'{words} exited with {status}'
-    return status != 0
 
 
 def check(s):
@@ -151,10 +114,10 @@ def a_forced_check_cancels_running_commands(c):
         disks.create('a', SIZE)
         disks.snapshot('a@s')
         for words in ('create', f'-size={SIZE}', 'b'), ('clone', 'a@s', 'c'):
-            c.equal(f'{words[0]} fails', run_through_proxy(s.leader(), words, check_before_create), 1)
+            c.equal(f'{words[0]} fails', run_through_proxy(o.dfs, s.leader(), ('nbd', *words), check_before_create), 1)
             c.equal('it leaves no disk', [d['Name'] for d in disks.ls()['Disks']], ['a'])
         with one_check:
-            disks.must('rm', '-snapshots', 'a')
+            disks.remove('a', '-snapshots')
         nothing_is_left(c, s, disks)
 
 
@@ -163,7 +126,7 @@ def killed_commands_are_finished_by_repeating_them(c, first, step):
     rng = random.Random(SEED + first)
     with cluster() as (s, disks, gateway):
         def interrupt(count, *words):
-            was_killed = run_until_response(s.leader(), words, count)
+            was_killed = run_until_response(o.dfs, s.leader(), ('nbd', *words), count)
             status, text = disks.run(*words)
             assert status == 0 or 'already exists' in text or 'there is no' in text, (words, count, text)
             return was_killed
@@ -180,6 +143,8 @@ def killed_commands_are_finished_by_repeating_them(c, first, step):
             c.equal(f'response {count}: the clone is intact', differing(gateway, {'b': content}), [])
             disks.must('release', 'b')
             killed.append(interrupt(count, 'rm', 'b'))
+            disks.purge('a')
+            disks.purge('b')
             c.equal(f'response {count}: no register is left', disks.ls(), NOTHING)
             if not any(killed):
                 break
@@ -213,7 +178,7 @@ def a_disk_whose_gateway_died_can_be_removed(c):
             disks.snapshot('a@s')
             change(gateway, 'a', bytearray(SIZE), random.Random(SEED + 1))
             gateway.kill()
-        disks.must('rm', '-snapshots', 'a')
+        disks.remove('a', '-snapshots')
         nothing_is_left(c, s, disks)
 
 

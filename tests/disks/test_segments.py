@@ -85,6 +85,7 @@ def a_disk_without_its_map_can_be_removed(c):
         c.ok('the disk cannot be opened, and the error names the needle', status == 1 and blob.fid in text, text)
         c.equal('its snapshot still protects it', disks.run('rm', 'vm')[0], 1)
         status, text = disks.run('rm', '-snapshots', 'vm')
+        disks.purge('vm')
         c.ok('it is removed', status == 0 and disks.ls() == {'Disks': [], 'Removed': []}, text)
         c.equal('only the segment that the blob named is left', [key for _, key in live_needles(s.volume_nodes)], [segment.record.key])
 

@@ -360,8 +360,19 @@ class Disks:
     def clone(self, snapshot, name):
         self.must('clone', snapshot, name)
 
-    def remove(self, name):
-        self.must('rm', name)
+    def trash(self, command, *words):
+        """(exit status, output) of `dfs undo` or `dfs purge`."""
+        return run([self.dfs, command, f'-master={self.masters}', *self.options, *words], PATIENCE_S, env=self.env)
+
+    def purge(self, name):
+        status, text = self.trash('purge', f'nbd://{name}')
+        assert status == 0, text
+
+    def remove(self, name, *options):
+        """Permanently."""
+        self.must('rm', *options, name)
+        if '@' not in name:
+            self.purge(name)
 
     def ls(self):
         return json.loads(self.must('ls', '-json'))

@@ -224,6 +224,7 @@ static inline int fake_change_register(struct register_call *c, struct journal_r
         fake.request.kind = 0;
         return holds ? 0 : DFS_ESTALE;
     case REGISTER_COMMIT:
+    case REGISTER_RENAME:
         if (!holds || r->version != q->version)
             return r->epoch == q->epoch && r->root.key == q->root.key ? 0 : DFS_ESTALE;
         assert_true(fake_has(&q->root));
@@ -231,6 +232,8 @@ static inline int fake_change_register(struct register_call *c, struct journal_r
         r->root = q->root;
         r->usage = q->usage;
         r->holder = c->release ? 0 : r->holder;
+        if (c->op == REGISTER_RENAME)
+            memcpy(r->name, q->name, sizeof r->name);
         if (c->drop_name)
             r->name[0] = '\0';
         return 0;

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "gateway/journal/pin_change.h"
+#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/state.h"
 #include "net/sys/clock.h"
@@ -907,6 +908,148 @@ static void crashes_and_failures_lose_nothing(void **state)
     }
 }
 
+/* ---- rollbacks ---- */
+
+static void read_root(struct root_read *r)
+{
+    root_read_release(r);
+    *r = (struct root_read){.id = 1, .done = on_root};
+    RUN_UNTIL(fake.event_count == 0);
+    outcome = 1;
+    assert_int_equal(root_read_start(&objects, r), 0);
+    RUN_UNTIL(outcome != 1);
+    assert_int_equal(outcome, 0);
+}
+
+/* Checks that all its needles exist.  A removed journal has no records. */
+static void load_manifest(const struct journal_needle *needle, struct manifest *out)
+{
+    memset(out, 0, manifest_bytes());
+    if (needle->fid.volume_id == 0)
+        return;
+    assert_true(fake_has(&needle->fid));
+    memcpy(out, fake_find(&needle->fid)->data + JOURNAL_HEADER_BYTES, manifest_bytes());
+    for (uint32_t i = 0; i < cell_count; i++)
+        stored_value(&out->cells[i]);
+}
+
+static void on_rolled_back(struct journal_rollback *r, int rc)
+{
+    (void)r;
+    outcome = rc;
+}
+
+/* It may crash at any step, and the journal then has the old state or the new one. */
+static void roll_back(struct root_read *r, struct journal_pin pin)
+{
+    static struct manifest before, target, after;
+    static struct journal_needle needles[2][CELLS_MAX];
+    const struct journal_client client = {&objects, 1, "tool", JOURNAL_LEASE_MAX_MS};
+    struct journal_rollback request = {1, r->reg.epoch + 1, pin.name, bytes_of(&target, manifest_bytes()), .done = on_rolled_back};
+    uint64_t checkpoint = r->root.checkpoint;
+    bool was_removed = r->root.is_removed;
+
+    load_manifest(&r->root.manifest, &before);
+    load_manifest(&pin.manifest, &target);
+    request.current = (struct needle_set){.v = memcpy(needles[0], before.cells, sizeof needles[0]), .count = cell_count};
+    request.target = (struct needle_set){.v = memcpy(needles[1], target.cells, sizeof needles[1]), .count = cell_count};
+    outcome = 1;
+    fake.changes_left = fake_below(2) == 0 ? 1 + fake_below(8) : 0;
+    assert_int_equal(journal_rollback_start(&client, &request), 0);
+    RUN_UNTIL(outcome != 1 || fake.is_paused);
+    if (outcome == 1)
+        journal_abort(request.journal);
+    RUN_UNTIL(outcome != 1);
+    bool has_succeeded = outcome == 0;
+    assert_true(has_succeeded || outcome == DFS_ECANCELLED);
+    fake.changes_left = 0;
+    fake_resume();
+
+    read_root(r);
+    bool is_done = r->root.checkpoint > checkpoint;
+    assert_true(is_done || !has_succeeded);
+    load_manifest(&r->root.manifest, &after);
+    assert_memory_equal(&after, is_done ? &target : &before, manifest_bytes());
+    assert_string_equal(r->reg.name, r->root.is_removed ? "" : "one");
+    assert_int_equal(journal_pins_find(&r->root.pins, pin.name) == NULL, is_done && journal_pin_is_undo(pin.name));
+    if (is_done && !was_removed)
+        assert_int_equal(r->root.pins.v[r->root.pins.count - 1].checkpoint, checkpoint);
+    acknowledged = r->root.is_removed ? acknowledged : after.records;
+    for (uint64_t n = after.records - min_u64(after.records, cell_count); n < after.records; n++)
+        history[n] = (struct record){n % cell_count, stored_value(&after.cells[n % cell_count])};
+}
+
+static void unpin(const struct journal_pin *pin)
+{
+    struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
+
+    memcpy(request.name, pin->name, sizeof request.name);
+    assert_int_equal(change(1, request), 0);
+}
+
+static void move_to_trash(void)
+{
+    end(open_as(0, 1), journal_close, 0);
+    struct user *u = start_opening(0, (struct journal_open_options){.id = 1, .sets_undo_pin = true});
+    end(u, journal_remove, 0);
+}
+
+static void roll_back_at_random(uint64_t seed, uint32_t cells, unsigned steps)
+{
+    static struct manifest pinned;
+    struct root_read r = {0};
+
+    begin(seed, cells);
+    fake.lease_is_over = true;
+    large_percent = cells < 100 ? 10 : 0;
+    for (unsigned step = 0; step < steps || r.root.is_removed; step++) {
+        const struct journal_pins *pins = &r.root.pins;
+        uint32_t action = pins->count == 0 || step < 2 ? 0 : fake_below(8);
+
+        if (r.root.is_removed) {
+            roll_back(&r, *journal_removal_pin(&r.root, pins));
+        } else if (action < 3) {
+            struct user *u = open_as(0, 1);
+            append(u, step < 2 ? cells : 1 + fake_below(cells < 100 ? cells : 50));
+            end(u, journal_close, 0);
+            if (action < 2)
+                assert_int_equal(change(1, request_for(JOURNAL_REQUEST_PIN, step, 0)), 0);
+        } else if (action < 6) {
+            roll_back(&r, pins->v[fake_below(pins->count)]);
+        } else if (action == 6) {
+            unpin(&pins->v[fake_below(pins->count)]);
+        } else {
+            move_to_trash();
+        }
+        read_root(&r);
+        for (uint32_t i = 0; i < r.root.pins.count; i++)
+            load_manifest(&r.root.pins.v[i].manifest, &pinned);
+    }
+    for (uint32_t i = 0; seed % 2 == 0 && i < r.root.pins.count; i++)
+        unpin(&r.root.pins.v[i]);
+    end(open_as(0, 1), journal_close, 0);
+    if (seed % 2 == 0)
+        assert_int_equal(fake.stored[JOURNAL_BLOB] + fake.stored[JOURNAL_RECORD], cells);
+    move_to_trash();
+    read_root(&r);
+    unpin(journal_removal_pin(&r.root, &r.root.pins)); /* the snapshots go with it */
+    root_read_release(&r);
+    assert_null(fake_register(1, ""));
+    assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT] + fake.stored[JOURNAL_PIN_TABLE]);
+}
+
+static void rollbacks_keep_every_pin_and_leak_nothing(void **state)
+{
+    const char *text = getenv("DFS_TEST_ROUNDS");
+    uint64_t rounds = text != NULL ? strtoull(text, NULL, 10) : 8;
+
+    for (uint64_t seed = 1; seed <= rounds; seed++) {
+        roll_back_at_random(seed, 6, 30);
+        teardown(state);
+    }
+    roll_back_at_random(2 * rounds, 1100, 12); /* with dead lists */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -928,6 +1071,7 @@ int main(void)
         cmocka_unit_test_teardown(an_opening_for_one_epoch_deposes_no_later_holder, teardown),
         cmocka_unit_test_teardown(deletes_that_fail_slowly_do_not_prevent_the_closing, teardown),
         cmocka_unit_test_teardown(crashes_and_failures_lose_nothing, teardown),
+        cmocka_unit_test_teardown(rollbacks_keep_every_pin_and_leak_nothing, teardown),
     };
 
     clock_set_ops(&(const struct clock_ops){.wall_ns = wall_ns, .mono_ns = mono_ns});

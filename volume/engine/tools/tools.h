@@ -59,6 +59,10 @@ struct restore_source {
 /* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
 int restore_source_find(struct restore_source *s, const struct fid *fid);
 
+/* Reads the data of such a needle, of at most max_bytes, without verifying its checksum.  The caller frees out->p.  The errors are
+ * also DFS_ECORRUPT and DFS_ENOMEM. */
+int restore_source_read(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out);
+
 struct restore_needle {
     struct fid fid;
     struct bytes content;

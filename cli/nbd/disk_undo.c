@@ -1,0 +1,263 @@
+/* The trash of the disks is their undo pins.  An undo is a rollback to such a pin, and a purge drops them. */
+#include "cli/nbd/disk_undo.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/nbd/open_disk.h"
+#include "cli/undo/since.h"
+#include "gateway/nbd/disk_names.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/text/reporter.h"
+
+/* ---- rolling back ---- */
+
+struct listing {
+    struct needle_set *set;
+    bool is_complete;
+};
+
+static void add_needle(void *arg, const struct journal_needle *needle, bool is_inherited)
+{
+    struct listing *l = arg;
+
+    if (is_inherited)
+        return;
+    l->is_complete = l->is_complete && ARRAY_RESERVE(l->set->v, l->set->cap, l->set->count + 1);
+    if (l->is_complete)
+        l->set->v[l->set->count++] = *needle;
+}
+
+/* Reads the checkpoint of r->pin, or the current one, which has no needles if the disk is removed. */
+static int list_needles(struct journal_admin *a, struct root_read *r, struct needle_set *out)
+{
+    struct listing l = {out, .is_complete = true};
+    struct open_disk d = {.admin = a};
+    int rc = journal_admin_read(a, r);
+
+    if (rc != 0 || r->manifest.n == 0)
+        return rc;
+    rc = open_disk_read_only(&d, r->manifest);
+    if (rc == 0)
+        vdisk_each_needle(d.disk, add_needle, &l);
+    return open_disk_close(&d, l.is_complete ? rc : journal_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM)));
+}
+
+static int list_current(struct journal_admin *a, uint64_t id, struct needle_set *out)
+{
+    struct root_read r = {.id = id, .wants_manifest = true};
+    int rc = list_needles(a, &r, out);
+
+    root_read_release(&r);
+    if (rc != DFS_ECORRUPT && rc != DFS_EUNAVAILABLE && rc != DFS_ETIMEOUT)
+        return rc;
+    return a->removes_damaged ? 0
+                              : journal_admin_fail(a, rc, "`dfs nbd rollback` needs -damaged if this is permanent: %s", a->error);
+}
+
+/* The block maps are read before the disk is taken, so the rollback fails with DFS_ESTALE if anyone has taken it since. */
+static int try_rollback(struct journal_admin *a, uint64_t id, const char *pin)
+{
+    struct root_read target = {.id = id, .wants_manifest = true, .pin = pin};
+    struct journal_rollback r = {.journal_id = id, .pin = pin};
+    int rc = journal_admin_settle(a, id, &r.next_epoch);
+
+    if (rc == 0)
+        rc = list_needles(a, &target, &r.target);
+    if (rc == 0 && target.root.is_removed)
+        rc = journal_admin_prepare_name(a, target.root.name);
+    if (rc == 0 && !target.root.is_removed)
+        rc = list_current(a, id, &r.current);
+    r.manifest = target.manifest;
+    if (rc == 0)
+        rc = journal_admin_roll_back(a, &r);
+    root_read_release(&target);
+    free(r.target.v);
+    free(r.current.v);
+    return rc;
+}
+
+int disk_roll_back(struct journal_admin *a, uint64_t id, const char *pin)
+{
+    int rc;
+
+    do
+        rc = try_rollback(a, id, pin);
+    while (rc == DFS_ESTALE);
+    return rc;
+}
+
+/* ---- the trash ---- */
+
+struct trash_entry {
+    uint64_t id;
+    char name[JOURNAL_NAME_MAX];
+    struct journal_pin pin;
+    bool is_removal, is_of_removed;
+};
+
+struct command {
+    const char *tool;
+    const struct tool_options *o;
+    struct journal_admin admin;
+    uint64_t since_s;
+    struct trash_entry *entries; /* those of one disk are in the order of their checkpoints */
+    uint32_t count, cap;
+    int status;
+};
+
+#define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
+
+static void add_entries(struct command *c, const struct journal_root *root)
+{
+    for (uint32_t i = 0; i < root->pins.count; i++) {
+        const struct journal_pin *pin = &root->pins.v[i];
+
+        if (!journal_pin_is_undo(pin->name))
+            continue;
+        if (!ARRAY_RESERVE(c->entries, c->cap, c->count + 1)) {
+            FAIL(c, "%s", dfs_err_text(DFS_ENOMEM));
+            return;
+        }
+        struct trash_entry *e = &c->entries[c->count++];
+        *e = (struct trash_entry){root->id, "", *pin, pin == journal_removal_pin(root, &root->pins), root->is_removed};
+        memcpy(e->name, root->name, sizeof e->name);
+    }
+}
+
+/* Lists the trash of the disks that have or had this name, or of all if it is NULL.  Only its root has the name of a removed disk.
+ */
+static void list_trash(struct command *c, const char *name)
+{
+    struct journal_register *all;
+    uint32_t count;
+    int rc = journal_admin_list(&c->admin, &all, &count);
+
+    c->count = 0;
+    if (rc != 0 && (name != NULL || rc != DFS_EUNSUPPORTED))
+        FAIL(c, "cannot list the disks: %s", c->admin.error);
+    if (rc != 0)
+        return;
+    for (const struct journal_register *reg = all; reg < all + count; reg++) {
+        struct root_read r = {.id = reg->id};
+
+        if (reg->kind != JOURNAL_KIND_DISK || reg->usage.pins == 0 ||
+            (name != NULL && reg->name[0] != '\0' && strcmp(reg->name, name) != 0))
+            continue;
+        rc = journal_admin_read(&c->admin, &r);
+        if (rc == 0 && (name == NULL || strcmp(r.root.name, name) == 0))
+            add_entries(c, &r.root);
+        else if (rc != 0 && rc != DFS_ENOTFOUND)
+            FAIL(c, "cannot search a disk's trash: %s", c->admin.error);
+        root_read_release(&r);
+    }
+    free(all);
+}
+
+/* Without a time, the last change; otherwise the first one since then.  A removed disk must come back before its rollbacks can be
+ * undone.  Within one second, the change of a disk that exists is the later one. */
+static const struct trash_entry *choose(const struct command *c)
+{
+    const struct trash_entry *best = NULL;
+
+    for (const struct trash_entry *e = c->entries; e < c->entries + c->count; e++) {
+        if ((e->is_of_removed && !e->is_removal) || e->pin.created_s < c->since_s)
+            continue;
+        bool is_later = best != NULL && (e->id == best->id || e->pin.created_s > best->pin.created_s ||
+                                         (e->pin.created_s == best->pin.created_s && !e->is_removal));
+        if (best == NULL || is_later == (c->since_s == 0))
+            best = e;
+    }
+    return best;
+}
+
+static void undo_disk(struct command *c, const char *name)
+{
+    list_trash(c, name);
+    const struct trash_entry *e = choose(c);
+    if (e == NULL) {
+        FAIL(c,
+             "no removal or rollback of '%s'%s is kept: the name is wrong, or it expired, was purged, or was dropped to free space",
+             name, c->since_s != 0 ? " since that time" : "");
+        return;
+    }
+    int rc = c->o->dry_run ? 0 : disk_roll_back(&c->admin, e->id, e->pin.name);
+    if (rc == DFS_EEXIST)
+        FAIL(c, "cannot restore '%s': another disk has that name; rename it with `dfs nbd rename`", name);
+    else if (rc != 0)
+        FAIL(c, "cannot restore '%s': %s", name,
+             rc == DFS_ENOTFOUND ? "another command has restored or purged it" : c->admin.error);
+    else
+        printf("The disk '%s' %s as it was before its %s at %s.\n", name, c->o->dry_run ? "would be restored" : "is restored",
+               e->is_removal ? "removal" : "rollback", phrase_time(e->pin.created_s).text);
+}
+
+/* The other undo pins of a removed disk go with that of its removal. */
+static void purge_disks(struct command *c, const char *name)
+{
+    list_trash(c, name);
+    if (c->count == 0 && name != NULL && c->status == 0)
+        printf("Nothing is kept of '%s': it is gone already, or the name is wrong.\n", name);
+    for (uint32_t i = c->count; i-- > 0;) {
+        const struct trash_entry *e = &c->entries[i];
+
+        if (!c->o->dry_run && journal_admin_unpin(&c->admin, e->id, e->pin.name) != 0)
+            FAIL(c, "cannot purge the disk '%s': %s", e->name, c->admin.error);
+        else
+            printf("The disk '%s' as it was before its %s at %s: %s.\n", e->name, e->is_removal ? "removal" : "rollback",
+                   phrase_time(e->pin.created_s).text, c->o->dry_run ? "would be purged" : "purged");
+    }
+    if (!c->o->dry_run && c->status == 0 && journal_admin_finish_removals(&c->admin) != 0)
+        FAIL(c, "cannot finish an earlier removal: %s", c->admin.error);
+}
+
+/* ---- the commands ---- */
+
+static bool has_scheme(const char *word)
+{
+    return strncmp(word, DISK_SCHEME, strlen(DISK_SCHEME)) == 0;
+}
+
+bool disk_is_named(int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++)
+        if (has_scheme(argv[i]))
+            return true;
+    return false;
+}
+
+static int run(struct command *c, void (*act)(struct command *c, const char *name), int argc, char **argv)
+{
+    struct disk_name name;
+
+    for (int i = 0; i < argc; i++)
+        if (!has_scheme(argv[i]) || !disk_name_parse(argv[i] + strlen(DISK_SCHEME), &name) || name.snapshot[0] != '\0' ||
+            c->o->collection[0] != '\0' || c->o->purge_all || c->o->is_prefix)
+            return tool_usage(c->tool, "name disks as " DISK_SCHEME "vm1, without a host, a snapshot or any other subject");
+    if (journal_admin_open(&c->admin, c->tool, c->o->server, c->o->timeout_ms) != 0)
+        return tool_complain(c->tool, "%s", c->admin.error);
+    if (argc == 0)
+        act(c, NULL);
+    for (int i = 0; i < argc; i++)
+        act(c, argv[i] + strlen(DISK_SCHEME));
+    journal_admin_close(&c->admin);
+    free(c->entries);
+    return c->status;
+}
+
+int tool_disk_undo(const struct tool_options *o, int argc, char **argv)
+{
+    time_t since = 0;
+
+    if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
+        return tool_usage("undo", SINCE_USAGE);
+    return run(&(struct command){"undo", o, .since_s = (uint64_t)since}, undo_disk, argc, argv);
+}
+
+int tool_disk_purge(const struct tool_options *o, int argc, char **argv)
+{
+    return run(&(struct command){.tool = "purge", .o = o}, purge_disks, argc, argv);
+}

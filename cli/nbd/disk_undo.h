@@ -1,0 +1,20 @@
+/* Rollbacks, and `dfs undo` and `dfs purge` for virtual disks.  All functions block.  Used by cli only. */
+#ifndef DFS_CLI_NBD_DISK_UNDO_H
+#define DFS_CLI_NBD_DISK_UNDO_H
+
+#include "cli/journal/journal_admin.h"
+#include "conf/tool_options.h"
+
+#define DISK_SCHEME "nbd://"
+
+/* Makes a snapshot or an undo pin the disk's current state; a removed disk gets its name back.  Returns 0, or a code with one line
+ * in the admin's `error`.  DFS_EBUSY: the disk is in use.  DFS_ENOTFOUND: there is no such pin.  DFS_EEXIST: the name is in use. */
+int disk_roll_back(struct journal_admin *a, uint64_t id, const char *pin);
+
+/* Whether one of the words is an address such as nbd://vm1. */
+bool disk_is_named(int argc, char **argv);
+/* The commands for such addresses.  Without any, the purge acts on all disks.  They return the exit status. */
+int tool_disk_undo(const struct tool_options *o, int argc, char **argv);
+int tool_disk_purge(const struct tool_options *o, int argc, char **argv);
+
+#endif
