@@ -59,6 +59,14 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
 };
 
+/* With -all, the trash of the disks goes first, because that deletes needles. */
+static int purge_volumes(const struct tool_options *o, int argc, char **argv)
+{
+    int status = o->purge_all && argc == 0 && o->collection[0] == '\0' && !o->is_prefix ? tool_disk_purge(o, 0, argv) : 0;
+
+    return status | tool_purge(o, argc, argv);
+}
+
 int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
 {
     benchmark_version_text = version_text();
@@ -130,14 +138,9 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_PURGE:
         if (disk_is_named(argc, argv))
             return tool_disk_purge(&c->tool, argc, argv);
-        if (c->tool.purge_all && argc == 0 && c->tool.collection[0] == '\0') { /* first, because it deletes needles */
-            int status = tool_disk_purge(&c->tool, 0, NULL);
-
-            return status | tool_purge(&c->tool, 0, argv);
-        }
         if (fs_is_named(argc, argv))
             return tool_fs_purge(&c->tool, argc, argv);
-        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : tool_purge(&c->tool, argc, argv);
+        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : purge_volumes(&c->tool, argc, argv);
     case CMD_KEY:
         return key_command(c->common.key_file, argc, argv);
     case CMD_STATUS:

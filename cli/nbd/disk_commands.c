@@ -18,7 +18,6 @@
 #include "needle/label.h"
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
-#include "volume/engine/tools/restore_source.h"
 
 struct invocation {
     const struct tool_options *options;
@@ -291,13 +290,13 @@ static struct disk_copy begin_copy(struct invocation *v)
 {
     struct disk_copy c = {.admin = &v->admin, .replication = v->options->replication};
 
-    (void)console_start(&c.console, v->tool);
+    progress_init(&c.bar, stderr);
     return c;
 }
 
 static int end_copy(struct invocation *v, struct disk_copy *c, int rc, const char *verb, const char *result)
 {
-    console_clear(&c->console);
+    progress_clear(&c->bar);
     if (rc != 0)
         return journal_admin_fail(&v->admin, rc, "cannot %s '%s': %s", verb, v->subject, v->admin.error);
     printf("created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text, phrase_bytes(c->copied_bytes).text);
@@ -322,23 +321,19 @@ static int export_disk(struct invocation *v)
     return rc != 0 ? rc : end_copy(v, &c, disk_export(&c, found.reg.id, is_snapshot ? pin.name : NULL, v->path), "export", v->path);
 }
 
-/* A backup that cannot be opened has printed its own line. */
-static int restore_disk(struct invocation *v)
+static int restore_from(void *arg, struct restore_source *backup)
 {
+    struct invocation *v = arg;
     const char *name = v->new_name.disk[0] != '\0' ? v->new_name.disk : v->name.disk;
     struct disk_copy c = begin_copy(v);
-    struct restore_source source = {0};
-    struct backup_dir dir;
-    int rc = DFS_ENOTFOUND;
 
-    if (backup_dir_open(&dir, v->path, false, &c.console) == 0) {
-        rc = restore_source_init(&source, &dir);
-        rc = rc == 0 ? disk_restore(&c, &source, &v->name, name) : journal_admin_fail(&v->admin, rc, "%s", dfs_err_text(rc));
-        rc = end_copy(v, &c, rc, "restore", name);
-    }
-    restore_source_release(&source);
-    backup_dir_close(&dir);
-    return rc;
+    return end_copy(v, &c, disk_restore(&c, backup, &v->name, name), "restore", name);
+}
+
+/* A backup that cannot be opened prints its own line. */
+static int restore_disk(struct invocation *v)
+{
+    return restore_source_use(v->tool, v->path, restore_from, v);
 }
 
 static int remove_snapshot(struct invocation *v)

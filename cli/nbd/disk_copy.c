@@ -13,10 +13,31 @@
 
 #include "cli/nbd/raw_image.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/text/reporter.h"
 
 #define CHUNK_BYTES (1u << 20)
 #define SPAN_BYTES  (1u << 30) /* a hole of this size is skipped at once */
+#define DRAW_MS     200u
+#define LINE_MS     10000u
+
+void disk_copy_show(struct disk_copy *c, uint64_t done_bytes)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (c->began_ms == 0)
+        c->began_ms = c->shown_ms = now_ms;
+    if (now_ms < c->shown_ms + (c->bar.is_shown ? DRAW_MS : LINE_MS))
+        return;
+    c->shown_ms = now_ms;
+    double share = (double)done_bytes / (double)max_u64(max_u64(c->total_bytes, done_bytes), 1);
+    double elapsed_s = (double)(now_ms - c->began_ms) / 1000;
+    if (c->bar.is_shown)
+        progress_draw(&c->bar, &(struct progress_state){"copy", share, elapsed_s, .requests_per_s = -1, .bytes_per_s = -1});
+    else
+        fprintf(stderr, "%.0f%% done, %s copied\n", 100 * share, phrase_bytes(c->copied_bytes).text);
+}
 
 /* ---- a new disk ---- */
 
@@ -123,7 +144,7 @@ static int import_all(void *arg, struct open_disk *d)
         bytes = min_u64(bytes, CHUNK_BYTES);
         if (!disk_is_hole(i->fd, at, bytes))
             rc = import_chunk(i, d, at, bytes);
-        console_progress(&i->copy->console, at);
+        disk_copy_show(i->copy, at);
     }
     if (rc == 0 && (disk_size(i->fd, &bytes) != 0 || bytes < size_bytes))
         return file_failed(i, DFS_ESHORT, "read");
@@ -141,7 +162,7 @@ static int open_image(struct image *i)
         return file_failed(i, rc, "open");
     if (!S_ISREG(st.st_mode))
         return journal_admin_fail(c->admin, DFS_EINVAL, "'%s' is not a regular file", i->path);
-    c->size_bytes = c->console.total_bytes = (uint64_t)st.st_size;
+    c->size_bytes = c->total_bytes = (uint64_t)st.st_size;
     memset(i->chunk, 0, RAW_IMAGE_START_BYTES);
     if ((rc = disk_read(i->fd, i->chunk, min_u64(c->size_bytes, RAW_IMAGE_START_BYTES), 0, NULL)) != 0)
         return file_failed(i, rc, "read");
@@ -168,7 +189,7 @@ static int write_image(void *arg, uint64_t offset, struct bytes data)
     int rc = disk_write(i->fd, data.p, data.n, offset);
 
     i->copy->copied_bytes += data.n;
-    console_progress(&i->copy->console, i->copy->copied_bytes);
+    disk_copy_show(i->copy, i->copy->copied_bytes);
     return rc == 0 ? 0 : file_failed(i, rc, "write");
 }
 
@@ -248,7 +269,7 @@ int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *p
     if (rc == DFS_EBUSY)
         return journal_admin_fail(a, rc, "%s; export a snapshot of it", a->error);
     if (rc == 0 && (rc = journal_admin_read(a, &r)) == 0) {
-        c->console.total_bytes = pin != NULL ? journal_pins_find(&r.root.pins, pin)->live_bytes : r.root.usage.live_bytes;
+        c->total_bytes = pin != NULL ? journal_pins_find(&r.root.pins, pin)->live_bytes : r.root.usage.live_bytes;
         rc = export_to_new_file(&(struct image){c, path, .fd = -1}, r.manifest);
     }
     if ((rc == DFS_EIO || rc == DFS_ECORRUPT) && journal_admin_get(a, id, NULL, &now) == 0 && now.reg.version != r.reg.version)

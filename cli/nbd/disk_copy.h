@@ -1,21 +1,23 @@
-/* Copies one disk from or to a raw image, or from a backup.  The functions block, draw their progress on a terminal, and return 0,
- * or a code with one line in the admin's `error`.  What they create appears only when it is complete. */
+/* Copies one disk from or to a raw image, or from a backup.  The functions block, show their progress on standard error, and return
+ * 0, or a code with one line in the admin's `error`.  What they create appears only when it is complete. */
 #ifndef DFS_CLI_NBD_DISK_COPY_H
 #define DFS_CLI_NBD_DISK_COPY_H
 
 #include "cli/nbd/open_disk.h"
 #include "gateway/nbd/disk_names.h"
-#include "volume/engine/tools/console.h"
+#include "net/text/progress.h"
 #include "volume/engine/tools/tools.h"
 
 /* The caller zeroes it, and sets the first three fields. */
 struct disk_copy {
     struct journal_admin *admin;
     const char *replication; /* of a new disk; "" for the masters' default */
-    struct console console;  /* started.  The copy sets its total_bytes */
+    struct progress bar;     /* initialized; the caller clears it in the end */
 
     uint64_t size_bytes;
     uint64_t copied_bytes; /* without the holes */
+    uint64_t total_bytes;  /* that the progress counts */
+    uint64_t began_ms, shown_ms;
 };
 
 /* DFS_EEXIST: the disk or the file exists. */
@@ -25,6 +27,8 @@ int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *p
 /* Creates the disk `name` from a disk or a snapshot in a backup.  It has no parent and no snapshots. */
 int disk_restore(struct disk_copy *c, struct restore_source *backup, const struct disk_name *source, const char *name);
 
+/* Redraws the bar on a terminal, and otherwise prints a line every ten seconds.  Cheap. */
+void disk_copy_show(struct disk_copy *c, uint64_t done_bytes);
 /* Creates a disk of c->size_bytes, to which fill() writes the content. */
 int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *arg, struct open_disk *d), void *arg);
 

@@ -48,7 +48,7 @@ static int read_payload(struct restoring *r, const struct fid *fid, struct bytes
 
     free((void *)r->needle.p);
     r->needle = BYTES_NONE;
-    int rc = restore_source_read(r->backup, fid, JOURNAL_HEADER_BYTES + JOURNAL_BLOB_MAX, &r->needle);
+    int rc = restore_source_read_needle(r->backup, fid, JOURNAL_HEADER_BYTES + JOURNAL_BLOB_MAX, &r->needle);
     return rc != 0 ? rc : journal_header_decode(r->needle, &header, out);
 }
 
@@ -107,7 +107,7 @@ static int list_runs(struct restoring *r)
             return journal_admin_fail(r->copy->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
         r->runs[r->run_count++] = (struct live_run){r->segments[location_slot(run.location) - 1], (uint32_t)block,
                                                     (uint16_t)location_position(run.location), (uint16_t)run.count};
-        r->copy->console.total_bytes += run.count * VDISK_BLOCK_BYTES;
+        r->copy->total_bytes += run.count * VDISK_BLOCK_BYTES;
     }
     if (r->run_count > 0)
         qsort(r->runs, r->run_count, sizeof *r->runs, compare_runs);
@@ -164,7 +164,7 @@ static int copy_runs(void *arg, struct open_disk *d)
         if (rc != 0 || (rc = gather_blocks(r, &segment, run)) != 0)
             return needle_failed(r, &run->segment, rc);
         rc = open_disk_write(d, (uint64_t)run->block * VDISK_BLOCK_BYTES, data);
-        console_progress(&r->copy->console, r->copy->copied_bytes += data.n);
+        disk_copy_show(r->copy, r->copy->copied_bytes += data.n);
     }
     return rc;
 }

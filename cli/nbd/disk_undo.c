@@ -129,18 +129,21 @@ static void add_entries(struct command *c, const struct journal_root *root)
 }
 
 /* Lists the trash of the disks that have or had this name, or of all if it is NULL.  Only its root has the name of a removed disk.
+ * Returns false if the masters give no list.
  */
-static void list_trash(struct command *c, const char *name)
+static bool list_trash(struct command *c, const char *name)
 {
     struct journal_register *all;
     uint32_t count;
     int rc = journal_admin_list(&c->admin, &all, &count);
 
     c->count = 0;
-    if (rc != 0 && (name != NULL || rc != DFS_EUNSUPPORTED))
+    if (rc == DFS_EDENIED && name == NULL) /* a purge of volumes needs only gRPC, and the cluster may have no disks */
+        tool_complain(c->tool, "virtual disks are left out: %s", c->admin.error);
+    else if (rc != 0 && (name != NULL || rc != DFS_EUNSUPPORTED))
         FAIL(c, "cannot list the disks: %s", c->admin.error);
     if (rc != 0)
-        return;
+        return false;
     for (const struct journal_register *reg = all; reg < all + count; reg++) {
         struct root_read r = {.id = reg->id};
 
@@ -155,6 +158,7 @@ static void list_trash(struct command *c, const char *name)
         root_read_release(&r);
     }
     free(all);
+    return true;
 }
 
 /* Without a time, the last change; otherwise the first one since then.  A removed disk must come back before its rollbacks can be
@@ -176,7 +180,8 @@ static const struct trash_entry *choose(const struct command *c)
 
 static void undo_disk(struct command *c, const char *name)
 {
-    list_trash(c, name);
+    if (!list_trash(c, name))
+        return;
     const struct trash_entry *e = choose(c);
     if (e == NULL) {
         FAIL(c,
@@ -198,7 +203,8 @@ static void undo_disk(struct command *c, const char *name)
 /* The other undo pins of a removed disk go with that of its removal. */
 static void purge_disks(struct command *c, const char *name)
 {
-    list_trash(c, name);
+    if (!list_trash(c, name))
+        return;
     if (c->count == 0 && name != NULL && c->status == 0)
         printf("Nothing is kept of '%s': it is gone already, or the name is wrong.\n", name);
     for (uint32_t i = c->count; i-- > 0;) {

@@ -168,7 +168,7 @@ static void store_next(struct journal *j)
     /* The root has many runs when they die faster than they are deleted. */
     if (c->dead.count > (j->root.dead.count < 2 * LIST_RUNS ? INLINE_RUNS_MAX : 0)) {
         write_list(j);
-    } else if (rollback_reads_lists(j)) {
+    } else if (revival_reads_lists(j)) {
         return;
     } else if (c->manifest.n > 0) {
         write_own_blob(j, JOURNAL_MANIFEST, c->manifest, on_manifest_stored);
@@ -249,7 +249,7 @@ void checkpoint_apply(struct journal *j)
     if (!journal_allocated(j, has_room ? 0 : DFS_ENOMEM))
         return;
     pins_prepare_undo(j);
-    rollback_apply(j);
+    revival_apply(j);
     for (uint32_t i = 0; i < c->dead.count; i++) {
         c->dead.v[i].version = root->version;
         root->dead.v[root->dead.count++] = c->dead.v[i];

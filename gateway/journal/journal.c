@@ -124,13 +124,6 @@ void journal_remove(struct journal *j)
     journal_wake(j);
 }
 
-void journal_rename(struct journal *j, const char *name)
-{
-    snprintf(j->commit.new_name, sizeof j->commit.new_name, "%s", name);
-    j->commit.is_wanted = true;
-    journal_wake(j);
-}
-
 void journal_abort(struct journal *j)
 {
     journal_fail(j, DFS_ECANCELLED, "the journal was stopped");

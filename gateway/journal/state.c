@@ -72,6 +72,13 @@ bool journal_may_commit(const struct journal *j)
     return j->phase == PHASE_RECOVERING || j->phase == PHASE_SERVING;
 }
 
+void journal_rename(struct journal *j, const char *name)
+{
+    snprintf(j->commit.new_name, sizeof j->commit.new_name, "%s", name);
+    j->commit.is_wanted = true;
+    journal_wake(j);
+}
+
 bool journal_stays_removed(const struct journal *j)
 {
     return j->root.is_removed && j->rollback.request == NULL;

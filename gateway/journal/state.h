@@ -11,6 +11,7 @@
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/repeated_call.h"
+#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
@@ -342,10 +343,14 @@ uint64_t garbage_pinned_bytes(const struct journal *j);
 /* Cancels the work in progress. */
 void garbage_stop(struct journal *j);
 
+/* Makes the first checkpoint of a journal that is opening that of the rollback. */
+void revival_start(struct journal *j, struct journal_rollback *r);
+/* Whether the rollback's pin uses the needle. */
+bool revival_includes(const struct journal_rollback *r, const struct fid *fid);
 /* Reads the next dead list for the checkpoint of a rollback.  Returns false if there is no rollback, or all are read. */
-bool rollback_reads_lists(struct journal *j);
+bool revival_reads_lists(struct journal *j);
 /* Revives the needles of a rollback's pin, just before its checkpoint moves into j->root. */
-void rollback_apply(struct journal *j);
+void revival_apply(struct journal *j);
 
 /* Takes note of the free space in a response of the masters. */
 void space_update(struct journal *j, const struct journal_space *space);

@@ -45,10 +45,12 @@ def the_manual_copies_boots_and_clones_an_image(c):
                   commands('docs/disks.md', 'Quick start') +
                   f"printf 'info block\\nquit\\n' | {qemu} -S -display none -monitor stdio\n" +
                   commands('docs/disks.md', 'Snapshots and clones') +
-                  'qemu-img compare debian.qcow2 monday.qcow2; qemu-img compare debian.qcow2 nbd://127.0.0.1/vm2')
+                  'qemu-img compare debian.qcow2 monday.qcow2; qemu-img compare debian.qcow2 nbd://127.0.0.1/vm2\n' +
+                  commands('docs/disks.md', 'Roll back and undo') + commands('docs/disks.md', 'Import, export and restore') +
+                  'qemu-img compare debian.qcow2 nbd://127.0.0.1/web1; qemu-img compare debian.qcow2 nbd://127.0.0.1/web2')
     c.ok('every command succeeds', 'the script has ended' in text, text)
     c.ok('QEMU has the disk', 'nbd://127.0.0.1:10809/vm1 (nbd)' in text, text)
-    c.equal('the snapshot and the clone equal the image', text.count('Images are identical'), 2)
+    c.equal('the snapshot and all copies equal the image', text.count('Images are identical'), 4)
 
 
 checks = Checks()

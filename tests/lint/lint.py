@@ -221,6 +221,7 @@ DOORS = {
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
     'net/sys/mounts.c': (['realpath'], 'finding the mount of a data directory'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
+    'cli/nbd/disk_copy.c': (['linkat'], 'gives an exported image its name'),
     'cli/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),
     'cli/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),

@@ -294,6 +294,20 @@ static int restore_into(struct restore *r, char *dirs)
     return rc;
 }
 
+int restore_source_use(const char *tool, const char *dir, int (*use)(void *arg, struct restore_source *s), void *arg)
+{
+    struct console console = {.tool = tool};
+    struct restore_source source = {0};
+    struct backup_dir backup_dir;
+    int status = backup_dir_open(&backup_dir, dir, false, &console);
+
+    if (status == 0)
+        status = restore_source_init(&source, &backup_dir) == 0 ? use(arg, &source) : console_error(&console, "out of memory");
+    restore_source_release(&source);
+    backup_dir_close(&backup_dir);
+    return status;
+}
+
 int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv)
 {
     struct restore r = {.options = o, .hooks = hooks};

@@ -120,7 +120,7 @@ int restore_source_find(struct restore_source *s, const struct fid *fid)
     return find_row(s, fid, &volume, &row);
 }
 
-int restore_source_read(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out)
+int restore_source_read_needle(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out)
 {
     const struct backup_volume *volume;
     struct idx_row row;

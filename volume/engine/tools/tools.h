@@ -61,7 +61,10 @@ int restore_source_find(struct restore_source *s, const struct fid *fid);
 
 /* Reads the data of such a needle, of at most max_bytes, without verifying its checksum.  The caller frees out->p.  The errors are
  * also DFS_ECORRUPT and DFS_ENOMEM. */
-int restore_source_read(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out);
+int restore_source_read_needle(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out);
+
+/* Opens a backup directory as a restore does, and returns what use() returns for it.  Returns 1 after printing an error. */
+int restore_source_use(const char *tool, const char *dir, int (*use)(void *arg, struct restore_source *s), void *arg);
 
 struct restore_needle {
     struct fid fid;
