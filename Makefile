@@ -42,6 +42,7 @@ FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 LIBSUPPORT := $(B)/libsupport.a
 MODEL_BIN := $(addprefix $(B)/tests/model/,bootstrap alone replicas lease journal pins clones tickets moves expiry) \
+             $(B)/tests/model/attachment \
              $(addprefix $(B)/tests/model/erasure_,coding holders replicas log trash purge adoption)
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c tests/fuzz/*/*.c)

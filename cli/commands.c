@@ -106,6 +106,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_NBD_INFO:
     case CMD_NBD_RESIZE:
     case CMD_NBD_RELEASE:
+    case CMD_NBD_MIGRATE:
     case CMD_NBD_RM:
     case CMD_NBD_SNAPSHOT:
     case CMD_NBD_CLONE:

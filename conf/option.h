@@ -62,6 +62,7 @@ enum command_id {
     CMD_NBD_INFO,
     CMD_NBD_RESIZE,
     CMD_NBD_RELEASE,
+    CMD_NBD_MIGRATE,
     CMD_NBD_RM,
     CMD_NBD_SNAPSHOT,
     CMD_NBD_CLONE,
@@ -150,7 +151,7 @@ typedef __uint128_t option_scope;
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS                                                                                                                   \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) |               \
-     IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN_DISK_COPIES)
+     IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN(NBD_MIGRATE) | IN_DISK_COPIES)
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_CHECK))
 #define IN_FS_TOOLS   (IN_FS_REPORTS | IN(FS_RM) | IN(FS_EVICT) | IN(FS_SNAPSHOT) | IN(MOUNT))

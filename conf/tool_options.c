@@ -23,6 +23,7 @@ void tool_options_init(struct tool_options *o)
         .domain = "",
         .quiet = "",
         .since = "",
+        .gateway = "",
         .max_bytes = 4u << 20,
         .timeout_ms = 60000,
         .status_timeout_ms = 5000,

@@ -24,6 +24,7 @@ struct tool_options {
     const char *rack, *state; /* filters of the lists, or "" */
     int sort;                /* collection ls: enum collection_order */
     const char *since;       /* undo, ls */
+    const char *gateway;     /* nbd migrate: -to, or "" */
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */

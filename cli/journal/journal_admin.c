@@ -16,6 +16,7 @@
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -512,10 +513,9 @@ int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin)
 
 /* ---- release ---- */
 
-/* Asks the holder to release the disk, and waits until it has or its lease has ended; *now has the register then.  The holder's
- * last report may count a client that has just left, so only the second renewal from now on proves that the disk is in use.
- * With `or_stalled`, the wait also ends if a gateway has no clients but reports that it cannot make progress. */
-static int wait_until_free(struct journal_admin *a, uint64_t id, bool or_stalled, struct register_call *now)
+/* The holder's last report may count a client that has just left, so only the second renewal from now on proves that the disk is in
+ * use. */
+int journal_admin_await_free(struct journal_admin *a, uint64_t id, bool or_stalled, struct register_call *now)
 {
     struct sender sender = {.admin = a, .request = &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE}};
     uint64_t lease_left_ms = UINT64_MAX;
@@ -538,15 +538,24 @@ static int wait_until_free(struct journal_admin *a, uint64_t id, bool or_stalled
     return rc;
 }
 
+/* A gateway whose clients are cut off is fenced, because they would reconnect at once.  One that is dead is fenced only when
+ * another takes the disk. */
 int journal_admin_release(struct journal_admin *a, uint64_t id, bool force)
 {
     for (;;) {
         struct register_call now;
-        int rc = wait_until_free(a, id, false, &now);
+        int rc = journal_admin_await_free(a, id, false, &now);
 
-        if (rc == 0 ? now.reg.holder == 0 : !(force && (rc == DFS_EBUSY || rc == DFS_ETIMEOUT)))
+        if (rc != 0 && !(force && (rc == DFS_EBUSY || rc == DFS_ETIMEOUT)))
             return rc;
-        rc = journal_admin_hold(a, &(struct journal_open_options){.id = id, .force = force}, NULL, 0);
+        bool revokes = rc == DFS_EBUSY || (force && attachment_is_shared(&now.reg.attachment));
+        struct journal_open_options options = {
+            .id = id, .force = force, .attachment = revokes ? ATTACHMENT_REVOKE : ATTACHMENT_KEEP};
+
+        if (rc != 0 || revokes || now.reg.holder != 0)
+            rc = journal_admin_hold(a, &options, NULL, 0);
+        if (rc == 0 && !revokes && attachment_is_active(&now.reg.attachment))
+            return journal_admin_change_attachment(a, id, ATTACHMENT_RELEASE, "", &now.reg);
         if (!lost_race(rc))
             return rc;
     }
@@ -559,7 +568,7 @@ int journal_admin_settle(struct journal_admin *a, uint64_t id, uint64_t *next_ep
     for (;;) {
         struct root_read r = {.id = id};
         struct register_call now;
-        int rc = wait_until_free(a, id, false, &now);
+        int rc = journal_admin_await_free(a, id, false, &now);
 
         if (rc == 0)
             rc = journal_admin_read(a, &r);
@@ -607,7 +616,7 @@ int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name)
         struct hold h = {.admin = a, .id = id};
         struct register_call now;
 
-        if ((rc = wait_until_free(a, id, false, &now)) != 0 || strcmp(now.reg.name, name) == 0)
+        if ((rc = journal_admin_await_free(a, id, false, &now)) != 0 || strcmp(now.reg.name, name) == 0)
             break;
         if (now.reg.name[0] == '\0')
             return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
@@ -695,6 +704,7 @@ static int remove_unused_disk(struct journal_admin *a, const struct register_cal
     bool is_full =
         trash_lacks_space(&now->space) || strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0;
 
+    options.attachment = ATTACHMENT_EXCLUDE;
     options.sets_undo_pin = !a->removes_damaged && !a->skips_trash && !is_full;
     int rc = take_and_remove(a, &options, with_snapshots);
     if (rc == DFS_EAGAIN && (rc = journal_admin_hold(a, &(struct journal_open_options){.id = options.id}, NULL, 0)) == 0)
@@ -724,17 +734,13 @@ static int remove_register(struct journal_admin *a, uint64_t id, bool with_snaps
 {
     for (;; pause_briefly(a)) {
         struct register_call call;
-        int rc = wait_until_free(a, id, true, &call);
+        int rc = journal_admin_await_free(a, id, true, &call);
 
         if (rc != 0)
             return rc;
         if (call.reg.usage.pins != 0 && !with_snapshots)
             return journal_admin_fail(a, DFS_EEXIST, "it may have snapshots; -snapshots removes them too");
-        call = (struct register_call){.op = REGISTER_TAKE, .reg = call.reg, .force = call.lease_left_ms != 0};
-        call.reg.holder = a->client.holder;
-        call.reg.lease_ms = a->client.lease_ms;
-        memcpy(call.reg.address, a->client.address, sizeof call.reg.address);
-        rc = journal_admin_call(a, &call);
+        rc = journal_admin_take_register(a, &call, ATTACHMENT_EXCLUDE, &call.reg);
         if (rc == 0)
             rc = journal_admin_call(a, &(struct register_call){.op = REGISTER_REMOVE, .reg = call.reg});
         if (!lost_race(rc))
@@ -750,13 +756,21 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
 
     root_read_release(&r);
     if (lacks_root) {
-        rc = a->removes_damaged ? remove_register(a, id, with_snapshots) : advise_damaged(a, rc);
+        if (!a->removes_damaged) /* a register that is outdated names a root that has been deleted */
+            return journal_admin_fail(a, rc,
+                                      "run `dfs journal rebuild` if the masters' state was restored; otherwise it needs "
+                                      "-damaged if this is permanent: %s",
+                                      a->error);
+        if ((rc = journal_admin_require_detached(a, id, a->overrides_attachment)) == 0)
+            rc = remove_register(a, id, with_snapshots);
         return rc == DFS_ENOTFOUND ? 0 : rc;
     }
+    if (rc == 0)
+        rc = journal_admin_require_detached(a, id, a->overrides_attachment);
     while (rc == 0) {
         struct register_call now;
 
-        rc = wait_until_free(a, id, true, &now);
+        rc = journal_admin_await_free(a, id, true, &now);
         if (rc != 0)
             break;
         rc = now.reg.name[0] != '\0' ? remove_unused_disk(a, &now, with_snapshots) : journal_admin_finish_removal(a, id);

@@ -25,6 +25,7 @@ struct journal_admin {
     uint32_t first_contact_ms;
     /* Lets a removal leave behind the needles that it cannot find or delete.  The caller may set it. */
     bool removes_damaged;
+    bool overrides_attachment; /* in a removal, as `force` in journal_admin_require_detached() */
     bool skips_trash; /* so does that, and a cluster that is low on space.  The caller may set it */
     char error[JOURNAL_ADMIN_ERROR_MAX];
 
@@ -60,7 +61,19 @@ int journal_admin_hold(struct journal_admin *a, const struct journal_open_option
                        uint32_t count);
 /* The same for a map and one transaction, which has had its done() if the result is 0. */
 int journal_admin_transact(struct journal_admin *a, uint64_t id, struct map_call *call);
-/* Ends when nobody holds the disk.  DFS_EBUSY: it has clients, and `force` is not set. */
+/* Returns 0 if no guest has the disk; call it before destroying or replacing the disk's data.  `force` overrides the attachment of
+ * a gateway that is dead or has no clients, and fences that gateway.  DFS_EBUSY: the error is a clause that names the gateway. */
+int journal_admin_require_detached(struct journal_admin *a, uint64_t id, bool force);
+/* Sends an operator's event, and fills *out with the register.  gateway: as the operator has named it, or "". */
+int journal_admin_change_attachment(struct journal_admin *a, uint64_t id, enum attachment_event event, const char *gateway,
+                                    struct journal_register *out);
+/* Asks the holder to release the disk, and waits until it has or its lease has ended; *now has the register then.  With
+ * `or_stalled`, the wait also ends if a gateway has no clients but cannot make progress.  DFS_EBUSY: it has clients. */
+int journal_admin_await_free(struct journal_admin *a, uint64_t id, bool or_stalled, struct register_call *now);
+/* Tries once to take the register that *now shows, by force if it is held, without reading the journal.  DFS_EBUSY, DFS_ESTALE. */
+int journal_admin_take_register(struct journal_admin *a, const struct register_call *now, enum attachment_event event,
+                                struct journal_register *out);
+/* Ends when nobody holds the disk, and no gateway is attached.  DFS_EBUSY: it has clients, and `force` is not set. */
 int journal_admin_release(struct journal_admin *a, uint64_t id, bool force);
 /* Waits until nobody holds the disk and it has no tail.  *next_epoch lets an opening fail if that has changed.  DFS_EBUSY: it is in
  * use. */

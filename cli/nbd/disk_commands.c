@@ -16,8 +16,12 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/cluster/attachment.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
+
+#define ADMIT_POLL_MS 200u
 
 struct invocation {
     const struct tool_options *options;
@@ -179,6 +183,34 @@ static int release_disk(struct invocation *v)
     if (rc == 0)
         printf("'%s' is released\n", v->subject);
     return rc;
+}
+
+/* A new leader hears of each gateway within its interval, and the gateway of a guest that has just ended reports that soon. */
+static int migrate_disk(struct invocation *v)
+{
+    const struct tool_options *o = v->options;
+    const uint64_t give_up_ms = clock_mono_ms() + GATEWAY_ANNOUNCE_MS + 1000;
+    struct register_call found;
+    const struct attachment *now = &found.reg.attachment;
+    int rc = find_disk(v, &found);
+
+    if (rc != 0)
+        return rc;
+    for (const uint64_t id = found.reg.id;; sync_wait_for(v->admin.sync, &(struct sync_wait){0}, ADMIT_POLL_MS)) {
+        rc = journal_admin_change_attachment(&v->admin, id, o->cancel ? ATTACHMENT_CANCEL : ATTACHMENT_ADMIT, o->gateway,
+                                             &found.reg);
+        if ((rc != DFS_EINVAL && rc != DFS_EBUSY) || clock_mono_ms() >= give_up_ms)
+            break;
+    }
+    if (rc != 0)
+        return cannot(v, rc, "migrate");
+    if (!attachment_is_active(now))
+        printf("'%s' is not attached%s%s\n", v->subject, o->cancel ? "" : ", and may be opened at ", now->target.text);
+    else if (o->cancel)
+        printf("'%s' stays attached to %s\n", v->subject, now->gateway.text);
+    else
+        printf("%s may open '%s'; its first write takes the disk from %s\n", now->target.text, v->subject, now->gateway.text);
+    return 0;
 }
 
 static int take_snapshot(struct invocation *v)
@@ -356,6 +388,7 @@ static int remove_disk(struct invocation *v)
     struct root_read r = {0};
     int rc = find_disk(v, &found);
 
+    v->admin.overrides_attachment = v->options->force;
     if (rc != 0 || (rc = cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove")) != 0)
         return rc;
     r.id = found.reg.id;
@@ -444,6 +477,7 @@ static const struct verb {
     [CMD_NBD_INFO] = {show_disk, 1, A_DISK},
     [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
     [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},
+    [CMD_NBD_MIGRATE] = {migrate_disk, 1, A_DISK},
     [CMD_NBD_RM] = {remove_subject, 1, A_DISK | A_SNAPSHOT},
     [CMD_NBD_SNAPSHOT] = {take_snapshot, 1, A_SNAPSHOT},
     [CMD_NBD_CLONE] = {clone_snapshot, 2, A_SNAPSHOT},
@@ -497,6 +531,10 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     v->path = argv[path_is_first ? 0 : argc - 1];
     if (!parse_name(v, v->subject, v->options->with_snapshots ? A_DISK : verb->subjects, &v->name))
         return false;
+    if (cmd == CMD_NBD_MIGRATE && v->options->cancel == (v->options->gateway[0] != '\0')) {
+        tool_complain(v->tool, "give either -to or -cancel; for example: %s", command_table[cmd].example);
+        return false;
+    }
     if (has_new_name)
         return parse_name(v, argv[argc - 1], A_DISK, &v->new_name);
     if (cmd == CMD_NBD_RESIZE)

@@ -8,6 +8,7 @@
 
 #include "gateway/nbd/disk_names.h"
 #include "needle/err.h"
+#include "net/cluster/attachment.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
@@ -57,6 +58,8 @@ static int compare_names(const void *left, const void *right)
 
 static void put_register(struct jsonw *w, const struct journal_register *reg)
 {
+    const struct attachment *a = &reg->attachment;
+
     jsonw_put_str(w, "Name", reg->name);
     jsonw_put_printf(w, "Id", "%016" PRIx64, reg->id);
     jsonw_put_u64(w, "SizeBytes", reg->usage.size_bytes);
@@ -66,6 +69,24 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
     jsonw_put_u64(w, "Pins", reg->usage.pins);
     jsonw_put_str(w, "Holder", reg->holder != 0 ? reg->address : "");
     jsonw_put_u64(w, "Epoch", reg->epoch);
+    jsonw_put_str(w, "Attached", attachment_is_active(a) ? a->gateway.text : "");
+    jsonw_put_str(w, "MigrationTarget", a->target.text);
+    jsonw_put_array(w, "Fenced");
+    for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && a->fences[i].gateway.text[0] != '\0'; i++)
+        jsonw_string(w, bytes_str(a->fences[i].gateway.text));
+    jsonw_array_end(w);
+}
+
+/* Prints each fact of the attachment on a line that begins with `subject`. */
+static void print_attachment(const struct attachment *a, const char *subject)
+{
+    if (attachment_is_active(a))
+        printf("%s attached to %s\n", subject, a->gateway.text);
+    if (a->target.text[0] != '\0')
+        printf("%s %s %s\n", subject, a->has_arrived ? "migrating to" : "admits", a->target.text);
+    for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && a->fences[i].gateway.text[0] != '\0'; i++)
+        printf("%s fences %s until %s`dfs nbd migrate` admits it\n", subject, a->fences[i].gateway.text,
+               a->fences[i].ends_with_clients ? "its clients disconnect or " : "");
 }
 
 /* Releases the writer. */
@@ -106,6 +127,7 @@ static int list_as_json(struct journal_admin *a, const struct registers *all)
 static void list_as_text(const struct registers *all)
 {
     int width = (int)strlen("NAME");
+    bool has_notes = false;
 
     for (uint32_t i = 0; i < all->count; i++)
         width = (int)max_u64((uint64_t)width, strlen(label_of(&all->v[i]).text));
@@ -114,6 +136,18 @@ static void list_as_text(const struct registers *all)
         printf(LIST_ROW, width, label_of(reg).text, phrase_bytes(reg->usage.size_bytes).text,
                phrase_bytes(reg->usage.live_bytes).text, phrase_bytes(reg->usage.stored_bytes).text,
                phrase_bytes(reg->usage.pinned_bytes).text, reg->holder != 0 ? reg->address : "-");
+    for (const struct journal_register *reg = all->v; reg < all->v + all->count; reg++) {
+        const struct attachment *a = &reg->attachment;
+        char subject[JOURNAL_NAME_MAX + 1];
+
+        snprintf(subject, sizeof subject, "%s:", label_of(reg).text);
+        if (a->target.text[0] == '\0' && a->fences[0].gateway.text[0] == '\0' && !attachment_is_active(a))
+            continue;
+        if (!has_notes)
+            printf("\n");
+        has_notes = true;
+        print_attachment(a, subject);
+    }
     if (all->count != 0 && all->v[all->count - 1].name[0] == '\0')
         printf("\nA removed disk is listed for as long as it is in the trash, or clones or backups use its blocks.\n"
                "`dfs purge -all -dryRun` lists the trash.\n");
@@ -219,6 +253,7 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
     if (disk->root.parent_id != 0)
         printf("parent:       %s\n", label_of_id(all, disk->root.parent_id, "missing").text);
     print_holder(disk);
+    print_attachment(&disk->reg.attachment, "attachment:  ");
     printf("live:         %s that clients can read\n", phrase_bytes(usage->live_bytes).text);
     printf("stored:       %s per replica for the current state%s\n", phrase_bytes(usage->stored_bytes).text,
            disk->root.parent_id != 0 ? ", without the blocks of the parent" : "");

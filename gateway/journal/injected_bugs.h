@@ -13,6 +13,9 @@ enum journal_bug_kind {
     JOURNAL_BUG_READS_UNACKNOWLEDGED, /* a map responds to a read before the records that it has seen are acknowledged */
     JOURNAL_BUG_NO_CONDITIONS,        /* the holder of an S3 partition ignores the conditions of a write */
     JOURNAL_BUG_NEW_TICKET,           /* a change that has got no response is sent again under a new ticket */
+    JOURNAL_BUG_IGNORES_FENCE,        /* a gateway takes a disk for a new client without regard to its attachment */
+    JOURNAL_BUG_WRITES_UNCLAIMED,     /* the target of a migration writes without fencing the source */
+    JOURNAL_BUG_RESUMES_BLINDLY,      /* a gateway retakes a disk for the clients that it has, although it has lost its role */
 };
 
 extern enum journal_bug_kind journal_bug;

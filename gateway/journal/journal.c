@@ -94,6 +94,7 @@ int journal_open(const struct journal_client *client, const struct journal_open_
     j->skips_manifest = options->skips_manifest;
     j->undo.is_wanted = options->sets_undo_pin;
     j->takeover.next_epoch = options->next_epoch;
+    j->takeover.attachment = options->attachment;
     j->reg.id = options->id;
     snprintf(j->reg.name, sizeof j->reg.name, "%s", name);
     TAILQ_INIT(&j->reads);
@@ -134,6 +135,11 @@ void journal_abort(struct journal *j)
 uint64_t journal_id(const struct journal *j)
 {
     return j->reg.id;
+}
+
+const struct attachment *journal_attachment(const struct journal *j)
+{
+    return &j->reg.attachment;
 }
 
 uint64_t journal_epoch(const struct journal *j)

@@ -28,6 +28,7 @@ struct journal_client {
     uint64_t holder;             /* see holder_id.h */
     char address[ADDR_TEXT_MAX]; /* shown as the holder's */
     uint32_t lease_ms;
+    struct gateway_name gateway; /* only of an NBD gateway */
 };
 
 /* A record or blob that a checkpoint may use.  The user stores all fields, and passes them to journal_retire() in the end. */
@@ -73,6 +74,7 @@ struct journal_open_options {
     const char *name; /* copied */
     uint64_t id;      /* instead of the name, if not 0 */
     bool force;       /* stop the renewals of a live holder, and wait for its lease; otherwise only a silent holder is waited for */
+    enum attachment_event attachment; /* what the TAKE does to that of a disk; the opening may fail with DFS_EDENIED */
     bool accept_loss; /* a corrupt or unavailable record ends the tail, and a removal skips what it cannot delete */
     bool skips_manifest; /* only for a removal: load() gets an empty manifest, because the real one may be lost */
     /* If not 0, one more than the epoch that the caller saw.  The opening fails with DFS_EBUSY if anyone has taken the journal
@@ -105,6 +107,8 @@ void journal_free(struct journal *j);
 /* Known from load() on. */
 uint64_t journal_id(const struct journal *j);
 uint64_t journal_epoch(const struct journal *j);
+/* As of the TAKE or of the last renewal. */
+const struct attachment *journal_attachment(const struct journal *j);
 /* Reads the clock.  A user checks this after it has read its state and before it responds to a read. */
 bool journal_has_lease(const struct journal *j);
 /* Whether the store is out of space.  The journal then writes to the reserve, so the user appends only records that free space. */

@@ -3,11 +3,12 @@
 
 #include "gateway/journal/injected_bugs.h"
 #include "needle/err.h"
+#include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
 
 #define RENEW_MS 1000u
 #define RENEWALS_PER_LEASE 4u /* at least */
-#define EAGER_RENEW_MS 50u    /* after a request, because a tool often has a second one */
+#define EAGER_RENEW_MS     50u /* after a request, because a tool often has a second one, and during a migration */
 #define EAGER_MS 1000u
 #define RETRY_MS 100u
 #define DRIFT_PERCENT 2u
@@ -51,7 +52,8 @@ static void renewed(struct journal *j, const struct register_call *call)
     l->ends_ms = l->sent_ms + lease_ms * (100 - DRIFT_PERCENT) / 100;
     j->has_progress = true;
     space_update(j, &call->space);
-    if (call->request_count > 0)
+    j->reg.attachment = call->reg.attachment;
+    if (call->request_count > 0 || attachment_is_shared(&j->reg.attachment))
         l->eager_until_ms = now_ms + EAGER_MS;
     l->next_ms = l->sent_ms + (now_ms < l->eager_until_ms ? EAGER_RENEW_MS : min_u64(RENEW_MS, lease_ms / RENEWALS_PER_LEASE));
     for (uint32_t i = 0; i < call->request_count && !j->is_ending; i++)

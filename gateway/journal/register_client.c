@@ -97,6 +97,8 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .force = call->force,
         .release = call->release,
         .drop_name = call->drop_name,
+        .attachment = call->attachment,
+        .gateway = call->gateway,
     };
 
     journal_request_encode(&m, form);

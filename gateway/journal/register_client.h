@@ -15,6 +15,8 @@ struct register_call {
     enum register_op op;
     struct journal_register reg; /* afterwards the current register, also with DFS_EBUSY, DFS_ESTALE and DFS_EEXIST */
     bool force, release, drop_name;
+    enum attachment_event attachment;
+    struct gateway_name gateway;
     struct journal_report report; /* REGISTER_GET returns the holder's last one */
     struct journal_request requests[JOURNAL_REQUESTS_MAX];
     uint32_t request_count;

@@ -71,6 +71,7 @@ struct lease {
 struct takeover {
     struct repeated_call call;
     uint64_t next_epoch;   /* as in struct journal_open_options */
+    enum attachment_event attachment; /* the same */
     uint64_t lease_end_ms; /* of the present holder, at the latest */
     uint32_t renewals;     /* by the present holder, seen while waiting */
     struct root_read read;

@@ -102,6 +102,8 @@ static void take(struct journal *j, uint32_t delay_ms)
         .op = REGISTER_TAKE,
         .reg = {.id = j->reg.id, .epoch = j->reg.epoch, .holder = j->client->holder, .lease_ms = j->client->lease_ms},
         .force = j->force,
+        .attachment = j->takeover.attachment,
+        .gateway = j->client->gateway,
     };
     memcpy(c->request.reg.address, j->client->address, sizeof c->request.reg.address);
     repeated_call_start(j->client->objects, c, delay_ms);

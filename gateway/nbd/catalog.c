@@ -123,8 +123,12 @@ static void on_disk_register(struct register_call *call, int rc)
         return;
     }
     const struct catalog_entry entry = {
-        .id = reg->id, .size_bytes = reg->usage.size_bytes, .epoch = reg->epoch, .holder = reg->holder,
+        .id = reg->id,
+        .size_bytes = reg->usage.size_bytes,
+        .epoch = reg->epoch,
+        .holder = reg->holder,
         .holder_address = reg->address,
+        .attachment = &reg->attachment,
     };
     q->found(q->arg, 0, &entry, "");
 }

@@ -26,6 +26,7 @@ struct catalog_entry {
     uint64_t epoch;
     uint64_t holder; /* 0: none */
     const char *holder_address;
+    const struct attachment *attachment; /* NULL for a snapshot */
 };
 
 struct catalog_query;

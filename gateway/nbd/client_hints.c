@@ -41,7 +41,8 @@ static void log_tcp(struct addr a, bool has_tls)
         machine_name(a.host);
     addr_format(&a, address);
     log_info("serving disks at %s://%s/NAME (`dfs nbd create NAME -size 10g` creates one)", has_tls ? "nbds" : "nbd", address);
-    log_info("  qemu-system-x86_64 %s-drive driver=nbd,server.type=inet,server.host=%s,server.port=%u,%s" QEMU_OPTIONS,
+    log_info("  qemu-system-x86_64 %s-drive "
+             "driver=nbd,server.type=inet,server.host=%s,server.port=%u,server.keep-alive=on,%s" QEMU_OPTIONS,
              has_tls ? "-object tls-creds-x509,id=tls,endpoint=client,dir=CERTS " : "", a.host, a.port,
              has_tls ? "tls-creds=tls," : "");
     log_info("  nbd-client %s %u " NBD_CLIENT_OPTIONS "%s", a.host, a.port,

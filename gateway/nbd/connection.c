@@ -14,6 +14,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/text/text_buffer.h"
 
 #define INPUT_BYTES (64u << 10)
 #define REQUESTS_MAX 1024u
@@ -28,6 +29,7 @@
 /* A client that holds memory for which others wait must send or receive so many bytes within this time. */
 #define PROGRESS_BYTES (64u << 10)
 #define STALLED_CLIENT_MS 1000u
+#define BACKLOG_MAX           (2 * NBD_PAYLOAD_MAX) /* more than a socket's receive buffer can hold */
 #define LINGER_MS 1000u /* how long the last replies may take to reach the client */
 
 _Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
@@ -36,7 +38,7 @@ struct request {
     struct connection *connection;
     TAILQ_ENTRY(request) entry;
     struct nbd_request wire;
-    struct vdisk_request io;
+    struct export_request io;
     enum nbd_error error;
     uint64_t start_ns;
     char *data; /* NULL if the request has no data or was rejected */
@@ -79,6 +81,12 @@ struct connection {
     uint32_t received_bytes;
     struct request_list submitted, replies;
     size_t sent_bytes; /* of the first reply */
+
+    bool has_disconnect; /* the client's NBD_CMD_DISC has been read, or is in the backlog */
+    bool is_deaf;        /* and it takes no replies */
+    bool has_predecessor;
+    struct text_buffer backlog; /* the rest of a stream that has ended, once it has been taken out of the socket */
+    size_t backlog_start;
 
     bool expects_large_write;
     uint32_t input_start, input_end;
@@ -245,6 +253,15 @@ static void stop_reading(struct connection *c, enum connection_state next)
     schedule(c);
 }
 
+static void discard_replies(struct connection *c)
+{
+    for (struct request *r = TAILQ_FIRST(&c->replies), *next; r != NULL; r = next) {
+        next = TAILQ_NEXT(r, entry);
+        request_free(r);
+    }
+    TAILQ_INIT(&c->replies);
+}
+
 /* The client may repeat its writes on another connection and then overwrite them, so those without a record are cancelled. */
 static void close_now(struct connection *c)
 {
@@ -255,12 +272,9 @@ static void close_now(struct connection *c)
     stop_reading(c, CONNECTION_CLOSED);
     sock_close(&c->sock, false);
     loop_timer_cancel(&c->watch);
-    while ((r = TAILQ_FIRST(&c->replies)) != NULL) {
-        TAILQ_REMOVE(&c->replies, r, entry);
-        request_free(r);
-    }
+    discard_replies(c);
     TAILQ_FOREACH(r, &c->submitted, entry)
-        vdisk_cancel(c->export.disk, &r->io);
+        export_cancel(&r->io);
 }
 
 static void drop(struct connection *c, enum nbd_drop kind, const char *why)
@@ -283,11 +297,72 @@ static void finish(struct connection *c)
     loop_timer_set(&c->watch, WATCH_MS);
 }
 
-/* The end of the stream may be behind requests that have not been read, and those must not be submitted any more. */
+/* error: the errno that ended the stream, or 0.  A client that was only cut off may return, so its disk stays attached. */
+static void note_end_of_stream(struct connection *c, int error)
+{
+    c->export.has_disconnected |= accepts_requests(c) && error != ETIMEDOUT && error != EHOSTUNREACH && error != ENETUNREACH;
+}
+
+static bool backlog_has_disconnect(const struct connection *c)
+{
+    size_t at = c->receiving != NULL ? c->receiving->wire.length - c->received_bytes : 0;
+    struct nbd_request wire;
+
+    while (at + NBD_REQUEST_BYTES <= c->backlog.len && nbd_request_parse(c->backlog.data + at, &wire)) {
+        if (wire.command == NBD_CMD_DISC)
+            return true;
+        at += NBD_REQUEST_BYTES + (wire.command == NBD_CMD_WRITE ? wire.length : 0);
+    }
+    return false;
+}
+
+/* The end of the stream may be behind requests that have not been read.  Those must be carried out if NBD_CMD_DISC follows them,
+ * and otherwise must not be submitted any more.  error: as above, if it is known already. */
+static void read_to_end(struct connection *c, int error)
+{
+    ssize_t got = c->input_end - c->input_start;
+    const char *piece = c->input + c->input_start;
+
+    do {
+        text_append(&c->backlog, bytes_of(piece, (size_t)got));
+        piece = c->input;
+    } while (c->backlog.len < BACKLOG_MAX && (got = sock_recv(&c->sock, c->input, INPUT_BYTES)) > 0);
+    note_end_of_stream(c, error != 0 || got >= 0 ? error : errno);
+    c->input_start = c->input_end = 0;
+    c->has_disconnect = !c->backlog.failed && backlog_has_disconnect(c);
+    if (!c->has_disconnect || !sock_wait_recv(&c->sock, false))
+        close_now(c);
+    schedule(c);
+}
+
 static void close_if_abandoned(struct connection *c)
 {
-    if (accepts_requests(c) && sock_peer(&c->sock) != SOCK_PEER_SENDS)
-        close_now(c);
+    if (accepts_requests(c) && !c->has_disconnect && sock_peer(&c->sock) != SOCK_PEER_SENDS)
+        read_to_end(c, 0);
+}
+
+static void stop_replying(struct connection *c)
+{
+    c->is_deaf = true;
+    discard_replies(c);
+    sock_wait_send(&c->sock, false);
+    schedule(c);
+}
+
+/* Whether an earlier connection has yet to submit requests, which could overwrite those of this one.  It must not wait for a client
+ * that does not take its replies. */
+static bool awaits_predecessor(struct connection *c)
+{
+    bool is_found = false;
+
+    for (struct connection *other = LIST_NEXT(c, entry); other != NULL && c->has_predecessor; other = LIST_NEXT(other, entry)) {
+        if (!other->has_disconnect || !accepts_requests(other) || !export_is_same(&other->export, &c->export))
+            continue;
+        if (!TAILQ_EMPTY(&other->replies) && loop_now_ms(c->set->loop) - other->progress_ms >= STALLED_CLIENT_MS)
+            stop_replying(other);
+        is_found = true;
+    }
+    return c->has_predecessor = is_found;
 }
 
 /* Closing a socket with unread requests resets it, which discards the replies that it has not delivered yet. */
@@ -311,6 +386,7 @@ static void on_export_lost(struct export_user *u)
 static void connection_free(struct connection *c)
 {
     export_detach(&c->export);
+    text_release(&c->backlog);
     loop_timer_release(&c->watch);
     LIST_REMOVE(c, entry);
     c->set->metrics->connections--;
@@ -372,6 +448,10 @@ static void send_replies(struct connection *c)
     size_t count = 0, skip = c->sent_bytes, total = 0;
     struct request *r;
 
+    if (c->is_deaf) {
+        discard_replies(c);
+        return;
+    }
     TAILQ_FOREACH(r, &c->replies, entry) {
         if (count + 2 > SEND_PIECES_MAX || total >= STEP_BYTES_MAX)
             break;
@@ -383,7 +463,12 @@ static void send_replies(struct connection *c)
         note_transfer(c, (size_t)sent);
         free_sent_replies(c, (size_t)sent);
     }
-    if ((sent == -1 && errno != EAGAIN) || !sock_wait_send(&c->sock, !TAILQ_EMPTY(&c->replies)))
+    bool is_broken = sent == -1 && errno != EAGAIN;
+    if (is_broken && accepts_requests(c) && !c->has_disconnect)
+        read_to_end(c, errno);
+    if (is_broken && c->has_disconnect && c->state != CONNECTION_CLOSED)
+        stop_replying(c);
+    else if (is_broken || !sock_wait_send(&c->sock, !TAILQ_EMPTY(&c->replies)))
         close_now(c);
 }
 
@@ -412,19 +497,21 @@ static uint32_t put_extents(const struct vdisk *disk, struct request *r)
     return count * NBD_EXTENT_BYTES;
 }
 
-static void on_disk_done(struct vdisk_request *io, int rc)
+static void on_disk_done(struct export_request *io, int rc)
 {
     struct request *r = CONTAINER_OF(io, struct request, io);
     struct connection *c = r->connection;
 
     TAILQ_REMOVE(&c->submitted, r, entry);
-    if (c->state == CONNECTION_CLOSED || (rc != 0 && rc != DFS_EIO)) {
+    if (c->state == CONNECTION_CLOSED || (rc != 0 && rc != DFS_EIO && rc != DFS_EDENIED)) {
         request_free(r);
         close_now(c);
         schedule(c);
         return;
     }
-    if (rc != 0) {
+    if (rc == DFS_EDENIED) {
+        r->error = NBD_EPERM;
+    } else if (rc != 0) {
         r->error = NBD_EIO;
         c->set->metrics->io_errors++;
     } else if (r->wire.command == NBD_CMD_READ) {
@@ -460,11 +547,12 @@ static void execute(struct request *r)
         queue_reply(r);
         return;
     }
-    r->io = (struct vdisk_request){
-        .op = op_of(r->wire.command), .offset = r->wire.offset, .length = r->wire.length, .data = r->data, .done = on_disk_done,
+    r->io = (struct export_request){
+        .io = {.op = op_of(r->wire.command), .offset = r->wire.offset, .length = r->wire.length, .data = r->data},
+        .done = on_disk_done,
     };
     TAILQ_INSERT_TAIL(&c->submitted, r, entry);
-    vdisk_submit(c->export.disk, &r->io);
+    export_submit(&c->export, &r->io);
 }
 
 /* ---- requests ---- */
@@ -504,10 +592,12 @@ static void take_request(struct connection *c)
     struct nbd_request wire;
 
     if (!nbd_request_parse(c->input + c->input_start, &wire)) {
+        c->export.has_disconnected = true;
         drop(c, NBD_DROP_PROTOCOL, "a request has a wrong magic, or a payload of more than 32 MiB");
         return;
     }
     if (wire.command == NBD_CMD_DISC) {
+        c->has_disconnect = c->export.has_disconnected = true;
         finish(c);
         return;
     }
@@ -545,8 +635,19 @@ static void take_input(struct connection *c)
         take_request(c);
     if (c->state == CONNECTION_PAUSED && !loop_timer_pending(&c->watch))
         loop_timer_set(&c->watch, WATCH_MS);
-    if (accepts_requests(c) && !sock_wait_recv(&c->sock, c->state == CONNECTION_READING))
+    if (accepts_requests(c) && !sock_wait_recv(&c->sock, c->state == CONNECTION_READING && !c->has_disconnect))
         close_now(c);
+}
+
+static ssize_t receive_bytes(struct connection *c, char *to, size_t wanted)
+{
+    if (!c->has_disconnect)
+        return sock_recv(&c->sock, to, wanted);
+    size_t bytes = min_u64(wanted, c->backlog.len - c->backlog_start);
+
+    memcpy(to, c->backlog.data + c->backlog_start, bytes);
+    c->backlog_start += bytes;
+    return (ssize_t)bytes;
 }
 
 /* Many small requests are received into the input with one call.  A large payload is received where it stays, so after a large
@@ -563,10 +664,12 @@ static size_t receive(struct connection *c)
     c->input_end = kept;
     if (is_direct)
         wanted = min_u64(r->wire.length - c->received_bytes, STEP_BYTES_MAX);
-    ssize_t got = sock_recv(&c->sock, is_direct ? r->data + c->received_bytes : c->input + kept, wanted);
+    ssize_t got = receive_bytes(c, is_direct ? r->data + c->received_bytes : c->input + kept, wanted);
     if (got <= 0) {
-        if (got == 0 || errno != EAGAIN)
+        if (got == 0 || errno != EAGAIN) {
+            note_end_of_stream(c, got == 0 ? 0 : errno);
             close_now(c);
+        }
         return 0;
     }
     note_transfer(c, (size_t)got);
@@ -590,6 +693,8 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
     (void)what;
     for (size_t total = 0, got = 1; got != 0 && total < STEP_BYTES_MAX && c->state == CONNECTION_READING; total += got)
         got = receive(c);
+    if (c->has_disconnect && c->state == CONNECTION_READING)
+        schedule(c);
 }
 
 static void on_send(evutil_socket_t fd, short what, void *arg)
@@ -613,10 +718,12 @@ static void run_step(struct loop_msg *msg)
         send_replies(c);
     if (c->state == CONNECTION_PAUSED)
         close_if_abandoned(c);
-    if (c->state == CONNECTION_PAUSED) {
+    if (c->state == CONNECTION_PAUSED && !awaits_predecessor(c)) {
         c->state = CONNECTION_READING;
         take_input(c);
     }
+    if (c->state == CONNECTION_READING && c->has_disconnect)
+        on_recv(-1, 0, c);
     if (c->state == CONNECTION_FINISHING && c->request_count == 0)
         linger(c);
     if (c->state == CONNECTION_CLOSED && c->request_count == 0 && !c->is_scheduled)
@@ -662,7 +769,7 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     if (c == NULL)
         return DFS_ENOMEM;
     LIST_FOREACH(other, &set->all, entry)
-        if (other->export.disk == export->disk)
+        if (export_is_same(&other->export, export))
             close_if_abandoned(other); /* the new connection may be its successor */
 
     memset(c, 0, offsetof(struct connection, input));
@@ -678,7 +785,12 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     sock_move(&c->sock, sock, on_recv, on_send, c);
     LIST_INSERT_HEAD(&set->all, c, entry);
     set->metrics->connections++;
-    if (!sock_wait_recv(&c->sock, true))
+    c->has_predecessor = true;
+    if (awaits_predecessor(c)) {
+        c->state = CONNECTION_PAUSED;
+        loop_timer_set(&c->watch, WATCH_MS);
+    }
+    if (!sock_wait_recv(&c->sock, c->state == CONNECTION_READING))
         close_now(c);
     return 0;
 }
@@ -701,8 +813,11 @@ void connections_stop(struct connections *set)
 {
     struct connection *c;
 
-    LIST_FOREACH(c, &set->all, entry)
-        finish(c);
+    LIST_FOREACH (c, &set->all, entry) {
+        close_if_abandoned(c);
+        if (!c->has_disconnect)
+            finish(c);
+    }
 }
 
 void connections_abort(struct connections *set)

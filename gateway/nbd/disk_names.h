@@ -9,8 +9,7 @@
 
 #include "net/cluster/journal_register.h"
 
-#define DISK_NAME_BYTES_MAX 100u
-#define TOOL_ADDRESS_PREFIX "dfs " /* begins the address of a holder that is a command and not a gateway */
+#define DISK_NAME_BYTES_MAX    100u
 #define CLEANER_ADDRESS_PREFIX TOOL_ADDRESS_PREFIX "nbd cleaner at "
 
 /* Whether a holder with this address is a gateway's idle cleaner, which has no clients and may be deposed at any time. */

@@ -1,10 +1,11 @@
-/* Opens and closes the exports.  An export is known by its journal's id, and a snapshot also by its checkpoint, because a name
- * may be removed and used again. */
+/* Finds the export for a user.  An export is known by its journal's id, and a snapshot also by its checkpoint, because a name may
+ * be removed and used again. */
 #include "gateway/nbd/exports.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/nbd/export.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -12,26 +13,13 @@
 #define RETRY_MS 100u
 /* A tool holds an idle disk for a moment, as for a snapshot or a backup.  A client waits so long for it. */
 #define TOOL_WAIT_MS 15000u
-#define ERROR_MAX (JOURNAL_ERROR_MAX + EXPORT_NAME_MAX + 128u)
-
-enum export_state { EXPORT_OPENING, EXPORT_OPEN, EXPORT_CLOSING, EXPORT_ABORTING };
-
-struct export {
-    struct exports *exports;
-    LIST_ENTRY(export) entry;
-    struct export_name name;
-    uint64_t id, checkpoint;
-    enum export_state state;
-    struct vdisk *disk;
-    LIST_HEAD(, export_user) users;
-    uint32_t user_count;
-    struct loop_timer idle;
-};
+#define ERROR_MAX    (JOURNAL_ERROR_MAX + 2 * EXPORT_NAME_MAX)
 
 /* A user on its way to an export. */
 struct export_attempt {
     struct export_name name;
     bool info_only;
+    uint64_t began_ms;
     uint64_t busy_since_ms; /* when the disk was first found to have another holder; 0: it was not */
     struct catalog_query *query;
     struct loop_timer start;
@@ -42,59 +30,7 @@ static bool is_snapshot(const struct export_name *name)
     return name->parts.snapshot[0] != '\0';
 }
 
-/* ---- exports ---- */
-
-static void close_export(struct export *e)
-{
-    loop_timer_cancel(&e->idle);
-    e->state = EXPORT_CLOSING;
-    vdisk_close(e->disk);
-}
-
-static void abort_export(struct export *e)
-{
-    if (e->state == EXPORT_ABORTING)
-        return;
-    loop_timer_cancel(&e->idle);
-    e->state = EXPORT_ABORTING;
-    vdisk_abort(e->disk);
-}
-
-static void on_idle(void *arg)
-{
-    close_export(arg);
-}
-
-/* An export that is still opening is closed too, or it might take the disk from its holder long after the client has given up. */
-static void users_changed(struct export *e)
-{
-    if (e->state != EXPORT_OPENING && e->state != EXPORT_OPEN)
-        return;
-    vdisk_set_clients(e->disk, e->user_count);
-    if (e->user_count != 0)
-        loop_timer_cancel(&e->idle);
-    else
-        loop_timer_set(&e->idle, e->exports->stopping ? 0 : EXPORT_IDLE_MS);
-}
-
-static void join(struct export *e, struct export_user *u)
-{
-    u->export = e;
-    LIST_INSERT_HEAD(&e->users, u, entry);
-    e->user_count++;
-    users_changed(e);
-}
-
-static void leave(struct export_user *u)
-{
-    struct export *e = u->export;
-
-    u->export = NULL;
-    u->disk = NULL;
-    LIST_REMOVE(u, entry);
-    e->user_count--;
-    users_changed(e);
-}
+/* ---- attempts ---- */
 
 static void free_attempt(struct export_user *u)
 {
@@ -125,34 +61,15 @@ static void fail_to_open(struct export_user *u, int rc, const char *why)
     end_attempt(u, rc, error);
 }
 
-static void on_opened(void *arg)
+void export_attempt_continue(struct export_user *u)
 {
-    struct export *e = arg;
-    struct export_user *u;
-
-    if (e->state != EXPORT_OPENING)
-        return;
-    e->state = EXPORT_OPEN;
-    log_info("serving '%s'", e->name.text);
-    users_changed(e);
-    LIST_FOREACH(u, &e->users, entry)
+    if (export_is_ready(u->export, u->attempt->began_ms))
         loop_timer_set(&u->attempt->start, 0);
 }
 
-static void on_release_requested(void *arg)
+void export_attempt_fail(struct export_user *u, int rc, const char *error)
 {
-    struct export *e = arg;
-
-    if (e->state == EXPORT_OPEN && e->user_count == 0)
-        close_export(e);
-}
-
-static void dismiss(struct export_user *u, int rc, const char *error)
-{
-    leave(u);
-    if (u->attempt == NULL) {
-        u->lost(u);
-    } else if (rc == DFS_EBUSY || rc == DFS_ESTALE) { /* the next lookup tells who holds the disk */
+    if (rc == DFS_EBUSY || rc == DFS_ESTALE) { /* the next lookup tells who holds the disk */
         if (u->attempt->busy_since_ms == 0)
             u->attempt->busy_since_ms = loop_now_ms(u->exports->loop);
         loop_timer_set(&u->attempt->start, RETRY_MS);
@@ -161,66 +78,6 @@ static void dismiss(struct export_user *u, int rc, const char *error)
     } else {
         fail_to_open(u, rc, error);
     }
-}
-
-static void on_closed(void *arg, int rc, const char *error)
-{
-    struct export *e = arg;
-    struct exports *x = e->exports;
-    bool is_deposed = rc == DFS_ESTALE && e->state == EXPORT_OPEN;
-
-    if (is_deposed)
-        log_error("another holder has taken disk '%s': this gateway rejects the disk until it is restarted", e->name.text);
-    else if (rc == 0)
-        log_info("released '%s'", e->name.text);
-    else if (rc != DFS_ECANCELLED)
-        log_warning("cannot serve '%s': %s", e->name.text, error);
-
-    e->state = EXPORT_CLOSING;
-    loop_timer_release(&e->idle);
-    LIST_REMOVE(e, entry);
-    x->metrics->exports--;
-    for (struct export_user *u = LIST_FIRST(&e->users), *next; u != NULL; u = next) {
-        next = LIST_NEXT(u, entry);
-        dismiss(u, rc, error);
-    }
-    if (is_deposed) {
-        LIST_INSERT_HEAD(&x->deposed, e, entry);
-        x->metrics->deposed_disks++;
-    } else {
-        free(e);
-    }
-}
-
-static int open_export(struct exports *x, const struct export_name *name, const struct catalog_entry *found, struct export **out)
-{
-    struct export *e = malloc(sizeof *e);
-
-    if (e == NULL)
-        return DFS_ENOMEM;
-    *e = (struct export){.exports = x, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
-    bool deposes_cleaner = found->holder != 0 && holder_is_cleaner(found->holder_address);
-    const struct vdisk_options options = {
-        .client = x->client,
-        .cache = x->cache,
-        .journal = {.name = name->parts.disk, .id = found->id, .force = deposes_cleaner,
-                    .next_epoch = deposes_cleaner ? found->epoch + 1 : 0},
-        .snapshot = is_snapshot(name) ? name->parts.snapshot : NULL,
-        .arg = e,
-        .opened = on_opened,
-        .release_requested = on_release_requested,
-        .closed = on_closed,
-    };
-    int rc = vdisk_open(&options, &e->disk);
-    if (rc != 0) {
-        free(e);
-        return rc;
-    }
-    loop_timer_init(&e->idle, x->loop, on_idle, e);
-    LIST_INSERT_HEAD(&x->open, e, entry);
-    x->metrics->exports++;
-    *out = e;
-    return 0;
 }
 
 /* ---- finding an export ---- */
@@ -239,7 +96,7 @@ static struct export *find_held(const struct exports *x, const struct export_nam
 static struct export *find_among(struct export *first, const struct export_name *name, const struct catalog_entry *found)
 {
     for (struct export *e = first; e != NULL; e = LIST_NEXT(e, entry))
-        if (e->id == found->id && e->checkpoint == found->checkpoint && strcmp(e->name.text, name->text) == 0)
+        if (e->id == found->id && e->checkpoint == found->checkpoint && !e->has_moved && strcmp(e->name.text, name->text) == 0)
             return e;
     return NULL;
 }
@@ -249,7 +106,7 @@ bool exports_have_disk(const struct exports *x, uint64_t id)
     const struct export *e;
 
     LIST_FOREACH(e, &x->open, entry)
-        if (e->id == id && !is_snapshot(&e->name))
+        if (e->id == id && !is_snapshot(&e->name) && !e->has_moved)
             return true;
     return false;
 }
@@ -259,7 +116,7 @@ bool exports_are_full(const struct exports *x)
     const struct export *e;
 
     LIST_FOREACH (e, &x->open, entry)
-        if (vdisk_journal(e->disk) != NULL && journal_is_full(vdisk_journal(e->disk)))
+        if (e->disk != NULL && vdisk_journal(e->disk) != NULL && journal_is_full(vdisk_journal(e->disk)))
             return true;
     return false;
 }
@@ -270,28 +127,57 @@ static bool stays_busy(const struct export_user *u, const struct catalog_entry *
 
     if (since_ms == 0 || found->holder == 0 || found->holder == u->exports->client->holder)
         return false;
+    const struct gateway_name *own = &u->exports->client->gateway;
+    if (attachment_role(found->attachment, own) != ROLE_NONE || attachment_admits(found->attachment, own))
+        return false; /* the masters ask the holder to release it */
     bool is_tool = strncmp(found->holder_address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0;
     return !is_tool || loop_now_ms(u->exports->loop) - since_ms >= TOOL_WAIT_MS;
+}
+
+/* Ends the attempt once its export is ready. */
+static void join(struct export *e, struct export_user *u)
+{
+    if (u->export == NULL)
+        export_join(e, u);
+    if (export_is_ready(e, u->attempt->began_ms))
+        admit(u);
+}
+
+/* Whether the gateway remembers the loss of the disk.  The masters may not, if they could not record its attachment. */
+static bool is_deposed(struct exports *x, const struct export_name *name, const struct catalog_entry *found)
+{
+    struct export *e = find_among(LIST_FIRST(&x->deposed), name, found);
+
+    if (e == NULL || !attachment_admits(found->attachment, &x->client->gateway))
+        return e != NULL;
+    LIST_REMOVE(e, entry);
+    x->metrics->deposed_disks--;
+    free(e);
+    return false;
 }
 
 static void use_entry(struct export_user *u, const struct catalog_entry *found)
 {
     struct export_attempt *a = u->attempt;
     struct export *e = find_among(LIST_FIRST(&u->exports->open), &a->name, found);
-    char why[ADDR_TEXT_MAX + 64];
+    char why[ADDR_TEXT_MAX + EXPORT_NAME_MAX + 128];
     int rc;
 
-    if (find_among(LIST_FIRST(&u->exports->deposed), &a->name, found) != NULL) {
-        fail_to_open(u, DFS_ESTALE, "another holder has taken the disk from this gateway; stop its clients and restart it");
+    if (e != NULL && found->attachment != NULL)
+        export_learn(e, found->attachment);
+    if (is_deposed(u->exports, &a->name, found)) {
+        snprintf(why, sizeof why,
+                 "another holder has taken the disk from this gateway; stop its old guest here, and run "
+                 "`dfs nbd migrate %s -to '%s'`",
+                 a->name.parts.disk, u->exports->client->gateway.text);
+        fail_to_open(u, DFS_ESTALE, why);
     } else if (stays_busy(u, found)) {
         snprintf(why, sizeof why, "the disk is held by %s", found->holder_address);
         fail_to_open(u, DFS_EBUSY, why);
-    } else if (e == NULL && (rc = open_export(u->exports, &a->name, found, &e)) != 0) {
+    } else if (e == NULL && (rc = export_open(u->exports, &a->name, found, &e)) != 0) {
         fail_to_open(u, rc, dfs_err_text(rc));
-    } else if (e->state == EXPORT_OPENING || e->state == EXPORT_OPEN) {
+    } else if (export_is_joinable(e)) {
         join(e, u);
-        if (e->state == EXPORT_OPEN)
-            admit(u);
     } else {
         loop_timer_set(&a->start, RETRY_MS);
     }
@@ -319,13 +205,12 @@ static void on_start(void *arg)
     struct export *held = find_held(u->exports, &a->name);
 
     if (u->export != NULL) {
-        admit(u);
+        join(u->export, u);
     } else if (held != NULL && a->info_only) {
         u->size_bytes = vdisk_size(held->disk);
         end_attempt(u, 0, "");
     } else if (held != NULL) {
         join(held, u);
-        admit(u);
     } else {
         catalog_query_free(a->query);
         a->query = catalog_lookup(u->exports->client, &a->name, on_looked_up, u);
@@ -340,7 +225,7 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
     u->attempt = malloc(sizeof *u->attempt);
     if (u->attempt == NULL)
         return DFS_ENOMEM;
-    *u->attempt = (struct export_attempt){.name = *name, .info_only = info_only};
+    *u->attempt = (struct export_attempt){.name = *name, .info_only = info_only, .began_ms = loop_now_ms(x->loop)};
     u->exports = x;
     u->read_only = is_snapshot(name);
     loop_timer_init(&u->attempt->start, x->loop, on_start, u);
@@ -352,7 +237,14 @@ void export_share(struct export_user *u, const struct export_user *first)
 {
     u->exports = first->exports;
     u->disk = first->disk;
-    join(first->export, u);
+    u->size_bytes = first->size_bytes;
+    u->is_connection = true;
+    export_join(first->export, u);
+}
+
+bool export_is_same(const struct export_user *a, const struct export_user *b)
+{
+    return a->export == b->export;
 }
 
 void export_detach(struct export_user *u)
@@ -360,7 +252,7 @@ void export_detach(struct export_user *u)
     if (u->attempt != NULL)
         free_attempt(u);
     if (u->export != NULL)
-        leave(u);
+        export_leave(u);
 }
 
 /* ---- stopping ---- */
@@ -371,10 +263,10 @@ void exports_stop(struct exports *x)
 
     x->stopping = true;
     LIST_FOREACH(e, &x->open, entry) {
-        if (e->state == EXPORT_OPENING)
-            abort_export(e);
+        if (e->state == EXPORT_OPENING && !e->has_served)
+            export_abort(e);
         else
-            users_changed(e);
+            export_wake(e);
     }
 }
 
@@ -383,9 +275,9 @@ void exports_abort(struct exports *x)
     struct export *e;
 
     LIST_FOREACH(e, &x->open, entry) {
-        if (!is_snapshot(&e->name))
+        if (!is_snapshot(&e->name) && e->disk != NULL)
             log_warning("disk '%s' was not released in time: another gateway must wait for the lease", e->name.text);
-        abort_export(e);
+        export_abort(e);
     }
 }
 

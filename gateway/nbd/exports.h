@@ -1,8 +1,8 @@
 /* The export table: the disks and snapshots that the gateway has open, each shared by all its connections.
  *
  * The gateway takes a disk for its first user and releases it EXPORT_IDLE_MS after the last, or sooner if a tool asks.  A snapshot
- * needs no lease.  A disk that another holder has taken is rejected until the gateway restarts, because a client that reconnects
- * would apply its outdated caches to what the other holder has written.
+ * needs no lease.  A disk that was taken from the gateway is rejected until an operator admits it again, because a client that
+ * reconnects would apply its outdated caches to what others have written.
  *
  * The gateway's loop only.  No callback runs inside a call of the user. */
 #ifndef DFS_GATEWAY_NBD_EXPORTS_H
@@ -39,13 +39,28 @@ struct export_user {
     /* Valid after attached() has reported success. */
     uint64_t size_bytes;
     bool read_only;
-    struct vdisk *disk; /* NULL with info_only */
+    struct vdisk *disk; /* NULL with info_only, and while another process has borrowed it; valid inside a request's done() */
+    /* A connection sets it if its client has ended it.  Otherwise the client may return, and the disk stays attached. */
+    bool has_disconnected;
 
     /* private */
     struct exports *exports;
     struct export *export;
     LIST_ENTRY(export_user) entry;
     struct export_attempt *attempt; /* until attached() */
+    bool is_connection;
+};
+
+/* The caller owns it, sets the operation in `io` and done(), and keeps it until done(). */
+struct export_request {
+    struct vdisk_request io;
+    /* The codes of a vdisk_request, and DFS_EDENIED: the disk has migrated to another gateway. */
+    void (*done)(struct export_request *r, int rc);
+
+    /* private */
+    struct export_user *user;
+    TAILQ_ENTRY(export_request) entry;
+    bool is_waiting, is_cancelled;
 };
 
 /* Finds the export, and waits out outages until the user detaches.  With info_only, nothing is opened.  Returns 0 if attached()
@@ -53,6 +68,11 @@ struct export_user {
 int export_attach(struct exports *x, struct export_user *u, const struct export_name *name, bool info_only);
 /* Attaches a second user to the open export of the first, without a call of attached(). */
 void export_share(struct export_user *u, const struct export_user *first);
+/* Whether two users have the same export. */
+bool export_is_same(const struct export_user *a, const struct export_user *b);
+/* As vdisk_submit() and vdisk_cancel(), but a request also waits while another process has borrowed the disk. */
+void export_submit(struct export_user *u, struct export_request *r);
+void export_cancel(struct export_request *r);
 /* All requests of the user must have ended.  No callback follows. */
 void export_detach(struct export_user *u);
 

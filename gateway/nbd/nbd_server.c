@@ -7,6 +7,7 @@
 
 #include "gateway/core/gateway_core.h"
 #include "gateway/journal/read_cache.h"
+#include "gateway/nbd/announcer.h"
 #include "gateway/nbd/client_hints.h"
 #include "gateway/nbd/handshake.h"
 #include "gateway/nbd/idle_cleaner.h"
@@ -28,6 +29,7 @@ struct nbd_server {
     const struct nbd_options *options;
     struct gateway_core core;
 
+    struct announcer announcer;
     struct exports exports;
     struct trash_sweeper *trash_sweeper;
     struct idle_cleaner *idle_cleaner;
@@ -112,6 +114,7 @@ static void on_stop(struct gateway_core *core)
     struct nbd_server *s = CONTAINER_OF(core, struct nbd_server, core);
 
     s->abort_ms = loop_now_ms(s->core.loop) + UINT64_C(1000) * s->options->core.stop_timeout_s;
+    announcer_stop(&s->announcer);
     close_listeners(s);
     handshakes_close(&s->handshakes);
     connections_stop(&s->connections);
@@ -197,6 +200,8 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     }
     s->options = o;
     client_hints_address(o, s->core.journals.address);
+    announcer_load_name(o->core.dir, s->core.journals.address, &s->core.journals.gateway);
+    announcer_start(&s->announcer, &s->core.journals);
     s->exports = (struct exports){.loop = s->core.loop, .client = &s->core.journals, .metrics = &s->metrics};
     connections_init(&s->connections, s->core.loop, &s->metrics, o->buffer_bytes);
     handshakes_init(&s->handshakes, &s->exports, &s->connections);
@@ -231,6 +236,7 @@ void nbd_server_free(struct nbd_server *s)
     if (s == NULL)
         return;
     gateway_core_join(&s->core);
+    announcer_stop(&s->announcer);
     close_listeners(s);
     connections_release(&s->connections);
     idle_cleaner_free(s->idle_cleaner);

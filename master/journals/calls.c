@@ -8,6 +8,7 @@
 
 #include "master/health/health.h"
 #include "master/health/raft_findings.h"
+#include "master/journals/attachments.h"
 #include "master/journals/collection_names.h"
 #include "master/journals/free_space.h"
 #include "master/journals/lease.h"
@@ -15,6 +16,7 @@
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -201,8 +203,10 @@ static int reject(struct journal_call *call, int rc)
 static struct journal_change change_of(const struct journal_call *call, enum journal_action action)
 {
     const struct journal_message *request = &call->request;
+    struct journal_change change = {action, request->reg, .release = request->release, .drop_name = request->drop_name};
 
-    return (struct journal_change){action, request->reg, .release = request->release, .drop_name = request->drop_name};
+    change.reg.attachment.serial = 0; /* only the leader computes an attachment */
+    return change;
 }
 
 static int make_change(struct journal_call *call, const struct journal_change *change)
@@ -469,6 +473,27 @@ static int run_renew(struct journal_call *call)
     return 0;
 }
 
+static bool records_attachments(const struct journal_call *call)
+{
+    return raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_FILE_SYSTEMS;
+}
+
+/* Raises the feature version if all masters can follow.  Returns WAITING while that is worth the wait, and otherwise 0: a guest
+ * gets its disk also from masters that cannot record that. */
+static int await_attachments(struct journal_call *call)
+{
+    const struct raft_view *view = raft_view(call->master->raft);
+
+    if (records_attachments(call) || clock_mono_ms() + POLL_MS >= call->give_up_ms)
+        return 0;
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
+        if (!m->up || m->feature_version < FEATURE_FILE_SYSTEMS)
+            return 0;
+    int rc = await_poll(call, "the master is stopping");
+    raft_cluster_want_file_systems(call->master->raft, rc == WAITING);
+    return rc;
+}
+
 static int run_take(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_TAKE);
@@ -485,6 +510,10 @@ static int run_take(struct journal_call *call)
         return out_of_memory(call);
     if (rc == 0)
         return grant_lease(call, reg, lease);
+    if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
+        return rc;
+    if (records_attachments(call) && (rc = attachments_check_take(call, reg, lease, &change.reg.attachment)) != 0)
+        return rc;
     if (lease_begin_take(lease, reg, change.reg.holder, call->request.force, clock_mono_ms()) != 0)
         return fail(call, DFS_EBUSY, "the journal is held by %s", reg->address);
     return await_commit(call, &change);
@@ -494,6 +523,8 @@ static int run_commit(struct journal_call *call)
 {
     int rc = check_holder(call);
 
+    if (rc == 0 && call->request.release && !call->proposed)
+        attachments_note_release(call, register_of(call));
     return rc != 0 ? rc : run_change(call, JOURNAL_COMMIT);
 }
 
@@ -508,6 +539,27 @@ static int run_rename(struct journal_call *call)
     if (lacks_feature(call))
         return raise_feature_version(call);
     return call->request.reg.id != 0 ? run_change(call, JOURNAL_RENAME) : 0;
+}
+
+/* The caller cannot tell its own change from another one, and need not: it looks at the register, and decides again. */
+static int run_attach(struct journal_call *call)
+{
+    struct journal_change change = {.action = JOURNAL_ATTACH};
+    const struct journal_register *reg = register_of(call);
+    int rc = 0;
+
+    if (reg == NULL)
+        return reject(call, DFS_ENOTFOUND);
+    if (call->proposed || reg->attachment.serial != call->request.reg.attachment.serial)
+        return call->proposed && attachments_show_effect(call, reg) ? 0 : reject(call, DFS_ESTALE);
+    if (!is_current(call))
+        return await_barrier(call);
+    if ((rc = await_attachments(call)) != 0)
+        return rc;
+    if (!records_attachments(call))
+        return fail(call, DFS_EUNSUPPORTED, "the first attachment of a disk needs all masters to be up and upgraded");
+    rc = attachments_next_change(call, reg, &change.reg);
+    return rc != 0 ? rc : await_commit(call, &change);
 }
 
 static int run_request(struct journal_call *call)
@@ -578,6 +630,8 @@ static const char *missing_parameter(const struct journal_message *request)
     case REGISTER_CREATE:
         return reg->id != 0 && reg->name[0] != '\0' && has_content ? NULL : "id, name, kind and root";
     case REGISTER_TAKE:
+        if (!attachments_request_is_valid(request))
+            return "a valid attachment and gateway, or none";
         return reg->id != 0 && reg->holder != 0 && has_lease ? NULL : "id, holder, and a leaseMs from 2000 to 300000";
     case REGISTER_RENEW:
         return reg->id != 0 && reg->holder != 0 ? NULL : "id and holder";
@@ -589,6 +643,10 @@ static const char *missing_parameter(const struct journal_message *request)
                    : "name, and with an id also holder and root";
     case REGISTER_REMOVE:
         return reg->id != 0 ? NULL : "id";
+    case REGISTER_ATTACH:
+        return reg->id != 0 && attachments_request_is_valid(request) ? NULL : "id, attachment and gateway";
+    case REGISTER_ANNOUNCE:
+        return request->gateway.id != 0 && request->gateway.text[0] != '\0' ? NULL : "gatewayId and gateway";
     case REGISTER_REQUEST:
         return reg->id != 0 && request->request_count != 0 ? NULL : "id and request.kind";
     case REGISTER_REBUILD_BEGIN:
@@ -635,6 +693,10 @@ static int step(struct journal_call *call)
 
     if (!master_leads(m) || m->draining)
         return fail(call, DFS_EUNAVAILABLE, "this master is no longer the leader, or is stopping");
+    if (call->request.op == REGISTER_ANNOUNCE) {
+        attachments_announce(call);
+        return 0;
+    }
     if (awaits_volume_servers(call))
         return await_poll(call, "the master has just started, and waits for the volume servers: try again");
     if (!works_during_rebuild(call) && registry_needs_rebuild(m))
@@ -658,6 +720,10 @@ static int step(struct journal_call *call)
         return run_change(call, JOURNAL_REMOVE);
     case REGISTER_REQUEST:
         return run_request(call);
+    case REGISTER_ATTACH:
+        return run_attach(call);
+    case REGISTER_ANNOUNCE:
+        break;
     case REGISTER_REBUILD_BEGIN:
         return run_rebuild_begin(call);
     case REGISTER_REBUILD_PUT:

@@ -26,6 +26,7 @@ struct journal_call {
     uint64_t give_up_ms;
     bool synced, proposed;   /* an entry was committed after the call arrived; that entry was the call's own change */
     uint64_t takes_proposed; /* of the journal's lease, when the barrier was requested */
+    struct attachment attachment; /* that a REGISTER_ATTACH has proposed for its own disk; otherwise its serial is 0 */
     struct sequencer_waiter barrier;
     LIST_ENTRY(journal_call) polling;
 };

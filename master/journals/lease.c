@@ -12,6 +12,8 @@ void lease_reset(struct lease *l, const struct journal_register *reg, uint64_t i
         .journal_id = reg->id,
         .epoch = reg->epoch,
         .until_ms = inherited_ms + reg->lease_ms,
+        .reserved_until_ms = max_u64(l->reserved_until_ms, inherited_ms + reg->lease_ms),
+        .expected_until_ms = l->expected_until_ms,
         .takes_proposed = l->takes_proposed,
         .takes_settled = l->takes_proposed, /* they named an earlier epoch */
     };

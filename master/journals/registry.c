@@ -24,6 +24,7 @@ void registry_release(struct journal_registry *r)
     for (uint32_t i = 0; i < r->lease_count; i++)
         lease_release(&r->leases[i]);
     free(r->leases);
+    free(r->gateways.v);
     *r = (struct journal_registry){.marking = r->marking, .were_enabled = r->were_enabled};
 }
 

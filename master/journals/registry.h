@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/cluster/journal_register.h"
+#include "master/journals/gateways.h"
 
 struct lease;
 struct master_server;
@@ -16,6 +16,7 @@ struct master_server;
 struct journal_registry {
     struct lease *leases; /* by ascending journal id; only those that a call has needed */
     uint32_t lease_count, lease_cap;
+    struct gateway_list gateways;
     uint64_t inherited_ms; /* an earlier leader can have renewed leases until then */
     uint64_t renewed_ms;   /* when this leader last renewed one */
     bool doubted;          /* the registers were shown to be outdated, and the Raft log does not say so yet */

@@ -30,6 +30,38 @@ static void code_register(struct codec *c, struct journal_register *r)
     codec_u32(c, &r->usage.pins);
 }
 
+static void code_gateway(struct codec *c, struct gateway_name *g)
+{
+    codec_u64(c, &g->id);
+    codec_text(c, g->text, sizeof g->text);
+}
+
+/* It ends its entry, and is stored only if its serial is not 0. */
+static void code_attachment(struct codec *c, struct attachment *a)
+{
+    uint32_t count = 0;
+
+    if (c->reads ? c->in.n == 0 : a->serial == 0)
+        return;
+    codec_u64(c, &a->serial);
+    codec_require(c, a->serial != 0);
+    code_gateway(c, &a->gateway);
+    codec_bool(c, &a->is_released);
+    code_gateway(c, &a->target);
+    codec_bool(c, &a->is_admitted);
+    codec_bool(c, &a->has_arrived);
+    while (!c->reads && count < ATTACHMENT_FENCES_MAX && a->fences[count].gateway.text[0] != '\0')
+        count++;
+    codec_count(c, &count, ATTACHMENT_FENCES_MAX);
+    for (struct attachment_fence *f = a->fences; c->rc == 0 && f < a->fences + count; f++) {
+        code_gateway(c, &f->gateway);
+        codec_require(c, f->gateway.text[0] != '\0');
+        codec_u32(c, &f->disk_name_crc);
+        codec_bool(c, &f->is_only_for_id);
+        codec_bool(c, &f->ends_with_clients);
+    }
+}
+
 /* The names end their entry, and the last one that is stored is not "".  The entries of a cluster without S3, or without file
  * systems, thus keep their earlier form. */
 static void code_content_collections(struct codec *c, char s3[JOURNAL_NAME_MAX], char fs[JOURNAL_NAME_MAX])
@@ -49,14 +81,17 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     uint8_t action = (uint8_t)change->action;
 
     codec_u8(c, &action);
-    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_RENAME);
+    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_ATTACH);
     change->action = action;
     code_register(c, &change->reg);
     codec_bool(c, &change->release);
     codec_bool(c, &change->drop_name);
     codec_text(c, change->log_collection, sizeof change->log_collection);
     codec_text(c, change->data_collection, sizeof change->data_collection);
-    code_content_collections(c, change->s3_collection, change->fs_collection);
+    if (action == JOURNAL_TAKE || action == JOURNAL_ATTACH)
+        code_attachment(c, &change->reg.attachment);
+    else
+        code_content_collections(c, change->s3_collection, change->fs_collection);
 }
 
 void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
@@ -76,6 +111,7 @@ void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 {
     code_register(c, &journal->reg);
     codec_bool(c, &journal->rebuilt);
+    code_attachment(c, &journal->reg.attachment);
 }
 
 /* ---- lookups ---- */
@@ -127,6 +163,12 @@ static bool same_state(const struct journal_register *a, const struct journal_re
     return a->epoch == b->epoch && a->holder == b->holder && a->version == b->version;
 }
 
+/* The condition of a TAKE and of an ATTACH. */
+static bool follows(const struct journal_register *have, const struct journal_register *want)
+{
+    return have->epoch == want->epoch && (want->attachment.serial == 0 || want->attachment.serial == have->attachment.serial + 1);
+}
+
 static int check_create(const struct fsm_journals *j, const struct journal_register *want)
 {
     if (!fsm_journals_enabled(j) || was_removed(j, want->id))
@@ -175,7 +217,9 @@ static int check_register(const struct fsm_journals *j, const struct journal_cha
             return DFS_ENOTFOUND;
         if (have->epoch == want->epoch + 1 && have->holder == want->holder && have->lease_ms == want->lease_ms)
             return 0;
-        return have->epoch == want->epoch ? DFS_EAGAIN : DFS_ESTALE;
+        return follows(have, want) ? DFS_EAGAIN : DFS_ESTALE;
+    case JOURNAL_ATTACH:
+        return have == NULL ? DFS_ENOTFOUND : want->attachment.serial != 0 && follows(have, want) ? DFS_EAGAIN : DFS_ESTALE;
     case JOURNAL_COMMIT:
     case JOURNAL_RENAME:
         if (have != NULL && have->version == want->version + 1 && same_root(have, want))
@@ -253,6 +297,8 @@ static void take(struct journal_register *r, const struct journal_register *want
     r->holder = want->holder;
     r->lease_ms = want->lease_ms;
     memcpy(r->address, want->address, sizeof r->address);
+    if (want->attachment.serial != 0)
+        r->attachment = want->attachment;
 }
 
 static void commit(struct journal_register *r, const struct journal_change *change)
@@ -289,6 +335,16 @@ static void begin_rebuild(struct fsm_journals *j, const struct journal_change *c
         return;
     set_collections(j, change);
     j->stale = j->tentative = true;
+}
+
+/* No root has the attachment, so the last known one stays. */
+static int put_rebuilt(struct fsm_journals *j, const struct journal_register *want)
+{
+    const struct journal_register *have = fsm_journals_find(j, want->id);
+    struct fsm_journal journal = {.reg = *want, .rebuilt = true};
+
+    journal.reg.attachment = have != NULL ? have->attachment : (struct attachment){0};
+    return fsm_journals_restore(j, &journal);
 }
 
 static void end_rebuild(struct fsm_journals *j)
@@ -328,6 +384,9 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
     case JOURNAL_TAKE:
         take(&j->all[at].reg, &change->reg);
         break;
+    case JOURNAL_ATTACH:
+        j->all[at].reg.attachment = change->reg.attachment;
+        break;
     case JOURNAL_COMMIT:
     case JOURNAL_RENAME:
         commit(&j->all[at].reg, change);
@@ -343,7 +402,7 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
         break;
     case JOURNAL_REBUILD_PUT:
         set_content_collections(j, change, true);
-        return fsm_journals_restore(j, &(struct fsm_journal){.reg = change->reg, .rebuilt = true});
+        return put_rebuilt(j, &change->reg);
     case JOURNAL_REBUILD_END:
         end_rebuild(j);
         break;

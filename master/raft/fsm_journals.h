@@ -40,7 +40,7 @@ struct fsm_journals {
 enum journal_action {
     JOURNAL_ENABLE = 1, /* the collections; each counts only if it has no name yet */
     JOURNAL_CREATE,     /* reg: id, name, kind, root, usage */
-    JOURNAL_TAKE,       /* reg: id, the epoch to replace, holder, address, lease_ms */
+    JOURNAL_TAKE,       /* reg: id, the epoch to replace, holder, address, lease_ms; attachment unless its serial is 0 */
     JOURNAL_COMMIT,     /* reg: id, epoch, holder, the version to replace, root, usage; release, drop_name */
     JOURNAL_REMOVE,     /* reg: id, epoch, holder, version */
     JOURNAL_MARK_STALE,
@@ -48,6 +48,7 @@ enum journal_action {
     JOURNAL_REBUILD_PUT,   /* reg, and s3_collection and fs_collection unless they are "" */
     JOURNAL_REBUILD_END,
     JOURNAL_RENAME, /* as JOURNAL_COMMIT, and reg.name; from FEATURE_FILE_SYSTEMS on */
+    JOURNAL_ATTACH, /* reg: id, epoch, attachment, which replaces the one whose serial is one less; likewise */
 };
 
 struct journal_change {

@@ -30,6 +30,7 @@ struct field {
 
 _Static_assert(sizeof(enum journal_kind) == sizeof(uint32_t) && sizeof(enum journal_request_kind) == sizeof(uint32_t),
                "the kinds are stored as FIELD_U32");
+_Static_assert(sizeof(enum attachment_event) == sizeof(uint32_t), "an event is stored as FIELD_U32");
 
 static const struct field register_fields[] = {
     FIELD(journal_register, id, "id", ID),
@@ -42,6 +43,28 @@ static const struct field register_fields[] = {
     FIELD(journal_register, version, "version", U64),
     FIELD(journal_register, root, "root", FID),
     USAGE_FIELDS(journal_register),
+    {0},
+};
+
+/* Only responses have these two. */
+static const struct field attachment_fields[] = {
+    FIELD(attachment, serial, "serial", U64),
+    FIELD(attachment, gateway.id, "gatewayId", ID),
+    FIELD(attachment, gateway.text, "gateway", TEXT),
+    FIELD(attachment, is_released, "released", FLAG),
+    FIELD(attachment, target.id, "targetId", ID),
+    FIELD(attachment, target.text, "target", TEXT),
+    FIELD(attachment, is_admitted, "admitted", FLAG),
+    FIELD(attachment, has_arrived, "arrived", FLAG),
+    {0},
+};
+
+static const struct field fence_fields[] = {
+    FIELD(attachment_fence, gateway.id, "gatewayId", ID),
+    FIELD(attachment_fence, gateway.text, "gateway", TEXT),
+    FIELD(attachment_fence, disk_name_crc, "nameCrc", U32),
+    FIELD(attachment_fence, is_only_for_id, "onlyForId", FLAG),
+    FIELD(attachment_fence, ends_with_clients, "endsWithClients", FLAG),
     {0},
 };
 
@@ -103,6 +126,10 @@ static const struct field request_fields[] = {
     FIELD(journal_message, force, "force", FLAG),
     FIELD(journal_message, release, "release", FLAG),
     FIELD(journal_message, drop_name, "dropName", FLAG),
+    FIELD(journal_message, attachment, "attachment", U32),
+    FIELD(journal_message, reg.attachment.serial, "serial", U64),
+    FIELD(journal_message, gateway.id, "gatewayId", ID),
+    FIELD(journal_message, gateway.text, "gateway", TEXT),
     {0},
 };
 
@@ -124,6 +151,8 @@ static const char *const op_names[] = {
     [REGISTER_COMMIT] = "commit",
     [REGISTER_REMOVE] = "remove",
     [REGISTER_REQUEST] = "request",
+    [REGISTER_ATTACH] = "attach",
+    [REGISTER_ANNOUNCE] = "announce",
     [REGISTER_REBUILD_BEGIN] = "rebuildBegin",
     [REGISTER_REBUILD_PUT] = "rebuildPut",
     [REGISTER_REBUILD_END] = "rebuildEnd",
@@ -142,6 +171,7 @@ static const struct {
     {DFS_ETOOBIG, "limit"},
     {DFS_EBUSY, "held"},
     {DFS_ESTALE, "changed"},
+    {DFS_EDENIED, "attachment"},
     {DFS_ELOADING, "rebuild"},
     {DFS_EUNSUPPORTED, "upgrade"},
     {DFS_EUNAVAILABLE, "leader"},
@@ -350,6 +380,22 @@ static void put_object(struct jsonw *w, const char *key, const struct field *fie
     jsonw_object_end(w);
 }
 
+static void put_register(struct jsonw *w, const struct journal_register *reg)
+{
+    const struct attachment *a = &reg->attachment;
+
+    jsonw_object(w);
+    put_members(w, register_fields, reg);
+    if (a->serial != 0) {
+        put_object(w, "attachment", attachment_fields, a);
+        jsonw_put_array(w, "fences");
+        for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && a->fences[i].gateway.text[0] != '\0'; i++)
+            put_object(w, NULL, fence_fields, &a->fences[i]);
+        jsonw_array_end(w);
+    }
+    jsonw_object_end(w);
+}
+
 void journal_response_encode(const struct journal_message *m, struct jsonw *w)
 {
     jsonw_object(w);
@@ -357,7 +403,8 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     put_members(w, response_fields, m);
     put_object(w, "collections", collection_fields, &m->collections);
     if (m->reg.id != 0) {
-        put_object(w, "register", register_fields, &m->reg);
+        jsonw_key(w, "register");
+        put_register(w, &m->reg);
         put_object(w, "report", report_fields, &m->report);
     }
     jsonw_put_array(w, "requests");
@@ -366,7 +413,7 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     jsonw_array_end(w);
     jsonw_put_array(w, "registers");
     for (uint32_t i = 0; i < m->page_count; i++)
-        put_object(w, NULL, register_fields, &m->page[i]);
+        put_register(w, &m->page[i]);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }
@@ -389,6 +436,17 @@ static bool get_members(const json_t *object, const struct field *fields, void *
     return true;
 }
 
+static bool get_register(const json_t *object, struct journal_register *out)
+{
+    const json_t *fences = json_object_get(object, "fences");
+
+    for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && i < json_array_size(fences); i++)
+        if (!get_members(json_array_get(fences, i), fence_fields, &out->attachment.fences[i]))
+            return false;
+    return get_members(object, register_fields, out) &&
+           get_members(json_object_get(object, "attachment"), attachment_fields, &out->attachment);
+}
+
 static bool get_response(const json_t *root, struct journal_message *out)
 {
     const json_t *requests = json_object_get(root, "requests"), *page = json_object_get(root, "registers");
@@ -403,12 +461,12 @@ static bool get_response(const json_t *root, struct journal_message *out)
             return false;
     for (; out->page != NULL && out->page_count < json_array_size(page); out->page_count++) {
         out->page[out->page_count] = (struct journal_register){0};
-        if (!get_members(json_array_get(page, out->page_count), register_fields, &out->page[out->page_count]))
+        if (!get_register(json_array_get(page, out->page_count), &out->page[out->page_count]))
             return false;
     }
     return get_members(root, response_fields, out) &&
            get_members(json_object_get(root, "collections"), collection_fields, &out->collections) &&
-           get_members(json_object_get(root, "register"), register_fields, &out->reg) &&
+           get_register(json_object_get(root, "register"), &out->reg) &&
            get_members(json_object_get(root, "report"), report_fields, &out->report);
 }
 

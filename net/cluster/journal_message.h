@@ -16,8 +16,8 @@
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
 #define JOURNAL_NUMBER_END (1ull << 62)
 /* No response is longer than these, without and with a page of registers. */
-#define JOURNAL_RESPONSE_MAX 16384u
-#define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 1536u)
+#define JOURNAL_RESPONSE_MAX      20480u
+#define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5120u)
 
 struct http_params;
 
@@ -25,18 +25,22 @@ struct http_params;
  * outcome is unknown), DFS_EINVAL, DFS_EDENIED, DFS_EUNSUPPORTED (a master is too old), and DFS_ELOADING (the registers must be
  * rebuilt). */
 enum register_op {
-    REGISTER_ENABLE,  /* raises the feature version and chooses the collections of journals, unless that has been done.  If
-                       * reg.kind is that of a partition, also chooses the content collection of its service */
-    REGISTER_GET,     /* reg.id, or reg.name if that is 0.  Also returns the holder's last report.  DFS_ENOTFOUND */
-    REGISTER_LIST,    /* reg.id: fills `page` with the registers that have a higher id.  Works before REGISTER_ENABLE */
-    REGISTER_CREATE,  /* reg: id, name, kind, root, usage.  DFS_EEXIST: another id has the name.  DFS_ETOOBIG: too many journals.
-                       * DFS_ESTALE: the id was removed, or journals are not enabled */
-    REGISTER_TAKE,    /* reg: id, the epoch to replace, holder, address, lease_ms; force.  DFS_EBUSY: the lease has not ended, see
-                       * lease_left_ms.  DFS_ESTALE: the epoch has changed.  DFS_ENOTFOUND */
-    REGISTER_RENEW,   /* reg: id, epoch, holder; report.  Fills `requests`.  DFS_ESTALE: deposed.  DFS_EBUSY: a TAKE is pending */
-    REGISTER_COMMIT,  /* reg: id, epoch, holder, the version to replace, root, usage; release, drop_name.  DFS_ESTALE: deposed */
-    REGISTER_REMOVE,  /* reg: id, epoch, holder, version.  An id without a register is fenced against CREATE.  DFS_ESTALE */
-    REGISTER_REQUEST, /* reg.id, requests[0].  DFS_ENOTFOUND */
+    REGISTER_ENABLE,   /* raises the feature version and chooses the collections of journals, unless that has been done.  If
+                        * reg.kind is that of a partition, also chooses the content collection of its service */
+    REGISTER_GET,      /* reg.id, or reg.name if that is 0.  Also returns the holder's last report.  DFS_ENOTFOUND */
+    REGISTER_LIST,     /* reg.id: fills `page` with the registers that have a higher id.  Works before REGISTER_ENABLE */
+    REGISTER_CREATE,   /* reg: id, name, kind, root, usage.  DFS_EEXIST: another id has the name.  DFS_ETOOBIG: too many journals.
+                        * DFS_ESTALE: the id was removed, or journals are not enabled */
+    REGISTER_TAKE,     /* reg: id, the epoch to replace, holder, address, lease_ms; force, attachment, gateway.  DFS_EBUSY: the
+                        * lease has not ended, see lease_left_ms.  DFS_ESTALE: the epoch has changed.  DFS_EDENIED: by the
+                        * attachment.  DFS_ENOTFOUND */
+    REGISTER_RENEW,    /* reg: id, epoch, holder; report.  Fills `requests`.  DFS_ESTALE: deposed.  DFS_EBUSY: a TAKE is pending */
+    REGISTER_COMMIT,   /* reg: id, epoch, holder, the version to replace, root, usage; release, drop_name.  DFS_ESTALE: deposed */
+    REGISTER_REMOVE,   /* reg: id, epoch, holder, version.  An id without a register is fenced against CREATE.  DFS_ESTALE */
+    REGISTER_REQUEST,  /* reg.id, requests[0].  DFS_ENOTFOUND */
+    REGISTER_ATTACH,   /* reg: id, the attachment.serial to replace, for a claim also epoch and holder; attachment, gateway.  A
+                        * repeated call gets DFS_ESTALE.  DFS_EDENIED, DFS_EBUSY: by the rules.  DFS_ENOTFOUND */
+    REGISTER_ANNOUNCE, /* gateway: it is running.  With force it has just started, and its disks are reserved for it */
     REGISTER_REBUILD_BEGIN, /* collections, which may be "" and count only if journals are not enabled.  Rejects all other calls but
                              * GET and LIST from now on.  DFS_EBUSY until every lease has ended, see lease_left_ms; with force,
                              * only the leases that the registers show count */
@@ -76,9 +80,11 @@ struct journal_message {
     /* Only in requests. */
     enum register_op op;
     bool force, release, drop_name;
+    enum attachment_event attachment;
+    struct gateway_name gateway;
 
     /* Only in responses. */
-    int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT or DFS_EDENIED */
+    int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT */
     char error[REGISTER_ERROR_MAX];
     uint64_t lease_left_ms;
     struct journal_space space;

@@ -13,6 +13,7 @@
 #define JOURNAL_WAIT_TEXT_MAX 256u
 #define JOURNAL_WAIT_FULL "the cluster is full" /* the masters recognize this start of the text, so it must not change */
 #define JOURNAL_REQUESTS_MAX 8u /* in the response to one renewal */
+#define TOOL_ADDRESS_PREFIX   "dfs " /* begins the address of a holder that is a command and not a gateway */
 #define JOURNAL_LEASE_MIN_MS 2000u
 #define JOURNAL_LEASE_MAX_MS 300000u
 
@@ -38,6 +39,50 @@ struct journal_usage {
     uint32_t pins;
 };
 
+#define GATEWAY_NAME_MAX      128u
+#define GATEWAY_ANNOUNCE_MS   3000u
+#define ATTACHMENT_FENCES_MAX 6u
+
+/* An NBD gateway, across its restarts.  The text is "" if there is none. */
+struct gateway_name {
+    uint64_t id; /* random, and kept in its directory; 0 for a gateway that is too old to have one */
+    char text[GATEWAY_NAME_MAX];
+};
+
+/* A gateway from which a disk was taken.  Its guest may still run, and has outdated caches. */
+struct attachment_fence {
+    struct gateway_name gateway;
+    uint32_t disk_name_crc; /* of the name under which that guest asks for the disk */
+    bool is_only_for_id;    /* the gateway that took the disk has the same text */
+    bool ends_with_clients; /* after a migration: the gateway lifts the fence when its clients have disconnected by themselves */
+};
+
+/* Whose guest may use a disk.  Unlike a lease, it does not expire.  attachment.h has the rules. */
+struct attachment {
+    uint64_t serial; /* the number of changes; 0: no attachment was ever recorded */
+    struct gateway_name gateway;
+    bool is_released;                                      /* an operator has declared that its guest has ended */
+    struct gateway_name target;                            /* of a migration */
+    bool is_admitted, has_arrived;                         /* a guest of the target is expected; one has connected */
+    struct attachment_fence fences[ATTACHMENT_FENCES_MAX]; /* the newest first */
+};
+
+/* The values are sent. */
+enum attachment_event {
+    /* These are part of a TAKE. */
+    ATTACHMENT_KEEP,    /* a tool borrows the journal */
+    ATTACHMENT_OPEN,    /* the gateway has a new client; another gateway that is attached is fenced */
+    ATTACHMENT_RESUME,  /* the gateway continues for the clients that it has; it must have a role */
+    ATTACHMENT_EXCLUDE, /* a tool will destroy data; no gateway may be attached */
+    ATTACHMENT_REVOKE,  /* a tool fences the gateways that have a role */
+    /* These are calls of their own. */
+    ATTACHMENT_CLAIM,   /* the holder has a client again, or is a target and wants to write */
+    ATTACHMENT_DETACH,  /* the gateway's clients have disconnected by themselves */
+    ATTACHMENT_ADMIT,   /* an operator names the target, and lifts its fence */
+    ATTACHMENT_CANCEL,  /* an operator withdraws that */
+    ATTACHMENT_RELEASE, /* an operator declares that the guest has ended */
+};
+
 struct journal_register {
     uint64_t id;                 /* random, and never reused */
     char name[JOURNAL_NAME_MAX]; /* "" once the journal is removed and only its pins remain */
@@ -49,6 +94,7 @@ struct journal_register {
     uint64_t version;            /* the number of commits */
     struct fid root;
     struct journal_usage usage;  /* as of the last commit, or of the last renewal that the leader received */
+    struct attachment attachment; /* only of a disk */
 };
 
 /* What a tool asks of a holder.  Requests are not logged and may be lost or repeated, so each is idempotent: the tool repeats it

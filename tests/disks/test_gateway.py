@@ -190,9 +190,10 @@ def a_deposed_gateway_rejects_the_disk(c):
                 first.thaw()
                 c.equal('its client gets no reply', outdated.read_until_closed(), b'')
         c.equal('the second gateway stops', second.end(), 0)
-        c.ok('the first rejects the released disk', 'restart' in rejection(first, 'taken'))
-        with first.restart().connect('taken') as disk:
-            c.equal('until it is restarted', disk.read(0, 3), b'new')
+        c.ok('the first rejects the released disk', 'dfs nbd migrate taken' in rejection(first, 'taken'))
+        disks.must('migrate', 'taken', '-to={}:{}'.format(*first.address))
+        with first.connect('taken') as disk:
+            c.equal('until it is admitted', disk.read(0, 3), b'new')
 
 
 def a_server_with_a_gateway(c):

@@ -269,7 +269,7 @@ static struct user *start_opening(unsigned who, struct journal_open_options opti
     memset(u, 0, offsetof(struct user, replaced));
     u->replaced_count = u->checkpoints = 0;
     u->sent = u->goal = 0;
-    u->client = (struct journal_client){&objects, 1 + who, "here", JOURNAL_LEASE_MAX_MS};
+    u->client = (struct journal_client){&objects, 1 + who, "here", .lease_ms = JOURNAL_LEASE_MAX_MS};
     assert_int_equal(journal_open(&u->client, &options, &ops, u, &u->j), 0);
     return u;
 }
@@ -343,7 +343,7 @@ static int change(uint64_t id, struct journal_request request)
     struct pin_change p = {id, request, .done = on_changed};
 
     outcome = 1;
-    assert_int_equal(pin_change_start(&(struct journal_client){&objects, 9, "tool", JOURNAL_LEASE_MAX_MS}, &p), 0);
+    assert_int_equal(pin_change_start(&(struct journal_client){&objects, 9, "tool", .lease_ms = JOURNAL_LEASE_MAX_MS}, &p), 0);
     RUN_UNTIL(outcome != 1);
     return outcome;
 }

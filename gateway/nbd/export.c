@@ -1,0 +1,545 @@
+/* Runs one export.  step() compares what the users need with the disk's attachment, and opens the disk, closes it or calls the
+ * masters. The users outlast a holder that only borrows the disk: a tool, or the other gateway of a migration. */
+#include "gateway/nbd/export.h"
+
+#include <stdlib.h>
+
+#include "gateway/journal/injected_bugs.h"
+#include "gateway/journal/repeated_call.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define STEP_MS        500u
+#define RETRY_MS       100u
+#define POLL_MS        1000u  /* for the register of a disk that this gateway does not need now */
+#define TURN_MS        250u   /* for the other gateway of a migration to take the disk, before this one tries again */
+#define TARGET_IDLE_MS 1000u  /* after which a target returns the disk, so that its failure would not stall the source */
+#define CLAIM_WAIT_MS  1000u  /* of a new client, for its attachment to be recorded */
+#define UNSUPPORTED_MS 30000u /* until masters that cannot record attachments are asked again */
+
+static uint64_t now_ms(const struct export *e)
+{
+    return loop_now_ms(e->exports->loop);
+}
+
+static const struct gateway_name *own_name(const struct export *e)
+{
+    return &e->exports->client->gateway;
+}
+
+static enum attachment_role recorded_role(const struct export *e)
+{
+    return attachment_role(&e->attachment, own_name(e));
+}
+
+static bool is_snapshot(const struct export *e)
+{
+    return e->name.parts.snapshot[0] != '\0';
+}
+
+void export_wake(struct export *e)
+{
+    loop_timer_set(&e->step, 0);
+}
+
+/* ---- users ---- */
+
+static void users_changed(struct export *e)
+{
+    if (e->disk != NULL)
+        vdisk_set_clients(e->disk, e->user_count);
+    e->unused_ms = now_ms(e);
+    export_wake(e);
+}
+
+void export_join(struct export *e, struct export_user *u)
+{
+    u->export = e;
+    LIST_INSERT_HEAD(&e->users, u, entry);
+    e->user_count++;
+    users_changed(e);
+}
+
+void export_leave(struct export_user *u)
+{
+    struct export *e = u->export;
+
+    if (u->is_connection)
+        e->expects_client = !u->has_disconnected;
+    u->export = NULL;
+    u->disk = NULL;
+    LIST_REMOVE(u, entry);
+    e->user_count--;
+    users_changed(e);
+}
+
+static bool has_attempts(const struct export *e)
+{
+    const struct export_user *u;
+
+    LIST_FOREACH (u, &e->users, entry)
+        if (u->attempt != NULL)
+            return true;
+    return false;
+}
+
+static void dismiss_users(struct export *e, bool keeps_connections, int rc, const char *error)
+{
+    for (struct export_user *u = LIST_FIRST(&e->users), *next; u != NULL; u = next) {
+        next = LIST_NEXT(u, entry);
+        if (u->attempt == NULL && keeps_connections)
+            continue;
+        export_leave(u);
+        if (u->attempt != NULL)
+            export_attempt_fail(u, rc, error);
+        else
+            u->lost(u);
+    }
+}
+
+bool export_is_joinable(const struct export *e)
+{
+    return e->state <= EXPORT_SUSPENDED;
+}
+
+/* The lease alone protects a client while the masters are unavailable, so it does not wait long for them. */
+bool export_is_ready(const struct export *e, uint64_t attempt_ms)
+{
+    bool is_recorded = e->attachment.serial == 0 || (recorded_role(e) != ROLE_NONE && !e->is_calling);
+
+    return e->state == EXPORT_OPEN && (is_recorded || now_ms(e) >= attempt_ms + CLAIM_WAIT_MS);
+}
+
+/* ---- requests ---- */
+
+static bool changes_data(const struct export_request *r)
+{
+    return r->io.op == VDISK_WRITE || r->io.op == VDISK_ZERO;
+}
+
+static bool may_submit(const struct export *e, const struct export_request *r)
+{
+    return e->state == EXPORT_OPEN && (e->role != ROLE_TARGET || !changes_data(r) || journal_bug == JOURNAL_BUG_WRITES_UNCLAIMED);
+}
+
+static void enqueue(struct export *e, struct export_request *r)
+{
+    r->is_waiting = true;
+    TAILQ_INSERT_TAIL(&e->waiting, r, entry);
+}
+
+/* A request that the loss of the disk has interrupted is repeated, as its client would repeat it. */
+static void on_request_done(struct vdisk_request *io, int rc)
+{
+    struct export_request *r = CONTAINER_OF(io, struct export_request, io);
+
+    if (rc == DFS_ESTALE && !r->is_cancelled)
+        enqueue(r->user->export, r);
+    else
+        r->done(r, rc);
+}
+
+void export_submit(struct export_user *u, struct export_request *r)
+{
+    struct export *e = u->export;
+
+    r->user = u;
+    r->io.done = on_request_done;
+    r->is_waiting = r->is_cancelled = false;
+    e->active_ms = now_ms(e);
+    if (may_submit(e, r) && TAILQ_EMPTY(&e->waiting)) {
+        vdisk_submit(e->disk, &r->io);
+    } else {
+        enqueue(e, r);
+        export_wake(e);
+    }
+}
+
+void export_cancel(struct export_request *r)
+{
+    struct export *e = r->user->export;
+
+    r->is_cancelled = true;
+    if (r->is_waiting)
+        export_wake(e);
+    else
+        vdisk_cancel(e->disk, &r->io);
+}
+
+/* rc: the error for all of them, or 0 to submit those that may run. */
+static void serve_waiting(struct export *e, int rc)
+{
+    for (struct export_request *r = TAILQ_FIRST(&e->waiting), *next; r != NULL; r = next) {
+        next = TAILQ_NEXT(r, entry);
+        if (rc == 0 && !r->is_cancelled && !may_submit(e, r))
+            continue;
+        TAILQ_REMOVE(&e->waiting, r, entry);
+        r->is_waiting = false;
+        if (rc != 0 || r->is_cancelled)
+            r->done(r, r->is_cancelled ? DFS_ECANCELLED : rc);
+        else
+            vdisk_submit(e->disk, &r->io);
+    }
+}
+
+/* ---- the attachment ---- */
+
+/* The disk is closed. */
+static void end_service(struct export *e, int rc, const char *error)
+{
+    serve_waiting(e, DFS_ECANCELLED);
+    dismiss_users(e, false, rc, error);
+    e->state = e->is_aborted || e->is_deposed || is_snapshot(e) ? EXPORT_ENDED : EXPORT_DETACHING;
+}
+
+static bool has_own_fence_to_lift(const struct export *e)
+{
+    const struct attachment_fence *fence = attachment_find_fence(&e->attachment, own_name(e));
+
+    return fence != NULL && fence->ends_with_clients;
+}
+
+/* After a migration the connections stay open, because only their end shows that the old guest has ended. */
+static void lose_role(struct export *e)
+{
+    if (has_own_fence_to_lift(e) || attachment_admits(&e->attachment, own_name(e))) {
+        log_info("disk '%s' is left to %s", e->name.text,
+                 attachment_is_active(&e->attachment) ? e->attachment.gateway.text : "others");
+        e->state = EXPORT_MOVED;
+        e->has_moved = true;
+        dismiss_users(e, true, DFS_ESTALE, "");
+        return;
+    }
+    log_error("another holder has taken disk '%s': this gateway rejects the disk until its old guest is stopped and "
+              "`dfs nbd migrate` admits it again",
+              e->name.text);
+    e->is_deposed = true;
+    end_service(e, DFS_ESTALE, "");
+}
+
+/* A target's role may change to the other one, but no connection ever becomes a target's. */
+static bool keeps_role(const struct export *e)
+{
+    return recorded_role(e) == ROLE_ATTACHED || recorded_role(e) == e->role || journal_bug == JOURNAL_BUG_RESUMES_BLINDLY;
+}
+
+void export_learn(struct export *e, const struct attachment *attachment)
+{
+    if (attachment->serial > e->attachment.serial)
+        e->attachment = *attachment;
+    if (e->role == ROLE_TARGET && recorded_role(e) == ROLE_ATTACHED) {
+        log_info("disk '%s' has migrated to this gateway", e->name.text);
+        e->role = ROLE_ATTACHED;
+    }
+    if (e->state == EXPORT_SUSPENDED && !keeps_role(e)) {
+        lose_role(e);
+        export_wake(e);
+    }
+}
+
+static void on_response(struct register_call *call, int rc)
+{
+    struct export *e = call->arg;
+    bool is_answered = rc == 0 || (call->op == REGISTER_ATTACH && (rc == DFS_ESTALE || rc == DFS_EDENIED) && call->status == 409);
+    uint32_t pause_ms = rc == 0 ? 0 : rc == DFS_EINVAL || rc == DFS_EUNSUPPORTED ? UNSUPPORTED_MS : RETRY_MS;
+
+    e->is_calling = false;
+    e->next_call_ms = now_ms(e) + (rc == DFS_ELOADING || rc == DFS_EDENIED ? POLL_MS : pause_ms);
+    e->has_register = is_answered && e->disk == NULL;
+    if (e->disk == NULL && (is_answered || rc == DFS_ENOTFOUND)) /* a rebuild of the registers may even have lowered the serial */
+        e->attachment = is_answered ? call->reg.attachment : (struct attachment){0};
+    if (is_answered || rc == DFS_ENOTFOUND)
+        export_learn(e, is_answered ? &call->reg.attachment : &e->attachment);
+    if (e->state == EXPORT_DETACHING && !is_answered && (e->exports->stopping || !repeated_call_is_unanswered(rc)))
+        e->state = EXPORT_ENDED;
+    export_wake(e);
+}
+
+/* Sends the event, or with ATTACHMENT_KEEP reads the register. */
+static void call_masters(struct export *e, enum attachment_event event)
+{
+    const struct journal *journal = e->disk != NULL ? vdisk_journal(e->disk) : NULL;
+
+    if (e->is_calling || now_ms(e) < e->next_call_ms)
+        return;
+    e->call = (struct register_call){
+        .op = event == ATTACHMENT_KEEP ? REGISTER_GET : REGISTER_ATTACH,
+        .reg = {.id = e->id,
+                .epoch = journal != NULL ? journal_epoch(journal) : 0,
+                .holder = e->exports->client->holder,
+                .attachment.serial = e->attachment.serial},
+        .attachment = event,
+        .gateway = *own_name(e),
+        .arg = e,
+        .done = on_response,
+    };
+    e->is_calling = true;
+    e->has_register = false;
+    int rc = register_call_start(e->exports->client->objects, &e->call);
+    if (rc != 0)
+        on_response(&e->call, rc);
+}
+
+/* A role that the gateway has got after this export had lost the disk belongs to another export. */
+static bool must_detach(const struct export *e)
+{
+    bool has_role = recorded_role(e) != ROLE_NONE && !e->has_moved;
+
+    return e->user_count == 0 && !e->expects_client && (has_role || has_own_fence_to_lift(e));
+}
+
+/* ---- the disk ---- */
+
+static void close_disk(struct export *e)
+{
+    e->state = e->user_count != 0 ? EXPORT_SUSPENDING : EXPORT_CLOSING;
+    vdisk_close(e->disk);
+}
+
+void export_abort(struct export *e)
+{
+    e->is_aborted = true;
+    if (e->disk != NULL) {
+        e->state = EXPORT_CLOSING;
+        vdisk_abort(e->disk);
+    } else {
+        end_service(e, DFS_ECANCELLED, "the gateway is stopping");
+        export_wake(e);
+    }
+}
+
+static void learn_from_journal(struct export *e)
+{
+    const struct journal *journal = vdisk_journal(e->disk);
+
+    if (journal != NULL)
+        export_learn(e, journal_attachment(journal));
+}
+
+static void on_opened(void *arg)
+{
+    struct export *e = arg;
+    struct export_user *u;
+
+    if (e->state != EXPORT_OPENING)
+        return;
+    learn_from_journal(e);
+    if (!e->has_served) {
+        log_info("serving '%s'", e->name.text);
+        e->role = recorded_role(e) == ROLE_TARGET ? ROLE_TARGET : ROLE_ATTACHED;
+    }
+    e->state = EXPORT_OPEN;
+    e->has_served = true;
+    e->is_release_wanted = false;
+    e->active_ms = now_ms(e);
+    LIST_FOREACH (u, &e->users, entry) {
+        u->disk = e->disk;
+        if (u->size_bytes > vdisk_size(e->disk)) /* only a restore of the masters' state can cause this */
+            export_abort(e);
+    }
+    serve_waiting(e, 0);
+    export_wake(e);
+}
+
+static void on_release_requested(void *arg)
+{
+    struct export *e = arg;
+
+    e->is_release_wanted = true;
+    export_wake(e);
+}
+
+static void on_closed(void *arg, int rc, const char *error)
+{
+    struct export *e = arg;
+    struct export_user *u;
+    bool is_taken = rc == DFS_ESTALE || rc == DFS_EBUSY;
+    /* The register tells whether the users may stay. */
+    bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) &&
+                    (rc == 0 || is_taken || rc == DFS_EDENIED || rc == DFS_ENOTFOUND || rc == DFS_ELOADING);
+
+    if (rc == 0 && !suspends)
+        log_info("released '%s'", e->name.text);
+    else if (rc != DFS_ECANCELLED && !suspends)
+        log_warning("cannot serve '%s': %s", e->name.text, error);
+    else if (rc == DFS_ESTALE && e->state == EXPORT_OPEN)
+        log_warning("another process has taken disk '%s'; its clients wait", e->name.text);
+
+    e->disk = NULL;
+    LIST_FOREACH (u, &e->users, entry)
+        u->disk = NULL;
+    register_call_cancel(&e->call);
+    e->is_calling = e->has_register = false;
+    e->next_call_ms = now_ms(e) + (!suspends ? 0 : rc == 0 ? TURN_MS : is_taken ? RETRY_MS : POLL_MS);
+    if (suspends)
+        e->state = EXPORT_SUSPENDED;
+    else
+        end_service(e, rc, error);
+    export_wake(e);
+}
+
+/* A cleaner is deposed by force, but only in the epoch in which it was seen. */
+static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
+{
+    struct vdisk_options options = {
+        .client = e->exports->client,
+        .cache = e->exports->cache,
+        .journal = {.name = e->name.parts.disk, .id = e->id, .force = has_cleaner, .next_epoch = has_cleaner ? epoch + 1 : 0},
+        .snapshot = is_snapshot(e) ? e->name.parts.snapshot : NULL,
+        .arg = e,
+        .opened = on_opened,
+        .release_requested = on_release_requested,
+        .closed = on_closed,
+    };
+
+    if (journal_bug != (e->has_served ? JOURNAL_BUG_RESUMES_BLINDLY : JOURNAL_BUG_IGNORES_FENCE))
+        options.journal.attachment = e->has_served ? ATTACHMENT_RESUME : ATTACHMENT_OPEN;
+    int rc = vdisk_open(&options, &e->disk);
+    if (rc == 0) {
+        e->state = EXPORT_OPENING;
+        vdisk_set_clients(e->disk, e->user_count);
+    }
+    return rc;
+}
+
+/* ---- the step ---- */
+
+static bool is_idle(const struct export *e)
+{
+    return e->user_count == 0 && (e->exports->stopping || now_ms(e) >= e->unused_ms + EXPORT_IDLE_MS);
+}
+
+/* An opening without users must not go on to take the disk from another gateway. */
+static void step_opening(struct export *e)
+{
+    bool takes_over = attachment_is_active(&e->attachment) && recorded_role(e) != ROLE_ATTACHED;
+
+    if (is_idle(e) || (e->user_count == 0 && takes_over))
+        close_disk(e);
+}
+
+static void step_open(struct export *e)
+{
+    const struct attachment *a = &e->attachment;
+    bool is_release_wanted = e->is_release_wanted;
+    struct export_user *u;
+
+    e->is_release_wanted = false;
+    learn_from_journal(e);
+    serve_waiting(e, 0);
+    LIST_FOREACH (u, &e->users, entry)
+        if (u->attempt != NULL)
+            export_attempt_continue(u);
+
+    bool has_other = attachment_is_active(a) && recorded_role(e) == ROLE_NONE;
+    bool is_claiming = e->role == ROLE_TARGET && !TAILQ_EMPTY(&e->waiting);
+    bool is_idle_target = e->role == ROLE_TARGET && now_ms(e) >= e->active_ms + TARGET_IDLE_MS;
+
+    if (journal_bug == JOURNAL_BUG_IGNORES_FENCE || journal_bug == JOURNAL_BUG_RESUMES_BLINDLY)
+        has_other = false;
+    if (e->user_count == 0) {
+        /* In a migration the attachment passes to the target, so the disk must be closed to new users before. */
+        if (is_idle(e) || is_release_wanted || has_other || attachment_is_shared(a))
+            close_disk(e);
+        else if (must_detach(e))
+            call_masters(e, ATTACHMENT_DETACH);
+    } else if (has_other || (e->role == ROLE_TARGET && !keeps_role(e))) {
+        close_disk(e);
+    } else if (is_claiming || (recorded_role(e) == ROLE_NONE && !is_snapshot(e))) {
+        call_masters(e, ATTACHMENT_CLAIM);
+    } else if (attachment_is_shared(a) && (is_release_wanted || is_idle_target) && !has_attempts(e)) {
+        close_disk(e);
+    }
+}
+
+/* Outside a migration the gateway takes its disk back at once, so that no other one comes first. */
+static void step_suspended(struct export *e)
+{
+    const struct journal_register *reg = &e->call.reg;
+    bool needs_disk = !TAILQ_EMPTY(&e->waiting) || has_attempts(e) || !attachment_is_shared(&e->attachment);
+
+    serve_waiting(e, 0);
+    if (e->user_count == 0) {
+        e->has_register = false;
+        end_service(e, 0, "");
+    } else if (needs_disk && e->has_register) {
+        int rc = open_disk(e, reg->epoch, reg->holder != 0 && holder_is_cleaner(reg->address));
+
+        if (rc != 0)
+            end_service(e, rc, dfs_err_text(rc));
+    } else if (needs_disk || now_ms(e) >= e->next_call_ms + POLL_MS) {
+        call_masters(e, ATTACHMENT_KEEP);
+    }
+}
+
+static void step_detaching(struct export *e)
+{
+    if (e->expects_client || (e->has_register && !must_detach(e)))
+        e->state = EXPORT_ENDED;
+    else
+        call_masters(e, must_detach(e) ? ATTACHMENT_DETACH : ATTACHMENT_KEEP);
+}
+
+static void free_export(struct export *e)
+{
+    struct exports *x = e->exports;
+
+    CHECK(e->disk == NULL && e->user_count == 0 && TAILQ_EMPTY(&e->waiting));
+    register_call_cancel(&e->call);
+    loop_timer_release(&e->step);
+    LIST_REMOVE(e, entry);
+    x->metrics->exports--;
+    if (e->is_deposed) {
+        LIST_INSERT_HEAD(&x->deposed, e, entry);
+        x->metrics->deposed_disks++;
+    } else {
+        free(e);
+    }
+}
+
+static void step(void *arg)
+{
+    struct export *e = arg;
+
+    loop_timer_set(&e->step, e->next_call_ms > now_ms(e) ? min_u64(e->next_call_ms - now_ms(e), STEP_MS) : STEP_MS);
+    if (e->state == EXPORT_OPEN)
+        step_open(e);
+    else if (e->state == EXPORT_SUSPENDED)
+        step_suspended(e);
+    else
+        serve_waiting(e, e->state == EXPORT_MOVED ? DFS_EDENIED : 0);
+    if (e->state == EXPORT_OPENING)
+        step_opening(e);
+    if (e->state == EXPORT_MOVED && e->user_count == 0) {
+        e->has_register = false;
+        end_service(e, 0, "");
+    }
+    if (e->state == EXPORT_DETACHING)
+        step_detaching(e);
+    if (e->state == EXPORT_ENDED)
+        free_export(e);
+}
+
+int export_open(struct exports *x, const struct export_name *name, const struct catalog_entry *found, struct export **out)
+{
+    struct export *e = malloc(sizeof *e);
+
+    if (e == NULL)
+        return DFS_ENOMEM;
+    *e = (struct export){.exports = x, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
+    TAILQ_INIT(&e->waiting);
+    if (found->attachment != NULL)
+        e->attachment = *found->attachment;
+    e->expects_client = recorded_role(e) != ROLE_NONE || has_own_fence_to_lift(e);
+    int rc = open_disk(e, found->epoch, found->holder != 0 && holder_is_cleaner(found->holder_address));
+    if (rc != 0) {
+        free(e);
+        return rc;
+    }
+    loop_timer_init(&e->step, x->loop, step, e);
+    LIST_INSERT_HEAD(&x->open, e, entry);
+    x->metrics->exports++;
+    *out = e;
+    return 0;
+}

@@ -1,0 +1,64 @@
+/* One export: a disk or snapshot with its users.  Private to export.c, which runs its life, and exports.c, which finds it for a
+ * user.  The gateway's loop only. */
+#ifndef DFS_GATEWAY_NBD_EXPORT_H
+#define DFS_GATEWAY_NBD_EXPORT_H
+
+#include "gateway/nbd/exports.h"
+#include "net/cluster/attachment.h"
+
+enum export_state {
+    EXPORT_OPENING,
+    EXPORT_OPEN,
+    EXPORT_SUSPENDING, /* the disk is being closed, but its users stay */
+    EXPORT_SUSPENDED,  /* another process may hold the disk, and requests wait */
+    EXPORT_MOVED,      /* a migration has left the disk to another gateway, and requests get an error */
+    EXPORT_CLOSING,
+    EXPORT_DETACHING, /* the disk is closed and has no users; the masters may still have to learn that */
+    EXPORT_ENDED,
+};
+
+struct export
+{
+    struct exports *exports;
+    LIST_ENTRY(export) entry;
+    struct export_name name;
+    uint64_t id, checkpoint;
+    enum export_state state;
+    struct vdisk *disk; /* NULL from closed() until the next opening */
+    LIST_HEAD(, export_user) users;
+    uint32_t user_count;
+    TAILQ_HEAD(, export_request) waiting;
+    struct loop_timer step;
+    uint64_t unused_ms, active_ms; /* when the last user left; when the last request came, or the disk was opened */
+
+    struct attachment attachment; /* the latest that is known */
+    enum attachment_role role;    /* that the connections rely on */
+    bool has_served, has_moved, is_deposed, is_aborted;
+    bool is_release_wanted;
+    bool expects_client; /* the last connection broke without the client's doing, or was one of an earlier process */
+
+    struct register_call call;
+    bool is_calling;
+    bool has_register;     /* call.reg was read after the disk was closed */
+    uint64_t next_call_ms; /* the earliest time for the next call or opening */
+};
+
+/* Starts to open the export, and lists it.  DFS_ENOMEM, DFS_EINVAL. */
+int export_open(struct exports *x, const struct export_name *name, const struct catalog_entry *found, struct export **out);
+/* Takes note of the attachment in a register that was just read.  That may end the export's service. */
+void export_learn(struct export *e, const struct attachment *attachment);
+/* Whether the export takes new users, and whether they may be served now.  attempt_ms: when the user began to attach. */
+bool export_is_joinable(const struct export *e);
+bool export_is_ready(const struct export *e, uint64_t attempt_ms);
+void export_join(struct export *e, struct export_user *u);
+void export_leave(struct export_user *u);
+/* Ends the export as a crash would. */
+void export_abort(struct export *e);
+/* Has the export look at its state again. */
+void export_wake(struct export *e);
+
+/* In exports.c, for a user that is still attaching: its export is ready, or has ended with this error and the user has left it. */
+void export_attempt_continue(struct export_user *u);
+void export_attempt_fail(struct export_user *u, int rc, const char *error);
+
+#endif

@@ -1,0 +1,209 @@
+/* Applies the events of calls to attachments, and keeps the reservations. */
+#include "master/journals/attachments.h"
+
+#include <stdio.h>
+
+#include "master/master.h"
+#include "needle/err.h"
+#include "net/cluster/attachment.h"
+#include "net/sys/clock.h"
+
+#define RESTART_MS   10000u /* for a gateway that has stopped to start again */
+#define RECONNECT_MS 20000u /* for the guests of a gateway that has started; QEMU pauses for up to 16 s between attempts */
+
+static const struct fsm_journals *registers_of(const struct journal_call *call)
+{
+    return &raft_cluster_fsm(call->master->raft)->journals;
+}
+
+static bool is_gateway(const char *holder_address)
+{
+    return strncmp(holder_address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) != 0;
+}
+
+/* A gateway that has sent no name of its own is known by its address. */
+static struct gateway_name name_of_address(const char *address)
+{
+    struct gateway_name g = {0};
+
+    snprintf(g.text, sizeof g.text, "%.*s", (int)sizeof g.text - 1, address);
+    return g;
+}
+
+bool attachments_request_is_valid(const struct journal_message *request)
+{
+    uint32_t event = request->attachment;
+    bool needs_id =
+        event == ATTACHMENT_OPEN || event == ATTACHMENT_RESUME || event == ATTACHMENT_CLAIM || event == ATTACHMENT_DETACH;
+
+    if ((needs_id && request->gateway.id == 0) || ((needs_id || event == ATTACHMENT_ADMIT) && request->gateway.text[0] == '\0'))
+        return false;
+    return request->op == REGISTER_TAKE ? event < ATTACHMENT_CLAIM : event >= ATTACHMENT_CLAIM && event <= ATTACHMENT_RELEASE;
+}
+
+/* ---- rejections ---- */
+
+static int reject_fenced(struct journal_call *call, const struct journal_register *reg, const struct gateway_name *g)
+{
+    const struct attachment *a = &reg->attachment;
+
+    snprintf(call->response.error, sizeof call->response.error,
+             "%s taken the disk from this gateway%s%s; stop its old guest here, and run `dfs nbd migrate %.100s -to '%s'`",
+             attachment_is_active(a) ? "another holder has" : "another holder or a command has",
+             attachment_is_active(a) ? ", and it is attached to " : "", attachment_is_active(a) ? a->gateway.text : "", reg->name,
+             g->text);
+    return DFS_EDENIED;
+}
+
+static int explain(struct journal_call *call, const struct journal_register *reg, const struct gateway_name *g, int rc)
+{
+    const struct attachment *a = &reg->attachment;
+    char *error = call->response.error;
+
+    if (rc == DFS_EDENIED && g->text[0] != '\0' && attachment_find_fence(a, g) != NULL)
+        return reject_fenced(call, reg, g);
+    if (rc == DFS_EBUSY && a->has_arrived)
+        snprintf(error, REGISTER_ERROR_MAX, "it is being migrated from %s to %s; `dfs nbd migrate %.100s -cancel` ends that",
+                 a->gateway.text, a->target.text, reg->name);
+    else if (rc != 0 && a->gateway.text[0] != '\0')
+        snprintf(error, REGISTER_ERROR_MAX, "it is attached to the gateway %s", a->gateway.text);
+    else if (rc != 0)
+        snprintf(error, REGISTER_ERROR_MAX, "it is not attached to this gateway");
+    return rc;
+}
+
+/* An old guest asks for a name, which another disk may have by now.  Returns a disk that has fenced it under that name, or NULL. */
+static const struct journal_register *find_namesake(const struct journal_call *call, const struct journal_register *reg,
+                                                    const struct gateway_name *g)
+{
+    const struct fsm_journals *j = registers_of(call);
+
+    for (const struct fsm_journal *other = j->all; other < j->all + j->count; other++) {
+        const struct attachment_fence *fence = attachment_find_fence(&other->reg.attachment, g);
+
+        if (fence != NULL && other->reg.id != reg->id && attachment_fence_covers(fence, reg->name))
+            return &other->reg;
+    }
+    return NULL;
+}
+
+/* ---- taking ---- */
+
+static int check_reservation(struct journal_call *call, const struct journal_register *reg, const struct lease *lease,
+                             const struct gateway_name *g)
+{
+    const struct attachment *a = &reg->attachment;
+    uint64_t now_ms = clock_mono_ms();
+
+    if (!attachment_is_active(a) || a->gateway.id == g->id || strcmp(a->gateway.text, g->text) == 0 || attachment_admits(a, g))
+        return 0;
+    if (now_ms >= lease->reserved_until_ms || lease_left_ms(lease, reg, now_ms) != 0)
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error, "the disk is attached to %s, which waits for its guest",
+             a->gateway.text);
+    call->response.lease_left_ms = lease->reserved_until_ms - now_ms;
+    return now_ms < lease->expected_until_ms ? DFS_EDENIED : DFS_EBUSY;
+}
+
+int attachments_check_take(struct journal_call *call, const struct journal_register *reg, struct lease *lease,
+                           struct attachment *next)
+{
+    const struct journal_message *request = &call->request;
+    enum attachment_event event = request->attachment;
+    struct gateway_name g = request->gateway;
+    struct attachment a = reg->attachment;
+    int rc;
+
+    if (event == ATTACHMENT_KEEP && a.serial != 0 && g.id == 0 && is_gateway(request->reg.address)) { /* an older gateway */
+        event = ATTACHMENT_OPEN;
+        g = name_of_address(request->reg.address);
+    }
+    if (event == ATTACHMENT_KEEP || reg->kind != JOURNAL_KIND_DISK)
+        return 0;
+    if (a.serial == 0 && event != ATTACHMENT_EXCLUDE && reg->holder != 0 && reg->holder != request->reg.holder &&
+        is_gateway(reg->address))
+        a.gateway = name_of_address(reg->address); /* it took the disk before attachments were recorded */
+    if (event == ATTACHMENT_OPEN && attachment_role(&a, &g) == ROLE_NONE && find_namesake(call, reg, &g) != NULL)
+        return reject_fenced(call, reg, &g);
+    if ((rc = attachment_apply(&a, event, &g, reg->name)) != 0)
+        return explain(call, reg, &g, rc);
+    if (event == ATTACHMENT_OPEN && (rc = check_reservation(call, reg, lease, &g)) != 0)
+        return rc;
+    if (reg->holder != 0 && (attachment_role(&reg->attachment, &g) != ROLE_NONE || attachment_admits(&reg->attachment, &g)))
+        lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE}, clock_mono_ms());
+    if (a.serial != reg->attachment.serial)
+        *next = a;
+    return 0;
+}
+
+/* ---- the other events ---- */
+
+int attachments_next_change(struct journal_call *call, const struct journal_register *reg, struct journal_register *change)
+{
+    const struct journal_message *request = &call->request;
+    const struct journal_register *namesake = NULL;
+    struct gateway_name g = request->gateway;
+    struct attachment a = reg->attachment;
+    int rc = 0;
+
+    if (request->attachment == ATTACHMENT_CLAIM && (reg->epoch != request->reg.epoch || reg->holder != request->reg.holder)) {
+        snprintf(call->response.error, sizeof call->response.error, "only the holder can claim a disk");
+        return DFS_ESTALE;
+    }
+    if (request->attachment == ATTACHMENT_ADMIT)
+        rc = gateway_list_find(&call->master->journals.gateways, request->gateway.text, &a, clock_mono_ms(), &g,
+                               call->response.error);
+    if (rc != 0)
+        return rc;
+    if ((rc = attachment_apply(&a, request->attachment, &g, reg->name)) != 0)
+        return explain(call, reg, &g, rc);
+    if (request->attachment == ATTACHMENT_ADMIT && (namesake = find_namesake(call, reg, &g)) != NULL) {
+        *change = (struct journal_register){.id = namesake->id, .epoch = namesake->epoch, .attachment = namesake->attachment};
+        attachment_lift_fence(&change->attachment, &g);
+        change->attachment.serial++;
+        return 0;
+    }
+    *change = (struct journal_register){.id = reg->id, .epoch = reg->epoch, .attachment = a};
+    call->attachment = a;
+    return 0;
+}
+
+bool attachments_show_effect(const struct journal_call *call, const struct journal_register *reg)
+{
+    const struct attachment *have = &reg->attachment, *want = &call->attachment;
+
+    return want->serial != 0 && have->serial == want->serial && have->gateway.id == want->gateway.id &&
+           have->target.id == want->target.id && have->is_released == want->is_released && have->is_admitted == want->is_admitted;
+}
+
+/* ---- reservations ---- */
+
+void attachments_announce(struct journal_call *call)
+{
+    const struct fsm_journals *j = registers_of(call);
+    const struct gateway_name *g = &call->request.gateway;
+    uint64_t now_ms = clock_mono_ms();
+
+    gateway_list_add(&call->master->journals.gateways, g, now_ms);
+    for (const struct fsm_journal *disk = j->all; disk < j->all + j->count; disk++) {
+        const struct attachment *a = &disk->reg.attachment;
+        bool is_migrating = a->has_arrived && attachment_role(a, g) != ROLE_NONE; /* it may be without the lease for long */
+        bool has_started = call->request.force && a->gateway.id == g->id;
+        struct lease *lease = has_started || is_migrating ? registry_lease(call->master, &disk->reg) : NULL;
+
+        if (lease == NULL)
+            continue;
+        lease->reserved_until_ms = now_ms + RECONNECT_MS;
+        if (has_started && disk->reg.holder == 0) /* it was stopped while it had a guest, which a crash does not prove */
+            lease->expected_until_ms = lease->reserved_until_ms;
+    }
+}
+
+void attachments_note_release(struct journal_call *call, const struct journal_register *reg)
+{
+    bool is_attached = reg != NULL && attachment_is_active(&reg->attachment) && is_gateway(reg->address);
+    struct lease *lease = is_attached ? registry_lease(call->master, reg) : NULL;
+
+    if (lease != NULL)
+        lease->reserved_until_ms = max_u64(lease->reserved_until_ms, clock_mono_ms() + RESTART_MS);
+}

@@ -1,0 +1,66 @@
+/* Keeps the list of NBD gateways, and searches it. */
+#include "master/journals/gateways.h"
+
+#include <stdio.h>
+
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/cluster/attachment.h"
+
+#define GATEWAYS_MAX 4096u
+#define SILENT_MS    (3 * GATEWAY_ANNOUNCE_MS)
+#define NAMES_SHOWN  3u
+
+static bool is_running(const struct listed_gateway *g, uint64_t now_ms)
+{
+    return now_ms < g->seen_ms + SILENT_MS;
+}
+
+void gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, uint64_t now_ms)
+{
+    for (uint32_t i = l->count; i-- > 0;)
+        if (!is_running(&l->v[i], now_ms) || (l->v[i].name.id == gateway->id && strcmp(l->v[i].name.text, gateway->text) == 0))
+            l->v[i] = l->v[--l->count];
+    if (l->count < GATEWAYS_MAX && ARRAY_RESERVE(l->v, l->cap, l->count + 1))
+        l->v[l->count++] = (struct listed_gateway){*gateway, now_ms};
+}
+
+/* Appends the first few names that match the text, or the first few of all if it is NULL. */
+static void append_names(const struct gateway_list *l, const char *text, uint64_t now_ms, char error[REGISTER_ERROR_MAX])
+{
+    uint32_t shown = 0;
+
+    for (const struct listed_gateway *g = l->v; g < l->v + l->count && shown < NAMES_SHOWN; g++) {
+        size_t n = strlen(error);
+
+        if (is_running(g, now_ms) && (text == NULL || gateway_name_matches(&g->name, text)))
+            snprintf(error + n, REGISTER_ERROR_MAX - n, "%s'%s'", shown++ == 0 ? "; the names include " : ", ", g->name.text);
+    }
+}
+
+int gateway_list_find(const struct gateway_list *l, const char *text, const struct attachment *attachment, uint64_t now_ms,
+                      struct gateway_name *out, char error[REGISTER_ERROR_MAX])
+{
+    const struct gateway_name *found = NULL, *attached = NULL;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < l->count; i++) {
+        const struct gateway_name *g = &l->v[i].name;
+
+        if (!is_running(&l->v[i], now_ms) || !gateway_name_matches(g, text))
+            continue;
+        if (attachment_role(attachment, g) == ROLE_ATTACHED) {
+            attached = g;
+        } else {
+            found = g;
+            count++;
+        }
+    }
+    if (count == 1 || (count == 0 && attached != NULL)) {
+        *out = found != NULL ? *found : *attached;
+        return 0;
+    }
+    snprintf(error, REGISTER_ERROR_MAX, "%s running gateway matches '%s'", count == 0 ? "no" : "more than one", text);
+    append_names(l, count == 0 ? NULL : text, now_ms, error);
+    return DFS_EINVAL;
+}

@@ -1,0 +1,24 @@
+/* The NBD gateways that have recently announced themselves to this leader, so that an operator can name one.  Times are readings of
+ * the monotonic clock.  Pure; one thread at a time. */
+#ifndef DFS_MASTER_JOURNALS_GATEWAYS_H
+#define DFS_MASTER_JOURNALS_GATEWAYS_H
+
+#include "net/cluster/journal_message.h"
+
+/* Zeroed, it is empty.  The owner frees `v`. */
+struct gateway_list {
+    struct listed_gateway {
+        struct gateway_name name;
+        uint64_t seen_ms;
+    } * v;
+    uint32_t count, cap;
+};
+
+/* Records the gateway, unless the list is full or memory is short. */
+void gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, uint64_t now_ms);
+/* Finds the gateway that the text means.  If several match, the one that is attached does not count.  DFS_EINVAL, with a line in
+ * `error`: there is none, or more than one. */
+int gateway_list_find(const struct gateway_list *l, const char *text, const struct attachment *attachment, uint64_t now_ms,
+                      struct gateway_name *out, char error[REGISTER_ERROR_MAX]);
+
+#endif

@@ -1,0 +1,340 @@
+/* A disk's attachment (master/journals/DESIGN.md): three gateways with at most one guest each, an operator, and tools.  A TAKE may
+ * succeed at any time, because any holder may be cut off for longer than its lease; lease.c shows that the holder then knows.
+ *
+ * Claims: a guest is never served after another one, or a command, has changed the disk behind its back.  No read returns an
+ * outdated block.  A command without -force never destroys the data of a guest that the operator has not declared ended.  A guest
+ * loses its disk only to another guest or to the operator. */
+#include <stdint.h>
+
+#include "tests/model/explore.h"
+
+enum { GATEWAYS = 3, NOBODY = 0 }; /* in the register, gateway g is g + 1 */
+
+enum mistake {
+    NONE,
+    TAKEOVER_DOES_NOT_FENCE,
+    STOP_DETACHES,
+    TOOL_DETACHES,
+    RESUMES_WITHOUT_ROLE,
+    TARGET_WRITES_UNCLAIMED,
+    TARGET_READS_WITHOUT_LEASE,
+    CLAIM_DOES_NOT_FENCE,
+    CANCEL_DOES_NOT_FENCE,
+    RELEASE_FORGETS,
+    DETACH_IS_UNCONDITIONAL,
+    DESTROYS_UNHELD,
+};
+static const struct trial trials[] = {
+    [NONE] = {.name = "the rules", .holds = true},
+    [TAKEOVER_DOES_NOT_FENCE] = {.name = "takeover_does_not_fence"},
+    [STOP_DETACHES] = {.name = "stop_detaches"}, /* a gateway detaches although its client has not disconnected by itself */
+    [TOOL_DETACHES] = {.name = "tool_detaches"}, /* a backup's TAKE ends the attachment */
+    [RESUMES_WITHOUT_ROLE] = {.name = "resumes_without_role"},
+    [TARGET_WRITES_UNCLAIMED] = {.name = "target_writes_unclaimed"},
+    [TARGET_READS_WITHOUT_LEASE] = {.name = "target_reads_without_lease"},
+    [CLAIM_DOES_NOT_FENCE] = {.name = "claim_does_not_fence"},
+    [CANCEL_DOES_NOT_FENCE] = {.name = "cancel_does_not_fence"},
+    [RELEASE_FORGETS] = {.name = "release_forgets"},                 /* a released gateway is not fenced by the next takeover */
+    [DETACH_IS_UNCONDITIONAL] = {.name = "detach_is_unconditional"}, /* a delayed DETACH applies whatever the serial is */
+    [DESTROYS_UNHELD] = {.name = "destroys_unheld"},                 /* a command looks only for a holder */
+    {0},
+};
+static enum mistake mistake;
+
+enum fence { UNFENCED, FENCED, FENCED_WHILE_CONNECTED };
+enum guest { NO_GUEST, CURRENT, OUTDATED }; /* a guest exists from its first connection on */
+enum detach { NO_DETACH, DUE, DELAYED };    /* a delayed one names the present serial */
+
+struct state {
+    uint8_t holder, attached, is_released, target, is_admitted, has_arrived, fence[GATEWAYS];
+    uint8_t guest[GATEWAYS], is_connected[GATEWAYS], is_target[GATEWAYS], has_old_map[GATEWAYS], detach[GATEWAYS];
+    uint8_t is_displaced[GATEWAYS]; /* by another guest or by the operator */
+    uint8_t is_broken;
+};
+
+static bool is_active(const struct state *z)
+{
+    return z->attached != NOBODY && !z->is_released;
+}
+static bool is_attached(const struct state *z, int g)
+{
+    return is_active(z) && z->attached == g + 1;
+}
+static bool has_arrived(const struct state *z, int g)
+{
+    return is_active(z) && z->has_arrived && z->target == g + 1;
+}
+static void end_migration(struct state *z)
+{
+    z->target = z->is_admitted = z->has_arrived = 0;
+}
+
+static bool increment_serial(struct state *z)
+{
+    for (int g = 0; g < GATEWAYS; g++)
+        if (z->detach[g] == DELAYED && mistake != DETACH_IS_UNCONDITIONAL)
+            z->detach[g] = NO_DETACH;
+    return true;
+}
+
+static void fence(struct state *z, int who, enum fence how)
+{
+    if (who == NOBODY)
+        return;
+    z->fence[who - 1] = (uint8_t)how;
+    z->is_displaced[who - 1] = true;
+}
+
+static void take_over(struct state *z, int taker)
+{
+    enum fence how = mistake == TAKEOVER_DOES_NOT_FENCE ? UNFENCED : FENCED;
+
+    if (z->attached != taker)
+        fence(z, z->attached, how);
+    if (z->has_arrived && z->target != taker)
+        fence(z, z->target, how);
+    end_migration(z);
+    z->attached = (uint8_t)taker;
+    z->is_released = false;
+}
+
+static void load(struct state *z, int g)
+{
+    z->holder = (uint8_t)(g + 1);
+    z->has_old_map[g] = false;
+}
+
+/* The guest of a target will get the memory of the source's guest, so the source's writes do not outdate it. */
+static void change_data(struct state *z, int writer)
+{
+    for (int g = 0; g < GATEWAYS; g++) {
+        z->has_old_map[g] |= g != writer && z->is_connected[g];
+        if (g != writer && z->guest[g] != NO_GUEST && !(writer >= 0 && is_attached(z, writer) && has_arrived(z, g)))
+            z->guest[g] = OUTDATED;
+    }
+}
+
+/* ---- gateways and guests ---- */
+
+static bool connect_guest(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->is_connected[g] || z->fence[g] != UNFENCED)
+        return false;
+    if (is_active(z) && z->target == g + 1) {
+        z->is_admitted = false;
+        z->has_arrived = true;
+    } else if (!is_attached(z, g)) {
+        take_over(z, g + 1);
+    }
+    load(z, g);
+    z->is_connected[g] = true;
+    z->is_target[g] = !is_attached(z, g);
+    z->is_displaced[g] = false;
+    z->guest[g] = z->guest[g] == NO_GUEST ? CURRENT : z->guest[g];
+    z->detach[g] = z->detach[g] == DUE ? DELAYED : z->detach[g];
+    return increment_serial(z);
+}
+
+static bool resume(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!z->is_connected[g] || z->holder == g + 1)
+        return false;
+    if (!is_attached(z, g) && !(z->is_target[g] && has_arrived(z, g)) && mistake != RESUMES_WITHOUT_ROLE) {
+        z->is_broken = !z->is_displaced[g];
+        return true;
+    }
+    load(z, g);
+    return increment_serial(z);
+}
+
+static bool read_block(void *state, int g, int way)
+{
+    struct state *z = state;
+    bool may_read = z->holder == g + 1 || (mistake == TARGET_READS_WITHOUT_LEASE && has_arrived(z, g));
+
+    (void)way;
+    z->is_broken = z->is_connected[g] && may_read && (z->has_old_map[g] || z->guest[g] == OUTDATED);
+    return true;
+}
+
+static bool write_block(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!z->is_connected[g] || z->holder != g + 1 || (z->is_target[g] && mistake != TARGET_WRITES_UNCLAIMED))
+        return false;
+    z->is_broken = z->guest[g] == OUTDATED;
+    change_data(z, g);
+    return true;
+}
+
+static bool claim(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!z->is_connected[g] || z->holder != g + 1 || !z->is_target[g] || !(has_arrived(z, g) || is_attached(z, g)))
+        return false;
+    if (!is_attached(z, g))
+        fence(z, z->attached, mistake == CLAIM_DOES_NOT_FENCE ? UNFENCED : FENCED_WHILE_CONNECTED);
+    if (z->target == g + 1)
+        end_migration(z);
+    z->attached = (uint8_t)(g + 1);
+    z->is_target[g] = false;
+    return increment_serial(z);
+}
+
+/* The gateway crashes or stops, or it closes the connection.  The guest keeps reconnecting. */
+static bool lose_connection(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!z->is_connected[g])
+        return false;
+    z->is_connected[g] = z->is_target[g] = z->has_old_map[g] = false;
+    z->holder = z->holder == g + 1 ? NOBODY : z->holder;
+    z->detach[g] = mistake == STOP_DETACHES ? DUE : z->detach[g];
+    return true;
+}
+
+static bool end_guest(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    if (z->guest[g] == NO_GUEST)
+        return false;
+    if (lose_connection(z, g, way))
+        z->detach[g] = DUE;
+    z->guest[g] = NO_GUEST;
+    z->is_displaced[g] = false;
+    return true;
+}
+
+static bool detach(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->detach[g] == NO_DETACH)
+        return false;
+    z->detach[g] = NO_DETACH;
+    if (z->attached == g + 1) {
+        z->attached = z->has_arrived ? z->target : NOBODY;
+        z->is_released = false;
+        end_migration(z);
+    } else if (z->target == g + 1) {
+        z->has_arrived = false;
+        z->target = z->is_admitted ? z->target : NOBODY;
+    } else if (z->fence[g] == FENCED_WHILE_CONNECTED) {
+        z->fence[g] = UNFENCED;
+    }
+    return increment_serial(z);
+}
+
+/* ---- the operator and tools ---- */
+
+/* The operator lifts a fence only after the old guest has been stopped. */
+static bool admit(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (is_attached(z, g) || (z->has_arrived && z->target != g + 1) || (z->guest[g] != NO_GUEST && !has_arrived(z, g)))
+        return false;
+    z->fence[g] = UNFENCED;
+    z->target = (uint8_t)(g + 1);
+    z->is_admitted = true;
+    return increment_serial(z);
+}
+
+static bool cancel(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->target != g + 1)
+        return false;
+    if (z->has_arrived)
+        fence(z, z->target, mistake == CANCEL_DOES_NOT_FENCE ? UNFENCED : FENCED_WHILE_CONNECTED);
+    end_migration(z);
+    return increment_serial(z);
+}
+
+/* The operator may be wrong that the guest has ended. */
+static bool release(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (!is_attached(z, g) || z->has_arrived)
+        return false;
+    z->is_released = z->is_displaced[g] = true;
+    z->attached = mistake == RELEASE_FORGETS ? NOBODY : z->attached;
+    return increment_serial(z);
+}
+
+static bool borrow(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    z->holder = NOBODY;
+    if (mistake == TOOL_DETACHES)
+        z->attached = NOBODY;
+    return g == 0;
+}
+
+static bool destroy(void *state, int node, int has_force)
+{
+    struct state *z = state;
+
+    if (node != 0 || (!has_force && (mistake == DESTROYS_UNHELD ? z->holder != NOBODY : is_active(z))))
+        return false;
+    for (int g = 0; g < GATEWAYS && !has_force; g++)
+        z->is_broken |= z->guest[g] == CURRENT && !z->is_displaced[g];
+    take_over(z, NOBODY);
+    z->holder = NOBODY;
+    change_data(z, -1);
+    return increment_serial(z);
+}
+
+static bool broken(const void *state)
+{
+    return ((const struct state *)state)->is_broken;
+}
+
+static void begin(void *state, int chosen, bool wide)
+{
+    (void)state, (void)wide;
+    mistake = chosen;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct move moves[] = {
+        {"takes the disk for a guest that connects", 1, connect_guest},
+        {"takes the disk again for its connection", 1, resume},
+        {"serves a read", 1, read_block},
+        {"serves a write", 1, write_block},
+        {"claims the disk", 1, claim},
+        {"loses its connection", 1, lose_connection},
+        {"has its guest end", 1, end_guest},
+        {"detaches", 1, detach},
+        {"is admitted", 1, admit},
+        {"has its admission cancelled", 1, cancel},
+        {"has its attachment released", 1, release},
+        {"sees a backup take the disk", 1, borrow},
+        {"sees a command destroy the data; 1 with -force:", 2, destroy},
+        {0},
+    };
+
+    return explore_main(&(struct model){sizeof(struct state), GATEWAYS, moves, trials, begin, broken, NULL, NULL}, argc, argv);
+}
