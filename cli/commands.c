@@ -123,7 +123,6 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_FS_RM:
     case CMD_FS_CLIENTS:
     case CMD_FS_EVICT:
-    case CMD_FS_KEY:
     case CMD_FS_SNAPSHOT:
     case CMD_FS_CHECK:
         return fs_command(cmd, &c->tool, argc, argv);

@@ -61,21 +61,25 @@ static int revoke(struct journal_admin *a, uint64_t id)
     }
 }
 
-int journal_admin_require_detached(struct journal_admin *a, uint64_t id, bool force)
+int journal_admin_await_detached(struct journal_admin *a, uint64_t id, struct register_call *now)
 {
     const uint64_t began_ms = clock_mono_ms();
+    int rc;
 
-    for (;; sync_wait_for(a->sync, &(struct sync_wait){0}, POLL_MS)) {
-        struct register_call now;
-        int rc = journal_admin_get(a, id, NULL, &now);
-
-        if (rc != 0 || now.reg.attachment.gateway.text[0] == '\0')
-            return rc;
-        if (now.reg.attachment.is_released)
-            return revoke(a, id);
+    while ((rc = journal_admin_get(a, id, NULL, now)) == 0 && attachment_is_active(&now->reg.attachment)) {
         if (clock_mono_ms() - began_ms >= DETACH_MS)
-            return force ? revoke(a, id) : refuse(a, &now);
+            return refuse(a, now);
+        sync_wait_for(a->sync, &(struct sync_wait){0}, POLL_MS);
     }
+    return rc;
+}
+
+int journal_admin_require_detached(struct journal_admin *a, uint64_t id, bool force)
+{
+    struct register_call now;
+    int rc = journal_admin_await_detached(a, id, &now);
+
+    return (rc == DFS_EBUSY && force) || (rc == 0 && now.reg.attachment.is_released) ? revoke(a, id) : rc;
 }
 
 int journal_admin_change_attachment(struct journal_admin *a, uint64_t id, enum attachment_event event, const char *gateway,

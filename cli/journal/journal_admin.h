@@ -64,6 +64,8 @@ int journal_admin_transact(struct journal_admin *a, uint64_t id, struct map_call
 /* Returns 0 if no guest has the disk; call it before destroying or replacing the disk's data.  `force` overrides the attachment of
  * a gateway that is dead or has no clients, and fences that gateway.  DFS_EBUSY: the error is a clause that names the gateway. */
 int journal_admin_require_detached(struct journal_admin *a, uint64_t id, bool force);
+/* The part of that which changes nothing: it waits a moment for the attachment to end.  *now has the register.  DFS_EBUSY. */
+int journal_admin_await_detached(struct journal_admin *a, uint64_t id, struct register_call *now);
 /* Sends an operator's event, and fills *out with the register.  gateway: as the operator has named it, or "". */
 int journal_admin_change_attachment(struct journal_admin *a, uint64_t id, enum attachment_event event, const char *gateway,
                                     struct journal_register *out);

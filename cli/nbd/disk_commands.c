@@ -433,6 +433,8 @@ static int preview_removal(struct invocation *v)
 
     for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++)
         snapshots += pin_is_snapshot(r.root.pins.v[i].name);
+    if (rc == 0 && !v->options->force && attachment_is_active(&r.reg.attachment) && v->name.snapshot[0] == '\0')
+        rc = cannot(v, journal_admin_await_detached(&v->admin, r.id, &(struct register_call){0}), "remove");
     if (snapshots > 0 && !v->options->with_snapshots)
         rc = journal_admin_fail(&v->admin, DFS_EEXIST, "cannot remove '%s': it has snapshots; -snapshots removes them too",
                                 v->subject);

@@ -331,7 +331,7 @@ static void on_opened(void *arg)
     }
     e->state = EXPORT_OPEN;
     e->has_served = true;
-    e->is_release_wanted = false;
+    e->is_release_wanted = e->is_yield_wanted = false;
     e->active_ms = now_ms(e);
     LIST_FOREACH (u, &e->users, entry) {
         u->disk = e->disk;
@@ -342,11 +342,12 @@ static void on_opened(void *arg)
     export_wake(e);
 }
 
-static void on_release_requested(void *arg)
+static void on_release_requested(void *arg, bool is_for_guest)
 {
     struct export *e = arg;
 
     e->is_release_wanted = true;
+    e->is_yield_wanted |= is_for_guest;
     export_wake(e);
 }
 
@@ -423,9 +424,10 @@ static void step_open(struct export *e)
 {
     const struct attachment *a = &e->attachment;
     bool is_release_wanted = e->is_release_wanted;
+    bool is_yield_wanted = e->is_yield_wanted;
     struct export_user *u;
 
-    e->is_release_wanted = false;
+    e->is_release_wanted = e->is_yield_wanted = false;
     learn_from_journal(e);
     serve_waiting(e, 0);
     LIST_FOREACH (u, &e->users, entry)
@@ -448,7 +450,7 @@ static void step_open(struct export *e)
         close_disk(e);
     } else if (is_claiming || (recorded_role(e) == ROLE_NONE && !is_snapshot(e))) {
         call_masters(e, ATTACHMENT_CLAIM);
-    } else if (attachment_is_shared(a) && (is_release_wanted || is_idle_target) && !has_attempts(e)) {
+    } else if (a->target.text[0] != '\0' && (is_yield_wanted || is_idle_target) && !has_attempts(e)) {
         close_disk(e);
     }
 }

@@ -34,7 +34,7 @@ struct export
     struct attachment attachment; /* the latest that is known */
     enum attachment_role role;    /* that the connections rely on */
     bool has_served, has_moved, is_deposed, is_aborted;
-    bool is_release_wanted;
+    bool is_release_wanted, is_yield_wanted; /* by anybody; by the other gateway of a migration */
     bool expects_client; /* the last connection broke without the client's doing, or was one of an earlier process */
 
     struct register_call call;

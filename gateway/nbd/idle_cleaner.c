@@ -115,6 +115,12 @@ static void end_visit(void *arg)
     vdisk_close(ic->disk);
 }
 
+static void on_release_requested(void *arg, bool is_for_guest)
+{
+    (void)is_for_guest;
+    end_visit(arg);
+}
+
 static void on_closed(void *arg, int rc, const char *error)
 {
     struct idle_cleaner *ic = arg;
@@ -137,7 +143,7 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
         .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
         .arg = ic,
         .opened = on_opened,
-        .release_requested = end_visit,
+        .release_requested = on_release_requested,
         .closed = on_closed,
     };
 

@@ -130,7 +130,10 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
     if (event == ATTACHMENT_OPEN && (rc = check_reservation(call, reg, lease, &g)) != 0)
         return rc;
     if (reg->holder != 0 && (attachment_role(&reg->attachment, &g) != ROLE_NONE || attachment_admits(&reg->attachment, &g)))
-        lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE}, clock_mono_ms());
+        lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE, .value = 1}, clock_mono_ms());
+    if (event == ATTACHMENT_OPEN && attachment_role(&a, &g) == ROLE_ATTACHED &&
+        (reg->holder == request->reg.holder || lease_left_ms(lease, reg, clock_mono_ms()) == 0))
+        lease->reserved_until_ms = lease->expected_until_ms = 0; /* the guest has come, and the lease protects it */
     if (a.serial != reg->attachment.serial)
         *next = a;
     return 0;
@@ -194,8 +197,8 @@ void attachments_announce(struct journal_call *call)
         if (lease == NULL)
             continue;
         lease->reserved_until_ms = now_ms + RECONNECT_MS;
-        if (has_started && disk->reg.holder == 0) /* it was stopped while it had a guest, which a crash does not prove */
-            lease->expected_until_ms = lease->reserved_until_ms;
+        if (has_started) /* a stop proves that it had a guest, and a crash does not */
+            lease->expected_until_ms = disk->reg.holder == 0 ? lease->reserved_until_ms : 0;
     }
 }
 

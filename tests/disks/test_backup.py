@@ -196,7 +196,7 @@ def pins_belong_to_their_directory(c):
         backed_up(c, s, first)
         c.equal('a run drops the older pins of its own directory only', pins(s), sorted([a, b]))
 
-        disks.remove('vm')
+        disks.remove('vm', '-force')
         backed_up(c, s, first)
         c.ok('a removed disk stays for the other directory', pins(s) == [b] and live_needles(s.volume_nodes))
         c.equal('an unknown id is an error', journal_command(o.dfs, s.masters, 'unpin', a)[0], 1)

@@ -14,19 +14,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
-from kit.nbd import BLOCK, Client, Disks, Gateway, Rejected, ask_registers, with_length
+from kit.nbd import BLOCK, Client, Disks, Gateway, ask_registers, with_length
 from kit.node import Server
 from kit.system import free_port, run, temp_dir
 from kit.wait import eventually
-
-
-def rejection(gateway, export):
-    """The message with which the gateway rejects the export, or ''."""
-    try:
-        gateway.connect(export).close()
-    except Rejected as e:
-        return e.message
-    return ''
 
 
 def is_greeted(gateway):
@@ -35,11 +26,6 @@ def is_greeted(gateway):
             return bool(client.greet())
         except ConnectionError:
             return False
-
-
-def ask_for(client, export):
-    """Sends NBD_OPT_EXPORT_NAME without waiting.  The gateway responds with 10 bytes, or closes the connection."""
-    client.send(nbd.OPTION_MAGIC + nbd.OPT_EXPORT_NAME.to_bytes(4, 'big') + with_length(export))
 
 
 def hold(name, address):
@@ -121,7 +107,7 @@ def a_disk_has_one_holder(c):
     with Gateway(o.dfs, server.master).start() as first, Gateway(o.dfs, server.master).start() as second:
         address = '{}:{}'.format(*first.address)
         with first.connect('shared') as disk:
-            c.ok("the second gateway names the holder", address in rejection(second, 'shared'))
+            c.ok("the second gateway names the holder", address in second.rejection('shared'))
             epoch = disks.info('shared')['Epoch']
             with second.connect().greet() as client:
                 client.exports()
@@ -132,13 +118,13 @@ def a_disk_has_one_holder(c):
         with second.connect('shared') as disk:
             c.equal('the second gateway takes it', disk.read(0, 5), b'first')
         second.wait('the release', lambda: disks.run('release', 'shared')[0] == 0)
-        c.equal('a gateway that released a disk may take it again', rejection(first, 'shared'), '')
+        c.equal('a gateway that released a disk may take it again', first.rejection('shared'), '')
 
 
 def a_client_waits_for_a_tool(c):
     tool = hold('busy', 'dfs backup')
     with Gateway(o.dfs, server.master).start() as gateway, gateway.connect().greet() as client:
-        ask_for(client, 'busy')
+        client.ask_for('busy')
 
         def is_rejected():
             assert ask_registers(server.master, 'renew', **tool)['result'] == 'ok'
@@ -153,7 +139,7 @@ def a_disk_is_not_taken_for_a_client_that_left(c):
     port = free_port()
     with Gateway(o.dfs, server.master, [f'-metricsPort={port}']).start() as gateway:
         with gateway.connect().greet() as client:
-            ask_for(client, 'abandoned')
+            client.ask_for('abandoned')
             gateway.wait('the opening', lambda: gateway.listens(port) and metric(f'127.0.0.1:{port}', 'dfs_nbd_exports') == 1)
         c.ok('the gateway stops waiting for the lease', eventually(lambda: metric(f'127.0.0.1:{port}', 'dfs_nbd_exports') == 0))
 
@@ -168,7 +154,7 @@ def a_snapshot_waits_for_its_volume(c):
         os.rename(path, away)
     node.start()
     with Gateway(o.dfs, node.master).start() as gateway, gateway.connect().greet() as client:
-        ask_for(client, 'vm@old')
+        client.ask_for('vm@old')
         c.ok('the client waits, and the log says why', gateway.says("cannot serve 'vm@old'") and not client.has_input())
         node.end()
         for path, away in files.items():
@@ -190,8 +176,8 @@ def a_deposed_gateway_rejects_the_disk(c):
                 first.thaw()
                 c.equal('its client gets no reply', outdated.read_until_closed(), b'')
         c.equal('the second gateway stops', second.end(), 0)
-        c.ok('the first rejects the released disk', 'dfs nbd migrate taken' in rejection(first, 'taken'))
-        disks.must('migrate', 'taken', '-to={}:{}'.format(*first.address))
+        c.ok('the first rejects the released disk', 'dfs nbd migrate taken' in first.rejection('taken'))
+        disks.admit('taken', first)
         with first.connect('taken') as disk:
             c.equal('until it is admitted', disk.read(0, 3), b'new')
 
@@ -225,13 +211,13 @@ def the_cluster_is_down(c):
     Disks(o.dfs, node.master).create('vm')
     node.end()
     with Gateway(o.dfs, node.master, ['-stopTimeout=1']).start() as gateway, gateway.connect().greet() as disk:
-        ask_for(disk, 'vm')
+        disk.ask_for('vm')
         c.ok('the gateway starts, and its client waits', gateway.says('waits for the cluster') and not disk.has_input())
         node.start()
         disk.receive(10)
         disk.write(0, b'served')
         node.kill()
-        c.equal('a held disk needs no master for a handshake', rejection(gateway, 'vm'), '')
+        c.equal('a held disk needs no master for a handshake', gateway.rejection('vm'), '')
         disk.submit(nbd.WRITE, 0, data=b'stalled')
         c.equal('a stop is bounded, and sends no error', (gateway.end(), disk.read_until_closed()), (0, b''))
 

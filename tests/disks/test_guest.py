@@ -3,7 +3,6 @@
 scale: full"""
 import os
 import pathlib
-import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -12,30 +11,9 @@ from kit.cluster import ReplicaCluster
 from kit.nbd import Disks, Gateway
 from kit.system import run, temp_dir
 from kit.systemd.container import output
-from kit.vdisk.guest import IS_POSSIBLE, Guest
+from kit.vdisk.guest import FILE_WRITER, IS_POSSIBLE, Guest, count_files
 from kit.wait import PATIENCE_S
 
-# The checksums are computed in the guest's memory, before the data is written.  The second disk tells the guest when to stop.
-SCRIPT = '''
-mount -t ext4 -o discard,errors=panic /dev/vda /mnt
-head -c 2000000 /dev/urandom >/tmp/pool
-i=0
-until dd if=/dev/vdb iflag=direct count=1 2>/dev/null | grep -q stop; do
-    i=$((i + 1))
-    dd if=/tmp/pool of=/tmp/file bs=$((i * 7919 % 300000 + 100)) skip=$((i % 5)) count=2 2>/dev/null
-    echo "$(md5sum </tmp/file | cut -c-32)  /mnt/$((i % 4))/$((i % 97))" >/tmp/$((i % 4))-$((i % 97)).sum
-    mkdir -p /mnt/$((i % 4))
-    dd if=/tmp/file of=/mnt/$((i % 4))/$((i % 97)) bs=64k conv=fsync 2>/dev/null
-    if [ $((i % 3)) = 0 ]; then rm -f /mnt/$(((i - 2) % 4))/$(((i - 2) % 97)) /tmp/$(((i - 2) % 4))-$(((i - 2) % 97)).sum; fi
-    echo "wrote file $i."
-done
-umount /mnt
-echo 3 >/proc/sys/vm/drop_caches
-mount -t ext4 -o errors=panic /dev/vda /mnt
-cat /tmp/*.sum | md5sum -c
-umount /mnt
-dmesg | grep -iE '(I/O|EXT4-fs) error' || echo 'the kernel saw no error'
-'''
 FILES_PER_STEP = 6
 
 o = arguments(__doc__)
@@ -49,7 +27,7 @@ control.write_bytes(bytes(4096))
 
 
 def files_written():
-    return len(re.findall(r'wrote file \d+\.', guest.output()))
+    return count_files(guest.output())
 
 
 def goes_on(when):
@@ -63,7 +41,7 @@ with ReplicaCluster(o.dfs, masters=3, servers=3).up() as s, Gateway(o.dfs, s.mas
     gateway.start()
     output('mkfs.ext4', '-q', image, '256M')
     output('qemu-img', 'convert', '-n', '-f', 'raw', '-O', 'raw', image, gateway.uri('vm'))
-    guest = Guest(SCRIPT, [
+    guest = Guest(FILE_WRITER, [
         '-blockdev', f'driver=nbd,node-name=vm,server.type=unix,server.path={gateway.address},export=vm,reconnect-delay=600,discard=unmap',
         '-device', 'virtio-blk-pci,drive=vm,werror=report', '-drive', f'file={control},format=raw,if=none,id=control,readonly=on',
         '-device', 'virtio-blk-pci,drive=control'])

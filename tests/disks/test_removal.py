@@ -178,7 +178,7 @@ def a_disk_whose_gateway_died_can_be_removed(c):
             disks.snapshot('a@s')
             change(gateway, 'a', bytearray(SIZE), random.Random(SEED + 1))
             gateway.kill()
-        disks.remove('a', '-snapshots')
+        disks.remove('a', '-snapshots', '-force')
         nothing_is_left(c, s, disks)
 
 

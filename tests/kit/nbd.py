@@ -179,6 +179,10 @@ class Client:
     def exports(self):
         return [body[4:4 + int.from_bytes(body[:4], 'big')].decode() for _, body in self.option(OPT_LIST)]
 
+    def ask_for(self, export):
+        """Sends NBD_OPT_EXPORT_NAME without waiting.  The gateway responds with 10 bytes, or closes the connection."""
+        self.send(OPTION_MAGIC + OPT_EXPORT_NAME.to_bytes(4, 'big') + with_length(export))
+
     def go(self, export, structured=False):
         """`structured` also selects base:allocation, which extents() needs."""
         if structured:
@@ -312,11 +316,29 @@ class Gateway(Process):
     def restart(self, *options):
         return self.kill().start(*options)
 
+    def move(self):
+        """Gives it another TCP port for its next start."""
+        self.address = self.address[0], free_port()
+        return self
+
+    @property
+    def label(self):
+        """How its name in `dfs nbd ls` begins."""
+        return self.address if self.unix else '{}:{}'.format(*self.address)
+
     def uri(self, export=''):
         return f'nbd+unix:///{export}?socket={self.address}' if self.unix else 'nbd://{}:{}/{}'.format(*self.address, export)
 
     def connect(self, export=None, **how):
         return Client(self.address, export, **how)
+
+    def rejection(self, export):
+        """The message with which the gateway rejects the export, or ''."""
+        try:
+            self.connect(export).close()
+        except Rejected as e:
+            return e.message
+        return ''
 
     def attach(self, export, **how):
         """Repeats connect() while the gateway rejects the export, as it does while another gateway holds the disk."""
@@ -373,6 +395,16 @@ class Disks:
         self.must('rm', *options, name)
         if '@' not in name:
             self.purge(name)
+
+    def admit(self, name, gateway):
+        self.must('migrate', name, f'-to={gateway.label}')
+
+    def attachment(self, name, **gateways):
+        """(the attached gateway, the target, [the fenced ones]).  The gateways that are passed appear as their keywords."""
+        def short(text):
+            return next((key for key, g in gateways.items() if text.partition(' on ')[0] == g.label), text)
+        disk = next(x for x in self.ls()['Disks'] if x['Name'] == name)
+        return short(disk['Attached']), short(disk['MigrationTarget']), [short(x) for x in disk['Fenced']]
 
     def ls(self):
         return json.loads(self.must('ls', '-json'))

@@ -50,6 +50,9 @@ __attribute__((constructor)) static void choose_mistake(void)
         [JOURNAL_BUG_READS_UNACKNOWLEDGED] = "reads_unacknowledged",
         [JOURNAL_BUG_NO_CONDITIONS] = "no_conditions",
         [JOURNAL_BUG_NEW_TICKET] = "new_ticket",
+        [JOURNAL_BUG_IGNORES_FENCE] = "ignores_fence",
+        [JOURNAL_BUG_WRITES_UNCLAIMED] = "writes_unclaimed",
+        [JOURNAL_BUG_RESUMES_BLINDLY] = "resumes_blindly",
     };
     static const char *const fs_names[] = {
         [FS_BUG_NONE] = "none",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Four known bugs of a journal (gateway/journal/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker for
+"""Known bugs of a journal (gateway/journal/injected_bugs.h).  Each has a small scenario that dfs passes, and in which the checker for
 disks catches a gateway with that bug.  A scenario holds its fault until the bug has had its effect, so nothing depends on timing.
 scale: full
 sim: yes"""
@@ -14,9 +14,9 @@ from kit.nbd import Rejected
 from kit.network import make_network
 from kit.pace import paced
 from kit.system import ROOT
-from kit.vdisk.checker import DEPOSED_READ, LOST, stamped
+from kit.vdisk.checker import DEPOSED_READ, LOST, OLD_GUEST, stamped
 from kit.vdisk.faults import DISK, Rig
-from kit.vdisk.writer import Writer
+from kit.vdisk.writer import OldGuest, Writer, write_as_old_guest
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -87,8 +87,35 @@ class Scenario:
                 dat.flip_bit(path, dat.last_records(path)[record.key])
         self.attach(self.first).scan()
 
+    def ignores_fence(self):
+        """After a failover, the old guest reconnects while the new gateway is down."""
+        self.first.kill()
+        self.take_over()
+        self.second.kill()
+        old_guest = OldGuest(self.first.start(), DISK, self.rig.checker)
+        eventually(lambda: not old_guest.is_alive(), self.patience)
+        old_guest.stop()
 
-CAUGHT_BY = {'ack_before_stored': LOST, 'no_lease_check': DEPOSED_READ, 'skip_last_record': LOST, 'error_is_absent': LOST}
+    def writes_unclaimed(self):
+        """The source of a migration writes after the target."""
+        self.rig.disks.admit(DISK, self.second)
+        new = self.take_over()
+        new.write(BLOCK)
+        new.drain()
+        write_as_old_guest(self.old.client, self.rig.checker, 'the source')
+
+    def resumes_blindly(self):
+        """A gateway that was stopped during a failover goes on with its connection when the new gateway has died."""
+        self.first.freeze()
+        self.take_over()
+        self.second.kill()
+        self.first.thaw()
+        self.old.read(BLOCK)
+        self.collect_responses()
+
+
+CAUGHT_BY = {'ack_before_stored': LOST, 'no_lease_check': DEPOSED_READ, 'skip_last_record': LOST, 'error_is_absent': LOST,
+             'ignores_fence': OLD_GUEST, 'writes_unclaimed': OLD_GUEST, 'resumes_blindly': DEPOSED_READ}
 
 
 def play(name, has_bug):

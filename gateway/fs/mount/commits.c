@@ -367,7 +367,8 @@ static int prepare_retry(struct commit *c, int error)
     if (error != FS_GRANT_CLOSED)
         return error;
     for (uint32_t i = 0; i < c->batch_count; i++, b = TAILQ_NEXT(b, link)) {
-        needle_write_note_closed(&b->write);
+        if (b->write.id.grant != NULL)
+            granted_id_failed(&b->write.id, false);
         store(m, b);
     }
     return 0;

@@ -15,10 +15,7 @@ static void run_steps(void *arg)
     struct partition *part = arg;
 
     calls_step(part);
-    if (part->set->options.key != NULL)
-        locator_step(part);
-    else
-        holder_step(part);
+    holder_step(part);
 }
 
 /* NULL: out of memory. */
@@ -39,12 +36,9 @@ static struct partition *partition_get(struct partitions *p, uint32_t index)
 
 int partition_start(struct partitions *p, struct partition_call *call)
 {
-    static const enum peer_entry_kind kinds[] = {
-        [PARTITION_TRANSACTION] = PEER_CALL, [PARTITION_TASK] = PEER_TASK, [PARTITION_GATEWAYS] = PEER_LOCATE};
-
-    if (call->index >= PARTITIONS_MAX || (p->options.key != NULL && call->index != p->options.key->index))
+    if (call->index >= PARTITIONS_MAX)
         return DFS_EINVAL;
-    if (call->request.n + call->data.n > PARTITION_REQUEST_MAX)
+    if (call->request.n > PARTITION_REQUEST_MAX)
         return DFS_ETOOBIG;
     if (p->is_freeing)
         return DFS_ECANCELLED;
@@ -52,12 +46,7 @@ int partition_start(struct partitions *p, struct partition_call *call)
         label_want(p);
     struct partition *part = partition_get(p, call->index);
 
-    return part != NULL ? calls_start(part, call, kinds[call->kind]) : DFS_ENOMEM;
-}
-
-void partitions_derive_key(const struct partitions *p, struct partition_key *key)
-{
-    peer_key_derive(p->secret, key->index, key->id, key->secret);
+    return part != NULL ? calls_start(part, call, PEER_CALL) : DFS_ENOMEM;
 }
 
 struct partitions_view partitions_view(const struct partitions *p)
@@ -119,7 +108,6 @@ void partitions_free(struct partitions *p)
         if (p->all[i] != NULL)
             holder_abort(p->all[i]);
     http_server_free(p->server);
-    peer_call_release(&p->locator.call);
     peer_client_release(p);
     placement_release(p);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
@@ -195,9 +183,6 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
     } else if (is_gateway(p)) {
         label_want(p);
         rc = peer_server_init(p);
-    } else if (o->key != NULL) {
-        p->count = PARTITIONS_MAX;
-        memcpy(p->secret, o->key->secret, sizeof p->secret);
     }
     if (rc == 0)
         *out = p;

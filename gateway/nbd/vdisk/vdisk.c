@@ -38,6 +38,7 @@ struct vdisk {
     bool is_read_only;
     bool owes_opened, owes_release_request; /* callbacks for the next step */
     uint64_t size_bytes;                    /* that is committed */
+    bool is_release_for_guest;
     uint64_t wanted_size_bytes;
     uint32_t clients, ticks;
     struct loop_timer tick;
@@ -246,6 +247,7 @@ static void on_request(void *arg, const struct journal_request *request)
     struct vdisk *d = arg;
 
     if (request->kind == JOURNAL_REQUEST_RELEASE) {
+        d->is_release_for_guest = request->value != 0 || (d->owes_release_request && d->is_release_for_guest);
         d->owes_release_request = d->options.release_requested != NULL;
         vdisk_wake(&d->context);
     } else if (request->kind == JOURNAL_REQUEST_RESIZE && request->value <= VDISK_SIZE_MAX && request->value > next_size(d)) {
@@ -316,7 +318,7 @@ static void call_user(struct vdisk *d)
     }
     if (d->owes_release_request && d->state == DISK_OPEN && d->goal == GOAL_SERVE) {
         d->owes_release_request = false;
-        d->options.release_requested(d->options.arg);
+        d->options.release_requested(d->options.arg, d->is_release_for_guest);
     }
     for (uint32_t i = 0; (r = next_to_complete(d)) != NULL; i++) {
         if (i == RESPONSES_PER_STEP) {

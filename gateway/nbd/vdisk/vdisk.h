@@ -28,7 +28,8 @@ struct vdisk_options {
     bool removes;
     void *arg;
     void (*opened)(void *arg);
-    void (*release_requested)(void *arg); /* a tool wants the disk; may be NULL */
+    /* A tool wants the disk, or with `is_for_guest` a gateway that has a role in its attachment.  May be NULL. */
+    void (*release_requested)(void *arg, bool is_for_guest);
     /* The last callback, with the codes of journal_ops.closed().  All requests have ended before it, and the disk is freed
      * after. */
     void (*closed)(void *arg, int rc, const char *error);

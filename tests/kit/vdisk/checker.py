@@ -21,12 +21,13 @@ REVIVED = 'an unacknowledged write never appears after a successor has read it a
 DEPOSED_VISIBLE = 'no write that began after a successor served is visible'
 DEPOSED_ACKNOWLEDGED = 'no write that began after a successor served is acknowledged'
 DEPOSED_READ = 'no read that began after a successor served is answered'
+OLD_GUEST = 'no guest is served once the disk was taken from it'
 IO_ERROR = 'no request fails'
 DISCONNECTED = 'a connection ends only if its gateway is stopped or deposed'
 SNAPSHOT_WRONG = 'a snapshot is a state that the disk had while it was taken'
 SNAPSHOT_CHANGED = 'a snapshot never changes'
 RULES = (LOST, INVENTED, TORN, REVIVED, DEPOSED_VISIBLE, DEPOSED_ACKNOWLEDGED, DEPOSED_READ, IO_ERROR, DISCONNECTED, SNAPSHOT_WRONG,
-         SNAPSHOT_CHANGED)
+         SNAPSHOT_CHANGED, OLD_GUEST)
 
 
 def stamped(version, sectors):

@@ -1,4 +1,5 @@
-"""The faults for virtual disks.  Three nodes have a master and a volume server each, and two gateways take one busy disk from each other."""
+"""The faults for virtual disks.  Three nodes have a master and a volume server each, and two gateways take one busy disk from each other.
+The guest that has lost the disk keeps reconnecting, until a later round needs its gateway."""
 import concurrent.futures
 import contextlib
 import math
@@ -7,15 +8,16 @@ import tempfile
 import time
 
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
-from kit.nbd import Disks, Gateway
+from kit.nbd import READ, Disks, Gateway
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S, paced
-from kit.vdisk.checker import DiskChecker
-from kit.vdisk.writer import Load, read_snapshot
+from kit.vdisk.checker import OLD_GUEST, SECTOR, DiskChecker
+from kit.vdisk.writer import Load, OldGuest, read_snapshot, write_as_old_guest
 from kit.wait import eventually
 
 DISK, DISK_BYTES = 'vm', paced(16 << 20, 4 << 20)
 SNAPSHOTS_KEPT, SNAPSHOT_SHARE = 3, 0.25
+NEEDS_STANDBY = ('freeze_gateway_and_take_over', 'cut_off_gateway_and_take_over', 'migrate', 'fail_to_migrate', 'roll_back')
 LONG_OUTAGE_S = paced(8, 20)
 FLOOD_BYTES = 72 << 20  # more than the tail at which a checkpoint begins
 
@@ -40,6 +42,7 @@ class DiskNemesis(GatewayNemesis):
         super().__init__(rig, seed)
         self.load, self.deposed = Load(rig.gateways[0], DISK, rig.checker, seed), None
         self.afterwards, self.snapshots = [], []
+        self.when_healthy, self.old_guest, self.target = [], None, None
         self.tools = concurrent.futures.ThreadPoolExecutor(1)
 
     def wait(self, what, test):
@@ -74,7 +77,7 @@ class DiskNemesis(GatewayNemesis):
         """Starts a gateway that has died, and gives the disk to either one."""
         self.load.join()
         gateway.start()
-        self.move_to(self.rng.choice(self.rig.gateways))
+        self.move_to(gateway if self.old_guest else self.rng.choice(self.rig.gateways))
 
     def kill_holder(self):
         self.load.log.may_disconnect = True
@@ -165,6 +168,81 @@ class DiskNemesis(GatewayNemesis):
     def flood(self):
         self.load.flood(FLOOD_BYTES)
 
+    # ---- migrations, rollbacks and renames ----
+
+    def command(self, *words):
+        """Repeats a command that is harmless to repeat."""
+        self.wait(f'dfs nbd {words}', lambda: self.rig.disks.run(*words)[0] == 0)
+
+    def prepare(self, faults):
+        """Does what the operator would have done before the faults."""
+        names = {f.__name__ for f in faults}
+        if names.intersection(NEEDS_STANDBY) or self.plan.random() < 0.2:
+            if self.old_guest:
+                self.old_guest.stop()
+                self.counts['(attempts of old guests)'] += self.old_guest.rejections
+                self.old_guest = None
+            self.command('migrate', DISK, f'-to={self.standby().label}')
+            if names & {'migrate', 'fail_to_migrate'}:
+                self.target = self.standby().attach(DISK)
+                self.target.read(0, SECTOR)
+            else:
+                self.command('migrate', DISK, '-cancel')
+
+    @fault('gateway')
+    def migrate(self):
+        source = self.load
+        self.load = Load(self.standby(), DISK, self.checker, self.seed, self.target, source)
+
+        def end_source():
+            with source.writer.client as client:
+                write_as_old_guest(client, self.checker, 'the source of a migration')
+            self.wait('the end of its fence', lambda: 'g' not in self.rig.disks.attachment(DISK, g=source.gateway)[2])
+        self.when_healthy.append(end_source)
+
+    @fault('gateway')
+    def fail_to_migrate(self):
+        """The source must keep its connection."""
+        self.target.submit(READ, 0, SECTOR)
+        time.sleep(self.rng.choice([0, 0.1, 0.3]))
+        if self.rng.random() < 0.5:
+            self.standby().restart()
+        self.target.close()
+        self.when_healthy.append(self.forget_target)
+
+    def forget_target(self):
+        for option in '-cancel', f'-to={self.standby().label}', '-cancel':
+            self.command('migrate', DISK, option)
+
+    @fault('all', harms=False)
+    def roll_back(self):
+        """A guest outside the history damages the disk after a snapshot, and its gateway dies.  The next writer must see no trace."""
+        gateway = self.load.gateway
+        self.load.stop()
+        self.rig.disks.snapshot(f'{DISK}@good')
+        with gateway.attach(DISK) as client:
+            client.write(0, b'damage' * 100000)
+            gateway.restart()
+        if self.rig.disks.run('rollback', f'{DISK}@good')[0] == 0:
+            self.checker.report(OLD_GUEST, 'a rollback has ignored the attachment')
+        self.rig.disks.must('rollback', f'{DISK}@good', '-force')
+        self.rig.disks.must('rm', f'{DISK}@good')
+        self.old_guest = OldGuest(gateway, DISK, self.checker)
+        self.old_guest.try_twice()
+        self.load = Load(self.standby(), DISK, self.checker, self.seed)
+
+    @fault('all', harms=False)
+    def rename(self):
+        """Another disk has the name for a while, and an old guest must not get that one either."""
+        self.load.stop()
+        self.rig.disks.must('rename', DISK, 'renamed')
+        self.rig.disks.create(DISK)
+        if self.old_guest:
+            self.old_guest.try_twice()
+        self.rig.disks.remove(DISK)
+        self.rig.disks.must('rename', 'renamed', DISK)
+        self.load = Load(self.load.gateway, DISK, self.checker, self.seed)
+
     # ---- snapshots ----
 
     def take_snapshot(self, name):
@@ -179,7 +257,6 @@ class DiskNemesis(GatewayNemesis):
             self.rig.disks.run('rm', name)
             status, text = self.rig.disks.run('info', DISK)
             return status == 0 and name.partition('@')[2] not in text
-        self.load.log.may_disconnect = True
         self.wait(f'the removal of {name}', is_gone)
 
     def check_snapshot(self, name, began, ended):
@@ -203,26 +280,24 @@ class DiskNemesis(GatewayNemesis):
 
     def recover(self):
         """Waits until there is only one writer, and it has read the whole disk and had a further write acknowledged.  A deposed gateway
-        must close its connection by itself.  It rejects the disk from then on, so it is restarted."""
-        while True:
-            if self.deposed:
-                self.wait('the deposed gateway to close its connection', lambda: not self.deposed.is_alive())
-                if self.deposed.gateway is not self.load.gateway:
-                    self.deposed.gateway.restart()
-                self.deposed = None
-            before = self.load.acknowledged
-            self.wait('a write', lambda: self.load.acknowledged > before or not self.load.is_alive())
-            if self.load.is_alive() or self.checker.check():
-                return
-            self.counts['(gateways deposed by a command)'] += 1
-            self.move_to(self.load.gateway.restart())
+        must close its connection by itself.  It is restarted, so that only the masters know of its old guest."""
+        deposed, self.deposed = self.deposed, None
+        if deposed:
+            self.wait('the deposed gateway to close its connection', lambda: not deposed.is_alive())
+        before = self.load.acknowledged
+        self.wait('a write', lambda: self.load.acknowledged > before or not self.load.is_alive())
+        if deposed and deposed.gateway is not self.load.gateway:
+            deposed.gateway.restart()
+            if deposed.log.disconnected:
+                self.old_guest = OldGuest(deposed.gateway, DISK, self.checker)
+        while self.when_healthy and self.load.is_alive():
+            self.when_healthy.pop(0)()
 
     @contextlib.contextmanager
     def round(self, faults):
         self.rounds += 1
         snapshot = None
-        if self.rounds == 1 or self.plan.random() < SNAPSHOT_SHARE:
-            self.load.log.may_disconnect = True  # a command takes the disk if the lease has ended
+        if (self.rounds == 1 or self.plan.random() < SNAPSHOT_SHARE) and not {DiskNemesis.rename, DiskNemesis.roll_back} & set(faults):
             snapshot = self.tools.submit(self.take_snapshot, f'{DISK}@round{self.rounds:04}')
         yield
         self.load.rush(RUSH_S)
@@ -230,7 +305,6 @@ class DiskNemesis(GatewayNemesis):
             self.afterwards.pop(0)()
         say('over')
         self.s.settled()
-        self.load.log.may_disconnect |= bool(snapshot)
         taken = snapshot and snapshot.result()
         self.recover()
         if taken:
@@ -256,6 +330,8 @@ class DiskNemesis(GatewayNemesis):
 
     def stop_load(self):
         self.load.stopping = True
+        if self.old_guest:
+            self.old_guest.stopping = True
 
 
 def run_disk_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):

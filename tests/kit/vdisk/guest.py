@@ -36,7 +36,33 @@ sh -e script
 echo "the script exited with $?"
 poweroff -f
 '''
+# The checksums are computed in the guest's memory, before the data is written.  The second disk tells the guest when to stop.
+FILE_WRITER = '''
+mount -t ext4 -o discard,errors=panic /dev/vda /mnt
+head -c 2000000 /dev/urandom >/tmp/pool
+i=0
+until dd if=/dev/vdb iflag=direct count=1 2>/dev/null | grep -q stop; do
+    i=$((i + 1))
+    dd if=/tmp/pool of=/tmp/file bs=$((i * 7919 % 300000 + 100)) skip=$((i % 5)) count=2 2>/dev/null
+    echo "$(md5sum </tmp/file | cut -c-32)  /mnt/$((i % 4))/$((i % 97))" >/tmp/$((i % 4))-$((i % 97)).sum
+    mkdir -p /mnt/$((i % 4))
+    dd if=/tmp/file of=/mnt/$((i % 4))/$((i % 97)) bs=64k conv=fsync 2>/dev/null
+    if [ $((i % 3)) = 0 ]; then rm -f /mnt/$(((i - 2) % 4))/$(((i - 2) % 97)) /tmp/$(((i - 2) % 4))-$(((i - 2) % 97)).sum; fi
+    echo "wrote file $i."
+done
+umount /mnt
+echo 3 >/proc/sys/vm/drop_caches
+mount -t ext4 -o errors=panic /dev/vda /mnt
+cat /tmp/*.sum | md5sum -c
+umount /mnt
+dmesg | grep -iE '(I/O|EXT4-fs) error' || echo 'the kernel saw no error'
+'''
 IS_POSSIBLE = platform.machine() == 'x86_64'
+
+
+def count_files(console):
+    """How many files FILE_WRITER has reported."""
+    return len(re.findall(r'wrote file \d+\.', console))
 
 
 def guest_files():

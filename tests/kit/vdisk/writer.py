@@ -7,7 +7,8 @@ import traceback
 
 from kit import nbd
 from kit.pace import mean_pause_s, paced
-from kit.vdisk.checker import SECTOR, SECTORS_PER_BLOCK, stamped, versions_in
+from kit.vdisk.checker import OLD_GUEST, SECTOR, SECTORS_PER_BLOCK, stamped, versions_in
+from kit.wait import wait_for
 
 MIB = (1 << 20) // SECTOR
 DEPTH = 16
@@ -73,12 +74,52 @@ class Writer:
         self.drain()
 
 
+def write_as_old_guest(client, checker, who):
+    """The write must fail.  If it does not, a later read finds its garbage too."""
+    with contextlib.suppress(ConnectionError, nbd.RequestFailed):
+        client.write(0, b'old guest'.ljust(SECTOR))
+        checker.report(OLD_GUEST, f'{who} has written')
+
+
+class OldGuest(threading.Thread):
+    """Keeps reconnecting to the gateway from which its disk was taken, as QEMU does with a pending write."""
+
+    def __init__(self, gateway, export, checker):
+        super().__init__(daemon=True)
+        self.gateway, self.export, self.checker, self.stopping, self.rejections = gateway, export, checker, False, 0
+        self.start()
+
+    def run(self):
+        while not self.stopping:
+            try:
+                with self.gateway.connect(self.export) as client:
+                    write_as_old_guest(client, self.checker, f'an old guest on {self.gateway}')
+                    return
+            except nbd.Rejected:
+                self.rejections += 1
+            except OSError:
+                pass
+            time.sleep(0.3)
+
+    def try_twice(self):
+        """Waits for an attempt that begins after this call."""
+        wanted = self.rejections + 2
+        wait_for('an attempt of the old guest', lambda: self.rejections >= wanted or not self.is_alive())
+
+    def stop(self):
+        self.stopping = True
+        self.join()
+
+
 class Load(threading.Thread):
     """Gets the disk from a gateway, however long that takes.  It reads the whole disk, before any write can hide a loss, and then sends
-    random requests until stop() or the end of the connection.  It never reconnects: that is the job of the next Load."""
+    random requests until stop() or the end of the connection.  It never reconnects: that is the job of the next Load.
 
-    def __init__(self, gateway, export, checker, seed, **how):
+    The target of a migration has a `client` already, and begins when its `source` has stopped.  The source's connection stays open."""
+
+    def __init__(self, gateway, export, checker, seed, client=None, source=None, **how):
         super().__init__(daemon=True)
+        self.client, self.source, self.stays_connected = client, source, False
         self.gateway, self.export, self.how, self.log = gateway, export, how, checker.new_log()
         self.rng, self.writer, self.rejection = random.Random(f'{seed} {self.log.writer}'), None, None
         self.stopping = self.wants_probe = False
@@ -116,13 +157,18 @@ class Load(threading.Thread):
 
     def run(self):
         try:
+            if self.source:
+                self.source.stays_connected = True
+                self.source.stop()
+                self.writer = Writer(self.client, self.log)
             while not self.writer and not self.stopping:
                 self.try_to_attach()
             if self.writer:
-                with self.writer.client:
-                    self.keep_busy()
+                self.keep_busy()
         except Exception:
             self.log.failure = traceback.format_exc()
+        if self.writer and not self.stays_connected:
+            self.writer.client.close()
 
     def keep_busy(self):
         try:

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""`dfs nbd migrate`: the source and the target of a live migration as NBD clients, with what can fail at each step.
+sim: yes"""
+import contextlib
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import nbd
+from kit.checks import Checks, arguments, run_cases
+from kit.nbd import Disks, Gateway
+from kit.node import Server
+from kit.wait import eventually
+
+
+class Migration(contextlib.ExitStack):
+    """The gateways a, b and c, and a disk to which `source` has written through a."""
+
+    def __init__(self, name):
+        super().__init__()
+        self.name = name
+        disks.create(name)
+        self.a, self.b, self.c = (self.enter_context(Gateway(o.dfs, server.master, ['-lease=2s'], unix=x == 'b').start()) for x in 'abc')
+        self.source = self.connect(self.a)
+        self.source.write(0, b'000')
+
+    def connect(self, gateway):
+        return self.enter_context(gateway.connect(self.name))
+
+    def begin(self, gateway):
+        disks.admit(self.name, gateway)
+        return self.connect(gateway)
+
+    def state(self):
+        return disks.attachment(self.name, a=self.a, b=self.b, c=self.c)
+
+    def becomes(self, *state):
+        return eventually(lambda: self.state() == state)
+
+
+def the_first_write_fences_the_source(c):
+    with Migration('handover') as m:
+        c.ok('a target needs its admission', m.a.label in m.b.rejection(m.name))
+        target = m.begin(m.b)
+        c.ok('which is for one gateway', m.c.rejection(m.name) != '')
+        seen = []
+        for n in range(1, 6):
+            m.source.write(0, b'%03d' % n)
+            seen.append(target.read(0, 3))
+        c.equal('the target reads every write of the source', seen, [b'%03d' % n for n in range(1, 6)])
+        c.equal('its reads leave the source attached', (m.source.read(0, 3), m.state()), (b'005', ('a', 'b', [])))
+        target.write(0, b'new')
+        c.equal('the source gets errors', [m.source.request(nbd.WRITE, 0, data=b'old').error, m.source.request(nbd.READ, 0, 3).error],
+                [nbd.EPERM] * 2)
+        c.equal('and is fenced', (target.read(0, 3), m.state()), (b'new', ('b', '', ['a'])))
+        c.ok('also for a new connection', 'has taken the disk' in m.a.rejection(m.name))
+        m.source.close()
+        c.ok('until its guest has ended', m.becomes('b', '', []))
+        target.close()
+        with m.a.attach(m.name) as disk:
+            c.equal('then the disk returns without a further step', disk.read(0, 3), b'new')
+
+
+def the_source_ends_before_the_target_writes(c):
+    with Migration('idle') as m:
+        target = m.begin(m.b)
+        m.source.write(0, b'001')
+        m.source.close()
+        c.ok('the target is attached', m.becomes('b', '', []))
+        back = m.begin(m.a)
+        target.write(0, b'002')
+        target.close()
+        back.write(1, b'1')
+        c.equal('and the disk migrates back', (back.read(0, 3), m.becomes('a', '', [])), (b'012', True))
+
+
+def an_old_source_stays_out(c):
+    with Migration('stale') as m:
+        target = m.begin(m.b)
+        target.write(0, b'new')
+        back = m.begin(m.a)
+        c.equal('when the disk migrates back', m.source.request(nbd.WRITE, 0, data=b'old').error, nbd.EPERM)
+        m.source.close()
+        back.write(0, b'end')
+        c.equal('and its end does not detach the new guest', (m.state(), back.read(0, 3)), (('a', '', ['b']), b'end'))
+        m.b.restart()
+        back.close()
+        c.ok('a source that may reconnect stays fenced', m.becomes('', '', ['b']) and 'has taken' in m.b.rejection(m.name))
+
+
+def a_failure_leaves_the_source_running(c):
+    with Migration('failing') as m:
+        def cancel(target):
+            disks.must('migrate', m.name, '-cancel')
+            c.equal('a cancelled target cannot write', target.request(nbd.WRITE, 0, data=b'bad').error, nbd.EPERM)
+            target.close()
+        for n, (what, fail) in enumerate([('the target ends', lambda target: target.close()), ('it is cancelled', cancel),
+                                          ('its gateway crashes', lambda _: m.b.restart()), ('the master restarts', lambda _: server.restart())]):
+            target = m.begin(m.b)
+            target.read(0, 3)
+            fail(target)
+            m.source.write(0, b'%03d' % n)
+            c.equal(what, (m.source.read(0, 3), m.state()[0]), (b'%03d' % n, 'a'))
+            c.ok('an admission is for one guest', n != 0 or (m.becomes('a', '', []) and m.b.rejection(m.name) != ''))
+        m.a.restart()
+        m.connect(m.a).write(0, b'end')
+        target.write(3, b'!')
+        c.equal('a migration outlasts a crash of the source gateway', target.read(0, 4), b'end!')
+
+
+def bad_input_changes_nothing(c):
+    with Migration('input') as m:
+        def fails(what, status, says, *words):
+            before = m.state()
+            got, text = disks.run('migrate', *words)
+            c.ok(what, got == status and says in text and text.strip().count('\n') == 0 and m.state() == before, text)
+        fails('no target', 2, '-to', m.name)
+        fails('an unknown disk', 1, "no disk 'none'", 'none', f'-to={m.b.label}')
+        fails('an unknown gateway', 1, "no running gateway matches 'none'", m.name, '-to=none')
+        fails('a host with several gateways', 1, 'more than one', m.name, f'-to={os.uname().nodename}')
+        fails('its own gateway', 1, 'attached', m.name, f'-to={m.a.label}')
+        m.begin(m.b)
+        fails('a second target', 1, '-cancel', m.name, f'-to={m.c.label}')
+        c.equal('a removal during a migration', (disks.run('rm', m.name, '-force')[0], m.state()), (1, ('a', 'b', [])))
+
+
+o = arguments(__doc__)
+checks = Checks()
+server = Server(o.dfs)
+disks = Disks(o.dfs, server.master)
+run_cases(checks, [the_first_write_fences_the_source, the_source_ends_before_the_target_writes, an_old_source_stays_out,
+                   a_failure_leaves_the_source_running, bad_input_changes_nothing])
+checks.equal('the server stops cleanly', server.end(), 0)
+checks.done()
