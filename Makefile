@@ -41,7 +41,7 @@ FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c tests/fuzz/*/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 LIBSUPPORT := $(B)/libsupport.a
-MODEL_BIN := $(addprefix $(B)/tests/model/,bootstrap alone replicas lease journal pins clones tickets moves expiry) \
+MODEL_BIN := $(addprefix $(B)/tests/model/,bootstrap alone replicas lease journal pins clones tickets moves expiry fs_trash) \
              $(B)/tests/model/attachment \
              $(addprefix $(B)/tests/model/erasure_,coding holders replicas log trash purge adoption)
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)

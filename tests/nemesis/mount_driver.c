@@ -2,7 +2,7 @@
  *
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
- * Each connection to PORT is a thread of an application, with at most one open file in the root directory.  It sends the system
+ * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
  * coroutines on the mount's loop. */
 #include <event2/event.h>
@@ -31,7 +31,19 @@
 /* Starts an operation of the core, and evaluates to its error. */
 #define AWAIT(t, operation, ...) (operation(mount, begin(t), __VA_ARGS__), suspend(t), (t)->error)
 
-enum call_kind { CALL_OPEN, CALL_READ, CALL_WRITE, CALL_LOCK, CALL_CLOSE, CALL_RENAME };
+enum call_kind {
+    CALL_OPEN,
+    CALL_READ,
+    CALL_WRITE,
+    CALL_LOCK,
+    CALL_CLOSE,
+    CALL_RENAME,
+    CALL_TRUNCATE,
+    CALL_LOCK_RANGE,
+    CALL_UNLINK,
+    CALL_MKDIR,
+    CALL_RMDIR
+};
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
 struct message {
@@ -49,6 +61,7 @@ struct inode {
 };
 
 struct name {
+    uint64_t directory;
     char *text;
     struct inode *inode;
     uint64_t valid_until_ms;
@@ -131,15 +144,15 @@ static struct inode *inode_of(uint64_t id)
     return inodes = n;
 }
 
-static struct name *name_of(const char *text)
+static struct name *name_of(uint64_t directory, const char *text, size_t length)
 {
     struct name *name;
 
     for (name = names; name != NULL; name = name->next)
-        if (strcmp(name->text, text) == 0)
+        if (name->directory == directory && bytes_eq(bytes_str(name->text), bytes_of(text, length)))
             return name;
     name = allocate(sizeof *name);
-    *name = (struct name){strdup(text), .next = names};
+    *name = (struct name){directory, strndup(text, length), .next = names};
     return names = name;
 }
 
@@ -203,48 +216,72 @@ static struct inode *take_attributes(const struct thread *t)
     return n;
 }
 
-/* Linux locks the directory instead, so that no lookup overlaps a rename. */
+/* Linux locks the directory instead, so that no lookup overlaps a change of a name. */
 static void take_name(const struct thread *t, struct name *name)
 {
     name->inode = take_attributes(t);
     name->valid_until_ms = rename_event > t->request_event ? 0 : clock_mono_ms() + t->request.entry.timeout_ms;
 }
 
-static int resolve(struct thread *t, struct name *name)
+static int resolve(struct thread *t, struct name *name, bool trusts_cache)
 {
-    if (clock_mono_ms() < name->valid_until_ms)
+    if (trusts_cache && clock_mono_ms() < name->valid_until_ms)
         return 0;
-    if (AWAIT(t, mount_lookup, FS_ROOT_ID, name->text) == 0)
+    if (AWAIT(t, mount_lookup, name->directory, name->text) == 0)
         take_name(t, name);
+    else
+        name->valid_until_ms = 0;
     return t->error;
+}
+
+/* Resolves the directories of a path, and returns its last name. */
+static int walk(struct thread *t, const char *path, bool trusts_cache, struct name **out)
+{
+    for (uint64_t directory = FS_ROOT_ID;; directory = (*out)->inode->id) {
+        size_t length = strcspn(path, "/");
+
+        *out = name_of(directory, path, length);
+        if (path[length] == '\0')
+            return 0;
+        if (resolve(t, *out, trusts_cache) != 0)
+            return t->error;
+        path += length + 1;
+    }
+}
+
+static void drop_name(struct name *name)
+{
+    name->valid_until_ms = 0;
+    rename_event = ++last_event;
 }
 
 /* ---- system calls; each returns an errno ---- */
 
-static int open_once(struct thread *t, struct name *name)
+static int open_once(struct thread *t, const char *path, bool trusts_cache)
 {
-    int error = resolve(t, name);
+    struct name *name;
+    int error = walk(t, path, trusts_cache, &name);
 
-    if (error == 0) {
+    if (error != 0)
+        return error;
+    if ((error = resolve(t, name, trusts_cache)) == 0) {
         t->inode = name->inode;
         return AWAIT(t, mount_open, t->inode->id, t->flags);
     }
-    if (error == ENOENT && (t->flags & O_CREAT) != 0 && AWAIT(t, mount_create, FS_ROOT_ID, name->text, 0644, t->flags) == 0) {
+    if (error == ENOENT && (t->flags & O_CREAT) != 0 && AWAIT(t, mount_create, name->directory, name->text, 0644, t->flags) == 0) {
         take_name(t, name);
         t->inode = name->inode;
     }
     return t->error;
 }
 
-static int open_file(struct thread *t, struct name *name, int flags)
+static int open_file(struct thread *t, const char *path, int flags)
 {
     t->flags = flags;
-    int error = open_once(t, name);
+    int error = open_once(t, path, true);
 
-    if (error == ESTALE) {
-        name->valid_until_ms = 0;
-        error = open_once(t, name);
-    }
+    if (error == ESTALE)
+        error = open_once(t, path, false);
     if (error != 0)
         return error;
     t->handle = t->request.handle;
@@ -345,6 +382,26 @@ static int lock_file(struct thread *t, short type)
     return AWAIT(t, mount_set_lock, t->handle, &lock, true);
 }
 
+static int lock_range(struct thread *t, short type)
+{
+    const struct mount_lock lock = {type, .owner = (uint64_t)t->fd};
+
+    return AWAIT(t, mount_set_lock, t->handle, &lock, true);
+}
+
+/* Linux always adopts the size in this response. */
+static int truncate_file(struct thread *t, uint64_t size)
+{
+    const struct mount_attributes attributes = {.sets_size = true, .size = size, .handle = t->handle};
+
+    if (AWAIT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
+        return t->error;
+    t->inode->size = (uint64_t)t->request.entry.attributes.st_size;
+    drop_attributes(t->inode);
+    drop_pages(t->inode);
+    return 0;
+}
+
 static int close_file(struct thread *t)
 {
     int error = AWAIT(t, mount_close, t->handle, (uint64_t)t->fd);
@@ -354,15 +411,38 @@ static int close_file(struct thread *t)
     return error;
 }
 
-static int rename_file(struct thread *t, struct name *from, struct name *to)
+static int rename_file(struct thread *t, const char *path, const char *new_path)
 {
-    if (resolve(t, from) != 0 || AWAIT(t, mount_rename, FS_ROOT_ID, from->text, FS_ROOT_ID, to->text, 0) != 0)
+    struct name *from, *to;
+
+    if (walk(t, path, true, &from) != 0 || walk(t, new_path, true, &to) != 0 || resolve(t, from, true) != 0 ||
+        AWAIT(t, mount_rename, from->directory, from->text, to->directory, to->text, 0) != 0)
         return t->error;
     to->inode = from->inode;
     to->valid_until_ms = from->valid_until_ms;
-    from->valid_until_ms = 0;
-    rename_event = ++last_event;
+    drop_name(from);
     return 0;
+}
+
+static int remove_name(struct thread *t, const char *path, bool is_directory)
+{
+    struct name *name;
+
+    if (walk(t, path, true, &name) == 0 && resolve(t, name, true) == 0 &&
+        AWAIT(t, mount_unlink, name->directory, name->text, is_directory) == 0)
+        drop_name(name);
+    return t->error;
+}
+
+static int make_directory(struct thread *t, const char *path)
+{
+    struct name *name;
+
+    if (walk(t, path, true, &name) != 0 || resolve(t, name, false) != ENOENT)
+        return t->error != 0 ? t->error : EEXIST;
+    if (AWAIT(t, mount_make, name->directory, name->text, S_IFDIR | 0755, 0, NULL) == 0)
+        take_name(t, name);
+    return t->error;
 }
 
 /* ---- connections ---- */
@@ -372,7 +452,7 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
     t->data[call->bytes] = '\0';
     switch ((enum call_kind)call->kind) {
     case CALL_OPEN:
-        return open_file(t, name_of(t->data), (int)call->argument);
+        return open_file(t, t->data, (int)call->argument);
     case CALL_READ:
         return read_file(t, response_bytes);
     case CALL_WRITE:
@@ -382,7 +462,16 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
     case CALL_CLOSE:
         return close_file(t);
     case CALL_RENAME:
-        return rename_file(t, name_of(t->data), name_of(t->data + strlen(t->data) + 1));
+        return rename_file(t, t->data, t->data + strlen(t->data) + 1);
+    case CALL_TRUNCATE:
+        return truncate_file(t, call->argument);
+    case CALL_LOCK_RANGE:
+        return lock_range(t, call->argument != 0 ? F_WRLCK : F_RDLCK);
+    case CALL_UNLINK:
+    case CALL_RMDIR:
+        return remove_name(t, t->data, call->kind == CALL_RMDIR);
+    case CALL_MKDIR:
+        return make_directory(t, t->data);
     }
     return ENOSYS;
 }

@@ -10,7 +10,7 @@ import struct
 import subprocess
 import sys
 
-OPEN, READ, WRITE, LOCK, CLOSE, RENAME = range(6)
+OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR = range(11)
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
 FILE_BYTES_MAX = 512 << 10
 
@@ -29,7 +29,7 @@ def receive(reader):
 
 
 class Calls:
-    """One thread of an application, with at most one open file in the root directory.  A call raises OSError."""
+    """One thread of an application, with at most one open file.  A call raises OSError."""
 
     def __init__(self, connection, process=None):
         self.connection, self.reader, self.process = connection, connection.makefile('rb'), process
@@ -72,6 +72,22 @@ class Calls:
         """An exclusive flock() that waits, or its release."""
         self.call(LOCK, is_locked)
 
+    def lock_range(self, is_exclusive):
+        """An fcntl() lock on the first byte, which waits.  The close releases it."""
+        self.call(LOCK_RANGE, is_exclusive)
+
+    def truncate(self, size):
+        self.call(TRUNCATE, size)
+
+    def unlink(self, name):
+        self.call(UNLINK, 0, name.encode())
+
+    def mkdir(self, name):
+        self.call(MKDIR, 0, name.encode())
+
+    def rmdir(self, name):
+        self.call(RMDIR, 0, name.encode())
+
     def rename(self, name, new_name):
         self.call(RENAME, 0, f'{name}\0{new_name}'.encode())
 
@@ -102,8 +118,12 @@ def serve(mount_point):
                 fcntl.flock(fd, fcntl.LOCK_EX if argument else fcntl.LOCK_UN)
             elif kind == CLOSE:
                 os.close(fd)
+            elif kind == LOCK_RANGE:
+                fcntl.lockf(fd, fcntl.LOCK_EX if argument else fcntl.LOCK_SH, 1)
+            elif kind == TRUNCATE:
+                os.ftruncate(fd, argument)
             else:
-                os.rename(*data.split(b'\0'))
+                {RENAME: os.rename, UNLINK: os.unlink, MKDIR: os.mkdir, RMDIR: os.rmdir}[kind](*data.split(b'\0'))
         except OSError as e:
             error = e.errno
         send(connection, 0, error, content)

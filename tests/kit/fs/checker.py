@@ -12,9 +12,10 @@ KEPT = 'nothing that was closed is lost'
 FRESH = 'every open sees the last close'
 APPENDS = 'no append is lost, doubled or mixed'
 ONE_OWNER = 'a lock has one owner'
+ONE_MKDIR = 'a directory is made only once until it is removed'
 NO_ERROR = 'an outage is never an error'
 CLEAN = '`dfs fs check` finds nothing'
-RULES = KEPT, FRESH, APPENDS, ONE_OWNER, NO_ERROR, CLEAN
+RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, NO_ERROR, CLEAN
 STAMP_BYTES = 16
 SLOTS, SLOT_BYTES = 4, 3200  # they share pages, and the last two need needles
 
@@ -43,6 +44,8 @@ class Request:
     changes: bool
     data: bytes = b''  # what it has written or read
     slot: int = 0
+    is_locked: bool = False  # a read under a shared lock
+    owned: tuple = ()  # from the return of a mkdir() until before its rmdir()
     is_last: bool = False  # a read after the faults and all changes
     began: float = dataclasses.field(default_factory=time.monotonic)
     ended: float = math.inf
@@ -70,13 +73,32 @@ def judge_slots(changes, reads):
 
 
 def judge_published(changes, reads):
-    """A complete file is renamed over the name."""
-    written = {b'': None} | {c.data: c for c in changes}
+    """A complete file is renamed over the name, or the name is removed."""
     for read in reads:
-        if read.data in written:
-            yield from judge_value(read, written[read.data], changes)
+        sources = [c for c in changes if c.data == read.data and c.began < read.ended] + [None] * (not read.data)
+        if sources:
+            yield from min((list(judge_value(read, c, changes)) for c in sources), key=len)
         else:
             yield FRESH, f'{read} is not one whole file'
+
+
+def judge_rewritten(changes, reads):
+    """It is truncated and written again under an exclusive fcntl() lock.  A change that has failed may leave a part."""
+    for read in reads:
+        begun = [c for c in changes if c.began < read.ended]
+        overlapping = [c for c in begun if c.ended > read.began]
+        if not overlapping or (read.data and any(c.data == read.data for c in begun)):
+            yield from judge_published(changes, [read])
+        elif read.is_locked and all(c.ended < math.inf for c in overlapping):
+            yield from ((ONE_OWNER, text) for _, text in judge_published(changes, [read]))
+
+
+def judge_claims(changes):
+    """Whoever has made the directory uses it alone, and removes it."""
+    owners = sorted((c for c in changes if c.owned), key=lambda c: c.owned)
+    for first, second in zip(owners, owners[1:]):
+        if second.owned[0] < first.owned[1]:
+            yield ONE_MKDIR, f'{second} overlaps\n        {first}'
 
 
 def judge_log(changes, reads):
@@ -107,11 +129,11 @@ def judge_counter(changes, reads):
             yield ONE_OWNER if read.changes else KEPT if read.is_last else FRESH, f'{read} misses\n        {higher}'
 
 
-JUDGES = {'slots': judge_slots, 'published': judge_published, 'log': judge_log, 'counter': judge_counter}
+JUDGES = {'slots': judge_slots, 'published': judge_published, 'log': judge_log, 'counter': judge_counter, 'rewritten': judge_rewritten}
 
 
 class FsChecker:
-    """Any thread may record.  The name of a file is GROUP.KIND, where KIND is one of JUDGES."""
+    """Any thread may record.  The path of a file is GROUP/KIND, where KIND is one of JUDGES, or 'claim'."""
 
     def __init__(self):
         self.files, self.findings, self.counts = collections.defaultdict(list), collections.defaultdict(list), collections.Counter()
@@ -134,8 +156,10 @@ class FsChecker:
 
     def close(self, group):
         """Judges the files of a group, which have had their last reads."""
+        for finding in judge_claims(self.files[f'{group}/claim']):
+            self.violate(*finding)
         for kind, judge in JUDGES.items():
-            history = self.files[f'{group}.{kind}']
+            history = self.files[f'{group}/{kind}']
             reads = [r for r in history if not r.changes]
             for finding in judge([r for r in history if r.changes], reads) if reads else ():
                 self.violate(*finding)

@@ -2,6 +2,7 @@
 import contextlib
 import errno
 import itertools
+import math
 import os
 import random
 import threading
@@ -23,7 +24,7 @@ class Actor:
 
     def __init__(self, mount, checker, group, seed=0):
         self.mount, self.checker, self.group, self.rng = mount, checker, group, random.Random(seed)
-        self.calls = mount.connect()
+        self.calls, self.has_directories = mount.connect(), False
 
     def __enter__(self):
         return self
@@ -33,7 +34,7 @@ class Actor:
 
     @contextlib.contextmanager
     def request(self, kind, action, changes=True, **fields):
-        r = Request(f'{self.group}.{kind}', f'{self.mount} {action}', changes, **fields)
+        r = Request(f'{self.group}/{kind}', f'{self.mount} {action}', changes, **fields)
         try:
             yield r
             r.ended = time.monotonic()
@@ -49,33 +50,74 @@ class Actor:
                 self.checker.violate(NO_ERROR, str(r))
         self.checker.record(r, action)
 
+    def make_directories(self):
+        for path in () if self.has_directories else (self.group, f'{self.group}/new'):
+            with contextlib.suppress(FileExistsError):
+                self.calls.mkdir(path)
+        self.has_directories = True
+
+    def opened(self, path, flags):
+        self.make_directories()
+        return self.calls.opened(path, flags)
+
     def read(self, kind=None, is_last=False):
         """A file that does not exist counts as empty."""
         with self.request(kind or self.rng.choice(list(JUDGES)), 'reads', False, is_last=is_last) as r:
             with contextlib.suppress(FileNotFoundError), self.calls.opened(r.file, os.O_RDONLY):
+                if r.file.endswith('rewritten') and self.rng.random() < 0.5:
+                    self.calls.lock_range(False)
+                    r.is_locked = True
                 r.data = self.calls.read()
+                r.is_locked &= not self.mount.is_evicted
 
     def overwrite(self):
         data, slot = stamp(next(_serial)) * (SLOT_BYTES // STAMP_BYTES), self.rng.randrange(SLOTS)
-        with self.request('slots', 'overwrites', data=data, slot=slot) as r, self.calls.opened(r.file, WRITING):
+        with self.request('slots', 'overwrites', data=data, slot=slot) as r, self.opened(r.file, WRITING):
             self.calls.write(data, slot * SLOT_BYTES)
 
     def publish(self):
         data = stamp(serial := next(_serial)) * self.rng.choices(FILE_STAMPS, FILE_WEIGHTS)[0]
         with self.request('published', 'renames', data=data) as r:
-            with self.calls.opened(f'new{serial}', WRITING | os.O_EXCL):
+            with self.opened(new := f'{self.group}/new/{serial}', WRITING | os.O_EXCL):
                 self.calls.write(data)
-            self.calls.rename(f'new{serial}', r.file)
+            self.calls.rename(new, r.file)
+
+    def unlink(self):
+        with self.request('published', 'unlinks') as r, contextlib.suppress(FileNotFoundError):
+            self.calls.unlink(r.file)
+
+    def rewrite(self):
+        data = stamp(next(_serial)) * self.rng.choices(FILE_STAMPS, FILE_WEIGHTS)[0]
+        with self.request('rewritten', 'truncations', data=data) as r, self.opened(r.file, WRITING):
+            self.calls.lock_range(True)
+            self.calls.truncate(self.rng.choice([0, STAMP_BYTES, len(data) + STAMP_BYTES]))
+            self.calls.write(data)
+            self.calls.truncate(len(data))
+
+    def claim(self):
+        """If the owner fails, the directory stays."""
+        with self.request('claim', 'directories') as r:
+            self.make_directories()
+            try:
+                self.calls.mkdir(r.file)
+            except FileExistsError:
+                return
+            r.owned = time.monotonic(), math.inf
+            with self.calls.opened(f'{r.file}/owner', WRITING | os.O_EXCL):
+                pass
+            self.calls.unlink(f'{r.file}/owner')
+            r.owned = r.owned[0], time.monotonic()
+            self.calls.rmdir(r.file)
 
     def append(self):
-        if sum(r.changes for r in self.checker.files[f'{self.group}.log']) < APPENDS_MAX:
+        if sum(r.changes for r in self.checker.files[f'{self.group}/log']) < APPENDS_MAX:
             data = stamp(next(_serial)) * self.rng.choices(APPEND_STAMPS, APPEND_WEIGHTS)[0]
-            with self.request('log', 'appends', data=data) as r, self.calls.opened(r.file, WRITING | os.O_APPEND):
+            with self.request('log', 'appends', data=data) as r, self.opened(r.file, WRITING | os.O_APPEND):
                 self.calls.write(data)
 
     def increment(self, meanwhile=None):
         """meanwhile() runs while the new number is buffered.  The first read leaves pages that the lock must invalidate."""
-        with self.request('counter', 'increments') as r, self.calls.opened(r.file, os.O_RDWR | os.O_CREAT):
+        with self.request('counter', 'increments') as r, self.opened(r.file, os.O_RDWR | os.O_CREAT):
             self.calls.read()
             self.calls.lock(True)
             r.data = stamp(int(self.calls.read() or 0) + 1)
@@ -86,7 +128,8 @@ class Actor:
                 self.calls.lock(False)
 
 
-ACTIONS = {Actor.read: 6, Actor.overwrite: 2, Actor.publish: 2, Actor.append: 3, Actor.increment: 2}
+ACTIONS = {Actor.read: 8, Actor.overwrite: 2, Actor.publish: 2, Actor.append: 3, Actor.increment: 2, Actor.unlink: 0.5, Actor.rewrite: 2,
+           Actor.claim: 1}
 
 
 class Load:
