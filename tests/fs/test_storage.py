@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A file system on erasure-coded volumes, through a repair, and on a full store.  Needs root and FUSE.
+"""A file system on erasure-coded volumes, through a repair, on a full store, and with TLS.  Needs root and FUSE.
 it waits"""
 import errno
 import itertools
@@ -12,9 +12,10 @@ from kit import dat
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.erasure.cluster import CodedCluster
 from kit.fs import trees
-from kit.fs.mounts import Mount, error_of, isolate
+from kit.fs.mounts import Mount, error_of, isolate, mount_point, mounted
 from kit.fs.servers import FsGateway, FsServer
 from kit.system import run, small_disk
+from kit.tls import Site
 
 o = arguments(__doc__)
 checks = Checks()
@@ -61,7 +62,7 @@ def repaired_replicas_have_all_files(c):
             for lost in list(s.converge().volume_nodes):
                 s.add_server().start()
                 lost.kill()
-                s.wait('the repair', lambda: all(len(x['Full']) == 2 and all(s.at(url).running for url in x['Full']) for x in s.sets().values()))
+                s.wait('the repair', lambda: all([s.at(url).running for url in x['Full']] == [True] * 2 for x in s.sets().values()))
             has_tree(c, 'when both first servers are lost', gateway, expected)
             c.equal('the check', gateway.fs('check')[0], 0)
 
@@ -75,7 +76,8 @@ def a_full_store_gives_enospc_and_can_be_emptied(c):
             count = len(list(itertools.takewhile(lambda error: error == 0, errors)))
             c.equal('the next write, at the latest when it is closed', error_of((m / str(count)).write_bytes, data), errno.ENOSPC)
             c.ok('what was closed can be read', count > 10 and all((m / str(i)).read_bytes() == data for i in range(count)), count)
-            c.equal('truncate and rm work', {error_of(os.truncate, m / '1', 0), *(error_of(os.unlink, m / str(i)) for i in range(2, count))}, {0})
+            c.equal('truncate works', error_of(os.truncate, m / '1', 0), 0)
+            c.equal('so does rm', {error_of(os.unlink, m / str(i)) for i in range(2, count)}, {0})
             for words in (['fs://home'], ['-all']):
                 c.equal(f'so does a purge of {words}', run([o.dfs, 'purge', *words, '-master=' + server.masters])[0], 0)
             server.wait('room', lambda: error_of((m / 'later').write_bytes, data) == 0)
@@ -83,5 +85,17 @@ def a_full_store_gives_enospc_and_can_be_emptied(c):
         c.equal('the check', server.fs('check')[0], 0)
 
 
-run_cases(checks, [coded_files_outlast_a_server, repaired_replicas_have_all_files, a_full_store_gives_enospc_and_can_be_emptied])
+def a_mount_uses_tls(c):
+    site = Site(o.dfs)
+    security = '-security=' + site.path('security.toml')
+    with FsServer(o.dfs, [security]).start() as server:
+        server.wait('a file system', lambda: server.fs('create', 'home', security)[0] == 0)
+        with mounted(server, 'home', 2, [security]) as (a, b):
+            c.equal('the tree', trees.differences(b / 'top', trees.build(a / 'top', rng)), [])
+        status, text = run([o.dfs, 'mount', f'{server.masters}:/home', mount_point()])
+        c.ok('without a certificate it fails with one line', status == 1 and text.count('\n') == 1, text)
+
+
+run_cases(checks, [coded_files_outlast_a_server, repaired_replicas_have_all_files, a_full_store_gives_enospc_and_can_be_emptied,
+                   a_mount_uses_tls])
 checks.done()

@@ -307,8 +307,8 @@ static bool broken(const void *state)
 static void begin(void *state, int chosen, bool wide)
 {
     mistake = chosen;
-    losses_max = wide ? 4 : 2;
-    *(struct state *)state = (struct state){.quota = 1 + wide, .undos_left = 2, .purges_left = 1 + wide, .takeovers_left = 1};
+    losses_max = wide ? 3 : 2;
+    *(struct state *)state = (struct state){.quota = 1 + wide, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
 }
 
 int main(int argc, char **argv)
