@@ -9,7 +9,7 @@
 
 #include "tests/model/explore.h"
 
-enum { FILES = 3, NAMES = 2 };
+enum { FILES = 3, NAMES = 2, LOSSES = 2 };
 
 enum mistake {
     NONE,
@@ -41,7 +41,6 @@ static const struct trial trials[] = {
     {0},
 };
 static enum mistake mistake;
-static int losses_max;
 
 enum place { UNUSED, NAMED, IN_TRASH, PURGED, DELETED };
 
@@ -121,7 +120,7 @@ static bool remove_file(void *state, int node, int name)
     struct file *f = named(z, name);
 
     (void)node;
-    if (f == NULL || z->entries >= losses_max)
+    if (f == NULL || z->entries >= LOSSES)
         return false;
     move_to_trash(z, f, false);
     f->removed_at = f->entry;
@@ -307,7 +306,6 @@ static bool broken(const void *state)
 static void begin(void *state, int chosen, bool wide)
 {
     mistake = chosen;
-    losses_max = wide ? 3 : 2;
     *(struct state *)state = (struct state){.quota = 1 + wide, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
 }
 
