@@ -123,6 +123,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_FS_RM:
     case CMD_FS_CLIENTS:
     case CMD_FS_EVICT:
+    case CMD_FS_KEY:
     case CMD_FS_SNAPSHOT:
     case CMD_FS_CHECK:
         return fs_command(cmd, &c->tool, argc, argv);

@@ -74,23 +74,34 @@ int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_
                      "give the new key, a comma and the old key");
 }
 
-int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
+int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char why[KEY_FILE_WHY_MAX])
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc;
-    char text[FILE_BYTES_MAX];
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc = 0;
     struct stat st;
 
-    out->count = 0;
+    *bytes = 0;
     if (fd == -1)
         return fail(why, "cannot open the key file '%s': %m", path);
-    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)sizeof text)
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)cap)
         rc = fail(why, "'%s' is not a key file", path);
-    else if (read(fd, text, sizeof text) != st.st_size)
+    else if (read(fd, text, cap) != st.st_size)
         rc = fail(why, "cannot read all of the key file '%s'", path);
     else
-        rc = parse(path, bytes_skip_bom(bytes_of(text, (size_t)st.st_size)), out, why);
-    sodium_memzero(text, sizeof text);
+        *bytes = (size_t)st.st_size;
     close(fd);
+    return rc;
+}
+
+int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
+{
+    char text[FILE_BYTES_MAX];
+    size_t bytes;
+    int rc = key_file_load(path, text, sizeof text, &bytes, why);
+
+    out->count = 0;
+    if (rc == 0)
+        rc = parse(path, bytes_skip_bom(bytes_of(text, bytes)), out, why);
+    sodium_memzero(text, sizeof text);
     return rc;
 }
 
@@ -107,8 +118,7 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
 
 /* ---- dfs key ---- */
 
-/* Writes the file atomically, with mode 0600.  A replaced file keeps its owner, which is the daemon's user. */
-static int write_secret(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
+int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
 {
     char temporary[PATH_MAX + 8];
     struct stat old;
@@ -136,7 +146,7 @@ static int write_keys(const char *path, const struct keyring *k, bool replace, c
         sodium_bin2hex(line, KEY_DIGITS + 1, k->keys[i], KEYRING_KEY_BYTES);
         line[KEY_DIGITS] = '\n';
     }
-    return write_secret(path, text, replace, why);
+    return key_file_write(path, text, replace, why);
 }
 
 static const char *random_digits(char out[KEY_DIGITS + 1])
@@ -168,7 +178,7 @@ static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
              "[cluster]\nkey_file = \"%s\"\n\n[jwt.signing]\nkey = \"%s\"\n\n# Without this section, anyone who knows the id of a "
              "file can read it.\n[jwt.signing.read]\nkey = \"%s\"\n",
              whole, random_digits(keys[0]), random_digits(keys[1]));
-    int rc = write_secret(path, text, false, why);
+    int rc = key_file_write(path, text, false, why);
     if (rc == 0)
         printf("wrote %s, with signing keys for write and read tokens\n", path);
     return rc;

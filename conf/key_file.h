@@ -16,6 +16,11 @@ int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_
 /* Returns false, with a message, if users other than the owner have access to the file. */
 bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX]);
 
+/* Reads a file of at most `cap` bytes that holds a key, and returns its length in *bytes.  The caller wipes `text`. */
+int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char why[KEY_FILE_WHY_MAX]);
+/* Writes the file atomically, with mode 0600.  A replaced file keeps its owner, which is the daemon's user. */
+int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX]);
+
 /* `dfs key new|add|drop`; returns the exit status. */
 int key_command(const char *path, int argc, char **argv);
 

@@ -82,6 +82,7 @@ enum command_id {
     CMD_FS_RM,
     CMD_FS_CLIENTS,
     CMD_FS_EVICT,
+    CMD_FS_KEY,
     CMD_FS_SNAPSHOT,
     CMD_FS_CHECK,
     CMD_MOUNT,
@@ -153,7 +154,7 @@ typedef __uint128_t option_scope;
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) |               \
      IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN(NBD_MIGRATE) | IN_DISK_COPIES)
 #define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_BUCKET) | IN(S3_CHECK))
-#define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_CHECK))
+#define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
 #define IN_FS_TOOLS   (IN_FS_REPORTS | IN(FS_RM) | IN(FS_EVICT) | IN(FS_SNAPSHOT) | IN(MOUNT))
 #define IN_JOURNALS                                                                                                                \
     (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))

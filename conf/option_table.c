@@ -790,6 +790,12 @@ const struct option option_table[] = {
      "Delete orphaned needles, and list a file system again whose entry was lost.", NULL},
     {"force", NULL, IN(FS_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "With -repair, delete orphaned needles even if they may be the files of a file system that was lost.", NULL},
+    {"readOnly", NULL, IN(FS_KEY), OPTION_BOOL, TOOL(is_read_only), 0, 0, 0, NULL, "false", NULL, "Let the new key only read.",
+     NULL},
+    {"keyFile", NULL, IN(FS_KEY), OPTION_TEXT, TOOL(key_file), 0, 0, 0, NULL, "", "file",
+     "File to create for the new key. If empty, NAME.key.", NULL},
+    {"keyFile", NULL, IN(MOUNT), OPTION_TEXT, TOOL(key_file), 0, 0, 0, NULL, "", "file",
+     "Key from `dfs fs key new`. The mount then uses only the gateways, and no master or volume server.", NULL},
     {"o", NULL, IN(MOUNT), OPTION_TEXT, TOOL(mount_options), 0, 0, 0, NULL, "", "option[,option]",
      "Mount options, such as ro; see `man dfs-mount`.", NULL},
     {"foreground", NULL, IN(MOUNT), OPTION_BOOL, TOOL(is_foreground), 0, 0, 0, NULL, "false", NULL,
@@ -1007,7 +1013,7 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_FS] = {"fs", NULL, "run a file system gateway, which keeps the names and locks for `dfs mount`",
                 "dfs fs -master 127.0.0.1:9333\n\n"
                 "commands for file systems, each with its own options (dfs fs create -h):\n"
-                "  dfs fs create|ls|info|set|rm|clients|evict|snapshot|check\n"
+                "  dfs fs create|ls|info|set|rm|clients|evict|key|snapshot|check\n"
                 "  dfs mount NAME MOUNTPOINT\n"
                 "  dfs undo|purge fs://NAME[/PATH]\n\n"
                 "`dfs server -fs` runs a gateway too. There its own options begin with fs., as in -fs.lease.",
@@ -1079,6 +1085,8 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_FS_CLIENTS] = {"fs clients", "NAME", "list the mounts of a file system", "dfs fs clients home", true},
     [CMD_FS_EVICT] = {"fs evict", "NAME CLIENT", "release the locks of a mount whose host has failed",
                       "dfs fs evict home 4294967303", true},
+    [CMD_FS_KEY] = {"fs key", "new NAME | ls NAME | rm NAME ID", "create, list or remove the keys of one file system",
+                    "dfs fs key new home -readOnly", true},
     [CMD_FS_SNAPSHOT] = {"fs snapshot", "NAME@SNAP", "take a snapshot of a file system", "dfs fs snapshot home@monday", true},
     [CMD_FS_CHECK] = {"fs check", "[NAME ...]", "verify that the names and the data of file systems match",
                       "dfs fs check -master 127.0.0.1:9333", true},

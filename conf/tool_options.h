@@ -37,6 +37,8 @@ struct tool_options {
     bool sets_files;
     const char *mount_options; /* mount: the list of -o, or "" */
     bool is_foreground;
+    const char *key_file; /* mount, fs key new; "" if it is not given */
+    bool is_read_only;    /* fs key new */
     uint64_t buffer_bytes;
     const char *quota;       /* collection set: a size, "none", or "" if it is not given */
     const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */

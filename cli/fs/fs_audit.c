@@ -329,6 +329,8 @@ static int take_other_row(struct fs_audit *a, struct row *r)
     case FS_ROW_CLIENT:
         a->counted.clients++;
         return arena_unpack(&r->arena, &fs__client__descriptor, r->value) != NULL ? 0 : DFS_ECORRUPT;
+    case FS_ROW_KEY:
+        return arena_unpack(&r->arena, &fs__key__descriptor, r->value) != NULL ? 0 : DFS_ECORRUPT;
     case FS_ROW_LOCKS:
         a->lock_rows++;
         return fs_locks_decode(&r->arena, r->key, r->value, &(struct fs_locks){0});

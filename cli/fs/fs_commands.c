@@ -9,6 +9,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_check.h"
+#include "cli/fs/fs_keys.h"
 #include "cli/fs/fs_snapshots.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -310,6 +311,8 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_str(w, "Host", c->host);
     jsonw_put_str(w, "MountPoint", c->mount_point);
     jsonw_put_bool(w, "ReadOnly", c->is_read_only);
+    if (c->key != 0)
+        jsonw_put_printf(w, "Key", FS_KEY_ID_FORMAT, c->key);
     jsonw_put_bool(w, "HasLocks", c->has_locks);
     jsonw_put_u64(w, "Registered", c->registered_ms / 1000);
     jsonw_put_u64(w, "SilentSeconds", c->silent_ms / 1000);
@@ -380,7 +383,7 @@ static const struct subcommand {
     [CMD_FS_INFO] = {1, show_file_system, NULL},     [CMD_FS_SET] = {1, set_quotas, NULL},
     [CMD_FS_RM] = {1, remove_file_system, NULL},     [CMD_FS_CLIENTS] = {1, list_clients, NULL},
     [CMD_FS_EVICT] = {2, evict_client, NULL},        [CMD_FS_SNAPSHOT] = {0, NULL, tool_fs_snapshot},
-    [CMD_FS_CHECK] = {0, NULL, tool_fs_check},
+    [CMD_FS_CHECK] = {0, NULL, tool_fs_check},       [CMD_FS_KEY] = {0, NULL, tool_fs_key},
 };
 
 static int run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))

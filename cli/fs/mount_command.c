@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_process.h"
 #include "cli/fs/mount_source.h"
 #include "cli/notify.h"
@@ -23,6 +24,7 @@
 
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
+#define UNUSED_MASTER      "127.0.0.1:9333"
 #define STOP_STEP_MS       5000u
 #define SAME_SIGNAL_MS     1000u /* timeout(1) signals the process and then its group */
 
@@ -77,6 +79,7 @@ static int resolve_mount_point(const char *path, char out[PATH_MAX])
 static int parse(struct mount_command *c, int argc, char **argv)
 {
     struct tool_options *o = &c->config->tool;
+    char why[KEY_FILE_WHY_MAX];
 
     if (argc != 2)
         return tool_usage(TOOL, "name a file system and a directory, as in `dfs mount home /mnt/home`");
@@ -88,6 +91,8 @@ static int parse(struct mount_command *c, int argc, char **argv)
     int status = parse_flags(o->mount_options, &c->flags);
     if (c->source.snapshot[0] != '\0')
         c->flags |= MOUNT_READ_ONLY;
+    if (status == 0 && o->key_file[0] != '\0' && fs_key_file_read(o->key_file, &c->source.key, why) != 0)
+        return tool_complain(TOOL, "%s", why);
     return status != 0 ? status : resolve_mount_point(argv[1], c->mount_point);
 }
 
@@ -149,6 +154,8 @@ static int start_core(struct mount_command *c)
     int rc = mount_source_open(&c->source, is_patient ? a->timeout_ms : 0, &options);
     if (rc != 0)
         return rc;
+    if (options.is_read_only)
+        fuse_server_add_flags(c->server, MOUNT_READ_ONLY);
     if ((rc = mount_new(&options, &c->mount)) != 0)
         return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     mount_start(c->mount, begin(&c->starting));
@@ -262,7 +269,9 @@ int mount_command_run(struct config *config, int argc, char **argv)
     int rc = mount_process_start(&c.process, !o->is_foreground);
     if (rc != 0)
         return tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));
-    if (fs_admin_open(&c.source.fs, TOOL, &(struct tool_options){.server = o->server, .timeout_ms = REQUEST_TIMEOUT_MS}) != 0)
+    /* A mount with a key calls no master, so their names need not resolve. */
+    const char *masters = c.source.key.id != 0 ? UNUSED_MASTER : o->server;
+    if (fs_admin_open(&c.source.fs, TOOL, &(struct tool_options){.server = masters, .timeout_ms = REQUEST_TIMEOUT_MS}) != 0)
         return 1;
     a->timeout_ms = o->timeout_ms;
     master_client_set_polling(a->client.objects->masters);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "gateway/fs/base/task.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -54,10 +55,51 @@ static int open_snapshot(struct mount_source *s, uint32_t partition)
 
 static int open_partitions(struct mount_source *s)
 {
-    const struct partitions_options options = {.client = &s->fs.client.admin.client, .name = FS_SERVICE, .waits_out_outages = true};
+    const struct partitions_options options = {.client = &s->fs.client.admin.client,
+                                               .name = FS_SERVICE,
+                                               .waits_out_outages = true,
+                                               .key = s->key.id != 0 ? &s->key : NULL};
     int rc = partitions_new(&options, &s->partitions);
 
     return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "%s", dfs_err_text(rc));
+}
+
+static int attach(struct mount_source *s, struct mount_options *o)
+{
+    char head[FS_TASK_HEAD_MAX];
+    struct bytes request = fs_task_encode(FS_MESSAGE(Task, task, .snapshot = s->snapshot), head, sizeof head), response;
+    const struct partition_call call = {s->key.index, request, .kind = PARTITION_TASK};
+    int rc = partition_client_send(&s->fs.client, s->partitions, &call, &response);
+
+    if (rc == DFS_ENOTFOUND)
+        return fs_admin_fail(&s->fs, rc, "the file system of this key has no snapshot '%s'", s->snapshot);
+    if (rc != 0)
+        return rc;
+    const Fs__Key *key = arena_unpack(&s->fs.arena, &fs__key__descriptor, response);
+    if (key == NULL || !fs_is_valid_name(key->name))
+        return fs_admin_fail(&s->fs, DFS_EPROTO, "cannot decode the gateway's response");
+    if (strcmp(key->name, s->name) != 0)
+        return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is for the file system '%s', not for '%s'", key->name, s->name);
+    o->objects = s->fs.client.admin.client.objects;
+    o->partitions = s->partitions;
+    o->has_key = true;
+    o->snapshot_name = s->snapshot[0] != '\0' ? s->snapshot : NULL;
+    o->snapshot_tag = key->snapshot_tag;
+    o->partition = s->key.index;
+    o->file_system = key->file_system;
+    o->is_read_only |= key->is_read_only;
+    return 0;
+}
+
+static int open_with_key(struct mount_source *s, uint64_t end_ms, struct mount_options *o)
+{
+    int rc = open_partitions(s);
+
+    if (rc != 0)
+        return rc;
+    while ((rc = attach(s, o)) == DFS_EUNAVAILABLE && clock_mono_ms() < end_ms)
+        sync_wait_for(s->fs.client.admin.sync, &(struct sync_wait){0}, RETRY_MS);
+    return rc;
 }
 
 int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount_options *o)
@@ -67,6 +109,8 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
     Fs__Entry *entry;
     int rc;
 
+    if (s->key.id != 0)
+        return open_with_key(s, end_ms, o);
     while ((rc = fs_admin_get_entry(&s->fs, s->name, &entry)) < 0 && clock_mono_ms() < end_ms)
         sync_wait_for(a->sync, &(struct sync_wait){0}, RETRY_MS);
     if (rc != 0 || (rc = s->snapshot[0] != '\0' ? open_snapshot(s, entry->partition) : open_partitions(s)) != 0)

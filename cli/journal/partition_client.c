@@ -73,21 +73,25 @@ static int reach_masters(struct partition_client *c)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int call_holder(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
+int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
+                          struct bytes *response)
 {
-    struct blocking_call b = {
-        .call = {.index = index, .request = request, .changes = changes, .timeout_ms = c->admin.timeout_ms, .done = on_done},
-        .client = c,
-        .response = response,
-    };
-    int rc = reach_masters(c);
+    struct blocking_call b = {.call = *call, .client = c, .response = response};
 
-    if (rc != 0)
-        return rc;
-    rc = partition_start(c->partitions, &b.call);
+    b.call.timeout_ms = c->admin.timeout_ms;
+    b.call.done = on_done;
+    int rc = partition_start(partitions, &b.call);
     if (rc != 0)
         return journal_admin_fail(&c->admin, rc, "cannot send the request: %s", dfs_err_text(rc));
     return sync_await(c->admin.sync, &b.outcome, 0);
+}
+
+static int call_holder(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)
+{
+    const struct partition_call call = {.index = index, .request = request, .changes = changes};
+    int rc = reach_masters(c);
+
+    return rc != 0 ? rc : partition_client_send(c, c->partitions, &call, response);
 }
 
 /* ---- without a gateway ---- */

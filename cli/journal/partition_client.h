@@ -30,5 +30,9 @@ int partition_client_read_label(struct partition_client *c, uint32_t *count, str
 /* Runs a request at the holder of a partition; see struct partition_call for `changes` and the errors.  The response is valid
  * until the next call or the close. */
 int partition_client_call(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response);
+/* Like partition_client_call(), for any kind of call and any partitions on the client's loop.  It sets the timeout and done() of a
+ * copy of the call, and does not look for the masters first. */
+int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
+                          struct bytes *response);
 
 #endif

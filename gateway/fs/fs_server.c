@@ -6,6 +6,7 @@
 
 #include "gateway/core/gateway_core.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -22,6 +23,7 @@ struct fs_server {
     struct gateway_core core;
     struct fs_store store;
     struct partitions *partitions;
+    struct fs_relay *relay;
     struct loop_timer publish, release_timeout;
     _Atomic uint32_t gateways, held_partitions;
 };
@@ -105,6 +107,8 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .start_task = fs_relay_start_task,
+        .task_arg = s->relay,
     };
 
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
@@ -127,7 +131,9 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);
-    rc = create_partitions(s, o);
+    rc = fs_relay_new(&s->core.journals, &s->partitions, &s->relay);
+    if (rc == 0)
+        rc = create_partitions(s, o);
     if (rc != 0) {
         fs_server_free(s);
         return rc;
@@ -148,6 +154,7 @@ void fs_server_free(struct fs_server *s)
     if (s == NULL)
         return;
     gateway_core_join(&s->core);
+    fs_relay_free(s->relay);
     partitions_free(s->partitions);
     loop_timer_release(&s->publish);
     loop_timer_release(&s->release_timeout);

@@ -8,6 +8,7 @@
 #include "gateway/service/grants.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/rand.h"
 #include "tests/support/memory_map.h"
 
 #define RIG_HOUR_MS UINT64_C(3600000)
@@ -22,6 +23,7 @@ static struct fs_rig {
     struct arena arena; /* has all messages; a test releases it when it needs none of them */
     uint64_t now_ms;
     uint64_t system, client, feed_id, feed_position; /* of the calls */
+    uint64_t key;                                    /* with which they are sent, or 0 */
     uint64_t grant, next_key, end_key;               /* needles have the keys 0, 1, 2 and so on */
     struct fs_report report;
 } rig;
@@ -52,6 +54,8 @@ static inline ProtobufCBinaryData rig_text(const char *text)
 
 static inline int rig_serve(void *request, struct map_txn *t)
 {
+    if (rig.key != 0)
+        return fs_store_service.serve_key(&rig.holder, t, rig.key, *(struct bytes *)request);
     return fs_store_service.serve(&rig.holder, t, *(struct bytes *)request);
 }
 
@@ -104,6 +108,14 @@ static inline uint64_t rig_register(bool is_read_only)
     Fs__Register *r = FS_MESSAGE(Register, register, .host = (char *)"host", .is_read_only = is_read_only);
 
     return rig_call(FS_CALL(REGISTER_CLIENT, register_client, r))->client;
+}
+
+/* Adds a key, and makes the further calls with it, as a new client. */
+static inline void rig_use_new_key(bool is_read_only)
+{
+    rig.key = rig.client = 0;
+    rig.key = RIG_CALL(ADD_KEY, AddKey, add_key, .is_read_only = is_read_only)->keys[0]->id;
+    rig.client = rig_register(false);
 }
 
 static inline Fs__Result *rig_create(uint64_t directory, const char *name, uint32_t mode)
@@ -278,6 +290,7 @@ static inline void rig_start_partition(uint32_t index)
 {
     static const struct clock_ops clock = {.wall_ns = rig_clock_ns, .mono_ns = rig_clock_ns};
 
+    CHECK(rand_init() == 0);
     rig = (struct fs_rig){.store.undo_days = 1, .now_ms = 20000 * RIG_DAY_MS, .system = RIG_SYSTEM};
     clock_set_ops(&clock);
     CHECK(fs_holder_init(&rig.holder, &rig.store, index) == 0);

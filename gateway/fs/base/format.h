@@ -11,6 +11,7 @@
 #define FS_LINKS_MAX       65000u
 #define FS_XATTR_BYTES_MAX 65536u /* of a value, and of the list of an inode's names */
 #define FS_CLIENTS_MAX     1000u
+#define FS_KEYS_MAX        1000u
 
 #define FS_CAPABILITY_XATTR "security.capability"
 

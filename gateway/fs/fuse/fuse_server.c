@@ -93,6 +93,11 @@ void fuse_server_invalidate(void *server, uint64_t id)
 
 /* ---- mounting ---- */
 
+void fuse_server_add_flags(struct fuse_server *s, unsigned flags)
+{
+    s->options.flags |= flags;
+}
+
 static bool open_session(struct fuse_server *s)
 {
     char flags[MOUNT_FLAGS_TEXT_MAX], source[PATH_MAX];

@@ -27,6 +27,8 @@ struct fuse_server_options {
 
 /* Loads libfuse.  The options are copied, and what they point to is borrowed.  Returns 0, or a code with one line in `error`. */
 int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **out, char error[FUSE_SERVER_ERROR_MAX]);
+/* Adds to the flags of the options, before fuse_server_mount(). */
+void fuse_server_add_flags(struct fuse_server *s, unsigned flags);
 /* Mounts the directory with the id `root`.  Blocks while fusermount3 runs.  Returns 0, or a code with one line in `error`. */
 int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, char error[FUSE_SERVER_ERROR_MAX]);
 /* For mount_options.invalidate(), with the server as its argument. */

@@ -76,7 +76,7 @@ static void on_moved(struct operation *op, const struct outcome *outcome)
     struct cleaning *c = CONTAINER_OF(op, struct cleaning, op);
 
     if (outcome->error == FS_GRANT_CLOSED)
-        granted_id_failed(&c->write.id, false);
+        needle_write_note_closed(&c->write);
     if (outcome->error != 0) {
         end_pass(c, outcome->error);
         return;

@@ -367,8 +367,7 @@ static int prepare_retry(struct commit *c, int error)
     if (error != FS_GRANT_CLOSED)
         return error;
     for (uint32_t i = 0; i < c->batch_count; i++, b = TAILQ_NEXT(b, link)) {
-        if (b->write.id.grant != NULL)
-            granted_id_failed(&b->write.id, false);
+        needle_write_note_closed(&b->write);
         store(m, b);
     }
     return 0;

@@ -49,6 +49,7 @@ int file_layout_decode(const Fs__Layout *in, uint64_t offset, struct file_layout
             const Fs__Needle *needle = in->needles[e->needle - 1];
 
             l->extents[i].needle_bytes = needle->size;
+            l->extents[i].proof = needle->proof;
             l->extents[i].fid = (struct fid){.volume_id = needle->volume, .cookie = needle->cookie, .key = needle->key};
         }
     }

@@ -11,6 +11,7 @@ struct file_extent {
     uint32_t length;
     uint32_t needle_offset, needle_bytes;
     struct fid fid;
+    uint64_t proof;
     const char *data; /* instead of a needle */
 };
 

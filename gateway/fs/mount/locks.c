@@ -295,7 +295,7 @@ void mount_set_lock(struct mount *m, struct mount_request *r, struct mount_handl
         return;
     a->waits = waits;
     r->attempt = waits ? a : NULL;
-    if (m->options.snapshot != NULL) /* it has no writers to exclude */
+    if (m->is_snapshot) /* it has no writers to exclude */
         operation_end(&a->op, 0);
     else if ((a->spare = malloc(sizeof *a->spare)) == NULL)
         operation_end(&a->op, ENOLCK);

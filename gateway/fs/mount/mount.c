@@ -184,7 +184,7 @@ static void on_tick(void *arg)
     if (m->streams > 0)
         visit_files(m, drop_idle_read_ahead);
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
-    if (m->options.snapshot != NULL || m->is_registering)
+    if (m->is_snapshot || m->is_registering)
         return;
     if (m->client == 0)
         register_again(m);
@@ -195,7 +195,7 @@ static void on_tick(void *arg)
 
 void mount_start(struct mount *m, struct mount_request *r)
 {
-    if (m->options.snapshot == NULL) {
+    if (!m->is_snapshot) {
         register_client(m, r);
         return;
     }
@@ -238,10 +238,10 @@ static void commit_next_file(struct operation *op)
             break;
     if (f != NULL)
         commits_await_inode(op, f->vnode->id, commit_next_file);
-    else if (m->options.snapshot != NULL)
+    else if (m->is_snapshot)
         operation_end(op, 0);
     else
-        grant_pool_stop(&m->grants, unregister, op);
+        grant_pool_stop(&m->ids.pool, unregister, op);
 }
 
 void mount_stop(struct mount *m, struct mount_request *r)
@@ -264,6 +264,12 @@ int mount_new(const struct mount_options *o, struct mount **out)
         return DFS_ENOMEM;
     m->options = *o;
     m->loop = o->objects->loop;
+    m->is_snapshot = o->snapshot != NULL || o->snapshot_name != NULL;
+    if (o->snapshot_name != NULL)
+        m->snapshot_task =
+            fs_task_encode(FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__SNAPSHOT_CALL,
+                                      .snapshot = (char *)(uintptr_t)o->snapshot_name, .snapshot_tag = o->snapshot_tag),
+                           m->snapshot_task_bytes, sizeof m->snapshot_task_bytes);
     TAILQ_INIT(&m->unregistered);
     TAILQ_INIT(&m->open_batches);
     TAILQ_INIT(&m->throttled);

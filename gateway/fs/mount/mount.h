@@ -22,6 +22,10 @@ struct mount_options {
     /* Either the partitions of the service, which must wait out outages, or the map of a snapshot.  A snapshot is read-only. */
     struct partitions *partitions;
     struct map *snapshot;
+    /* The partitions have a key, so the holder also moves the contents.  A snapshot is then given by its name and tag. */
+    bool has_key;
+    const char *snapshot_name;
+    uint64_t snapshot_tag;
     uint32_t partition;
     uint64_t file_system;           /* its id */
     const char *host, *mount_point; /* for the status */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/relayed_call.h"
 #include "gateway/journal/fetch.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -27,6 +28,9 @@ struct needle_range {
     enum { RANGE_QUEUED, RANGE_RUNNING, RANGE_DONE } state;
     int rc;
     struct fetch fetch;
+    struct relayed_call task; /* these three if the mount has a key */
+    uint32_t needle_bytes;
+    uint64_t proof;
     LIST_HEAD(, assembly_piece) pieces;
     uint64_t file_end; /* if it was read ahead */
     TAILQ_ENTRY(needle_range) queue_link, ahead_link;
@@ -49,6 +53,28 @@ static bool is_same_needle(const struct fid *a, const struct fid *b)
 
 static void on_fetched(struct fetch *f, int rc);
 
+static void on_task_done(struct partition_call *call, int rc, struct bytes response)
+{
+    struct needle_range *r = CONTAINER_OF(call, struct needle_range, task.call);
+
+    if (rc == 0 && response.n != r->fetch.req.length)
+        rc = DFS_EPROTO;
+    if (rc == 0)
+        memcpy(r->stored, response.p, response.n);
+    on_fetched(&r->fetch, rc);
+}
+
+static void start_task(struct needle_range *r)
+{
+    const struct fetch_request *req = &r->fetch.req;
+    Fs__Needle *needle = FS_MESSAGE(Needle, needle, .volume = r->fid.volume_id, .key = r->fid.key, .cookie = r->fid.cookie,
+                                    .size = r->needle_bytes, .proof = r->proof);
+    const Fs__Task *task = FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__READ, .needle = needle, .offset = req->offset,
+                                      .length = req->length, .is_unverified = req->is_unverified);
+
+    relayed_call_start(r->mount, &r->task, task, BYTES_NONE, on_task_done);
+}
+
 static void fetch_range(struct needle_range *r, bool is_unverified)
 {
     r->fetch.req = (struct fetch_request){
@@ -60,7 +86,10 @@ static void fetch_range(struct needle_range *r, bool is_unverified)
         .fails_if_denied = true,
         .done = on_fetched,
     };
-    journal_fetch_start(r->mount->options.objects, &r->fetch);
+    if (r->mount->options.has_key)
+        start_task(r);
+    else
+        journal_fetch_start(r->mount->options.objects, &r->fetch);
 }
 
 static struct read_queue *queue_of(const struct needle_range *r)
@@ -90,6 +119,8 @@ static struct needle_range *new_range(struct mount *m, const struct file_extent 
     if (r == NULL)
         return NULL;
     *r = (struct needle_range){m, 1, e->fid, start, (uint32_t)min_u64(end, e->needle_bytes) - start, .state = RANGE_QUEUED};
+    r->needle_bytes = e->needle_bytes;
+    r->proof = e->proof;
     if ((r->stored = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes))) == NULL) {
         free(r);
         return NULL;
@@ -110,6 +141,7 @@ static void unref_range(struct needle_range *r)
         TAILQ_REMOVE(&q->waiting, r, queue_link);
     q->running -= r->state == RANGE_RUNNING;
     journal_fetch_release(&r->fetch);
+    relayed_call_cancel(&r->task);
     buffer_pool_put(&m->buffers, r->stored, fs_stored_bytes(r->bytes));
     free(r);
     start_queued(m, q);

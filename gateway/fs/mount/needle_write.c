@@ -1,4 +1,4 @@
-/* Connects the mount to the pool of grants, and limits how many needles are sent at a time. */
+/* Writes needles itself, or has the holder write them if the mount has a key, and limits how many needles are sent at a time. */
 #include "gateway/fs/mount/needle_write.h"
 
 #include "needle/check.h"
@@ -7,54 +7,17 @@
 #define RUNNING_MAX       128u
 #define RUNNING_BYTES_MAX (32u << 20)
 
-/* ---- grants ---- */
-
-static const char *collection_of(void *arg)
-{
-    const struct mount *m = arg;
-
-    return partitions_view(m->options.partitions).collections->fs;
-}
-
-static struct bytes encode_grant_call(void *arg, Grants__OpenGrant *open, Grants__UpdateGrants *update, struct arena *a)
-{
-    const struct mount *m = arg;
-    Fs__Call *call = open != NULL ? FS_CALL(OPEN_GRANT, open_grant, open) : FS_CALL(UPDATE_GRANTS, update_grants, update);
-
-    call->file_system = m->options.file_system;
-    return arena_pack(a, &call->base);
-}
-
-static int decode_grant_result(void *arg, struct bytes response, struct arena *a, struct grant_result *out)
-{
-    const Fs__Result *result = arena_unpack(a, &fs__result__descriptor, response);
-
-    (void)arg;
-    if (result == NULL)
-        return a->failed ? DFS_ENOMEM : DFS_EPROTO;
-    *out = (struct grant_result){result->grant, result->closed_grants, result->n_closed_grants, NULL};
-    if (result->error == FS_REMOVED)
-        out->rejection = "the file system has been removed";
-    return result->error == 0 ? 0 : result->error == ENOSPC ? DFS_ENOSPC : DFS_EDENIED;
-}
-
 void needle_writes_init(struct mount *m)
 {
-    static const struct grant_service service = {"file system", "a file's needle", collection_of, encode_grant_call,
-                                                 decode_grant_result};
-
-    m->writer.client = m->options.objects;
-    grant_pool_init(&m->grants, &m->writer, &m->options.partitions, &service, m);
+    fs_id_source_init(&m->ids, m->options.objects, m->options.partitions, m->options.file_system);
     TAILQ_INIT(&m->queued_writes);
 }
 
 void needle_writes_release(struct mount *m)
 {
     CHECK(m->running_writes == 0 && TAILQ_EMPTY(&m->queued_writes));
-    grant_pool_release(&m->grants);
+    grant_pool_release(&m->ids.pool);
 }
-
-/* ---- writes ---- */
 
 static void seal(struct chunk_put *put, const struct fid *fid)
 {
@@ -62,6 +25,8 @@ static void seal(struct chunk_put *put, const struct fid *fid)
 
     fs_blocks_seal(w->data.stored, w->data.used, fid->key);
 }
+
+static void start_task(struct needle_write *w);
 
 static void start_queued(struct mount *m)
 {
@@ -73,7 +38,10 @@ static void start_queued(struct mount *m)
         w->state = WRITE_RUNNING;
         m->running_writes++;
         m->running_write_bytes += w->put.needle.n;
-        chunk_put_start(&m->grants, &w->put);
+        if (m->options.has_key)
+            start_task(w);
+        else
+            chunk_put_start(&m->ids.pool, &w->put);
     }
 }
 
@@ -94,9 +62,33 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     w->done(w, rc != 0 ? errno_of(rc) : 0);
 }
 
+static void on_task_done(struct partition_call *call, int rc, struct bytes response)
+{
+    struct needle_write *w = CONTAINER_OF(call, struct needle_write, task.call);
+    struct arena arena = {0};
+    const Fs__Needle *needle = rc == 0 ? arena_unpack(&arena, &fs__needle__descriptor, response) : NULL;
+    struct granted_id id = {0};
+
+    if (needle != NULL && needle->grant != 0) {
+        id = (struct granted_id){.grant_id = needle->grant,
+                                 .fid = {.volume_id = needle->volume, .cookie = needle->cookie, .key = needle->key}};
+        w->proof = needle->proof;
+    } else if (rc == 0) {
+        rc = DFS_EPROTO;
+    }
+    arena_release(&arena);
+    on_put(&w->put, rc, id);
+}
+
+static void start_task(struct needle_write *w)
+{
+    relayed_call_start(w->mount, &w->task, FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__WRITE, .length = w->data.used),
+                       w->put.needle, on_task_done);
+}
+
 void needle_write_begin(struct mount *m, struct needle_write *w)
 {
-    CHECK(w->state == WRITE_IDLE && w->id.grant == NULL && w->data.used > 0);
+    CHECK(w->state == WRITE_IDLE && w->id.grant_id == 0 && w->data.used > 0);
     w->mount = m;
     w->put = (struct chunk_put){
         .partition = m->options.partition,
@@ -116,10 +108,18 @@ void needle_write_reset(struct needle_write *w)
         TAILQ_REMOVE(&w->mount->queued_writes, w, link);
     if (w->state == WRITE_RUNNING) {
         chunk_put_cancel(&w->put);
+        relayed_call_cancel(&w->task);
         end_running(w);
     }
     w->state = WRITE_IDLE;
     granted_id_release(&w->id);
+    w->id.grant_id = 0;
+}
+
+void needle_write_note_closed(const struct needle_write *w)
+{
+    if (w->id.grant != NULL)
+        granted_id_failed(&w->id, false);
 }
 
 static int describe_needle(const struct needle_write *w, struct extent_list *list)
@@ -134,13 +134,14 @@ static int describe_needle(const struct needle_write *w, struct extent_list *lis
     needle->cookie = w->id.fid.cookie;
     needle->size = w->data.used;
     needle->grant = w->id.grant_id;
+    needle->proof = w->proof;
     list->needles[list->needle_count++] = needle;
     return 0;
 }
 
 int needle_write_describe(const struct needle_write *w, bool appends, struct extent_list *list)
 {
-    bool is_stored = w->id.grant != NULL;
+    bool is_stored = w->id.grant_id != 0;
 
     CHECK(w->data.range_count <= ARRAY_LEN(list->extents) - list->extent_count);
     if (is_stored && describe_needle(w, list) != 0)

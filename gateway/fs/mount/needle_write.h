@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_FS_MOUNT_NEEDLE_WRITE_H
 
 #include "gateway/fs/mount/dirty.h"
+#include "gateway/fs/mount/relayed_call.h"
 #include "gateway/fs/mount/state.h"
 #include "gateway/service/chunk_put.h"
 
@@ -19,6 +20,8 @@ struct needle_write {
     enum { WRITE_IDLE, WRITE_QUEUED, WRITE_RUNNING } state;
     TAILQ_ENTRY(needle_write) link;
     struct chunk_put put;
+    struct relayed_call task; /* these two if the mount has a key; `id` then has no open grant */
+    uint64_t proof;
 };
 
 /* The messages of a Commit or a Move.  Zero it, and release the arena in the end. */
@@ -37,6 +40,8 @@ void needle_writes_release(struct mount *m);
 void needle_write_begin(struct mount *m, struct needle_write *w);
 /* Cancels the write if it is running, and gives up its id.  The data stays. */
 void needle_write_reset(struct needle_write *w);
+/* The holder has rejected the id, if there is one, because a grant was closed. */
+void needle_write_note_closed(const struct needle_write *w);
 /* Adds the ranges to the list, which must have room: as extents of the needle, or with their bytes if it was not stored.
  * DFS_ENOMEM. */
 int needle_write_describe(const struct needle_write *w, bool appends, struct extent_list *list);

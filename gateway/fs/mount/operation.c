@@ -192,7 +192,7 @@ static void fail_unanswered(struct operation *op, int rc, const char *why)
 
     if (log_every(&gate, TROUBLE_INTERVAL_MS, &suppressed))
         log_error("an operation has failed: %s", why != NULL ? why : dfs_err_text(rc));
-    if (op->changes && op->mount->options.snapshot == NULL)
+    if (op->changes && !op->mount->is_snapshot)
         vnodes_reset(op->mount);
     fail_call(op, errno_of(rc));
 }
@@ -237,7 +237,7 @@ static void on_holder_response(struct partition_call *call, int rc, struct bytes
 
 static int run_on_snapshot(struct map_call *call, struct map_txn *t)
 {
-    return fs_store_serve_snapshot(t, CONTAINER_OF(call, struct operation, snapshot_call)->call.request);
+    return fs_store_serve_snapshot(t, NULL, CONTAINER_OF(call, struct operation, snapshot_call)->call.request);
 }
 
 static void on_snapshot_response(struct map_call *call, int rc, struct bytes response)
@@ -289,6 +289,20 @@ static struct bytes add_header(struct operation *op)
     return bytes_of(op->packed + HEADER_BYTES_MAX - bytes, bytes + op->packed_bytes);
 }
 
+static int start_on_snapshot(struct operation *op)
+{
+    const struct mount *m = op->mount;
+
+    if (!m->options.has_key) {
+        op->snapshot_call = (struct map_call){.run = run_on_snapshot, .done = on_snapshot_response};
+        return map_start(m->options.snapshot, &op->snapshot_call);
+    }
+    op->call.kind = PARTITION_TASK;
+    op->call.data = op->call.request;
+    op->call.request = m->snapshot_task;
+    return partition_start(m->options.partitions, &op->call);
+}
+
 void operation_send(struct operation *op)
 {
     struct mount *m = op->mount;
@@ -302,19 +316,17 @@ void operation_send(struct operation *op)
         fail_call(op, EIO);
         return;
     }
-    if (m->client == 0 && m->options.snapshot == NULL && !op->is_registration) {
+    if (m->client == 0 && !m->is_snapshot && !op->is_registration) {
         operation_wait(op, &m->unregistered, 0, operation_send);
         return;
     }
     op->client = m->client;
     op->sent_ms = mount_now_ms(m);
     op->call = (struct partition_call){m->options.partition, add_header(op), op->changes, .done = on_holder_response};
-    if (m->options.snapshot != NULL) {
-        op->snapshot_call = (struct map_call){.run = run_on_snapshot, .done = on_snapshot_response};
-        rc = op->changes ? DFS_EREADONLY : map_start(m->options.snapshot, &op->snapshot_call);
-    } else {
+    if (m->is_snapshot)
+        rc = op->changes ? DFS_EREADONLY : start_on_snapshot(op);
+    else
         rc = partition_start(m->options.partitions, &op->call);
-    }
     if (rc != 0)
         fail_call(op, errno_of(rc));
 }

@@ -6,9 +6,10 @@
 
 #include "gateway/buffer_pool.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/base/id_source.h"
+#include "gateway/fs/base/task.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/mount.h"
-#include "gateway/service/grant_pool.h"
 #include "needle/err.h"
 
 #define CACHE_LEASE_MS 1000u /* the cache may be used for this long after a reading call was sent */
@@ -120,6 +121,9 @@ struct mount {
     LIST_HEAD(, operation) operations;
     struct loop_timer tick;
     bool is_stopping, is_unregistering, is_freeing;
+    bool is_snapshot;
+    struct bytes snapshot_task; /* with a key: what precedes each call to the snapshot */
+    char snapshot_task_bytes[FS_TASK_HEAD_MAX];
 
     /* The session with the holder. */
     uint64_t client; /* 0: not registered */
@@ -151,8 +155,7 @@ struct mount {
 
     /* Writing. */
     struct buffer_pool buffers;
-    struct writer writer;
-    struct grant_pool grants;
+    struct fs_id_source ids;
     TAILQ_HEAD(, batch) open_batches;    /* the oldest first */
     uint64_t buffered_bytes, open_bytes; /* the memory of all batches, and of the open ones */
     struct operation_queue throttled;
@@ -176,6 +179,8 @@ static inline uint64_t mount_now_ms(const struct mount *m)
 /* The errno for a DFS_E* code that has ended an operation. */
 static inline int errno_of(int rc)
 {
+    if (rc == DFS_EDENIED)
+        return EACCES;
     return rc == DFS_ENOMEM ? ENOMEM : rc == DFS_ENOSPC ? ENOSPC : rc == DFS_EREADONLY ? EROFS : EIO;
 }
 

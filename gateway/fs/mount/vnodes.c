@@ -265,13 +265,12 @@ static bool is_of_present_feed(const struct mount *m, const Fs__Feed *feed)
 
 bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const Fs__Feed *feed)
 {
-    return m->options.snapshot != NULL ||
-           (is_of_present_feed(m, feed) && feed->position >= m->changed_at[hash_of(v->id) % CHANGE_SLOTS]);
+    return m->is_snapshot || (is_of_present_feed(m, feed) && feed->position >= m->changed_at[hash_of(v->id) % CHANGE_SLOTS]);
 }
 
 static uint32_t lease_left_ms(const struct mount *m)
 {
-    if (m->options.snapshot != NULL)
+    if (m->is_snapshot)
         return CACHE_LEASE_MS;
     return (uint32_t)(m->fresh_until_ms - min_u64(m->fresh_until_ms, mount_now_ms(m)));
 }

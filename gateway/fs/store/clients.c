@@ -98,6 +98,8 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
 
     if (rc != 0 || *out == NULL)
         return rc != 0 ? rc : FS_CLIENT_EXPIRED;
+    if (t->key != NULL && (*out)->key != t->key->id)
+        return EPERM;
     hear(&t->holder->hearing, t->call->client);
     t->client = t->call->client;
     return 0;
@@ -148,6 +150,19 @@ int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out)
 {
     *out = 0;
     return visit_clients(t, count_mount, out);
+}
+
+static int remove_if_of_key(struct fs_txn *t, uint64_t id, struct bytes value, void *key)
+{
+    Fs__Client *client;
+    int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &client);
+
+    return rc == 0 && client->key == *(const uint64_t *)key ? fs_client_remove(t, id) : rc;
+}
+
+int fs_clients_remove_of_key(struct fs_txn *t, uint64_t key)
+{
+    return visit_clients(t, remove_if_of_key, &key);
 }
 
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
@@ -249,7 +264,8 @@ int fs_serve_register(struct fs_txn *t)
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
     const Fs__Client *client = FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,
-                                          .is_read_only = r->is_read_only, .registered_ms = t->rows.now_ms);
+                                          .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only),
+                                          .registered_ms = t->rows.now_ms, .key = t->key != NULL ? t->key->id : 0);
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
     return rc == 0 ? fs_node_respond(t, root) : rc;
 }

@@ -13,13 +13,15 @@
 void fs_hearing_init(struct fs_hearing *h);
 void fs_hearing_release(struct fs_hearing *h);
 
-/* Reads the row of the call's client, and notes that it was heard.  FS_CLIENT_EXPIRED. */
+/* Reads the row of the call's client, and notes that it was heard.  FS_CLIENT_EXPIRED.  EPERM: it is not of the call's key. */
 int fs_client_enter(struct fs_txn *t, Fs__Client **out);
 /* 0, or FS_CLIENT_EXPIRED if it has no row. */
 int fs_client_find(struct fs_txn *t, uint64_t id);
 bool fs_client_is_silent(struct fs_txn *t, uint64_t id);
 /* Removes a client that has a row.  Its locks no longer count, and the sweep deletes them. */
 int fs_client_remove(struct fs_txn *t, uint64_t id);
+/* The same for all clients that have registered with that key. */
+int fs_clients_remove_of_key(struct fs_txn *t, uint64_t key);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
 /* A job of the sweep: removes the clients that have expired, and fills in step->sums, which is a struct fs_report. */

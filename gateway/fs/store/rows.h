@@ -24,6 +24,7 @@ enum fs_row_type {
     FS_ROW_EXTENT = 'x',     /* content end         ExtentRow */
     FS_ROW_NEEDLE = 'd',     /* content volume key  NeedleRow */
     FS_ROW_CLIENT = 'c',     /* client              Client */
+    FS_ROW_KEY = 'y',        /* id                  Key */
     FS_ROW_LOCKS = 'l',      /* inode client        LockRow */
     FS_ROW_LOCK_INDEX = 'k', /* client inode        nothing */
     FS_ROW_GARBAGE = 'g',    /* time number         Garbage; the time is 0 unless it is trash */

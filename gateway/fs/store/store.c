@@ -7,6 +7,7 @@
 #include "gateway/fs/store/entries.h"
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/holder.h"
+#include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/system.h"
@@ -78,6 +79,9 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_SET_QUOTA] = {fs_serve_set_quota, CLIENT},
     [FS__CALL__OP_LIST_CLIENTS] = {fs_serve_list_clients, CLIENT},
     [FS__CALL__OP_EVICT] = {fs_serve_evict, CLIENT},
+    [FS__CALL__OP_ADD_KEY] = {fs_serve_add_key, CLIENT},
+    [FS__CALL__OP_LIST_KEYS] = {fs_serve_list_keys, CLIENT},
+    [FS__CALL__OP_REMOVE_KEY] = {fs_serve_remove_key, CLIENT},
     [FS__CALL__OP_UNDO] = {fs_serve_undo, CLIENT},
     [FS__CALL__OP_PURGE] = {fs_serve_purge, CLIENT},
 };
@@ -95,14 +99,17 @@ static int enter(struct fs_txn *t, enum scope scope)
 {
     const Fs__Call *call = t->call;
     Fs__Client *client = NULL;
+    int rc = t->key != NULL ? fs_key_check_call(t) : 0;
 
+    if (rc != 0)
+        return rc;
     if (t->holder->is_snapshot && fs_call_changes(call))
         return EROFS;
     if (call->time_ns >= NS_PER_S || (!t->holder->is_snapshot && (scope == LIST) != (t->holder->index == 0)))
         return EINVAL;
     if (scope == LIST)
         return 0;
-    int rc = fs_txn_load_system(t);
+    rc = fs_txn_load_system(t);
     if (fs_call_changes(call))
         rc = fs_both(rc, fs_txn_load_counters(t));
     if (rc != 0 || scope == PARTITION)
@@ -159,6 +166,8 @@ static int run_call(struct fs_txn *t)
         reject(t, rc);
     if (rc < 0 || (type != NULL && (rc = complete_result(t, type->scope)) != 0))
         return rc;
+    if (t->key != NULL && t->result.layout != NULL)
+        fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
         ++*(fs_call_changes(t->call) ? &t->holder->store->changes : &t->holder->store->reads);
     uint8_t *p = map_respond(t->rows.map, fs__result__get_packed_size(&t->result));
@@ -167,20 +176,43 @@ static int run_call(struct fs_txn *t)
     return 0;
 }
 
-static int serve(void *holder, struct map_txn *map, struct bytes request)
+static int run_request(struct fs_txn *t, struct bytes request)
+{
+    t->call = arena_unpack(&t->arena, &fs__call__descriptor, request);
+    return t->call != NULL ? run_call(t) : t->arena.failed ? DFS_ENOMEM : DFS_EPROTO;
+}
+
+static int serve_with(struct fs_holder *holder, struct map_txn *map, const Fs__Key *key, struct bytes request)
 {
     struct fs_txn t;
 
     fs_txn_init(&t, holder, map);
-    t.call = arena_unpack(&t.arena, &fs__call__descriptor, request);
-    int rc = t.call != NULL ? run_call(&t) : t.arena.failed ? DFS_ENOMEM : DFS_EPROTO;
+    t.key = key;
+    int rc = run_request(&t, request);
     arena_release(&t.arena);
     return rc;
 }
 
-int fs_store_serve_snapshot(struct map_txn *t, struct bytes request)
+static int serve(void *holder, struct map_txn *map, struct bytes request)
 {
-    return serve(&(struct fs_holder){.is_snapshot = true, .feed.id = SNAPSHOT_FEED_ID}, t, request);
+    return serve_with(holder, map, NULL, request);
+}
+
+static int serve_key(void *holder, struct map_txn *map, uint64_t key, struct bytes request)
+{
+    struct fs_txn t;
+
+    fs_txn_init(&t, holder, map);
+    int rc = fs_key_load(&t, key);
+    if (rc == 0)
+        rc = run_request(&t, request);
+    arena_release(&t.arena);
+    return rc;
+}
+
+int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, struct bytes request)
+{
+    return serve_with(&(struct fs_holder){.is_snapshot = true, .feed.id = SNAPSHOT_FEED_ID}, t, key, request);
 }
 
 static void released(void *holder)
@@ -215,6 +247,8 @@ static void releasing(void *holder)
 const struct partition_service fs_store_service = {
     .held = held,
     .serve = serve,
+    .serve_key = serve_key,
+    .admit_key = fs_key_admit,
     .report = report,
     .releasing = releasing,
     .released = released,

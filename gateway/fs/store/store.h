@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_FS_STORE_STORE_H
 
 #include "gateway/map/partitions/partitions.h"
+#include "net/pb/fs.pb-c.h"
 #include "net/sys/clock_guard.h"
 
 /* What the partitions of one gateway share.  The owner zeroes it, sets the first fields, and keeps it until the partitions are
@@ -21,7 +22,7 @@ struct fs_store {
 extern const struct partition_service fs_store_service;
 
 /* Runs a call that reads in a transaction on a checkpoint, and returns what map_call.run() must.  Call.client is ignored, no lock
- * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS. */
-int fs_store_serve_snapshot(struct map_txn *t, struct bytes request);
+ * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS.  `key` is a permit, or NULL. */
+int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, struct bytes request);
 
 #endif

@@ -63,6 +63,7 @@ struct fs_txn {
     struct fs_holder *holder;
     struct arena arena;
     const Fs__Call *call; /* NULL in a step of the sweep */
+    const Fs__Key *key;   /* with which the call was sent, or NULL */
     Fs__Result result;
     Fs__FileSystem *system; /* after fs_txn_load_system(); NULL if the partition has never had one */
     Fs__Counters *counters; /* after fs_txn_load_counters() */

@@ -12,7 +12,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define BATCHES_MAX             16u          /* under way to one partition; further calls collect for the next batch */
+#define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
+#define TASKS_MAX               64u /* the same for tasks.  Each has a batch of its own, because it may take long */
 #define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
 #define SILENT_MS 500u /* the register is looked up while a batch is older */
 #define EXPIRY_CHECK_MS 100u
@@ -20,7 +21,8 @@
 /* The holder ends a session after an idle hour.  One that is replaced well before that never leaves a call in doubt. */
 #define SESSION_IDLE_MS (20u * 60000u)
 #define STALL_MS                5000u /* a tool that waits out outages logs a call that is older */
-#define SPARES_MAX              1024u
+#define SPARES_MAX 1024u
+#define KEY_REMOVED             "the key has been removed"
 
 struct partition_exchange {
     struct partition *part;
@@ -43,6 +45,7 @@ struct batch {
     struct peer_call peer;
     struct partition *part;
     uint64_t holder, sent_ms;
+    uint32_t *counter; /* batch_count or task_count */
     TAILQ_ENTRY(batch) link;
     uint32_t count;
     struct partition_exchange *exchanges[PEER_ENTRIES_MAX]; /* NULL: ended or queued again */
@@ -65,7 +68,7 @@ static void enqueue(struct partition_exchange *x)
     struct calls *c = &x->part->calls;
 
     leave_place(x);
-    x->queue = !x->call->changes ? &c->reads : x->has_slot ? &c->changes : &c->unticketed;
+    x->queue = x->kind == PEER_TASK ? &c->tasks : !x->call->changes ? &c->reads : x->has_slot ? &c->changes : &c->unticketed;
     TAILQ_INSERT_TAIL(x->queue, x, queue_link);
     partition_wake(x->part, 0);
 }
@@ -125,6 +128,9 @@ static void on_session(struct partition_call *call, int rc, struct bytes respons
     if (rc == 0 && response.n == sizeof c->session) {
         c->session = be64_get(response.p);
         c->session_used_ms = partition_now_ms(part);
+    } else if (rc == DFS_EDENIED && part->set->options.key != NULL) {
+        partition_set_trouble(part, KEY_REMOVED);
+        calls_fail(part, rc);
     } else if (rc != DFS_ETIMEOUT) {
         partition_set_trouble(part, "cannot open a session: %s", dfs_err_text(rc != 0 ? rc : DFS_EPROTO));
         c->resume_ms = partition_now_ms(part) + PARTITION_BACKOFF.limit_ms;
@@ -175,7 +181,7 @@ static void fail(struct partition_exchange *x, int rc, const char *why)
     char error[TROUBLE_MAX + JOURNAL_NAME_MAX + 64];
 
     snprintf(error, sizeof error, "the partition '%s' is unavailable: %s", x->part->name, why);
-    finish(x, rc, BYTES_NONE, x->part->set->count == 0 || rc == DFS_EUNAVAILABLE ? why : error);
+    finish(x, rc, BYTES_NONE, x->part->set->count == 0 || rc == DFS_EUNAVAILABLE || rc == DFS_EDENIED ? why : error);
 }
 
 static void repeat(struct partition_exchange *x, bool may_have_run)
@@ -210,7 +216,9 @@ static void take_result(struct partition_exchange *x, int rc, struct bytes respo
     } else {
         if (rc == 0 && x->has_slot)
             x->part->calls.session_used_ms = partition_now_ms(x->part);
-        finish(x, rc, response, rc != 0 ? dfs_err_text(rc) : NULL);
+        bool lacks_key = rc == DFS_EDENIED && x->part->set->options.key != NULL;
+
+        finish(x, rc, response, lacks_key ? KEY_REMOVED : rc != 0 ? dfs_err_text(rc) : NULL);
     }
 }
 
@@ -314,7 +322,7 @@ static const struct partition *route_of(struct partition *part)
 static void unlink_batch(struct batch *b)
 {
     TAILQ_REMOVE(&b->part->calls.batches, b, link);
-    b->part->calls.batch_count--;
+    --*b->counter;
 }
 
 /* Queues again the calls that have no result. */
@@ -387,7 +395,7 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
 
 static void add_to_batch(struct batch *b, struct partition_exchange *x)
 {
-    struct peer_entry entry = {.kind = x->kind, .position = b->count, .ticket = x->local.ticket, .payload = x->call->request};
+    struct peer_entry entry = {x->kind, .position = b->count, x->local.ticket, x->call->request, x->call->data};
 
     if (x->kind == PEER_OPEN_SESSION)
         entry.ticket.counter = b->part->calls.challenge;
@@ -401,12 +409,16 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
 static bool send_batch(struct partition *part, struct exchange_queue *queue, const struct partition *route)
 {
     struct calls *c = &part->calls;
-    struct batch *b = !TAILQ_EMPTY(queue) && c->batch_count < BATCHES_MAX ? malloc(sizeof *b) : NULL;
+    bool is_task = queue == &c->tasks;
+    uint32_t *counter = is_task ? &c->task_count : &c->batch_count;
+    struct batch *b = !TAILQ_EMPTY(queue) && *counter < (is_task ? TASKS_MAX : BATCHES_MAX) ? malloc(sizeof *b) : NULL;
 
     if (b == NULL)
         return false;
     *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
-    while (!TAILQ_EMPTY(queue) && b->count < PEER_ENTRIES_MAX && b->peer.message.len < BATCH_BYTES)
+    b->counter = counter;
+    b->peer.deadline_ms = is_task ? UINT32_MAX : 0;
+    while (!TAILQ_EMPTY(queue) && b->count < (is_task ? 1 : PEER_ENTRIES_MAX) && b->peer.message.len < BATCH_BYTES)
         add_to_batch(b, TAILQ_FIRST(queue));
     int rc = peer_call_start(part->set, &b->peer, route->address, part->index);
     if (rc != 0) {
@@ -414,7 +426,7 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
         return false;
     }
     TAILQ_INSERT_TAIL(&c->batches, b, link);
-    c->batch_count++;
+    ++*counter;
     return true;
 }
 
@@ -426,6 +438,7 @@ static void send_batches(struct partition *part)
     for (bool has_sent = route != NULL; has_sent;) {
         has_sent = send_batch(part, &part->calls.changes, route);
         has_sent |= send_batch(part, &part->calls.reads, route);
+        has_sent |= send_batch(part, &part->calls.tasks, route);
         has_sent &= partition_now_ms(part) >= part->calls.resume_ms;
     }
 }
@@ -441,6 +454,15 @@ void calls_redirect(struct partition *part)
     }
     c->failures = 0;
     c->resume_ms = 0;
+}
+
+void calls_route(struct partition *part, uint64_t holder, const char *address)
+{
+    if (holder == part->holder && strcmp(address, part->address) == 0)
+        return;
+    part->holder = holder;
+    snprintf(part->address, sizeof part->address, "%s", address);
+    calls_redirect(part);
 }
 
 bool calls_need_lookup(struct partition *part)
@@ -522,6 +544,7 @@ void calls_init(struct partition *part)
     TAILQ_INIT(&c->unticketed);
     TAILQ_INIT(&c->reads);
     TAILQ_INIT(&c->changes);
+    TAILQ_INIT(&c->tasks);
     TAILQ_INIT(&c->batches);
     /* The slot that was freed last is used first, so a session stores only as many responses as it has calls at a time. */
     for (; c->free_slot_count < MAP_SESSION_SLOTS; c->free_slot_count++)

@@ -28,15 +28,6 @@ static void pause_after_failure(struct partition *part)
     part->next_open_ms = part->next_lookup_ms = partition_now_ms(part) + backoff_ms(OPEN_BACKOFF, ++part->open_failures);
 }
 
-static void set_route(struct partition *part, uint64_t holder, const char *address)
-{
-    if (holder == part->holder && strcmp(address, part->address) == 0)
-        return;
-    part->holder = holder;
-    snprintf(part->address, sizeof part->address, "%s", address);
-    calls_redirect(part);
-}
-
 static bool may_open(const struct partition *part)
 {
     const struct partitions *p = part->set;
@@ -136,7 +127,7 @@ static void on_opened(void *arg)
     if (part->tenure != TENURE_OPENING)
         return;
     register_call_cancel(&part->lookup);
-    set_route(part, 0, "");
+    calls_route(part, 0, "");
     if (map_epoch(part->map) > 1) /* an earlier holder may have served other gateways a moment ago */
         partitions_note_company(p);
     part->tenure = TENURE_HELD;
@@ -260,7 +251,7 @@ static void note_vacancy(struct partition *part)
     struct partition *first = p->all[0];
     uint64_t now_ms = partition_now_ms(part);
 
-    set_route(part, 0, "");
+    calls_route(part, 0, "");
     if (part->vacant_since_ms == 0)
         part->vacant_since_ms = now_ms;
     if (is_gateway(p))
@@ -306,9 +297,9 @@ static void found_holder(struct partition *part, const struct journal_register *
         partition_set_trouble(part, "its holder, %s, does not respond", reg->address);
     /* The address of a command that changes pins is a sentence. */
     if (strchr(reg->address, ' ') == NULL && addr_parse(bytes_str(reg->address), &parsed) == 0)
-        set_route(part, reg->holder, reg->address);
+        calls_route(part, reg->holder, reg->address);
     else
-        set_route(part, 0, "");
+        calls_route(part, 0, "");
 }
 
 static void found_no_holder(struct partition *part, const struct journal_register *reg)

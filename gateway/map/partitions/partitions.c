@@ -15,7 +15,10 @@ static void run_steps(void *arg)
     struct partition *part = arg;
 
     calls_step(part);
-    holder_step(part);
+    if (part->set->options.key != NULL)
+        locator_step(part);
+    else
+        holder_step(part);
 }
 
 /* NULL: out of memory. */
@@ -36,9 +39,12 @@ static struct partition *partition_get(struct partitions *p, uint32_t index)
 
 int partition_start(struct partitions *p, struct partition_call *call)
 {
-    if (call->index >= PARTITIONS_MAX)
+    static const enum peer_entry_kind kinds[] = {
+        [PARTITION_TRANSACTION] = PEER_CALL, [PARTITION_TASK] = PEER_TASK, [PARTITION_GATEWAYS] = PEER_LOCATE};
+
+    if (call->index >= PARTITIONS_MAX || (p->options.key != NULL && call->index != p->options.key->index))
         return DFS_EINVAL;
-    if (call->request.n > PARTITION_REQUEST_MAX)
+    if (call->request.n + call->data.n > PARTITION_REQUEST_MAX)
         return DFS_ETOOBIG;
     if (p->is_freeing)
         return DFS_ECANCELLED;
@@ -46,7 +52,12 @@ int partition_start(struct partitions *p, struct partition_call *call)
         label_want(p);
     struct partition *part = partition_get(p, call->index);
 
-    return part != NULL ? calls_start(part, call, PEER_CALL) : DFS_ENOMEM;
+    return part != NULL ? calls_start(part, call, kinds[call->kind]) : DFS_ENOMEM;
+}
+
+void partitions_derive_key(const struct partitions *p, struct partition_key *key)
+{
+    peer_key_derive(p->secret, key->index, key->id, key->secret);
 }
 
 struct partitions_view partitions_view(const struct partitions *p)
@@ -108,6 +119,7 @@ void partitions_free(struct partitions *p)
         if (p->all[i] != NULL)
             holder_abort(p->all[i]);
     http_server_free(p->server);
+    peer_call_release(&p->locator.call);
     peer_client_release(p);
     placement_release(p);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
@@ -183,6 +195,9 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
     } else if (is_gateway(p)) {
         label_want(p);
         rc = peer_server_init(p);
+    } else if (o->key != NULL) {
+        p->count = PARTITIONS_MAX;
+        memcpy(p->secret, o->key->secret, sizeof p->secret);
     }
     if (rc == 0)
         *out = p;

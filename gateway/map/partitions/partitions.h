@@ -12,7 +12,28 @@
 #define PARTITIONS_MAX 256u
 #define PARTITION_REQUEST_MAX (8u << 20)
 
+#define PARTITION_KEY_BYTES    32u
+#define PARTITION_GATEWAYS_MAX 4096u
+
 struct partitions;
+
+/* Lets a process call one partition without the service's secret and without the masters.  The service decides what it may do. */
+struct partition_key {
+    uint32_t index;
+    uint64_t id; /* not 0 */
+    uint8_t secret[PARTITION_KEY_BYTES];
+    char gateways[PARTITION_GATEWAYS_MAX]; /* addresses of peer ports, with commas between them; one must respond at the start */
+};
+
+/* A request with a key, which the holder serves outside a transaction.  It may arrive several times. */
+struct partition_task {
+    uint32_t index;
+    struct bytes request; /* the service may change its bytes; valid until the task ends */
+};
+/* Counts memory that the task needs until it ends.  Returns false if the peer port has no room. */
+bool partition_task_reserve(struct partition_task *task, size_t bytes);
+/* Copies the response.  With DFS_ESTALE the sender repeats the task after a pause.  Every task ends before partitions_free(). */
+void partition_task_end(struct partition_task *task, int rc, struct bytes response);
 
 /* What the holder of a partition does.  Its state is what held() returns. */
 struct partition_service {
@@ -21,6 +42,10 @@ struct partition_service {
     /* Runs a request as a transaction; see map_call.run().  The request is valid during the call.  DFS_ESTALE and
      * DFS_ECHANGED are reserved for the map. */
     int (*serve)(void *state, struct map_txn *t, struct bytes request);
+    /* The same for a request with a key.  DFS_EDENIED: the key does not exist.  NULL: the service has no keys. */
+    int (*serve_key)(void *state, struct map_txn *t, uint64_t key, struct bytes request);
+    /* Only reads, before a key opens a session or starts a task.  Its response is the task's permit.  DFS_EDENIED. */
+    int (*admit_key)(void *state, struct map_txn *t, uint64_t key);
     /* See map_events.report(). */
     void (*report)(void *state, struct journal_report *report);
     /* The map is about to close or has closed, and the service must start no further transaction. */
@@ -43,6 +68,10 @@ struct partitions_options {
     /* For a tool that runs for long.  Once a call has succeeded, no call fails because no gateway is running or the masters are
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
     bool waits_out_outages;
+    const struct partition_key *key; /* for a tool that has only this */
+    /* For a service with keys.  The permit is valid during the call. */
+    void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
+    void *task_arg;
 };
 
 /* Binds the peer port.  The rest happens once the loop runs and the client is open; the masters need not be running.  The options
@@ -70,6 +99,15 @@ struct partitions_view partitions_view(const struct partitions *p);
  * after a takeover of that partition, and after an older gateway has stopped. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
 
+/* Sets the secret of the key with that index and id.  It needs a call that has succeeded without a key. */
+void partitions_derive_key(const struct partitions *p, struct partition_key *key);
+
+enum partition_call_kind {
+    PARTITION_TRANSACTION,
+    PARTITION_TASK,     /* only with a key */
+    PARTITION_GATEWAYS, /* for a tool; it has no request, and its response is a text for partition_key.gateways */
+};
+
 /* A request to a partition.  The caller owns it, zeroes it, and keeps it and the request until done() or partition_cancel(). */
 struct partition_call {
     uint32_t index;
@@ -79,9 +117,12 @@ struct partition_call {
     /* Called once, and never inside partition_start().  The response is valid during the call.  DFS_ETIMEOUT: the outcome is
      * unknown; a change also gets it without a limit, if its session has ended.
      * Only for a tool: DFS_ENOTFOUND if the service has never run, DFS_EUNAVAILABLE if no gateway is running (the
-     * outcome is unknown), and the errors of REGISTER_GET.  DFS_EINVAL: no such partition.  Otherwise the code of serve(). */
+     * outcome is unknown), and the errors of REGISTER_GET.  DFS_EINVAL: no such partition.  DFS_EDENIED: the key is wrong or
+     * removed.  Otherwise the code of serve(). */
     void (*done)(struct partition_call *call, int rc, struct bytes response);
     const char *error; /* one line, during done() with an error */
+    enum partition_call_kind kind;
+    struct bytes data; /* of a task: it is sent after `request`, as a part of it */
 
     /* private */
     struct partition_exchange *exchange;

@@ -70,6 +70,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
     if (rc != 0)
         return rc;
     c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
+    c->header.key = p->options.key != NULL ? p->options.key->id : 0;
     c->response = (struct peer_reader){.secret = p->secret, .request = &c->header};
     rc = peer_message_seal(&c->message, p->secret, &c->header, NULL);
     if (rc != 0)
@@ -81,7 +82,9 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .target = BYTES_LIT(PEER_ROUTE),
         .body = &body,
         .body_count = 1,
-        .deadline_ms = DEADLINE_MS,
+        .deadline_ms = c->deadline_ms == UINT32_MAX ? 0
+                       : c->deadline_ms != 0        ? c->deadline_ms
+                                                    : DEADLINE_MS,
         .ops = &ops,
         .arg = c,
     };

@@ -7,7 +7,8 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define VERSION      1u
+#define VERSION 1u
+#define KEY_VERSION  (0x8000u | VERSION) /* the header has the id of a key in place of the sender */
 #define TAG_BYTES crypto_aead_xchacha20poly1305_ietf_ABYTES
 #define NONCE_AT 16u
 #define TAG_AT (NONCE_AT + PEER_NONCE_BYTES)
@@ -51,6 +52,16 @@ static bool open_part(uint8_t *text, size_t bytes, struct cipher_input in, const
                                                                in.associated_bytes, in.nonce, secret) == 0;
 }
 
+void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition, uint64_t id, uint8_t out[PEER_SECRET_BYTES])
+{
+    uint8_t text[16] = "key";
+
+    _Static_assert(PARTITION_KEY_BYTES == PEER_SECRET_BYTES, "a key seals messages");
+    be32_put(text + 4, partition);
+    be64_put(text + 8, id);
+    crypto_generichash(out, PEER_SECRET_BYTES, text, sizeof text, secret, PEER_SECRET_BYTES);
+}
+
 /* ---- writing ---- */
 
 static const char zeros[PEER_HEADER_BYTES];
@@ -61,14 +72,14 @@ void peer_message_add(struct text_buffer *message, const struct peer_entry *entr
                                         (uint8_t)entry->ticket.slot};
 
     _Static_assert(MAP_SESSION_SLOTS == 256 && PEER_ENTRIES_MAX <= 256, "each is one byte");
-    be32_put(fields + 4, (uint32_t)entry->payload.n);
+    be32_put(fields + 4, (uint32_t)(entry->payload.n + entry->data.n));
     be64_put(fields + 8, entry->ticket.session);
     be64_put(fields + 16, entry->ticket.counter);
     if (message->len == 0)
         text_append(message, bytes_of(zeros, PEER_HEADER_BYTES));
     text_append(message, bytes_of(fields, sizeof fields));
-    if (entry->payload.n > 0)
-        text_append(message, entry->payload);
+    text_append(message, entry->payload);
+    text_append(message, entry->data);
 }
 
 int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
@@ -82,10 +93,10 @@ int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SEC
 
     CHECK(body_bytes <= PEER_BODY_MAX);
     rand_bytes(header->nonce, sizeof header->nonce);
-    be16_put(head, VERSION);
+    be16_put(head, header->key != 0 ? KEY_VERSION : VERSION);
     be16_put(head + 2, (uint16_t)header->partition);
     be32_put(head + 4, (uint32_t)body_bytes);
-    be64_put(head + 8, header->sender);
+    be64_put(head + 8, header->key != 0 ? header->key : header->sender);
     memcpy(head + NONCE_AT, header->nonce, sizeof header->nonce);
     seal_part(head + TAG_AT, 0, cipher_input_of(head, request, PART_HEADER), secret);
     seal_part(head + PEER_HEADER_BYTES, body_bytes, cipher_input_of(head, request, PART_BODY), secret);
@@ -96,13 +107,20 @@ int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SEC
 
 static int open_header(struct peer_reader *r)
 {
+    uint64_t id = be64_get(r->head + 8);
+    bool has_key = r->accepts_keys && be16_get(r->head) == KEY_VERSION && id != 0;
+
+    if (has_key) {
+        peer_key_derive(r->secret, be16_get(r->head + 2), id, r->key_secret);
+        r->secret = r->key_secret;
+    }
     if (!open_part(r->head + TAG_AT, 0, cipher_input_of(r->head, r->request, PART_HEADER), r->secret))
         return DFS_EDENIED;
-    if (be16_get(r->head) != VERSION)
+    if (!has_key && be16_get(r->head) != VERSION)
         return DFS_EVERSION;
     if (be32_get(r->head + 4) > PEER_BODY_MAX)
         return DFS_EPROTO;
-    r->header = (struct peer_header){.partition = be16_get(r->head + 2), .sender = be64_get(r->head + 8)};
+    r->header = (struct peer_header){.partition = be16_get(r->head + 2), .sender = has_key ? 0 : id, .key = has_key ? id : 0};
     memcpy(r->header.nonce, r->head + NONCE_AT, sizeof r->header.nonce);
     r->body_bytes = be32_get(r->head + 4) + TAG_BYTES;
     return 0;

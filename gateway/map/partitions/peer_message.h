@@ -28,6 +28,10 @@ enum peer_entry_kind {
     /* In a request. */
     PEER_PING, /* any gateway responds with an empty result */
     PEER_MARK, /* payload: a struct mark_request */
+    PEER_TASK, /* payload; only with a key */
+    /* Any gateway responds with a list of gateways.  If ticket.session is not 0, the first is the holder, with that id, and
+     * ticket.counter is its epoch. */
+    PEER_LOCATE,
 };
 
 struct peer_entry {
@@ -36,13 +40,18 @@ struct peer_entry {
     uint32_t position; /* of the request's entry; a response lists its entries in any order */
     struct map_ticket ticket;
     struct bytes payload;
+    struct bytes data; /* only for encoding: the rest of the payload */
 };
 
 struct peer_header {
     uint32_t partition;
     uint64_t sender; /* its holder id; 0 for a tool */
+    uint64_t key;    /* the id of the key with which a tool's request is sealed, or 0 */
     uint8_t nonce[PEER_NONCE_BYTES];
 };
+
+/* The secret of a key, which reveals nothing about that of the service or of another key. */
+void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition, uint64_t id, uint8_t out[PEER_SECRET_BYTES]);
 
 /* Appends an entry to a message, which begins as an empty buffer.  message->failed reports failure. */
 void peer_message_add(struct text_buffer *message, const struct peer_entry *entry);
@@ -56,11 +65,13 @@ int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SEC
 struct peer_reader {
     const uint8_t *secret;
     const struct peer_header *request;
+    bool accepts_keys; /* if the header names a key, `secret` then points to the secret of that */
 
     struct peer_header header;
     size_t body_bytes; /* with the tag; 0 until the header is known */
 
     /* private */
+    uint8_t key_secret[PEER_SECRET_BYTES];
     uint8_t head[PEER_HEADER_BYTES];
     size_t head_bytes;
     struct text_buffer body;

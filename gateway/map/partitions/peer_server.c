@@ -11,6 +11,9 @@
 
 #define CONNECTIONS_MAX 4096u
 #define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
+/* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
+#define KEY_BYTES_MAX     (256u << 20)
+#define SMALL_BYTES       (256u << 10)
 #define WANTED_MS 300u
 
 struct served_call {
@@ -19,6 +22,8 @@ struct served_call {
     enum peer_entry_kind kind;
     uint32_t position;
     struct bytes payload;
+    struct partition_task task;
+    size_t reserved_bytes;
 };
 
 struct served_request {
@@ -33,6 +38,33 @@ struct served_request {
     size_t payload_bytes; /* in the response */
 };
 
+static bool has_key(const struct served_request *q)
+{
+    return q->reader.header.key != 0;
+}
+
+static size_t *account_of(const struct served_request *q)
+{
+    return has_key(q) ? &q->partitions->key_bytes : &q->partitions->request_bytes;
+}
+
+static bool charge(struct served_request *q, size_t bytes)
+{
+    size_t limit = !has_key(q) ? REQUEST_BYTES_MAX : q->charged_bytes + bytes > SMALL_BYTES ? KEY_BYTES_MAX / 4 * 3 : KEY_BYTES_MAX;
+
+    if (*account_of(q) + bytes > limit)
+        return false;
+    *account_of(q) += bytes;
+    q->charged_bytes += bytes;
+    return true;
+}
+
+static void refund(struct served_request *q, size_t bytes)
+{
+    *account_of(q) -= bytes;
+    q->charged_bytes -= bytes;
+}
+
 /* ---- responding ---- */
 
 static void respond(struct served_request *q)
@@ -42,7 +74,7 @@ static void respond(struct served_request *q)
 
     if (q->reader.header.sender != 0)
         partitions_note_company(p);
-    if (peer_message_seal(&q->response, p->secret, &header, &q->reader.header) == 0) {
+    if (peer_message_seal(&q->response, q->reader.secret, &header, &q->reader.header) == 0) {
         http_reply_begin(q->http, 200);
         http_reply_bytes(q->http, bytes_of(q->response.data, q->response.len));
     } else {
@@ -55,6 +87,8 @@ static void add_response(struct served_request *q, struct peer_entry entry)
 {
     if (q->payload_bytes + entry.payload.n > MAP_RESPONSE_MAX)
         entry = (struct peer_entry){.kind = PEER_NO_ROOM, .position = entry.position};
+    if (has_key(q) && entry.payload.n != 0 && !charge(q, entry.payload.n))
+        entry = (struct peer_entry){.kind = PEER_RESULT, .rc = DFS_ESTALE, .position = entry.position};
     q->payload_bytes += entry.payload.n;
     peer_message_add(&q->response, &entry);
     if (--q->unfinished == 0)
@@ -74,6 +108,8 @@ static int run_call(struct map_call *call, struct map_txn *t)
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
     struct served_request *q = c->request;
 
+    if (has_key(q))
+        return q->partitions->options.service->serve_key(q->part->state, t, q->reader.header.key, c->payload);
     if (q->reader.header.sender != 0)
         partitions_note_company(q->partitions);
     return partition_serve(q->part, t, c->kind, c->payload);
@@ -86,15 +122,61 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
     add_result(c->request, c->position, rc, response);
 }
 
+static void start_transaction(struct served_call *c, struct map_call call)
+{
+    c->call = call;
+    if (map_start(c->request->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
+        add_response(c->request, (struct peer_entry){.kind = PEER_NO_ROOM, .position = c->position});
+}
+
+bool partition_task_reserve(struct partition_task *task, size_t bytes)
+{
+    struct served_call *c = CONTAINER_OF(task, struct served_call, task);
+    bool has_room = charge(c->request, bytes);
+
+    c->reserved_bytes += has_room ? bytes : 0;
+    return has_room;
+}
+
+void partition_task_end(struct partition_task *task, int rc, struct bytes response)
+{
+    struct served_call *c = CONTAINER_OF(task, struct served_call, task);
+
+    refund(c->request, c->reserved_bytes);
+    add_result(c->request, c->position, rc, response);
+}
+
+static int run_admission(struct map_call *call, struct map_txn *t)
+{
+    const struct served_request *q = CONTAINER_OF(call, struct served_call, call)->request;
+
+    return q->partitions->options.service->admit_key(q->part->state, t, q->reader.header.key);
+}
+
+static void on_admitted(struct map_call *call, int rc, struct bytes permit)
+{
+    struct served_call *c = CONTAINER_OF(call, struct served_call, call);
+    struct served_request *q = c->request;
+    const struct partitions_options *o = &q->partitions->options;
+
+    c->task = (struct partition_task){q->part->index, c->payload};
+    if (rc != 0 || q->part->tenure != TENURE_HELD)
+        add_result(q, c->position, rc != 0 ? rc : DFS_ESTALE, BYTES_NONE);
+    else if (c->kind == PEER_TASK)
+        o->start_task(o->task_arg, &c->task, permit);
+    else
+        start_transaction(c, (struct map_call){.done = on_call_done, .opens_session = true});
+}
+
 static void start_call(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
 {
-    *c = (struct served_call){{.run = run_call, .done = on_call_done}, q, entry->kind, entry->position, entry->payload};
-    if (entry->kind == PEER_OPEN_SESSION)
-        c->call.opens_session = true;
+    *c = (struct served_call){.request = q, entry->kind, entry->position, entry->payload};
+    if (has_key(q) && entry->kind != PEER_CALL)
+        start_transaction(c, (struct map_call){.run = run_admission, .done = on_admitted});
+    else if (entry->kind == PEER_OPEN_SESSION)
+        start_transaction(c, (struct map_call){.done = on_call_done, .opens_session = true});
     else
-        c->call.ticket = entry->ticket;
-    if (map_start(q->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
-        add_response(q, (struct peer_entry){.kind = PEER_NO_ROOM, .position = entry->position});
+        start_transaction(c, (struct map_call){.run = run_call, .done = on_call_done, .ticket = entry->ticket});
 }
 
 /* Each challenge opens one session, so a replayed request opens none. */
@@ -110,20 +192,48 @@ static void open_session(struct served_request *q, struct served_call *c, const 
     start_call(q, c, entry);
 }
 
+/* Makes this gateway read the register for a while, and take the partition if it has no holder. */
+static void want(struct partition *part)
+{
+    part->wanted_ms = partition_now_ms(part) + WANTED_MS;
+    partition_wake(part, 0);
+}
+
+static void locate(struct served_request *q, uint32_t position)
+{
+    struct text_buffer list = {0};
+    struct map_ticket holder = locator_serve(q->part, &list);
+
+    if (q->part->tenure != TENURE_HELD)
+        want(q->part);
+    add_response(q, (struct peer_entry){PEER_RESULT, list.failed ? DFS_ENOMEM : 0, position, holder,
+                                        .payload = bytes_of(list.data, list.len)});
+    text_release(&list);
+}
+
+static bool is_allowed(const struct served_request *q, enum peer_entry_kind kind)
+{
+    return has_key(q) ? kind == PEER_CALL || kind == PEER_OPEN_SESSION || kind == PEER_TASK || kind == PEER_LOCATE
+                      : kind != PEER_TASK;
+}
+
 static void run_entry(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
 {
     struct partition *part = q->part;
     struct bytes members = BYTES_NONE;
 
-    if (entry->kind == PEER_OFFER) {
+    if (!is_allowed(q, entry->kind)) {
+        add_result(q, entry->position, DFS_EUNSUPPORTED, BYTES_NONE);
+    } else if (entry->kind == PEER_LOCATE) {
+        locate(q, entry->position);
+    } else if (entry->kind == PEER_OFFER) {
         add_result(q, entry->position, placement_serve_offer(part, entry), BYTES_NONE);
     } else if (entry->kind == PEER_PING) {
         add_result(q, entry->position, 0, BYTES_NONE);
     } else if (part->tenure != TENURE_HELD) {
-        part->wanted_ms = partition_now_ms(part) + WANTED_MS;
-        partition_wake(part, 0);
+        want(part);
         add_response(q, (struct peer_entry){.kind = PEER_NOT_HOLDER, .position = entry->position});
-    } else if (entry->kind == PEER_CALL || entry->kind == PEER_MARK) {
+    } else if (entry->kind == PEER_CALL || entry->kind == PEER_MARK || entry->kind == PEER_TASK) {
         start_call(q, c, entry);
     } else if (entry->kind == PEER_OPEN_SESSION) {
         open_session(q, c, entry);
@@ -165,21 +275,18 @@ static void on_request(struct http_req *r)
         return;
     }
     *q = (struct served_request){.partitions = p, .http = r, .reader.secret = p->secret};
+    q->reader.accepts_keys = p->options.service->serve_key != NULL;
     r->user = q;
 }
 
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)
 {
     struct served_request *q = r->user;
-    struct partitions *p = q->partitions;
-
-    *taken = in.n;
-    if (p->request_bytes + in.n > REQUEST_BYTES_MAX)
-        return reject(r, DFS_EBUSY);
-    p->request_bytes += in.n;
-    q->charged_bytes += in.n;
     int rc = peer_reader_feed(&q->reader, in);
 
+    *taken = in.n;
+    if (rc == 0 && q->reader.body_bytes != 0 && !charge(q, in.n)) /* the header decides which limit applies */
+        rc = DFS_EBUSY;
     return rc != 0 ? reject(r, rc) : 0;
 }
 
@@ -213,7 +320,7 @@ static void on_close(struct http_req *r)
 
     if (q == NULL)
         return;
-    q->partitions->request_bytes -= q->charged_bytes;
+    refund(q, q->charged_bytes);
     peer_reader_release(&q->reader);
     text_release(&q->response);
 }

@@ -22,6 +22,7 @@ struct peer_call {
     struct text_buffer message;
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
+    uint32_t deadline_ms; /* 0: the usual one.  UINT32_MAX: none, as long as bytes move */
 
     struct http_call *http;
     struct peer_header header;
@@ -36,9 +37,9 @@ LIST_HEAD(exchange_list, partition_exchange);
 struct calls {
     struct exchange_list all;
     struct exchange_queue unticketed; /* changes that wait for the session or for a slot */
-    struct exchange_queue reads, changes; /* ready to be sent */
+    struct exchange_queue reads, changes, tasks; /* ready to be sent */
     TAILQ_HEAD(, batch) batches;          /* sent to the holder, the oldest first */
-    uint32_t batch_count;
+    uint32_t batch_count, task_count;     /* of those with transactions, and with a task */
     uint32_t failures; /* of batches, in a row */
     uint64_t resume_ms, expire_ms;
 
@@ -126,6 +127,16 @@ struct placement {
     struct log_gate ping_gate;
 };
 
+/* How a tool with a key finds the holder. */
+struct locator {
+    struct peer_call call;
+    char asked[ADDR_TEXT_MAX];
+    char learned[PARTITION_GATEWAYS_MAX]; /* from the last response; empty before the first */
+    uint64_t refresh_ms;                  /* from then on a call makes it ask again */
+    uint32_t turns;
+    bool was_denied;
+};
+
 struct partitions {
     struct partitions_options options;
     const struct object_client *objects;
@@ -147,6 +158,7 @@ struct partitions {
     uint32_t spare_count;
     struct map_cache *cache;
     struct placement placement;
+    struct locator locator;
     uint64_t company_ms; /* until then another gateway may use a result that it has cached */
 
     struct http_client *http;
@@ -154,6 +166,7 @@ struct partitions {
     uint64_t resolve_since_ms;
     struct http_server *server;
     size_t request_bytes; /* of the requests that the peer port is receiving or running */
+    size_t key_bytes;     /* the same for requests with a key, with their tasks and responses */
     struct log_gate rejection_gate;
 
     bool is_stopping, is_freeing;
@@ -215,6 +228,13 @@ void holder_give_up(struct partition *part);
 /* Ends the lookup, the creation and the map, as in a crash. */
 void holder_abort(struct partition *part);
 
+/* ---- locator.c ---- */
+
+/* In place of holder_step(), for a tool with a key. */
+void locator_step(struct partition *part);
+/* Appends the payload of the response to a PEER_LOCATE, and returns its ticket. */
+struct map_ticket locator_serve(const struct partition *part, struct text_buffer *out);
+
 /* ---- calls.c ---- */
 
 /* For a zeroed partition. */
@@ -227,6 +247,8 @@ int calls_start(struct partition *part, struct partition_call *call, enum peer_e
 bool calls_need_lookup(struct partition *part);
 /* The holder has changed: what was sent to the previous one is sent again. */
 void calls_redirect(struct partition *part);
+/* Sets the holder to which calls are sent, and redirects them if it is another. */
+void calls_route(struct partition *part, uint64_t holder, const char *address);
 /* Ends all calls with that code and the partition's trouble. */
 void calls_fail(struct partition *part, int rc);
 /* Ends all calls without done(). */

@@ -1,6 +1,7 @@
 /* Calls to the holder of a file system.  The input is a sequence of encoded calls, each after two bytes with its length, and they
  * go to a file system that has a client, a directory, files and trash.  No call may find a row corrupt or break an invariant of the
- * rows. */
+ * rows.  All are sent without a key, with one, with one that only reads, and with one to a snapshot. */
+#include "gateway/fs/base/task.h"
 #include "tests/support/fs_store_rig.h"
 
 #define CALLS_MAX 32u
@@ -16,12 +17,44 @@ static void populate(void)
     CHECK(rig_unlink(directory, "t", false)->error == 0);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+enum sender { ADMINISTRATOR, KEY, READ_ONLY_KEY, SNAPSHOT_KEY };
+
+static int put_client(void *arg, struct map_txn *t)
+{
+    struct row_key k;
+
+    (void)arg;
+    map_put(t, row_of_number(&k, FS_ROW_CLIENT, rig.client),
+            arena_pack(&rig.arena, &FS_MESSAGE(Client, client, .key = rig.key)->base));
+    return 0;
+}
+
+/* The id of a client is predictable, so the input can name this one.  It gets the key. */
+static void bind_client(bool is_read_only)
+{
+    uint64_t client = rig.client;
+
+    rig_use_new_key(is_read_only);
+    rig.client = client;
+    CHECK(memory_map_run(put_client, NULL) == 0);
+}
+
+static int serve_snapshot(void *request, struct map_txn *t)
+{
+    uint8_t secret[FS_PROOF_SECRET_BYTES] = {0};
+    const Fs__Key *key = FS_MESSAGE(Key, key, .id = rig.key, .file_system = rig.system, .proof_secret = {sizeof secret, secret});
+
+    return fs_store_serve_snapshot(t, key, *(struct bytes *)request);
+}
+
+static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 {
     bool has_own_grants = true;
 
     rig_start();
     populate();
+    if (sender != ADMINISTRATOR)
+        bind_client(sender == READ_ONLY_KEY);
     for (uint32_t i = 0; i < CALLS_MAX && size >= 2; i++) {
         struct bytes request = bytes_of(data + 2, min_u64(be16_get(data), size - 2));
         const Fs__Call *call = arena_unpack(&rig.arena, &fs__call__descriptor, request);
@@ -30,8 +63,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
         rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_RELIST_ENTRY ? 0 : 1; /* their rows differ */
         memory_map.miss_at = (uint32_t)(size % 16);
-        CHECK(rig_send(rig_serve, request, &result) == (call != NULL ? 0 : DFS_EPROTO));
-        CHECK(memory_map.writes == 0 || fs_call_changes(call));
+        CHECK(rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result) == (call != NULL ? 0 : DFS_EPROTO));
+        CHECK(memory_map.writes == 0 || (fs_call_changes(call) && sender != SNAPSHOT_KEY));
+        CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK);
+        CHECK(memory_map.writes == 0 || sender != READ_ONLY_KEY || op <= FS__CALL__OP_UNREGISTER_CLIENT ||
+              op == FS__CALL__OP_SET_LOCK);
         has_own_grants = has_own_grants && op != FS__CALL__OP_OPEN_GRANT && op != FS__CALL__OP_UPDATE_GRANTS;
         arena_release(&rig.arena);
         data += 2 + request.n;
@@ -46,5 +82,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rig_close_grants();
     }
     rig_stop();
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    for (enum sender sender = ADMINISTRATOR; sender <= SNAPSHOT_KEY; sender++)
+        send_calls(data, size, sender);
     return 0;
 }

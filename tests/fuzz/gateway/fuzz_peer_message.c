@@ -11,7 +11,7 @@ static const uint8_t secret[PEER_SECRET_BYTES] = {1};
 /* Returns the entries of the message, encoded again and not sealed; an empty buffer if it is rejected. */
 static struct text_buffer decode(struct bytes message)
 {
-    struct peer_reader r = {.secret = secret};
+    struct peer_reader r = {.secret = secret, .accepts_keys = true};
     struct peer_entry entries[PEER_ENTRIES_MAX];
     struct text_buffer again = {0};
     size_t half = message.n / 2;
@@ -28,14 +28,16 @@ static struct text_buffer decode(struct bytes message)
     return again;
 }
 
-static void decode_as_body(struct bytes body)
+static void decode_as_body(struct bytes body, uint64_t key)
 {
+    uint8_t key_secret[PEER_SECRET_BYTES];
     static const char header[PEER_HEADER_BYTES];
     struct text_buffer message = {0};
 
     text_append(&message, bytes_of(header, sizeof header));
     text_append(&message, body);
-    CHECK(peer_message_seal(&message, secret, &(struct peer_header){0}, NULL) == 0);
+    peer_key_derive(secret, 0, key, key_secret);
+    CHECK(peer_message_seal(&message, key != 0 ? key_secret : secret, &(struct peer_header){.key = key}, NULL) == 0);
     struct text_buffer again = decode(bytes_of(message.data, message.len));
 
     CHECK(again.len == 0 || bytes_eq(bytes_of(again.data + sizeof header, again.len - sizeof header), body));
@@ -60,8 +62,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     CHECK(rand_init() == 0);
     CHECK(decode(input).len == 0);
-    if (size <= PEER_BODY_MAX)
-        decode_as_body(input);
+    for (uint64_t key = 0; key <= 1 && size <= PEER_BODY_MAX; key++)
+        decode_as_body(input, key);
     decode_as_members(input);
     return 0;
 }

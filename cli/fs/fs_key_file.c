@@ -1,0 +1,97 @@
+/* Parses and writes the file of a key. */
+#include "cli/fs/fs_key_file.h"
+
+#include <sodium.h>
+#include <stdio.h>
+
+#include "needle/err.h"
+#include "net/text/ascii.h"
+
+#define FILE_BYTES_MAX (2 * PARTITION_GATEWAYS_MAX)
+
+static bool parse_hex(struct bytes text, uint8_t *out, size_t bytes)
+{
+    return text.n == 2 * bytes && sodium_hex2bin(out, bytes, text.p, text.n, NULL, NULL, NULL) == 0;
+}
+
+bool fs_key_id_parse(struct bytes text, uint64_t *out)
+{
+    uint8_t id[sizeof *out];
+
+    return parse_hex(text, id, sizeof id) && (*out = be64_get(id)) != 0;
+}
+
+static bool parse_gateways(struct bytes list, char out[PARTITION_GATEWAYS_MAX])
+{
+    struct addr parsed;
+    size_t n = 0;
+
+    for (struct bytes address; bytes_split(&list, ',', &address);) {
+        address = bytes_trim(address);
+        if (addr_parse(address, &parsed) != 0 || n + address.n + 1 >= PARTITION_GATEWAYS_MAX)
+            return false;
+        n += (size_t)snprintf(out + n, PARTITION_GATEWAYS_MAX - n, "%s%.*s", n != 0 ? "," : "", (int)address.n, address.p);
+    }
+    return true;
+}
+
+static bool take_line(struct bytes line, struct partition_key *out, bool *has_secret)
+{
+    struct bytes name;
+    uint64_t index;
+
+    if (line.n == 0 || line.p[0] == '#')
+        return true;
+    if (!bytes_split(&line, '=', &name) || line.p == NULL)
+        return false;
+    name = bytes_trim(name);
+    line = bytes_trim(line);
+    if (bytes_eq(name, BYTES_LIT("id")))
+        return fs_key_id_parse(line, &out->id);
+    if (bytes_eq(name, BYTES_LIT("secret")))
+        return *has_secret = parse_hex(line, out->secret, sizeof out->secret);
+    if (bytes_eq(name, BYTES_LIT("gateways")))
+        return parse_gateways(line, out->gateways);
+    if (!bytes_eq(name, BYTES_LIT("partition")) || !bytes_u64(line, &index) || index >= PARTITIONS_MAX)
+        return false;
+    out->index = (uint32_t)index;
+    return true;
+}
+
+bool fs_key_file_parse(struct bytes text, struct partition_key *out)
+{
+    bool has_secret = false;
+
+    *out = (struct partition_key){0};
+    for (struct bytes line; bytes_split(&text, '\n', &line);) {
+        line.n -= line.n != 0 && line.p[line.n - 1] == '\r';
+        if (!take_line(bytes_trim(line), out, &has_secret))
+            return false;
+    }
+    return has_secret && out->id != 0 && out->index != 0 && out->gateways[0] != '\0';
+}
+
+int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
+{
+    char text[FILE_BYTES_MAX];
+    size_t bytes;
+    int rc = key_file_load(path, text, sizeof text, &bytes, why);
+
+    if (rc == 0 && !fs_key_file_parse(bytes_skip_bom(bytes_of(text, bytes)), out)) {
+        snprintf(why, KEY_FILE_WHY_MAX, "'%s' is damaged, or was not written by `dfs fs key new`", path);
+        rc = DFS_EINVAL;
+    }
+    sodium_memzero(text, sizeof text);
+    return rc == 0 && !key_file_is_private(path, why) ? DFS_EINVAL : rc;
+}
+
+int fs_key_file_write(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX])
+{
+    char text[FILE_BYTES_MAX], secret[2 * sizeof key->secret + 1];
+
+    snprintf(text, sizeof text,
+             "# A key for the dfs file system '%s'. Keep this file private.\nid = " FS_KEY_ID_FORMAT "\npartition = %" PRIu32
+             "\nsecret = %s\n# One of these must respond when a mount starts. You may edit the list.\ngateways = %s\n",
+             name, key->id, key->index, sodium_bin2hex(secret, sizeof secret, key->secret, sizeof key->secret), key->gateways);
+    return key_file_write(path, text, false, why);
+}

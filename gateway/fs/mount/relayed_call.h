@@ -1,0 +1,23 @@
+/* A task that a mount with a key sends to the holder, in place of a request to a volume server.  Private to this directory; the
+ * mount's loop. */
+#ifndef DFS_GATEWAY_FS_MOUNT_RELAYED_CALL_H
+#define DFS_GATEWAY_FS_MOUNT_RELAYED_CALL_H
+
+#include "gateway/fs/mount/state.h"
+
+/* Its owner zeroes it once. */
+struct relayed_call {
+    struct partition_call call;
+
+    /* private */
+    char head[FS_TASK_HEAD_BYTES];
+    struct loop_timer failure;
+};
+
+/* `data` is borrowed until done(), which is called once, and never inside the start.  An outage is waited out. */
+void relayed_call_start(struct mount *m, struct relayed_call *c, const Fs__Task *task, struct bytes data,
+                        void (*done)(struct partition_call *call, int rc, struct bytes response));
+/* Ends it without done().  Does nothing if it is not running. */
+void relayed_call_cancel(struct relayed_call *c);
+
+#endif

@@ -1,0 +1,432 @@
+/* Runs each task to its end.  What outlives a task, grants and open snapshots, is released by a timer when it has not been used. */
+#include "gateway/fs/relay/relay.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/fs/base/call.h"
+#include "gateway/fs/base/format.h"
+#include "gateway/fs/base/id_source.h"
+#include "gateway/fs/base/task.h"
+#include "gateway/fs/store/store.h"
+#include "gateway/journal/fetch.h"
+#include "gateway/journal/root_ops.h"
+#include "gateway/service/chunk_put.h"
+#include "needle/array.h"
+#include "needle/check.h"
+#include "needle/err.h"
+
+#define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
+#define TICK_MS              10000u
+#define HOLD_MS              60000u  /* after a write; a later commit may find the grant closed */
+#define WRITER_IDLE_MS       600000u /* by then its pool has returned its grants */
+#define SNAPSHOT_IDLE_MS     60000u
+#define SNAPSHOT_CACHE_BYTES (32u << 20)
+#define TASK_BYTES           (16u << 10) /* what a task counts as, beside its data */
+#define ROOT_READ_BYTES      (1u << 20)
+
+/* Keeps a grant open for the commits of its ids. */
+struct hold {
+    struct granted_id id;
+    uint64_t until_ms;
+};
+
+struct relay_writer {
+    struct fs_id_source ids;
+    struct hold *holds; /* one for each grant */
+    uint32_t hold_count, hold_cap;
+    uint64_t used_ms;
+};
+
+struct snapshot {
+    uint32_t partition;
+    char name[JOURNAL_NAME_MAX];
+    uint64_t tag;
+    struct map *map;
+    uint32_t calls;
+    uint64_t used_ms;
+    LIST_ENTRY(snapshot) link;
+};
+
+struct fs_relay {
+    const struct journal_client *client;
+    struct partitions *const *partitions;
+    struct loop *loop;
+    struct loop_timer tick;
+    LIST_HEAD(, task) tasks;
+    struct relay_writer *writers[PARTITIONS_MAX];
+    LIST_HEAD(, snapshot) snapshots;
+    struct map_cache *cache; /* of the snapshots */
+};
+
+struct task {
+    struct fs_relay *relay;
+    struct partition_task *peer;
+    LIST_ENTRY(task) link;
+    struct arena arena;
+    Fs__Key *key;
+    Fs__Task *message;
+    struct bytes data;
+
+    char *buffer;
+    struct fetch fetch;
+    struct chunk_put put;
+    char journal[JOURNAL_NAME_MAX];
+    struct root_read root;
+    struct snapshot *snapshot;
+    struct map_call call;
+};
+
+/* DFS_EDENIED would tell the mount that its key is removed. */
+static void end_task(struct task *t, int rc, struct bytes response)
+{
+    bool is_outage = rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT || rc == DFS_ECLOSED || rc == DFS_ELOADING;
+
+    partition_task_end(t->peer, is_outage ? DFS_ESTALE : rc == DFS_EDENIED ? DFS_EIO : rc, rc == 0 ? response : BYTES_NONE);
+    journal_fetch_release(&t->fetch);
+    if (t->put.done != NULL)
+        chunk_put_cancel(&t->put);
+    root_read_cancel(&t->root);
+    root_read_release(&t->root);
+    LIST_REMOVE(t, link);
+    arena_release(&t->arena);
+    free(t->buffer);
+    free(t);
+}
+
+static void end_with_message(struct task *t, const ProtobufCMessage *message)
+{
+    struct bytes response = arena_pack(&t->arena, message);
+
+    end_task(t, response.p != NULL ? 0 : DFS_ENOMEM, response);
+}
+
+/* Returns the time. */
+static uint64_t note_use(struct fs_relay *r)
+{
+    if (!loop_timer_pending(&r->tick))
+        loop_timer_set(&r->tick, TICK_MS);
+    return loop_now_ms(r->loop);
+}
+
+/* ---- reading ---- */
+
+static void on_fetched(struct fetch *f, int rc)
+{
+    struct task *t = CONTAINER_OF(f, struct task, fetch);
+
+    end_task(t, rc, bytes_of(t->buffer, t->message->length));
+}
+
+static int start_read(struct task *t)
+{
+    const Fs__Task *m = t->message;
+
+    if (!partition_task_reserve(t->peer, m->length))
+        return DFS_ESTALE;
+    if ((t->buffer = malloc(m->length)) == NULL)
+        return DFS_ENOMEM;
+    t->fetch.req = (struct fetch_request){
+        .fid = {.volume_id = m->needle->volume, .cookie = m->needle->cookie, .key = m->needle->key},
+        .buffer = t->buffer,
+        .offset = m->offset,
+        .length = m->length,
+        .is_unverified = m->is_unverified,
+        .patience_ms = PATIENCE_MS,
+        .done = on_fetched,
+    };
+    journal_fetch_start(t->relay->client->objects, &t->fetch);
+    return 0;
+}
+
+/* ---- writing ---- */
+
+/* Takes the id.  If memory is short, the mount may have to write again. */
+static void hold_grant(struct relay_writer *w, struct granted_id id)
+{
+    uint32_t i = w->hold_count;
+
+    while (i > 0 && w->holds[i - 1].id.grant != id.grant)
+        i--;
+    if (i == 0 && ARRAY_RESERVE(w->holds, w->hold_cap, w->hold_count + 1)) {
+        w->holds[w->hold_count++] = (struct hold){id, w->used_ms + HOLD_MS};
+        return;
+    }
+    if (i != 0)
+        w->holds[i - 1].until_ms = w->used_ms + HOLD_MS;
+    granted_id_release(&id);
+}
+
+static void release_holds(struct relay_writer *w, uint64_t due_ms)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < w->hold_count; i++) {
+        if (w->holds[i].until_ms <= due_ms)
+            granted_id_release(&w->holds[i].id);
+        else
+            w->holds[kept++] = w->holds[i];
+    }
+    w->hold_count = kept;
+}
+
+static void seal(struct chunk_put *put, const struct fid *fid)
+{
+    fs_blocks_seal((char *)(uintptr_t)put->needle.p, CONTAINER_OF(put, struct task, put)->message->length, fid->key);
+}
+
+static void on_put(struct chunk_put *put, int rc, struct granted_id id)
+{
+    struct task *t = CONTAINER_OF(put, struct task, put);
+    struct relay_writer *w = t->relay->writers[put->partition];
+
+    if (rc != 0) {
+        granted_id_release(&id);
+        end_task(t, rc, BYTES_NONE);
+        return;
+    }
+    Fs__Needle *needle = FS_MESSAGE(Needle, needle, .volume = id.fid.volume_id, .key = id.fid.key, .cookie = id.fid.cookie,
+                                    .size = t->message->length, .grant = id.grant_id);
+
+    needle->proof = fs_needle_proof(t->key, needle);
+    w->used_ms = note_use(t->relay);
+    hold_grant(w, id);
+    end_with_message(t, &needle->base);
+}
+
+static int start_write(struct task *t)
+{
+    struct fs_relay *r = t->relay;
+    struct relay_writer *w = r->writers[t->peer->index];
+
+    if (w == NULL) {
+        if ((w = r->writers[t->peer->index] = calloc(1, sizeof *w)) == NULL)
+            return DFS_ENOMEM;
+        fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
+    }
+    w->ids.file_system = t->key->file_system;
+    w->used_ms = note_use(r);
+    t->put = (struct chunk_put){
+        .partition = t->peer->index,
+        .needle = t->data,
+        .date_s = FS_NEEDLE_DATE_S,
+        .patience_ms = PATIENCE_MS,
+        .prepare = seal,
+        .done = on_put,
+    };
+    chunk_put_start(&w->ids.pool, &t->put);
+    return 0;
+}
+
+static bool has_write(const struct fs_relay *r, uint32_t partition)
+{
+    const struct task *t;
+
+    LIST_FOREACH (t, &r->tasks, link)
+        if (t->put.done != NULL && t->put.partition == partition)
+            break;
+    return t != NULL;
+}
+
+static void free_writer(struct fs_relay *r, uint32_t partition)
+{
+    struct relay_writer *w = r->writers[partition];
+
+    release_holds(w, UINT64_MAX);
+    grant_pool_release(&w->ids.pool);
+    free(w->holds);
+    free(w);
+    r->writers[partition] = NULL;
+}
+
+/* ---- snapshots ---- */
+
+static struct snapshot *find_snapshot(const struct task *t)
+{
+    struct snapshot *s;
+
+    LIST_FOREACH (s, &t->relay->snapshots, link)
+        if (s->partition == t->peer->index && s->tag == t->message->snapshot_tag && strcmp(s->name, t->message->snapshot) == 0)
+            break;
+    return s;
+}
+
+static int open_snapshot(struct task *t)
+{
+    struct fs_relay *r = t->relay;
+    int rc = r->cache == NULL ? map_cache_new(SNAPSHOT_CACHE_BYTES, &r->cache) : 0;
+    struct snapshot *s = rc == 0 ? malloc(sizeof *s) : NULL;
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    *s = (struct snapshot){.partition = t->peer->index, .tag = t->message->snapshot_tag, .used_ms = note_use(r)};
+    snprintf(s->name, sizeof s->name, "%s", t->message->snapshot);
+    if ((rc = map_open_checkpoint(r->client, t->root.manifest, r->cache, &s->map)) != 0) {
+        free(s);
+        return rc;
+    }
+    LIST_INSERT_HEAD(&r->snapshots, s, link);
+    t->snapshot = s;
+    return 0;
+}
+
+static void free_snapshot(struct snapshot *s)
+{
+    map_free(s->map);
+    LIST_REMOVE(s, link);
+    free(s);
+}
+
+static int run_call(struct map_call *call, struct map_txn *txn)
+{
+    const struct task *t = CONTAINER_OF(call, struct task, call);
+
+    return fs_store_serve_snapshot(txn, t->key, t->data);
+}
+
+static void on_call_done(struct map_call *call, int rc, struct bytes response)
+{
+    struct task *t = CONTAINER_OF(call, struct task, call);
+
+    t->snapshot->calls--;
+    end_task(t, rc, response);
+}
+
+static int start_call(struct task *t)
+{
+    t->call = (struct map_call){.run = run_call, .done = on_call_done};
+    int rc = map_start(t->snapshot->map, &t->call);
+
+    t->snapshot->calls += rc == 0;
+    t->snapshot->used_ms = note_use(t->relay);
+    return rc;
+}
+
+static void end_attach(struct task *t, uint64_t snapshot_tag)
+{
+    const Fs__Key *key = FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system,
+                                    .is_read_only = t->key->is_read_only, .name = t->key->name, .snapshot_tag = snapshot_tag);
+
+    end_with_message(t, &key->base);
+}
+
+/* The tag tells a snapshot from a later one of the same name. */
+static void on_root_read(struct root_read *root, int rc)
+{
+    struct task *t = root->arg;
+    const struct journal_pin *pin = rc == 0 ? journal_pins_find(&root->root.pins, t->message->snapshot) : NULL;
+
+    if (pin != NULL && t->message->kind == FS__TASK__KIND__ATTACH) {
+        end_attach(t, pin->tag);
+        return;
+    }
+    if (rc == 0 && (pin == NULL || pin->tag != t->message->snapshot_tag))
+        rc = DFS_ENOTFOUND;
+    if (rc == 0 && (t->snapshot = find_snapshot(t)) == NULL)
+        rc = open_snapshot(t);
+    if (rc != 0 || (rc = start_call(t)) != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static int read_root(struct task *t)
+{
+    if (!partition_task_reserve(t->peer, ROOT_READ_BYTES))
+        return DFS_ESTALE;
+    snprintf(t->journal, sizeof t->journal, FS_SERVICE "/%" PRIu32, t->peer->index);
+    t->root =
+        (struct root_read){.name = t->journal, .wants_manifest = true, .pin = t->message->snapshot, .arg = t, .done = on_root_read};
+    return root_read_start(t->relay->client->objects, &t->root);
+}
+
+/* ---- the relay ---- */
+
+/* Returns 0 if the task will end, or has ended. */
+static int start(struct task *t, struct bytes permit)
+{
+    if ((t->key = arena_unpack(&t->arena, &fs__key__descriptor, permit)) == NULL)
+        return DFS_ENOMEM;
+    int rc = fs_task_decode(&t->arena, t->key, t->peer->request, &t->message, &t->data);
+
+    if (rc != 0)
+        return rc;
+    if (t->message->kind == FS__TASK__KIND__READ)
+        return start_read(t);
+    if (t->message->kind == FS__TASK__KIND__WRITE)
+        return start_write(t);
+    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL && (t->snapshot = find_snapshot(t)) != NULL)
+        return start_call(t);
+    if (t->message->snapshot[0] != '\0')
+        return read_root(t);
+    end_attach(t, 0);
+    return 0;
+}
+
+void fs_relay_start_task(void *relay, struct partition_task *task, struct bytes permit)
+{
+    struct task *t = partition_task_reserve(task, TASK_BYTES) ? calloc(1, sizeof *t) : NULL;
+
+    if (t == NULL) {
+        partition_task_end(task, DFS_ESTALE, BYTES_NONE);
+        return;
+    }
+    t->relay = relay;
+    t->peer = task;
+    LIST_INSERT_HEAD(&t->relay->tasks, t, link);
+    int rc = start(t, permit);
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static void on_tick(void *arg)
+{
+    struct fs_relay *r = arg;
+    uint64_t now_ms = loop_now_ms(r->loop);
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (r->writers[i] == NULL)
+            continue;
+        release_holds(r->writers[i], now_ms);
+        if (now_ms - r->writers[i]->used_ms >= WRITER_IDLE_MS && !has_write(r, i))
+            free_writer(r, i);
+        else
+            note_use(r);
+    }
+    for (struct snapshot *s = LIST_FIRST(&r->snapshots), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, link);
+        if (s->calls == 0 && now_ms - s->used_ms >= SNAPSHOT_IDLE_MS)
+            free_snapshot(s);
+        else
+            note_use(r);
+    }
+}
+
+int fs_relay_new(const struct journal_client *client, struct partitions *const *partitions, struct fs_relay **out)
+{
+    struct fs_relay *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->client = client;
+    r->partitions = partitions;
+    r->loop = client->objects->loop;
+    loop_timer_init(&r->tick, r->loop, on_tick, r);
+    *out = r;
+    return 0;
+}
+
+void fs_relay_free(struct fs_relay *r)
+{
+    if (r == NULL)
+        return;
+    while (!LIST_EMPTY(&r->snapshots))
+        free_snapshot(LIST_FIRST(&r->snapshots));
+    while (!LIST_EMPTY(&r->tasks))
+        end_task(LIST_FIRST(&r->tasks), DFS_ESTALE, BYTES_NONE);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (r->writers[i] != NULL)
+            free_writer(r, i);
+    map_cache_free(r->cache);
+    loop_timer_release(&r->tick);
+    free(r);
+}

@@ -1,0 +1,21 @@
+/* The keys of a file system, and what a call with a key may do.  ../relay/DESIGN.md has the rules. */
+#ifndef DFS_GATEWAY_FS_STORE_KEYS_H
+#define DFS_GATEWAY_FS_STORE_KEYS_H
+
+#include "gateway/fs/store/txn.h"
+
+/* Sets the transaction's key.  DFS_EDENIED: there is no such key. */
+int fs_key_load(struct fs_txn *t, uint64_t id);
+/* Whether the transaction's key may make its call.  EPERM, EROFS, FS_REMOVED. */
+int fs_key_check_call(const struct fs_txn *t);
+/* Sets the proofs of the needles. */
+void fs_key_prove_layout(const Fs__Key *key, Fs__Layout *layout);
+/* For partition_service.admit_key().  The permit is the Key. */
+int fs_key_admit(void *holder, struct map_txn *map, uint64_t id);
+
+/* The calls of net/pb/fs.proto. */
+int fs_serve_add_key(struct fs_txn *t);
+int fs_serve_list_keys(struct fs_txn *t);
+int fs_serve_remove_key(struct fs_txn *t);
+
+#endif
