@@ -216,14 +216,20 @@ build/iozone/usr/bin/iozone:
 		apt-get indextargets --format 'deb $$(REPO_URI) $$(CODENAME) non-free' 'Origin: Debian' "Codename: $$VERSION_CODENAME" | \
 		sort -u >sources.list && apt-get $(IOZONE_APT) update && apt-get $(IOZONE_APT) download iozone3 && dpkg -x iozone3_*.deb .
 
+# Unpacked, because the packages would start services.
+build/moosefs/usr/sbin/mfsmaster:
+	@mkdir -p build/moosefs && cd build/moosefs && apt-get -qq download moosefs-master moosefs-chunkserver moosefs-client && \
+		for p in *.deb; do dpkg -x $$p . && rm $$p; done
+
 # Debian has neither MinIO nor Garage.  Those on the PATH are used if there is no micromamba.
 build/s3-servers/bin/minio:
 	@micromamba create -y -q -p $(CURDIR)/build/s3-servers -c conda-forge minio-server garage
 
 # Without one of them the run continues, and the results say what is missing.
-deps-reference: deps-bench ## also install Ceph, iozone, MinIO and Garage, for the comparisons with them
+deps-reference: deps-bench ## also install Ceph, MooseFS, iozone, MinIO and Garage, for the comparisons with them
 	@$(MAKE) --no-print-directory build/s3-servers/bin/minio || echo "continuing without installing MinIO and Garage" >&2
 	@$(MAKE) --no-print-directory build/iozone/usr/bin/iozone || echo "continuing without iozone" >&2
+	@$(MAKE) --no-print-directory build/moosefs/usr/sbin/mfsmaster || echo "continuing without MooseFS" >&2
 	@missing=""; for p in $(DEPS_CEPH); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
 	( $(INSTALL_MISSING) ) || echo "continuing without$$missing" >&2
 
@@ -386,14 +392,14 @@ fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 			tests/fuzz/corpus/$$t || exit 1; done
 
 # Baselines and tools for the benchmarks.  They are not part of dfs.
-BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume
+BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files
 $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	@echo "  BENCH $<"
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
 # bench/RESULTS.md comes from one run: it is replaced only when every section has been measured.
-BENCH_SECTIONS := writes replicas security masters undelete erasure disks s3 reference disk_reference
+BENCH_SECTIONS := writes replicas security masters undelete erasure disks s3 reference disk_reference file_systems
 bench: deps-reference ## compare dfs with SeaweedFS and others, and write bench/RESULTS.md (run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results build/bench/RESULTS.md --plot build/bench/cliff.svg
@@ -405,7 +411,7 @@ bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT
 	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
 
 BENCH_PARTS := $(BENCH_SECTIONS:%=bench-%) bench-large
-bench-disks bench-s3 bench-reference bench-disk_reference: deps-reference
+bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
 $(BENCH_PARTS): bench-%: deps-bench
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/$*.py --build $(B)

@@ -188,7 +188,7 @@ def store(setup, kind='dfs'):
 
 @contextlib.contextmanager
 def fuse_mount(argv, mount_point, is_ready):
-    """Runs a FUSE server until the end of the block."""
+    """Runs a FUSE server until the end of the block, and yields its process."""
     if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
         raise Unavailable('a mount needs root and FUSE')
     os.mkdir(mount_point)
@@ -197,7 +197,7 @@ def fuse_mount(argv, mount_point, is_ready):
     commands.note(argv, directory)
     try:
         wait_for(f'the mount of {argv[0]}', lambda: process.must_live() or is_ready())
-        yield mount_point
+        yield process
     finally:
         subprocess.run(['umount', '--lazy', mount_point], capture_output=True, check=False)
         process.end()
@@ -227,18 +227,3 @@ def ext4_on(device):
     image = os.path.join(fuse, 'nbd')
     with fuse_mount(['nbdfuse', fuse, device.uri], fuse, lambda: os.path.exists(image)), ext4_in(image, mount_point):
         yield mount_point
-
-
-@contextlib.contextmanager
-def weed_mounts(setup, count):
-    """Yields `count` mount points of one SeaweedFS filer, whose files are in the store of `setup`."""
-    port, grpc_port = free_port(), free_port()
-    filer = Process([setup.weed, '-logdir', setup.data, 'filer', f'-ip={servers.IP}', f'-ip.bind={servers.IP}', f'-port={port}',
-                     f'-port.grpc={grpc_port}', f'-master={setup.master_of_weed}', '-defaultStoreDir=.'], setup.data, 'filer')
-    with contextlib.ExitStack() as stack:
-        stack.callback(filer.kill)
-        servers.wait_for_port(grpc_port)
-        points = [os.path.join(setup.data, f'mount{i}') for i in range(count)]
-        yield [stack.enter_context(fuse_mount(
-            [setup.weed, '-logdir', setup.data, 'mount', f'-filer={servers.IP}:{port}.{grpc_port}', f'-dir={point}',
-             f'-cacheDir={point}.cache'], point, lambda point=point: os.path.ismount(point))) for point in points]

@@ -27,9 +27,9 @@ def run(directory, threads, *options):
     return {NAMES[what]: float(n) for what, n in re.findall(r'Children see throughput for +\d+ ([a-z -]+?)\s*=\s*([\d.]+) ', text)}
 
 
-def operations(directory, record, threads, file_bytes):
+def operations(directory, record, threads, file_bytes, *options):
     """Returns {'write': operations a second, ...}."""
-    return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', '-i', '2', '-i', '8', '-O')
+    return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', '-i', '2', '-i', '8', '-O', *options)
 
 
 def sequential(directory, record, file_bytes):

@@ -1,0 +1,284 @@
+#!/usr/bin/env python3
+"""Compares `dfs mount` with `weed mount` and MooseFS, and measures it at scale.  It needs root and FUSE.
+
+The exit status says only whether everything could be measured."""
+import argparse
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import statistics
+import sys
+import time
+
+import block_devices
+import fio
+import iozone
+import published
+import report
+import servers
+import shared_mounts
+from block_devices import GIB, MIB
+from kit.client import get_json
+from kit.fs.mounts import Mount
+from kit.fs.servers import FsCluster
+from kit.system import temp_dir, weed_binary
+from reference import text_of
+from report import Row
+from slowdisk import Unavailable, sh
+
+HEADING = 'Shared file systems'
+METHOD = """{machine} Each system has one server with one replica, and default options. The same client runs on each in turn. **dfs flushes every
+change of a name, and every `close` and `fsync`, to its disk before it responds. SeaweedFS and MooseFS leave that to the kernel, even after
+`fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache."""
+SMALL_FILES = 'Operations a second, as medians of {rounds} round(s). A ratio is the median of the rounds\' ratios to the better peer.'
+CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over them once,
+random ones take a second, and writes end with `fsync`. Each cell has the IOPS of dfs with 1, 4, 16 and 64 processes on each mount, and the
+ratio to the better peer."""
+IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone reads on the mount
+that has written. The published figures come from other hardware and other years, so they only describe the workload."""
+MOUNT_COUNTS = 1, 2, 4, 8
+PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
+BUFFER_MIB = 256
+
+
+def small_files(o, operation, files, directories):
+    return float(sh(os.path.join(o.build, 'tests/bench/small_files'), operation, str(files), *directories))
+
+
+def in_turn(systems, function):
+    results = []
+    for system in systems:
+        block_devices.wait_until_quiet()
+        results.append(function(system))
+    print(time.strftime('%H:%M:%S'), [{k: round(v) for k, v in x.items()} for x in results], file=sys.stderr, flush=True)
+    return results
+
+
+def ratio_of(figures):
+    """The first is that of dfs."""
+    return report.quotient(figures[0], max(figures[1:], default=None))
+
+
+def table(head, rows):
+    return [f"| {' | '.join(x if isinstance(x, str) else text_of(x) for x in row)} |" for row in (head, ['---'] * len(head), *rows)]
+
+
+# ---- small files ----
+
+def names(o, system, processes, mounts):
+    files = max(1, round(o.scale * 2000 / processes))
+    who = f"{processes} process{'es' * (processes > 1)}" + f' on {mounts} mounts' * (mounts > 1)
+    with system.directories(processes, mounts) as paths:
+        return {f'{operation}, {who}': small_files(o, operation, files, paths()) for operation in ('create', 'unlink')}
+
+
+def contents(o, system):
+    files = max(1, round(o.scale * 500))
+    with system.directories(1) as paths:
+        out = {'create, write 4 KiB, `fsync`, close': small_files(o, 'write', files, paths())}
+        system.make_cold()
+        return out | {'`stat`': small_files(o, 'stat', files, paths(1)), 'open and read 4 KiB': small_files(o, 'read', files, paths(2))}
+
+
+def untar(system, archive, entries):
+    with system.directories(1) as paths:
+        start = time.monotonic()
+        sh('tar', '-xf', archive, '-C', *paths())
+        return {'untar the source of `gateway/`, entries': entries / (time.monotonic() - start)}
+
+
+def flushed_overwrites(system):
+    with system.directories(1) as paths:
+        fio.job_of(*paths(), '--rw=write', '--bs=1m', '--size=16m', '--end_fsync=1')
+        job = fio.job_of(*paths(), '--rw=randwrite', '--bs=4k', '--size=16m', '--direct=1', '--fsync=1', '--runtime=1')
+        return {'4 KiB random write with an `fsync` each': job['write']['iops']}
+
+
+def small_file_table(o, systems):
+    archive = os.path.join(temp_dir('dfs-bench-'), 'source.tar')
+    entries = len(sh('tar', '-cvf', archive, '-C', servers.ROOT, 'gateway').splitlines())
+    loads = ((0.5, lambda s: names(o, s, 1, 1)), (0.5, lambda s: untar(s, archive, entries)), (1, lambda s: names(o, s, 16, 1)),
+             (1, lambda s: names(o, s, 16, 8)), (1, lambda s: contents(o, s)), (0.5, flushed_overwrites))
+    rows = []
+    for target, load in loads:
+        rounds = [in_turn(systems, load) for _ in range(o.rounds)]
+        for what in rounds[0][0]:
+            figures = [[x[what] for x in results] for results in rounds]
+            ratio = statistics.median(map(ratio_of, figures)) if len(systems) > 1 else None
+            rows.append((what, *map(statistics.median, zip(*figures)), ratio, f'{target:g}' + ', **missed**' * (ratio is not None and ratio < target)))
+    return [report.paragraph(SMALL_FILES.format(rounds=o.rounds)), '', *table(('load', *(s.name for s in systems), 'ratio', 'target'), rows)]
+
+
+# ---- the reference workloads ----
+
+def cubefs_patterns(system, total_bytes, mounts, processes):
+    """One fio serves all mounts.  It gives its jobs the directories in turn."""
+    out, jobs = {}, mounts * processes
+    with system.directories(mounts, mounts) as paths:
+        for step, (rw, block) in enumerate(PATTERNS):
+            if 'read' in rw:
+                system.make_cold()
+            job = fio.job_of(':'.join(paths(step)), f'--rw={rw}', f'--bs={block}', '--ioengine=psync', '--direct=1', '--fallocate=none',
+                             '--nrfiles=1', f'--numjobs={jobs}', f'--size={max(1, total_bytes // jobs >> 17) << 7}k', '--thread',
+                             '--group_reporting', '--end_fsync=1', *(['--runtime=1'] if 'rand' in rw else []))
+            out[rw] = job['read']['iops'] + job['write']['iops']
+    return out
+
+
+def cubefs_table(o, systems):
+    total_bytes = round(256 * o.scale) * MIB
+    cells = {(mounts, processes): in_turn(systems, lambda s, m=mounts, p=processes: cubefs_patterns(s, total_bytes, m, p))
+             for mounts in o.mounts for processes in o.processes}
+
+    def text(rw, results):
+        return f'{text_of(results[0][rw])} ({report.cell(ratio_of([x[rw] for x in results]))})'
+    rows = [(f'{rw} {block}', str(mounts), *(text(rw, cells[mounts, p]) for p in o.processes)) for rw, block in PATTERNS for mounts in o.mounts]
+    return [report.paragraph(CUBEFS.format(mib=total_bytes // MIB)), '', *table(('load; target 1', 'mounts', *map(str, o.processes)), rows)]
+
+
+def iozone_lines(system, total_bytes, mounts, threads):
+    with system.directories(mounts, mounts) as paths, concurrent.futures.ThreadPoolExecutor(mounts) as pool:
+        results = list(pool.map(lambda d: iozone.operations(d, '32k', threads, max(MIB, total_bytes // mounts // threads), '-e'), paths()))
+    return {operation: sum(x[operation] for x in results) for operation in results[0]}
+
+
+def iozone_table(o, systems):
+    total_bytes, rows = round(192 * o.scale) * MIB, []
+    for (mounts, threads), figures in published.IOZONE.items():
+        results = in_turn(systems, lambda s, m=mounts, t=threads: iozone_lines(s, total_bytes, m, t))
+        rows += [(operation, f'{mounts} x {threads}', figure, *(x[operation] for x in results), ratio_of([x[operation] for x in results]))
+                 for operation, figure in figures.items()]
+    head = 'ops/s; target 1', 'mounts x threads', 'Quobyte / BeeGFS, published', *(s.name for s in systems), 'ratio'
+    return [report.paragraph(IOZONE.format(mib=total_bytes // MIB)), '', *table(head, rows)]
+
+
+# ---- dfs alone ----
+
+def large_directory(o, setup):
+    """The small directories come first, so that they are in a small file system."""
+    files, costs = max(1000, round(1e6 * o.scale)), {}
+    with contextlib.ExitStack() as stack:
+        system = shared_mounts.dfs(stack, setup, 3)
+
+        def costs_of(name, count):
+            """Seconds for each entry.  32 processes fill the directory, since one waits for each flush."""
+            paths = [os.path.join(point, name) for point in system.points]
+            os.mkdir(paths[0])
+            if count > 1000:
+                fill(paths, count)
+            return [1 / small_files(o, operation, n, [path]) for operation, n, path in zip(('create', 'stat', 'list'), (1000, 1000, count), paths)]
+
+        def fill(paths, count):
+            """The kernel admits one create in a directory at a time, so each process has a mount."""
+            with contextlib.ExitStack() as more:
+                points = shared_mounts.FileSystem('dfs', more, None).mount(16, system.command).points
+                sh('bash', '-c', ' '.join(f'(cd {point}/large && seq -f %.0f.{i} {count // 16} | rev | xargs tee -- </dev/null) &'
+                                          for i, point in enumerate(points)) + ' wait')
+        costs['small'] = [statistics.median(x) for x in zip(*(costs_of(f'small{i}', 1000) for i in range(5)))]
+        costs['large'] = costs_of('large', files)
+        sh('bash', '-c', f'find {system.points[1]} -size +1')
+        memory_mib = system.mounts[1].rss_mb()
+    return [*(Row(f'time of a {what} in a directory of {files:,} files : in one of 1,000', 2, large / small,
+                  detail=f'{large * 1e6:.1f} : {small * 1e6:.1f} us')
+              for what, small, large in zip(('create', 'lookup', 'listed entry'), costs['small'], costs['large'])),
+            Row("a mount's most memory while `find` examines those files", BUFFER_MIB + 128, memory_mib, unit=' MiB', digits=0)]
+
+
+def large_file(o, setup):
+    size_bytes = round(20 * GIB * o.scale)
+    with contextlib.ExitStack() as stack:
+        system = shared_mounts.dfs(stack, setup, 1)
+        job = fio.job_of(system.points[0], '--rw=write', '--bs=1m', f'--size={size_bytes}', '--fallocate=none', '--end_fsync=1')
+        return [Row(f"a mount's most memory while it writes {size_bytes / GIB:.3g} GiB", BUFFER_MIB + 128, system.mounts[0].rss_mb(), unit=' MiB',
+                    digits=0, detail=f"{job['write']['bw_bytes'] / MIB:.0f} MiB/s")]
+
+
+def overwriting(o, setup):
+    """Vacuum is off, so the volumes have every byte that was written."""
+    size_bytes, passes = max(16, round(128 * o.scale)) * MIB, 4
+    with contextlib.ExitStack() as stack:
+        system = shared_mounts.dfs(stack, setup, 1, ['-master.garbageThreshold=1'])
+
+        def overwrite(loops):
+            fio.job_of(system.points[0], '--rw=randwrite', '--bs=4k', f'--size={size_bytes}', '--direct=1', '--norandommap', '--randrepeat=0',
+                       f'--loops={loops}', '--end_fsync=1')
+            volumes = get_json(f'http://{setup.volume}/status')['Volumes']
+            return sum(v['Size'] for v in volumes), sum(v['Size'] - v['DeletedByteCount'] for v in volumes)
+        fio.job_of(system.points[0], '--rw=write', '--bs=1m', f'--size={size_bytes}', '--end_fsync=1')
+        written, stored = zip(*(overwrite(1) for _ in range(2 + passes)))
+    return [Row('bytes written to the volumes for each byte, under endless random overwrites of 4 KiB', 4,
+                (written[-1] - written[1]) / passes / size_bytes, detail=f'a file of {size_bytes // MIB} MiB, {passes} passes after 2'),
+            Row('the most bytes in undeleted needles after a pass, for each live byte', 2.5, max(stored) / size_bytes)]
+
+
+def failover(o, setup):
+    """Each of three nodes is killed in turn, so the leader and the holder are among them."""
+    pauses = []
+    with FsCluster(setup.dfs, ['-pulseSeconds=5']).up() as cluster, Mount(cluster, cluster.create('bench')) as mount:
+        def longest_write(seconds):
+            longest, end = 0, time.monotonic() + seconds
+            while (start := time.monotonic()) < end:
+                pathlib.Path(mount / f'{start}').write_bytes(bytes(65536))
+                longest = max(longest, time.monotonic() - start)
+                time.sleep(0.02)
+            return longest
+        for node in cluster.nodes:
+            longest_write(10 * o.scale)
+            node.kill()
+            pauses.append(longest_write(8))
+            node.up()
+    return [Row('the longest create, write and close after one of three nodes is killed', 8, max(pauses), unit=' s',
+                detail='each node in turn: ' + ', '.join(f'{x:.2f}' for x in pauses))]
+
+
+COMPARISONS = small_file_table, cubefs_table, iozone_table
+ALONE = large_directory, large_file, overwriting, failover
+
+
+def measure(o, setup):
+    def chosen(parts):
+        return [part for part in parts if any(word in part.__name__ for word in o.only.split(','))]
+    lines = []
+    if o.peers:
+        weed_binary()  # before the network is gone
+    shared_mounts.isolate()
+    if chosen(COMPARISONS):
+        with contextlib.ExitStack() as stack:
+            count = max(MOUNT_COUNTS)
+            systems = [shared_mounts.dfs(stack, setup, count)]
+            if o.peers:
+                systems += [shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20), count),
+                            shared_mounts.moosefs(stack, count)]
+            for part in chosen(COMPARISONS):
+                lines += [*part(o, systems), '']
+    rows = [row for part in chosen(ALONE) for row in part(o, setup)]
+    return lines + (report.table_of(rows) if rows else [])
+
+
+def main():
+    def numbers(text):
+        return [int(x) for x in text.split(',')]
+    a = argparse.ArgumentParser(description=__doc__)
+    a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
+    a.add_argument('--only', default='', help='the parts with one of these words in their names: ' + ', '.join(p.__name__ for p in COMPARISONS + ALONE))
+    a.add_argument('--no-peers', dest='peers', action='store_false', help='measure only dfs')
+    a.add_argument('--mounts', type=numbers, default=MOUNT_COUNTS, help="of CubeFS's lines")
+    a.add_argument('--processes', type=numbers, default=published.CUBEFS_PROCS, help="of CubeFS's lines")
+    a.add_argument('--rounds', type=int, default=5)
+    a.add_argument('--scale', type=float, default=1, help='shrink the files by this factor, to check that the run works')
+    a.add_argument('--port', type=int, default=26900)
+    a.add_argument('--results', default='')
+    o = a.parse_args()
+    setup = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port)
+    block_devices.shorten_waits(o.scale)
+    lines = [f'**This run was shortened by a factor of {o.scale:g}, so its figures mean nothing.**', ''] if o.scale != 1 else []
+    try:
+        lines += measure(o, setup)
+    except Unavailable as e:
+        lines += [f'File systems were not measured: {e}.']
+    report.publish(o.results, HEADING, METHOD.format(machine=report.machine_text(report.machine(setup.folder()))), lines)
+
+
+if __name__ == '__main__':
+    main()
