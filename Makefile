@@ -66,7 +66,7 @@ DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-v
 DEPS_TEST += dpkg-dev lintian systemd procps xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
-DEPS_SOAK := autoconf automake libtool mmdebstrap awscli rclone s3cmd restic s3fs
+DEPS_SOAK := autoconf automake libtool mmdebstrap awscli rclone s3cmd restic rsync s3fs
 DEPS_BENCH := wrk nginx-light strace fio nbdkit
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -300,7 +300,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-sim soak-erasure soak-full soak-disks soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
+SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -351,6 +351,9 @@ soak-erasure: dfs
 
 soak-disks soak-s3: soak-%: dfs
 	@python3 tests/nemesis/soak_gateways.py $*
+
+soak-fs: dfs deps-soak
+	@python3 tests/fs/soak_programs.py
 
 soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the workloads that Sheepdog, CubeFS, Quobyte and BeeGFS publish, with fio and iozone, on file systems.  It needs root and FUSE.
+"""Runs the workloads that Sheepdog, CubeFS, Quobyte and BeeGFS publish, with fio and iozone, on a virtual disk.  It needs root and FUSE.
 
 The exit status says only whether everything could be measured."""
 import argparse
-import concurrent.futures
 import contextlib
 import os
 import shutil
@@ -21,21 +20,18 @@ import published
 import report
 import servers
 from block_devices import GIB, MIB, Gateway
-from kit.system import temp_dir, weed_binary
+from kit.system import temp_dir
 from reference import text_of
 from slowdisk import Unavailable
 
-HEADING = 'Reference workloads on file systems'
+HEADING = 'Reference workloads on a virtual disk'
 METHOD = """{machine} These workloads run with their original tools and options, but with smaller files, for seconds, and once; each cell runs
 on both systems in turn. The published figures come from other hardware and other years, so they only describe the workload. Neither tool
-flushes. dfs flushes every write before it responds, while nbdkit and SeaweedFS leave that to the kernel."""
+flushes. dfs flushes every write before it responds, while nbdkit leaves that to the kernel."""
 ON_EXT4 = """The first table is for one host: ext4 on a loop device on `nbdfuse`, over a dfs disk with one replica and no read cache, or over
 nbdkit's file plugin (`cache=none`). `nbdfuse` costs both sides more than the kernel's NBD client would. The servers' files leave the page
 cache before each fio run that reads; iozone reads what it has just written. dfs serves up to 64 MiB of recent small writes from memory,
 and repeated small reads from the volume server's page cache, so its reads of these small files are not all cold."""
-ON_MOUNTS = """A disk has one host at a time, so the rows with several clients do not use it. They run on several `weed mount` processes of one
-SeaweedFS filer, which keeps its files in dfs or in SeaweedFS. Figures are the sums over the clients. The mount buffers writes and caches
-reads, so many requests never reach either store."""
 CURVE = """Sheepdog also publishes random reads against the hit ratio of its cache on an SSD: 230 to 250 IOPS without it, 40,000 to 50,000 when
 all reads hit, and sometimes less than without it below 80 %. Here fio's `nbd` engine reads 4 KiB at depth 10 from a disk of 512 MiB, and the
 size of the read cache sets the hit ratio. The cache and the volumes share one device, so a hit saves only the volume server's work.
@@ -45,25 +41,21 @@ CUBEFS_PATTERNS = (('read', '128k'), ('write', '128k'), ('randread', '4k'), ('ra
 
 
 class Target:
-    """A file system under test: one mount point for each client, and the directory of the server behind it."""
+    """A file system under test, and the directory of the server behind it."""
 
-    def __init__(self, mount_points, server_directory):
-        self.mount_points, self.server_directory = mount_points, server_directory
+    def __init__(self, mount_point, server_directory):
+        self.directory, self.server_directory = os.path.join(mount_point, 'client'), server_directory
 
-    def each(self, count, function):
-        """Returns the results of function(directory) on `count` clients at once, each in a new directory."""
-        directories = [os.path.join(point, f'client{i}') for i, point in enumerate(self.mount_points[:count])]
-        for directory in directories:
-            os.mkdir(directory)
-        with concurrent.futures.ThreadPoolExecutor(count) as pool:
-            results = list(pool.map(function, directories))
-        for directory in directories:
-            shutil.rmtree(directory)
-        return results
+    def run(self, function, *arguments):
+        """Returns the result of the function, which gets a new directory before the arguments."""
+        os.mkdir(self.directory)
+        result = function(self.directory, *arguments)
+        shutil.rmtree(self.directory)
+        return result
 
-    def fio(self, count, total_bytes, jobs, *options):
-        """Returns the IOPS of all clients.  Files that are read or overwritten are written first."""
-        files = [f'--numjobs={jobs}', f'--size={max(256, total_bytes // count // jobs >> 20 << 10)}k', '--group_reporting']
+    def fio(self, total_bytes, jobs, *options):
+        """Returns the IOPS.  Files that are read or overwritten are written first."""
+        files = [f'--numjobs={jobs}', f'--size={max(256, total_bytes // jobs >> 20 << 10)}k', '--group_reporting']
 
         def run(directory):
             if '--rw=write' not in options:
@@ -71,7 +63,7 @@ class Target:
                 block_devices.evict(self.server_directory)
             job = fio.job_of(directory, '--direct=1', *files, *options)
             return job['read']['iops'] + job['write']['iops']
-        return sum(self.each(count, run))
+        return self.run(run)
 
 
 def in_turn(targets, function):
@@ -87,31 +79,25 @@ def sheepdog(targets, total_bytes):
     for (rw, depth), figure in published.SHEEPDOG_RANDOM.items():
         options = [f'--rw={rw}', '--rwmixread=80', '--bs=4k', '--ioengine=libaio', f'--iodepth={depth}', f'--runtime={2 * CELL_S}']
         yield ('Sheepdog', f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth {depth}", 'IOPS', figure,
-               *in_turn(targets, lambda t, options=options: t.fio(1, 2 * total_bytes, 1, *options)))
+               *in_turn(targets, lambda t, options=options: t.fio(2 * total_bytes, 1, *options)))
     for record, figure in published.SHEEPDOG_SEQUENTIAL.items():
         yield ('Sheepdog', f'sequential write / read, records of {record}', 'MiB/s', figure,
-               *in_turn(targets, lambda t, record=record: t.each(1, lambda d: iozone.sequential(d, record, total_bytes // 2))[0]))
+               *in_turn(targets, lambda t, record=record: t.run(iozone.sequential, record, total_bytes // 2)))
 
 
-def cubefs(targets, total_bytes, count):
+def cubefs(targets, total_bytes):
     for rw, block in CUBEFS_PATTERNS:
         options = [f'--rw={rw}', f'--bs={block}', '--ioengine=psync', '--fallocate=none', '--nrfiles=1',
                    *([f'--runtime={CELL_S}', '--time_based'] if rw != 'write' else [])]
-        cells = [in_turn(targets, lambda t, jobs=jobs, options=options: t.fio(count, total_bytes, jobs, *options))
+        cells = [in_turn(targets, lambda t, jobs=jobs, options=options: t.fio(total_bytes, jobs, *options))
                  for jobs in published.CUBEFS_PROCS]
-        yield ('CubeFS', f"{rw} {block}, {count} client{'s' * (count > 1)}, 1/4/16/64 processes", 'IOPS', published.CUBEFS[rw, block, count],
-               *zip(*cells))
+        yield ('CubeFS', f'{rw} {block}, 1 client, 1/4/16/64 processes', 'IOPS', published.CUBEFS[rw, block], *zip(*cells))
 
 
-def quobyte_and_beegfs(targets, total_bytes, count, threads):
-    def run(target):
-        results = target.each(count, lambda d: iozone.operations(d, '32k', threads, max(MIB, total_bytes // 2 // count // threads)))
-        return {op: sum(x[op] for x in results) for op in results[0]}
-    results = in_turn(targets, run)
-    for op, figure in published.IOZONE[count, threads].items():
-        yield ('Quobyte / BeeGFS' if count == 1 else 'BeeGFS',
-               f"{op}, 32 KiB, {count} client{'s' * (count > 1)}, {threads} thread{'s' * (threads > 1)}", 'ops/s', figure,
-               *(x[op] for x in results))
+def quobyte_and_beegfs(targets, total_bytes, threads):
+    results = in_turn(targets, lambda t: t.run(iozone.operations, '32k', threads, max(MIB, total_bytes // 2 // threads)))
+    for op, figure in published.IOZONE[1, threads].items():
+        yield ('Quobyte / BeeGFS', f"{op}, 32 KiB, 1 client, {threads} thread{'s' * (threads > 1)}", 'ops/s', figure, *(x[op] for x in results))
 
 
 def table(names, rows):
@@ -126,10 +112,10 @@ def on_ext4(setup, total_bytes):
         os.mkdir(image := os.path.join(other, 'image'))
         devices = stack.enter_context(Gateway(setup)).create('ext4', DISK_BYTES), stack.enter_context(block_devices.nbdkit(image, DISK_BYTES))
         devices[1].directory = other
-        targets = [Target([stack.enter_context(block_devices.ext4_on(device))], files)
+        targets = [Target(stack.enter_context(block_devices.ext4_on(device)), files)
                    for device, files in zip(devices, (os.path.join(setup.data, 'v'), image))]
-        rows = [*sheepdog(targets, total_bytes), *cubefs(targets, total_bytes, 1),
-                *(row for threads in (1, 15) for row in quobyte_and_beegfs(targets, total_bytes, 1, threads))]
+        rows = [*sheepdog(targets, total_bytes), *cubefs(targets, total_bytes),
+                *(row for threads in (1, 15) for row in quobyte_and_beegfs(targets, total_bytes, threads))]
     return [report.paragraph(ON_EXT4), '', *table(('dfs', 'nbdkit'), rows)]
 
 
@@ -153,19 +139,7 @@ def hit_ratio_curve(setup, total_bytes):
             row('times the first; target 1', report.cell, lambda r, i: r[i]['iops'] / r[0]['iops'])]
 
 
-def on_mounts(setup, total_bytes):
-    setups = setup, servers.Setup(setup.dfs, setup.build, setup.mport + 20)
-    with contextlib.ExitStack() as stack:
-        targets = []
-        for one, kind in zip(setups, ('dfs', 'weed')):
-            one.weed = weed_binary()
-            stack.enter_context(block_devices.store(one, kind))
-            targets.append(Target(stack.enter_context(block_devices.weed_mounts(one, 3)), os.path.join(one.data, 'v')))
-        rows = [*cubefs(targets, total_bytes // 2, 2), *quobyte_and_beegfs(targets, total_bytes, 3, 15)]
-    return [report.paragraph(ON_MOUNTS), '', *table(('`weed mount` over dfs', '`weed mount` over SeaweedFS'), rows)]
-
-
-PARTS = on_ext4, hit_ratio_curve, on_mounts
+PARTS = on_ext4, hit_ratio_curve
 
 
 def main():

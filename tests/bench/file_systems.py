@@ -8,6 +8,7 @@ import contextlib
 import os
 import pathlib
 import statistics
+import subprocess
 import sys
 import time
 
@@ -25,25 +26,32 @@ from kit.fs.servers import FsCluster
 from kit.system import temp_dir, weed_binary
 from reference import text_of
 from report import Row
-from slowdisk import Unavailable, sh
+from slowdisk import Unavailable
 
 HEADING = 'Shared file systems'
-METHOD = """{machine} Each system has one server with one replica, and default options. The same client runs on each in turn. **dfs flushes every
-change of a name, and every `close` and `fsync`, to its disk before it responds. SeaweedFS and MooseFS leave that to the kernel, even after
-`fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache."""
+METHOD = """{machine} Each system has one server with one replica, and default options. The same client runs on each in turn. **dfs flushes
+every change of a name, and every `close` and `fsync`, to its disk before it responds. SeaweedFS and MooseFS leave that to the kernel, even
+after `fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache."""
 SMALL_FILES = 'Operations a second, as medians of {rounds} round(s). A ratio is the median of the rounds\' ratios to the better peer.'
-CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over them once,
-random ones take a second, and writes end with `fsync`. Each cell has the IOPS of dfs with 1, 4, 16 and 64 processes on each mount, and the
-ratio to the better peer."""
-IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone reads on the mount
-that has written. The published figures come from other hardware and other years, so they only describe the workload."""
+CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over
+them once, random ones take a second, and writes end with `fsync`. Each cell has the IOPS of dfs with 1, 4, 16 and 64 processes on each
+mount, and the ratio to the better peer."""
+IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone reads
+on the mount that has written. The published figures come from other hardware and other years, so they only describe the workload."""
+FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} ms. So one process that waits for its flushes cannot exceed
+{changes:,.0f} changes of a name a second, or {files:,.0f} new files with content. fio writes a new file there at {rate:,.0f} times 128 KiB
+a second, with a final `fsync`."""
 MOUNT_COUNTS = 1, 2, 4, 8
 PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
-BUFFER_MIB = 256
+MEMORY_MIB = 256 + 128  # the default buffer, and the rest
+
+
+def output_of(*argv):
+    return subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def small_files(o, operation, files, directories):
-    return float(sh(os.path.join(o.build, 'tests/bench/small_files'), operation, str(files), *directories))
+    return float(output_of(os.path.join(o.build, 'tests/bench/small_files'), operation, str(files), *directories))
 
 
 def in_turn(systems, function):
@@ -84,7 +92,7 @@ def contents(o, system):
 def untar(system, archive, entries):
     with system.directories(1) as paths:
         start = time.monotonic()
-        sh('tar', '-xf', archive, '-C', *paths())
+        output_of('tar', '-xf', archive, '-C', *paths())
         return {'untar the source of `gateway/`, entries': entries / (time.monotonic() - start)}
 
 
@@ -97,7 +105,7 @@ def flushed_overwrites(system):
 
 def small_file_table(o, systems):
     archive = os.path.join(temp_dir('dfs-bench-'), 'source.tar')
-    entries = len(sh('tar', '-cvf', archive, '-C', servers.ROOT, 'gateway').splitlines())
+    entries = len(output_of('tar', '-cvf', archive, '-C', servers.ROOT, 'gateway').splitlines())
     loads = ((0.5, lambda s: names(o, s, 1, 1)), (0.5, lambda s: untar(s, archive, entries)), (1, lambda s: names(o, s, 16, 1)),
              (1, lambda s: names(o, s, 16, 8)), (1, lambda s: contents(o, s)), (0.5, flushed_overwrites))
     rows = []
@@ -106,7 +114,8 @@ def small_file_table(o, systems):
         for what in rounds[0][0]:
             figures = [[x[what] for x in results] for results in rounds]
             ratio = statistics.median(map(ratio_of, figures)) if len(systems) > 1 else None
-            rows.append((what, *map(statistics.median, zip(*figures)), ratio, f'{target:g}' + ', **missed**' * (ratio is not None and ratio < target)))
+            verdict = ', **missed**' * (ratio is not None and ratio < target)
+            rows.append((what, *map(statistics.median, zip(*figures)), ratio, f'{target:g}{verdict}'))
     return [report.paragraph(SMALL_FILES.format(rounds=o.rounds)), '', *table(('load', *(s.name for s in systems), 'ratio', 'target'), rows)]
 
 
@@ -156,41 +165,37 @@ def iozone_table(o, systems):
 # ---- dfs alone ----
 
 def large_directory(o, setup):
-    """The small directories come first, so that they are in a small file system."""
-    files, costs = max(1000, round(1e6 * o.scale)), {}
+    """The small directories are in a file system of their own.  The kernel admits one create in a directory at a time, so 16 mounts fill
+    the large one.  Each operation is measured on a mount that has not seen the files."""
+    files = max(2000, round(62500 * o.scale)) * 16
+
+    def costs(system, directory, entries, step):
+        paths = [os.path.join(point, directory) for point in system.points[3 * step:]]
+        return [1 / small_files(o, operation, count, [path])
+                for operation, count, path in zip(('create', 'stat', 'list'), (1000 + step, 1000 + step, entries), paths)]
     with contextlib.ExitStack() as stack:
-        system = shared_mounts.dfs(stack, setup, 3)
-
-        def costs_of(name, count):
-            """Seconds for each entry.  32 processes fill the directory, since one waits for each flush."""
-            paths = [os.path.join(point, name) for point in system.points]
-            os.mkdir(paths[0])
-            if count > 1000:
-                fill(paths, count)
-            return [1 / small_files(o, operation, n, [path]) for operation, n, path in zip(('create', 'stat', 'list'), (1000, 1000, count), paths)]
-
-        def fill(paths, count):
-            """The kernel admits one create in a directory at a time, so each process has a mount."""
-            with contextlib.ExitStack() as more:
-                points = shared_mounts.FileSystem('dfs', more, None).mount(16, system.command).points
-                sh('bash', '-c', ' '.join(f'(cd {point}/large && seq -f %.0f.{i} {count // 16} | rev | xargs tee -- </dev/null) &'
-                                          for i, point in enumerate(points)) + ' wait')
-        costs['small'] = [statistics.median(x) for x in zip(*(costs_of(f'small{i}', 1000) for i in range(5)))]
-        costs['large'] = costs_of('large', files)
-        sh('bash', '-c', f'find {system.points[1]} -size +1')
-        memory_mib = system.mounts[1].rss_mb()
-    return [*(Row(f'time of a {what} in a directory of {files:,} files : in one of 1,000', 2, large / small,
-                  detail=f'{large * 1e6:.1f} : {small * 1e6:.1f} us')
-              for what, small, large in zip(('create', 'lookup', 'listed entry'), costs['small'], costs['large'])),
-            Row("a mount's most memory while `find` examines those files", BUFFER_MIB + 128, memory_mib, unit=' MiB', digits=0)]
+        shared_mounts.start_dfs(stack, setup)
+        small, large = (shared_mounts.dfs(stack, setup, 16, name) for name in ('small', 'large'))
+        rate = small_files(o, 'create', files // 16, large.points)
+        rounds = []
+        for step in range(5):
+            os.mkdir(os.path.join(small.points[0], str(step)))
+            rounds.append(list(zip(costs(small, str(step), 1000, step), costs(large, '.', files, step))))
+        output_of('find', large.points[-1], '-size', '+1000G')
+        memory = Row("a mount's most memory while `find` examines those files", MEMORY_MIB, large.mounts[-1].rss_mb(), unit=' MiB', digits=0)
+    return [Row('creates a second while 16 mounts fill one directory', None, rate, digits=0),
+            *(Row(f'time of a {what} in a directory of {files:,} files : in one of 1,000', 2, statistics.median(b / a for a, b in pairs),
+                  detail=' : '.join(f'{statistics.median(x[i] for x in pairs) * 1e6:.1f}' for i in (1, 0)) + ' us')
+              for what, pairs in zip(('create', 'lookup', 'listed entry'), zip(*rounds))), memory]
 
 
 def large_file(o, setup):
     size_bytes = round(20 * GIB * o.scale)
     with contextlib.ExitStack() as stack:
+        shared_mounts.start_dfs(stack, setup)
         system = shared_mounts.dfs(stack, setup, 1)
         job = fio.job_of(system.points[0], '--rw=write', '--bs=1m', f'--size={size_bytes}', '--fallocate=none', '--end_fsync=1')
-        return [Row(f"a mount's most memory while it writes {size_bytes / GIB:.3g} GiB", BUFFER_MIB + 128, system.mounts[0].rss_mb(), unit=' MiB',
+        return [Row(f"a mount's most memory while it writes {size_bytes / GIB:.3g} GiB", MEMORY_MIB, system.mounts[0].rss_mb(), unit=' MiB',
                     digits=0, detail=f"{job['write']['bw_bytes'] / MIB:.0f} MiB/s")]
 
 
@@ -198,15 +203,16 @@ def overwriting(o, setup):
     """Vacuum is off, so the volumes have every byte that was written."""
     size_bytes, passes = max(16, round(128 * o.scale)) * MIB, 4
     with contextlib.ExitStack() as stack:
-        system = shared_mounts.dfs(stack, setup, 1, ['-master.garbageThreshold=1'])
+        shared_mounts.start_dfs(stack, setup, '-master.garbageThreshold=1')
+        system = shared_mounts.dfs(stack, setup, 1)
 
-        def overwrite(loops):
+        def overwrite():
             fio.job_of(system.points[0], '--rw=randwrite', '--bs=4k', f'--size={size_bytes}', '--direct=1', '--norandommap', '--randrepeat=0',
-                       f'--loops={loops}', '--end_fsync=1')
+                       '--end_fsync=1')
             volumes = get_json(f'http://{setup.volume}/status')['Volumes']
             return sum(v['Size'] for v in volumes), sum(v['Size'] - v['DeletedByteCount'] for v in volumes)
         fio.job_of(system.points[0], '--rw=write', '--bs=1m', f'--size={size_bytes}', '--end_fsync=1')
-        written, stored = zip(*(overwrite(1) for _ in range(2 + passes)))
+        written, stored = zip(*(overwrite() for _ in range(2 + passes)))
     return [Row('bytes written to the volumes for each byte, under endless random overwrites of 4 KiB', 4,
                 (written[-1] - written[1]) / passes / size_bytes, detail=f'a file of {size_bytes // MIB} MiB, {passes} passes after 2'),
             Row('the most bytes in undeleted needles after a pass, for each live byte', 2.5, max(stored) / size_bytes)]
@@ -232,7 +238,16 @@ def failover(o, setup):
                 detail='each node in turn: ' + ', '.join(f'{x:.2f}' for x in pauses))]
 
 
-COMPARISONS = small_file_table, cubefs_table, iozone_table
+def floors(o, systems):
+    folder = temp_dir('dfs-bench-')
+    flush_ms = statistics.median(fio.flush_ms(folder) for _ in range(3))
+    size = f'--size={round(256 * o.scale)}m'
+    jobs = [fio.job_of(folder, f'--filename={i}', '--rw=write', '--bs=128k', size, '--end_fsync=1') for i in range(3)]
+    rate = statistics.median(job['write']['iops'] for job in jobs)
+    return [report.paragraph(FLOORS.format(flush_ms=flush_ms, changes=1000 / flush_ms, files=500 / flush_ms, rate=rate))]
+
+
+COMPARISONS = floors, small_file_table, cubefs_table, iozone_table
 ALONE = large_directory, large_file, overwriting, failover
 
 
@@ -246,6 +261,7 @@ def measure(o, setup):
     if chosen(COMPARISONS):
         with contextlib.ExitStack() as stack:
             count = max(MOUNT_COUNTS)
+            shared_mounts.start_dfs(stack, setup)
             systems = [shared_mounts.dfs(stack, setup, count)]
             if o.peers:
                 systems += [shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20), count),
@@ -261,7 +277,8 @@ def main():
         return [int(x) for x in text.split(',')]
     a = argparse.ArgumentParser(description=__doc__)
     a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
-    a.add_argument('--only', default='', help='the parts with one of these words in their names: ' + ', '.join(p.__name__ for p in COMPARISONS + ALONE))
+    a.add_argument('--only', default='',
+                   help='the parts with one of these words in their names: ' + ', '.join(p.__name__ for p in COMPARISONS + ALONE))
     a.add_argument('--no-peers', dest='peers', action='store_false', help='measure only dfs')
     a.add_argument('--mounts', type=numbers, default=MOUNT_COUNTS, help="of CubeFS's lines")
     a.add_argument('--processes', type=numbers, default=published.CUBEFS_PROCS, help="of CubeFS's lines")

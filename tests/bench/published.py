@@ -8,17 +8,13 @@ BLOBS = {
     (1024, 100, 'write'): 7534.50,
 }
 
-# CubeFS, one shared volume: (pattern, block, clients): IOPS at 1, 4, 16, 64 processes
+# CubeFS, one client: (pattern, block): IOPS at 1, 4, 16, 64 processes
 CUBEFS_PROCS = (1, 4, 16, 64)
 CUBEFS = {
-    ('read', '128k', 1): (2552, 9158, 27000, 21000),
-    ('read', '128k', 2): (5003, 17900, 52400, 42400),
-    ('write', '128k', 1): (948, 3783, 12900, 23200),
-    ('write', '128k', 2): (1625, 7087, 23300, 43700),
-    ('randread', '4k', 1): (3979, 19500, 78700, 127000),
-    ('randread', '4k', 2): (8345, 41300, 150000, 237000),
-    ('randwrite', '4k', 1): (1982, 11100, 42100, 110000),
-    ('randwrite', '4k', 2): (5050, 21600, 78600, 174000),
+    ('read', '128k'): (2552, 9158, 27000, 21000),
+    ('write', '128k'): (948, 3783, 12900, 23200),
+    ('randread', '4k'): (3979, 19500, 78700, 127000),
+    ('randwrite', '4k'): (1982, 11100, 42100, 110000),
 }
 
 # rados bench, ten seconds, objects of 4 MiB: (mode, requests under way): MiB/s

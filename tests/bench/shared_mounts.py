@@ -36,7 +36,6 @@ class FileSystem:
 
     def mount(self, count, command):
         """`command` gives the command line for a mount point."""
-        self.command = command
         for _ in range(count):
             point = os.path.join(temp_dir('dfs-bench-'), 'mount')
             process = self.stack.enter_context(block_devices.fuse_mount(command(point), point, lambda point=point: os.path.ismount(point)))
@@ -61,13 +60,15 @@ class FileSystem:
         block_devices.evict(self.directory)
 
 
-def dfs(stack, setup, count, options=()):
-    server = servers.start_store(setup, 'dfs', ['-fs', *options])
-    stack.callback(server.stop)
-    sh(setup.dfs, 'fs', 'create', 'bench', '-master', setup.master)
-    system = FileSystem('dfs', stack, os.path.join(setup.data, 'v'))
-    system.server = server
-    return system.mount(count, lambda point: [setup.dfs, 'mount', '-foreground', '-master', setup.master, 'bench', point])
+def start_dfs(stack, setup, *options):
+    stack.callback(servers.start_store(setup, 'dfs', ['-fs', *options]).stop)
+
+
+def dfs(stack, setup, count, name='bench'):
+    """A new file system of the server that start_dfs() has started."""
+    sh(setup.dfs, 'fs', 'create', name, '-master', setup.master)
+    return FileSystem('dfs', stack, os.path.join(setup.data, 'v')).mount(count, lambda point: [
+        setup.dfs, 'mount', '-foreground', '-master', setup.master, name, point])
 
 
 def seaweedfs(stack, setup, count):

@@ -1,5 +1,6 @@
 /* `small_files OPERATION FILES DIRECTORY...` runs one process in each directory, which applies the operation to so many files, and
- * prints the operations a second of all of them.  The names are scattered, so that a sorted index gains nothing from their order. */
+ * prints the operations a second of all of them.  The names are scattered, so that a sorted index gains nothing from their order.
+ * They depend on FILES and on the position of the directory in the command line, so several paths may lead to one directory. */
 #include <dirent.h>
 #include <err.h>
 #include <fcntl.h>
@@ -62,14 +63,14 @@ static const struct operation {
 } operations[] = {{"create", create_empty}, {"write", write_and_flush}, {"read", read_whole}, {"stat", get_attributes},
                   {"unlink", remove_name},  {"list", list_next},        {NULL, NULL}};
 
-static _Noreturn void run_in(const char *directory, const struct operation *op, uint64_t files)
+static _Noreturn void run_in(const char *directory, const struct operation *op, uint64_t files, uint64_t first)
 {
     char name[32];
 
     if (chdir(directory) != 0)
         err(1, "%s", directory);
     for (uint64_t i = 0; i < files; i++) {
-        snprintf(name, sizeof name, "%016" PRIx64, i * UINT64_C(0x9e3779b97f4a7c15));
+        snprintf(name, sizeof name, "%016" PRIx64, (first + i) * UINT64_C(0x9e3779b97f4a7c15));
         if (!op->run(name))
             err(1, "%s of %s/%s", op->name, directory, name);
     }
@@ -101,7 +102,7 @@ int main(int argc, char **argv)
         pid_t child = fork();
 
         if (child == 0)
-            run_in(argv[i], op, files);
+            run_in(argv[i], op, files, (files << 32) + files * (unsigned)i);
         has_failed |= child == -1;
     }
     for (int status; wait(&status) != -1;)
