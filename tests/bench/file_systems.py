@@ -41,6 +41,7 @@ on the mount that has written. The published figures come from other hardware an
 FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} ms. So one process that waits for its flushes cannot exceed
 {changes:,.0f} changes of a name a second, or {files:,.0f} new files with content. fio writes a new file there at {rate:,.0f} times 128 KiB
 a second, with a final `fsync`."""
+RETIRE_S = 15  # replaced needles are deleted after the next checkpoint
 MOUNT_COUNTS = 1, 2, 4, 8
 PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
 MEMORY_MIB = 256 + 128  # the default buffer, and the rest
@@ -209,13 +210,14 @@ def overwriting(o, setup):
         def overwrite():
             fio.job_of(system.points[0], '--rw=randwrite', '--bs=4k', f'--size={size_bytes}', '--direct=1', '--norandommap', '--randrepeat=0',
                        '--end_fsync=1')
+            time.sleep(RETIRE_S)
             volumes = get_json(f'http://{setup.volume}/status')['Volumes']
             return sum(v['Size'] for v in volumes), sum(v['Size'] - v['DeletedByteCount'] for v in volumes)
         fio.job_of(system.points[0], '--rw=write', '--bs=1m', f'--size={size_bytes}', '--end_fsync=1')
         written, stored = zip(*(overwrite() for _ in range(2 + passes)))
     return [Row('bytes written to the volumes for each byte, under endless random overwrites of 4 KiB', 4,
                 (written[-1] - written[1]) / passes / size_bytes, detail=f'a file of {size_bytes // MIB} MiB, {passes} passes after 2'),
-            Row('the most bytes in undeleted needles after a pass, for each live byte', 2.5, max(stored) / size_bytes)]
+            Row(f'the most bytes in undeleted needles {RETIRE_S} s after a pass, for each live byte', 2.5, max(stored) / size_bytes)]
 
 
 def failover(o, setup):
