@@ -445,6 +445,16 @@ static int ask_holder(struct sender *s, const struct journal_register *reg, cons
     return rc == DFS_EBUSY ? 0 : rc; /* the holder has too many requests */
 }
 
+/* The root does not show that the connections were closed, so the request is sent a few more times. */
+static int ask_to_reconnect(struct sender *s, const struct root_read *r)
+{
+    int rc = 0;
+
+    for (uint64_t until_ms = clock_mono_ms() + 2 * RESEND_MS + POLL_MS; rc == 0 && clock_mono_ms() < until_ms;)
+        rc = ask_holder(s, &r->reg, &r->report, r->lease_left_ms);
+    return rc;
+}
+
 static int resize(struct journal_admin *a, uint64_t id, const struct journal_request *request)
 {
     struct sender sender = {.admin = a, .request = request};
@@ -455,6 +465,8 @@ static int resize(struct journal_admin *a, uint64_t id, const struct journal_req
         bool is_removed = r.root.is_removed, is_done = r.root.usage.size_bytes >= request->value;
 
         root_read_release(&r);
+        if (rc == 0 && is_done && request->name[0] != '\0' && r.lease_left_ms != 0)
+            return ask_to_reconnect(&sender, &r);
         if (rc != 0 || is_done)
             return rc;
         if (is_removed)

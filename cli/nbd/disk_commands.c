@@ -156,10 +156,11 @@ static int show_disk(struct invocation *v)
 
 static int resize_disk(struct invocation *v)
 {
-    const struct journal_request request = {.kind = JOURNAL_REQUEST_RESIZE, .value = v->size_bytes};
+    struct journal_request request = {.kind = JOURNAL_REQUEST_RESIZE, .value = v->size_bytes};
     struct root_read r = {0};
     int rc = read_disk(v, &r);
 
+    snprintf(request.name, sizeof request.name, "%s", v->options->reconnects ? "reconnect" : "");
     if (rc == 0 && r.root.usage.size_bytes > v->size_bytes)
         rc = journal_admin_fail(&v->admin, DFS_EINVAL, "'%s' has %s, and a disk cannot shrink", v->subject,
                                 phrase_bytes(r.root.usage.size_bytes).text);

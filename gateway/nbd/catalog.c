@@ -18,8 +18,9 @@ struct catalog_query {
     struct root_read root;
     void *arg;
 
+    struct disk_name name; /* in a listing, only a disk or "" */
+
     /* a lookup */
-    struct disk_name name;
     catalog_found_fn *found;
 
     /* a listing */
@@ -198,7 +199,7 @@ static void on_page(struct register_call *call, int rc)
 static void on_listed_root(struct root_read *r, int rc)
 {
     struct catalog_query *q = r->arg;
-    const char *disk = q->page[q->at - 1].name;
+    const char *disk = q->name.disk[0] != '\0' ? q->name.disk : q->page[q->at - 1].name;
     char name[EXPORT_NAME_MAX];
 
     if (rc != 0 && rc != DFS_ENOTFOUND)
@@ -215,6 +216,12 @@ static void list_step(void *arg)
 {
     struct catalog_query *q = arg;
 
+    if (q->name.disk[0] != '\0' && !q->is_last_page) {
+        q->is_last_page = !awaits_names(q);
+        if (q->is_last_page)
+            read_root(q, q->name.disk, 0, on_listed_root);
+        return;
+    }
     while (q->at < q->count) {
         const struct journal_register *reg = &q->page[q->at++];
 
@@ -236,12 +243,13 @@ static void list_step(void *arg)
     }
 }
 
-struct catalog_query *catalog_list(const struct journal_client *client, void (*each_name)(void *arg, const char *name),
+struct catalog_query *catalog_list(const struct journal_client *client, const char *disk, void (*each_name)(void *arg, const char *name),
                                    void (*done)(void *arg, int rc, const char *error), void *arg)
 {
     struct catalog_query *q = query_new(client, REGISTER_PAGE_MAX, list_step, arg);
 
     if (q != NULL) {
+        snprintf(q->name.disk, sizeof q->name.disk, "%s", disk != NULL ? disk : "");
         q->each_name = each_name;
         q->listed = done;
     }

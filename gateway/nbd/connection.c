@@ -23,7 +23,7 @@
 #define CONNECTION_BUFFER_MIN (256u << 10)
 #define STEP_BYTES_MAX (1u << 20) /* that a connection receives, or sends, before the others get their turn */
 #define SEND_PIECES_MAX 256u
-#define EXTENTS_MAX 1024u /* in one reply */
+#define EXTENTS_MAX 1024u /* of one context in a reply */
 #define LOOKUPS_MAX 4096u /* in the block map for one reply, so that it does not delay the loop */
 #define WATCH_MS 100u     /* how often a connection that is not being read is checked */
 /* A client that holds memory for which others wait must send or receive so many bytes within this time. */
@@ -44,6 +44,7 @@ struct request {
     char *data; /* NULL if the request has no data or was rejected */
     uint32_t capacity;
     uint32_t reply_header_bytes, reply_data_bytes;
+    uint32_t second_chunk_bytes; /* at the end of that data */
     char reply_header[NBD_REPLY_HEADER_MAX];
 };
 TAILQ_HEAD(request_list, request);
@@ -65,6 +66,7 @@ struct connection {
     struct sock sock;
     struct nbd_session session;
     struct export_user export;
+    struct export_user base; /* the snapshot with which the dirty bitmap compares the export */
     struct loop_msg step;
     struct loop_timer watch;
     uint64_t progress_ms; /* when the client last made progress, or began to be waited for */
@@ -383,8 +385,14 @@ static void on_export_lost(struct export_user *u)
     close_now(CONTAINER_OF(u, struct connection, export));
 }
 
+static void on_base_lost(struct export_user *u)
+{
+    close_now(CONTAINER_OF(u, struct connection, base));
+}
+
 static void connection_free(struct connection *c)
 {
+    export_detach(&c->base);
     export_detach(&c->export);
     text_release(&c->backlog);
     loop_timer_release(&c->watch);
@@ -410,7 +418,7 @@ static void queue_reply(struct request *r)
 
     if (r->error == NBD_OK)
         count_success(c->set->metrics, r);
-    r->reply_header_bytes = (uint32_t)nbd_reply_header(r->reply_header, &r->wire, &c->session, r->error, r->reply_data_bytes);
+    r->reply_header_bytes = (uint32_t)nbd_reply_header(r->reply_header, &r->wire, &c->session, r->error, r->reply_data_bytes - r->second_chunk_bytes);
     if (TAILQ_EMPTY(&c->replies) && c->receiving == NULL)
         note_progress(c);
     TAILQ_INSERT_TAIL(&c->replies, r, entry);
@@ -475,15 +483,18 @@ static void send_replies(struct connection *c)
 /* ---- the disk ---- */
 
 /* Describes the range from its start, as far as the limit allows, and returns the bytes of the extents. */
-static uint32_t put_extents(const struct vdisk *disk, struct request *r)
+static uint32_t put_extents(const struct request *r, bool is_bitmap, char *out)
 {
+    const struct connection *c = r->connection;
     uint32_t done = 0, count = 0, run = 0, count_max = (r->wire.flags & NBD_CMD_FLAG_REQ_ONE) != 0 ? 1 : EXTENTS_MAX;
-    bool was_mapped = false, is_mapped;
+    bool was_set = false, is_set;
 
     for (uint32_t i = 0; i < LOOKUPS_MAX && done < r->wire.length; i++) {
-        uint32_t length = (uint32_t)vdisk_extent(disk, r->wire.offset + done, r->wire.length - done, &is_mapped);
+        uint64_t offset = r->wire.offset + done, rest = r->wire.length - done;
+        uint32_t length = (uint32_t)(is_bitmap ? vdisk_compare(c->export.disk, c->base.disk, offset, rest, &is_set)
+                                               : vdisk_extent(c->export.disk, offset, rest, &is_set));
 
-        if (count == 0 || is_mapped != was_mapped) {
+        if (count == 0 || is_set != was_set) {
             if (count == count_max)
                 break;
             count++;
@@ -491,10 +502,24 @@ static uint32_t put_extents(const struct vdisk *disk, struct request *r)
         }
         run += length;
         done += length;
-        was_mapped = is_mapped;
-        nbd_extent_put(r->data + (size_t)(count - 1) * NBD_EXTENT_BYTES, run, is_mapped);
+        was_set = is_set;
+        nbd_extent_put(out + (size_t)(count - 1) * NBD_EXTENT_BYTES, run, is_bitmap, is_set);
     }
     return count * NBD_EXTENT_BYTES;
+}
+
+static void put_status(struct request *r)
+{
+    const struct nbd_session *s = &r->connection->session;
+
+    r->reply_data_bytes = put_extents(r, !s->allocation, r->data);
+    if (!s->allocation || !s->bitmap)
+        return;
+    char *chunk = r->data + r->reply_data_bytes;
+    uint32_t bytes = put_extents(r, true, chunk + NBD_STATUS_HEADER_BYTES);
+    nbd_bitmap_header(chunk, &r->wire, bytes);
+    r->second_chunk_bytes = NBD_STATUS_HEADER_BYTES + bytes;
+    r->reply_data_bytes += r->second_chunk_bytes;
 }
 
 static void on_disk_done(struct export_request *io, int rc)
@@ -517,7 +542,7 @@ static void on_disk_done(struct export_request *io, int rc)
     } else if (r->wire.command == NBD_CMD_READ) {
         r->reply_data_bytes = r->wire.length;
     } else if (r->wire.command == NBD_CMD_BLOCK_STATUS) {
-        r->reply_data_bytes = put_extents(c->export.disk, r);
+        put_status(r);
     }
     queue_reply(r);
 }
@@ -561,7 +586,7 @@ static uint32_t capacity_for(const struct nbd_request *wire)
 {
     if (wire->command == NBD_CMD_READ || wire->command == NBD_CMD_WRITE)
         return buffer_capacity(wire->length);
-    return wire->command == NBD_CMD_BLOCK_STATUS ? EXTENTS_MAX * NBD_EXTENT_BYTES : 0;
+    return wire->command == NBD_CMD_BLOCK_STATUS ? buffer_capacity(2 * EXTENTS_MAX * NBD_EXTENT_BYTES + NBD_STATUS_HEADER_BYTES) : 0;
 }
 
 static void add_payload(struct connection *c, uint32_t bytes)
@@ -762,7 +787,7 @@ static void on_watch(void *arg)
 /* ---- the set ---- */
 
 int connection_start(struct connections *set, struct sock *sock, const char *client, const struct nbd_session *session,
-                     const struct export_user *export)
+                     const struct export_user *export, const struct export_user *base)
 {
     struct connection *c = malloc(sizeof *c), *other;
 
@@ -782,6 +807,9 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     TAILQ_INIT(&c->replies);
     loop_timer_init(&c->watch, set->loop, on_watch, c);
     export_share(&c->export, export);
+    c->base.lost = on_base_lost;
+    if (session->bitmap)
+        export_share(&c->base, base);
     sock_move(&c->sock, sock, on_recv, on_send, c);
     LIST_INSERT_HEAD(&set->all, c, entry);
     set->metrics->connections++;

@@ -37,7 +37,9 @@ struct handshake {
     bool needs_tls, has_tls, no_zeroes;
     struct nbd_session session;
     struct export_name allocation_of; /* the export for which base:allocation was selected; "" for none */
-    struct export_user export;
+    struct export_name bitmap_of;     /* the same for a dirty bitmap, */
+    struct export_name base_name;     /* and the snapshot with which that compares the export */
+    struct export_user export, base;
     struct catalog_query *listing;
 
     struct text_buffer output;
@@ -58,6 +60,7 @@ static void handshake_free(struct handshake *h)
 {
     sock_close(&h->sock, false);
     export_detach(&h->export);
+    export_detach(&h->base);
     catalog_query_free(h->listing);
     text_release(&h->output);
     loop_timer_release(&h->timer);
@@ -126,16 +129,36 @@ static void accept_export(struct handshake *h)
         h->state = HANDSHAKE_TRANSMIT;
 }
 
-static void on_attached(struct export_user *u, int rc, const char *error)
+static void end_attaching(struct handshake *h, int rc, const char *error)
 {
-    struct handshake *h = CONTAINER_OF(u, struct handshake, export);
-
     end_wait(h, HANDSHAKE_READ_HEADER);
+    if (rc != 0)
+        export_detach(&h->base);
     if (rc == 0)
         accept_export(h);
     else
         reject(h, rc == DFS_ENOTFOUND ? NBD_REP_ERR_UNKNOWN : NBD_REP_ERR_POLICY, error);
     advance(h);
+}
+
+static void on_attached(struct export_user *u, int rc, const char *error)
+{
+    end_attaching(CONTAINER_OF(u, struct handshake, export), rc, error);
+}
+
+static void on_base_attached(struct export_user *u, int rc, const char *error)
+{
+    struct handshake *h = CONTAINER_OF(u, struct handshake, base);
+
+    if (rc != 0)
+        end_attaching(h, rc, error);
+    else if ((rc = export_attach(h->set->exports, &h->export, &h->bitmap_of, false)) != 0)
+        end_attaching(h, rc, dfs_err_text(rc));
+}
+
+static void on_base_lost(struct export_user *u)
+{
+    handshake_free(CONTAINER_OF(u, struct handshake, base));
 }
 
 static void on_export_lost(struct export_user *u)
@@ -152,7 +175,10 @@ static void choose_export(struct handshake *h)
         return;
     }
     h->session.allocation = strcmp(h->allocation_of.text, name.text) == 0;
-    if (export_attach(h->set->exports, &h->export, &name, h->option.type == NBD_OPT_INFO) == 0)
+    h->session.bitmap = strcmp(h->bitmap_of.text, name.text) == 0 && h->option.type != NBD_OPT_INFO;
+    int rc = h->session.bitmap ? export_attach(h->set->exports, &h->base, &h->base_name, false)
+                               : export_attach(h->set->exports, &h->export, &name, h->option.type == NBD_OPT_INFO);
+    if (rc == 0)
         begin_wait(h);
     else
         drop(h, NBD_DROP_LIMIT, "out of memory");
@@ -171,7 +197,7 @@ static void on_listed(void *arg, int rc, const char *error)
 
     end_wait(h, rc == DFS_EAGAIN ? HANDSHAKE_LIST_MORE : HANDSHAKE_READ_HEADER);
     if (rc == 0)
-        nbd_put_ack(&h->output, NBD_OPT_LIST);
+        nbd_put_ack(&h->output, h->option.type);
     else if (rc != DFS_EAGAIN)
         reject(h, NBD_REP_ERR_POLICY, error);
     if (rc != DFS_EAGAIN) {
@@ -181,9 +207,18 @@ static void on_listed(void *arg, int rc, const char *error)
     advance(h);
 }
 
-static void list_exports(struct handshake *h)
+static void on_listed_snapshot(void *arg, const char *name)
 {
-    h->listing = catalog_list(h->set->exports->client, on_listed_name, on_listed, h);
+    struct handshake *h = arg;
+
+    if (!bytes_eq(bytes_str(name), h->option.name))
+        nbd_put_bitmap_context(&h->output, h->option.type, bytes_str(strchr(name, '@') + 1));
+}
+
+/* Lists all exports, or the snapshots of one disk as dirty bitmaps. */
+static void start_listing(struct handshake *h, const char *disk)
+{
+    h->listing = catalog_list(h->set->exports->client, disk, disk != NULL ? on_listed_snapshot : on_listed_name, on_listed, h);
     if (h->listing != NULL)
         begin_wait(h);
     else
@@ -202,11 +237,24 @@ static void start_tls(struct handshake *h)
     }
 }
 
-/* Every export has base:allocation, so the name is not looked up here. */
+/* A dirty bitmap is named SNAPSHOT, for one of the export's own disk, or DISK@SNAPSHOT. */
+static bool parse_base(const struct export_name *export, struct bytes bitmap, struct export_name *out)
+{
+    char text[2 * EXPORT_NAME_MAX];
+
+    if (!export_name_parse(bitmap, out))
+        return false;
+    snprintf(text, sizeof text, "%s@%s", export->parts.disk, out->text);
+    return out->parts.snapshot[0] != '\0' || export_name_parse(bytes_str(text), out);
+}
+
+/* A selection looks up no name; a snapshot that does not exist fails the opening.  The bitmaps of a disk are listed only on request,
+ * because a disk that the gateway holds is served while the masters are down. */
 static void reply_meta_context(struct handshake *h)
 {
     const struct nbd_option *o = &h->option;
-    bool selects = o->type == NBD_OPT_SET_META_CONTEXT;
+    struct export_name name, base;
+    bool selects = o->type == NBD_OPT_SET_META_CONTEXT, is_name = export_name_parse(o->name, &name);
 
     if (selects && !h->session.structured) {
         reject(h, NBD_REP_ERR_INVALID, "structured replies must be negotiated first");
@@ -214,6 +262,14 @@ static void reply_meta_context(struct handshake *h)
     }
     if (o->asks_allocation && (!selects || export_name_parse(o->name, &h->allocation_of)))
         nbd_put_allocation_context(&h->output, o->type);
+    if (is_name && (o->lists_bitmaps || (o->lists_all && name.parts.snapshot[0] != '\0'))) {
+        start_listing(h, name.parts.disk);
+        return;
+    }
+    if (is_name && parse_base(&name, o->bitmap, selects ? &h->base_name : &base)) {
+        h->bitmap_of = selects ? name : h->bitmap_of;
+        nbd_put_bitmap_context(&h->output, o->type, o->bitmap);
+    }
     nbd_put_ack(&h->output, o->type);
 }
 
@@ -223,7 +279,7 @@ static void handle_option(struct handshake *h)
 
     h->state = HANDSHAKE_READ_HEADER;
     if (type == NBD_OPT_SET_META_CONTEXT) /* even a rejected one ends the previous selection */
-        h->allocation_of.text[0] = '\0';
+        h->allocation_of.text[0] = h->bitmap_of.text[0] = '\0';
     if (h->needs_tls && !h->has_tls && type != NBD_OPT_STARTTLS && type != NBD_OPT_ABORT) {
         reject(h, NBD_REP_ERR_TLS_REQD, "the gateway requires TLS with a client certificate");
         return;
@@ -239,7 +295,7 @@ static void handle_option(struct handshake *h)
         choose_export(h);
         break;
     case NBD_OPT_LIST:
-        list_exports(h);
+        start_listing(h, NULL);
         break;
     case NBD_OPT_STARTTLS:
         start_tls(h);
@@ -335,7 +391,7 @@ static bool follow_output(struct handshake *h)
         sock_wait_send(&h->sock, false);
         return tls_accept(&h->sock, TLS_NBD);
     case HANDSHAKE_TRANSMIT:
-        if (connection_start(h->set->connections, &h->sock, h->client, &h->session, &h->export) != 0)
+        if (connection_start(h->set->connections, &h->sock, h->client, &h->session, &h->export, &h->base) != 0)
             drop(h, NBD_DROP_LIMIT, "out of memory");
         return false;
     default:
@@ -386,6 +442,8 @@ void handshake_start(struct handshakes *set, int fd, const char *client, bool ne
     h->needs_tls = needs_tls;
     h->export.attached = on_attached;
     h->export.lost = on_export_lost;
+    h->base.attached = on_base_attached;
+    h->base.lost = on_base_lost;
     h->deadline_ms = now_ms(h) + HANDSHAKE_TIMEOUT_MS;
     snprintf(h->client, sizeof h->client, "%s", client);
     sock_init(&h->sock, loop_base(set->exports->loop), fd, on_socket, on_socket, h);

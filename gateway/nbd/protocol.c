@@ -10,6 +10,8 @@
 
 #define ALLOCATION_CONTEXT "base:allocation"
 #define ALLOCATION_CONTEXT_ID 1u
+#define BITMAP_PREFIX "qemu:dirty-bitmap:"
+#define BITMAP_CONTEXT_ID 2u
 #define EXPORT_NAME_PADDING_BYTES 124u
 #define SIMPLE_REPLY_BYTES 16u
 #define CHUNK_HEADER_BYTES 20u
@@ -30,7 +32,7 @@ enum { NBD_REP_ACK = 1, NBD_REP_SERVER = 2, NBD_REP_INFO = 3, NBD_REP_META_CONTE
 enum { NBD_INFO_EXPORT = 0, NBD_INFO_BLOCK_SIZE = 3 };
 enum { NBD_REPLY_FLAG_DONE = 1 };
 enum { NBD_REPLY_TYPE_OFFSET_DATA = 1, NBD_REPLY_TYPE_BLOCK_STATUS = 5, NBD_REPLY_TYPE_ERROR = 0x8001 };
-enum { NBD_STATE_HOLE = 1, NBD_STATE_ZERO = 2 };
+enum { NBD_STATE_HOLE = 1, NBD_STATE_ZERO = 2, NBD_STATE_DIRTY = 1 };
 
 /* ---- options ---- */
 
@@ -75,15 +77,18 @@ static bool parse_info(struct nbd_option *o, struct bytes rest)
 static bool parse_meta_context(struct nbd_option *o, struct bytes rest)
 {
     bool lists = o->type == NBD_OPT_LIST_META_CONTEXT;
-    struct bytes count, query;
+    struct bytes count, query, prefix;
 
     if (!take_string(&rest, &o->name) || !take(&rest, 4, &count))
         return false;
-    o->asks_allocation = lists && be32_get(count.p) == 0;
+    o->asks_allocation = o->lists_all = lists && be32_get(count.p) == 0;
     for (uint32_t i = be32_get(count.p); i > 0; i--) {
         if (!take_string(&rest, &query))
             return false;
         o->asks_allocation |= bytes_eq(query, BYTES_LIT(ALLOCATION_CONTEXT)) || (lists && bytes_eq(query, BYTES_LIT("base:")));
+        o->lists_bitmaps |= lists && (bytes_eq(query, BYTES_LIT("qemu:")) || bytes_eq(query, BYTES_LIT(BITMAP_PREFIX)));
+        if (o->bitmap.n == 0 && take(&query, strlen(BITMAP_PREFIX), &prefix) && bytes_eq(prefix, BYTES_LIT(BITMAP_PREFIX)))
+            o->bitmap = query;
     }
     return rest.n == 0;
 }
@@ -169,6 +174,14 @@ void nbd_put_allocation_context(struct text_buffer *out, uint32_t option)
     text_append(out, BYTES_LIT(ALLOCATION_CONTEXT));
 }
 
+void nbd_put_bitmap_context(struct text_buffer *out, uint32_t option, struct bytes bitmap)
+{
+    put_reply_header(out, option, NBD_REP_META_CONTEXT, 4 + strlen(BITMAP_PREFIX) + bitmap.n);
+    put_number(out, option == NBD_OPT_SET_META_CONTEXT ? BITMAP_CONTEXT_ID : 0, 4);
+    text_append(out, BYTES_LIT(BITMAP_PREFIX));
+    text_append(out, bitmap);
+}
+
 /* Every write is durable and visible to all connections when it is acknowledged, so FLUSH, FUA and MULTI_CONN cost nothing. */
 static void put_size_and_flags(struct text_buffer *out, const struct nbd_session *s)
 {
@@ -252,7 +265,7 @@ enum nbd_error nbd_request_check(const struct nbd_request *r, const struct nbd_s
     case NBD_CMD_TRIM:
         return s->read_only ? NBD_EPERM : check_range(r, s, NBD_EINVAL);
     case NBD_CMD_BLOCK_STATUS:
-        return s->allocation ? check_range(r, s, NBD_EINVAL) : NBD_EINVAL;
+        return s->allocation || s->bitmap ? check_range(r, s, NBD_EINVAL) : NBD_EINVAL;
     case NBD_CMD_FLUSH:
         return r->offset == 0 && r->length == 0 ? NBD_OK : NBD_EINVAL;
     default:
@@ -262,7 +275,7 @@ enum nbd_error nbd_request_check(const struct nbd_request *r, const struct nbd_s
 
 /* ---- replies to requests ---- */
 
-/* Every structured reply is a single chunk.  prefix_bytes: the part of its payload that precedes the data. */
+/* Begins the last chunk of a reply.  prefix_bytes: the part of its payload that precedes the data. */
 static size_t put_chunk_header(char *out, const struct nbd_request *r, uint16_t type, uint32_t prefix_bytes, uint32_t data_bytes)
 {
     be32_put(out, NBD_STRUCTURED_REPLY_MAGIC);
@@ -293,12 +306,24 @@ size_t nbd_reply_header(char out[NBD_REPLY_HEADER_MAX], const struct nbd_request
         be64_put(prefix, r->offset);
         return put_chunk_header(out, r, NBD_REPLY_TYPE_OFFSET_DATA, 8, data_bytes);
     }
-    be32_put(prefix, ALLOCATION_CONTEXT_ID);
-    return put_chunk_header(out, r, NBD_REPLY_TYPE_BLOCK_STATUS, 4, data_bytes);
+    be32_put(prefix, s->allocation ? ALLOCATION_CONTEXT_ID : BITMAP_CONTEXT_ID);
+    put_chunk_header(out, r, NBD_REPLY_TYPE_BLOCK_STATUS, 4, data_bytes);
+    if (s->allocation && s->bitmap)
+        be16_put(out + 4, 0); /* another chunk follows */
+    return NBD_STATUS_HEADER_BYTES;
 }
 
-void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_mapped)
+void nbd_bitmap_header(char out[NBD_STATUS_HEADER_BYTES], const struct nbd_request *r, uint32_t data_bytes)
+{
+    be32_put(out + CHUNK_HEADER_BYTES, BITMAP_CONTEXT_ID);
+    put_chunk_header(out, r, NBD_REPLY_TYPE_BLOCK_STATUS, 4, data_bytes);
+}
+
+void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_bitmap, bool is_set)
 {
     be32_put(out, length);
-    be32_put(out + 4, is_mapped ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
+    if (is_bitmap)
+        be32_put(out + 4, is_set ? NBD_STATE_DIRTY : 0);
+    else
+        be32_put(out + 4, is_set ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
 }

@@ -20,6 +20,7 @@ struct nbd_session {
     bool read_only;
     bool structured; /* structured replies */
     bool allocation; /* the metadata context base:allocation */
+    bool bitmap;     /* a dirty bitmap */
 };
 
 /* ---- the handshake ---- */
@@ -52,6 +53,8 @@ struct nbd_option {
     uint32_t length;      /* of its data */
     struct bytes name;    /* of an export: any bytes, within the data */
     bool asks_allocation; /* the queries of a metadata option match base:allocation */
+    bool lists_all, lists_bitmaps; /* a listing has no query; or one that matches all dirty bitmaps */
+    struct bytes bitmap;           /* the name of the first dirty bitmap that a query names, within the data; or empty */
 };
 
 /* False if the client has set an unknown flag; the connection must then be closed. */
@@ -69,6 +72,7 @@ void nbd_put_ack(struct text_buffer *out, uint32_t option);
 void nbd_put_error(struct text_buffer *out, uint32_t option, uint32_t code, const char *message);
 void nbd_put_list_entry(struct text_buffer *out, const char *name);
 void nbd_put_allocation_context(struct text_buffer *out, uint32_t option);
+void nbd_put_bitmap_context(struct text_buffer *out, uint32_t option, struct bytes bitmap);
 void nbd_put_info(struct text_buffer *out, uint32_t option, const struct nbd_session *s);
 void nbd_put_export_name_reply(struct text_buffer *out, const struct nbd_session *s, bool no_zeroes);
 
@@ -77,6 +81,7 @@ void nbd_put_export_name_reply(struct text_buffer *out, const struct nbd_session
 #define NBD_REQUEST_BYTES 28u
 #define NBD_REPLY_HEADER_MAX 28u
 #define NBD_EXTENT_BYTES 8u
+#define NBD_STATUS_HEADER_BYTES 24u
 
 enum nbd_command {
     NBD_CMD_READ = 0,
@@ -112,10 +117,12 @@ bool nbd_request_parse(const char in[NBD_REQUEST_BYTES], struct nbd_request *out
 enum nbd_error nbd_request_check(const struct nbd_request *r, const struct nbd_session *s);
 
 /* Writes what precedes the reply's data, and returns its length.  data_bytes: of a successful read, or of the extents of a
- * successful block status; otherwise 0. */
+ * successful block status for the session's first context; otherwise 0. */
 size_t nbd_reply_header(char out[NBD_REPLY_HEADER_MAX], const struct nbd_request *r, const struct nbd_session *s,
                         enum nbd_error error, uint32_t data_bytes);
-/* Writes one extent of a block status reply. */
-void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_mapped);
+/* In a session with both contexts, writes what precedes the extents of the dirty bitmap, which follow those of the allocation. */
+void nbd_bitmap_header(char out[NBD_STATUS_HEADER_BYTES], const struct nbd_request *r, uint32_t data_bytes);
+/* Writes one extent of a block status reply.  is_set: it is dirty, or for the allocation it is mapped. */
+void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_bitmap, bool is_set);
 
 #endif

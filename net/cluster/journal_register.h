@@ -103,7 +103,7 @@ enum journal_request_kind {
     JOURNAL_REQUEST_PIN = 1, /* name: pin a checkpoint that covers all acknowledged records */
     JOURNAL_REQUEST_COPY_PIN, /* name, source: a second pin of the same checkpoint */
     JOURNAL_REQUEST_UNPIN,   /* name */
-    JOURNAL_REQUEST_RESIZE,  /* value: bytes */
+    JOURNAL_REQUEST_RESIZE,  /* value: bytes.  With a name, the connections that know a smaller size are closed */
     JOURNAL_REQUEST_RELEASE, /* honoured if the journal has no clients */
 };
 

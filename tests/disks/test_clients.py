@@ -67,6 +67,24 @@ def fio_verifies(c):
     c.ok('fio does notice a change', status != 0 and 'verify failed' in text, text)
 
 
+def backup_tools_see_the_changed_blocks(c):
+    uri = new_disk('incremental', '8m')
+    qemu_io(c, 'the first writes', uri, 'write -P 1 0 4m')
+    disks.snapshot('incremental@monday')
+    qemu_io(c, 'the changes', uri, 'write -P 2 1m 64k', 'discard 2m 8k', 'write -P 3 6m 4k')
+    disks.snapshot('incremental@tuesday')
+    changed, context, uri = [(M, 64 * K), (2 * M, 8 * K), (6 * M, 4 * K)], 'qemu:dirty-bitmap:monday', uri + '@tuesday'
+    c.equal('nbdinfo lists the bitmap', json.loads(passes(c, 'nbdinfo', 'nbdinfo', '--json', uri))['exports'][0]['contexts'],
+            ['base:allocation', context])
+    extents = json.loads(passes(c, 'nbdinfo --map', 'nbdinfo', '--json', f'--map={context}', uri))
+    c.equal('it shows what is dirty', [(x['offset'], x['length']) for x in extents if x['description'] == 'dirty'], changed)
+    server = 'server.type=unix,server.path=' + gateway.address if gateway.unix else 'server.type=inet,server.host={},server.port={}'.format(
+        *gateway.address)
+    extents = json.loads(passes(c, 'qemu-img map', 'qemu-img', 'map', '--output=json', '--image-opts',
+                                f'driver=nbd,{server},export=incremental@tuesday,x-dirty-bitmap={context}'))
+    c.equal('QEMU shows that as absent data', [(x['start'], x['length']) for x in extents if not x['data']], changed)
+
+
 def qemu_io_reads_its_patterns(c):
     uri = new_disk('io', '64m')
     qemu_io(c, 'a new disk has zeros', uri, 'read -P 0 0 1M', 'read -P 0 63M 1M')

@@ -40,6 +40,7 @@ struct vdisk {
     uint64_t size_bytes;                    /* that is committed */
     bool is_release_for_guest;
     uint64_t wanted_size_bytes;
+    uint64_t reconnect_size_bytes; /* at which reconnect_requested() is due; 0: it is not */
     uint32_t clients, ticks;
     struct loop_timer tick;
 
@@ -254,6 +255,10 @@ static void on_request(void *arg, const struct journal_request *request)
         d->wanted_size_bytes = request->value;
         journal_want_checkpoint(d->context.journal);
     }
+    if (request->kind == JOURNAL_REQUEST_RESIZE && request->name[0] != '\0' && d->options.reconnect_requested != NULL) {
+        d->reconnect_size_bytes = request->value;
+        vdisk_wake(&d->context);
+    }
 }
 
 static void on_report(void *arg, struct journal_report *report)
@@ -319,6 +324,10 @@ static void call_user(struct vdisk *d)
     if (d->owes_release_request && d->state == DISK_OPEN && d->goal == GOAL_SERVE) {
         d->owes_release_request = false;
         d->options.release_requested(d->options.arg, d->is_release_for_guest);
+    }
+    if (d->reconnect_size_bytes != 0 && d->size_bytes >= d->reconnect_size_bytes && d->state == DISK_OPEN) {
+        d->reconnect_size_bytes = 0;
+        d->options.reconnect_requested(d->options.arg);
     }
     for (uint32_t i = 0; (r = next_to_complete(d)) != NULL; i++) {
         if (i == RESPONSES_PER_STEP) {
@@ -539,6 +548,29 @@ uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, b
     struct block_run run = layers_lookup(&d->context.layers, block, end - block).run;
     *is_mapped = run.location != LOCATION_NONE;
     return min_u64((block + run.count) * VDISK_BLOCK_BYTES - offset, length);
+}
+
+static const struct fid *segment_at(const struct vdisk *d, uint64_t location)
+{
+    return &d->context.layers.segments.slots[location_slot(location)].needle.stored.fid;
+}
+
+uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *base, uint64_t offset, uint64_t length, bool *is_changed)
+{
+    uint64_t block = offset / VDISK_BLOCK_BYTES, end = (offset + length + VDISK_BLOCK_BYTES - 1) / VDISK_BLOCK_BYTES;
+
+    CHECK(base->is_read_only && length > 0 && offset <= d->size_bytes && length <= d->size_bytes - offset);
+    struct found_run now = layers_lookup(&d->context.layers, block, end - block);
+    struct block_run then = layers_lookup(&base->context.layers, block, now.run.count).run;
+    if (now.stored != NULL || now.run.location == LOCATION_NONE || then.location == LOCATION_NONE) {
+        *is_changed = now.run.location != LOCATION_NONE || then.location != LOCATION_NONE;
+    } else {
+        const struct fid *a = segment_at(d, now.run.location), *b = segment_at(base, then.location);
+
+        *is_changed = a->volume_id != b->volume_id || a->key != b->key ||
+                      location_position(now.run.location) != location_position(then.location);
+    }
+    return min_u64((block + then.count) * VDISK_BLOCK_BYTES - offset, length);
 }
 
 void vdisk_each_needle(const struct vdisk *d, void (*visit)(void *arg, const struct journal_needle *needle, bool is_inherited),

@@ -30,6 +30,7 @@ struct vdisk_options {
     void (*opened)(void *arg);
     /* A tool wants the disk, or with `is_for_guest` a gateway that has a role in its attachment.  May be NULL. */
     void (*release_requested)(void *arg, bool is_for_guest);
+    void (*reconnect_requested)(void *arg); /* the disk has grown, and a tool wants its clients to see that; may be NULL */
     /* The last callback, with the codes of journal_ops.closed().  All requests have ended before it, and the disk is freed
      * after. */
     void (*closed)(void *arg, int rc, const char *error);
@@ -85,6 +86,10 @@ void vdisk_cancel(struct vdisk *d, struct vdisk_request *r);
 /* Returns the length, from 1 to `length`, of a run at `offset` that is all mapped or all unmapped.  It makes one lookup, so the
  * next run may be of the same kind. */
 uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, bool *is_mapped);
+
+/* The same for a run that is all unchanged since `base`, or all changed.  The base is a snapshot of any disk.  A block is unchanged
+ * if both have it at the same place in the same needle, or neither maps it; so one that the cleaner has moved counts as changed. */
+uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *base, uint64_t offset, uint64_t length, bool *is_changed);
 
 /* Calls visit() for each map blob and segment of a disk that is open read-only, including those of its ancestors.  It takes time in
  * proportion to their number, so it is for tools. */

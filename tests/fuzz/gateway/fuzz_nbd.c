@@ -36,6 +36,8 @@ static bool ends_handshake(struct nbd_option *o, const char *data, struct nbd_se
     }
     s->structured |= is_valid && o->type == NBD_OPT_STRUCTURED_REPLY;
     s->allocation |= is_valid && o->type == NBD_OPT_SET_META_CONTEXT && s->structured && o->asks_allocation;
+    CHECK(o->bitmap.n == 0 || (o->bitmap.p >= copy && o->bitmap.p + o->bitmap.n <= copy + kept));
+    s->bitmap |= is_valid && o->type == NBD_OPT_SET_META_CONTEXT && s->structured && o->bitmap.n != 0;
     free(copy);
     return has_name && (o->type == NBD_OPT_GO || o->type == NBD_OPT_EXPORT_NAME);
 }

@@ -43,6 +43,12 @@ uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, b
     return min_u64(length, 4096 - offset % 4096);
 }
 
+uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *base, uint64_t offset, uint64_t length, bool *is_changed)
+{
+    (void)base;
+    return vdisk_extent(d, offset, length, is_changed);
+}
+
 void export_share(struct export_user *u, const struct export_user *first)
 {
     u->disk = first->disk;
@@ -128,7 +134,7 @@ static int connect_client(void)
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     sock_init(&sock, loop_base(loop), ends[1], ignore_event, ignore_event, NULL);
-    assert_int_equal(connection_start(&set, &sock, "test", &session, &(struct export_user){0}), 0);
+    assert_int_equal(connection_start(&set, &sock, "test", &session, &(struct export_user){0}, NULL), 0);
     return ends[0];
 }
 
