@@ -12,6 +12,7 @@
 #include "net/sys/log.h"
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
+#define UNDO_PINS_MAX (JOURNAL_PINS_MAX / 4) /* so that frequent rollbacks leave room for snapshots and backups */
 
 uint32_t journal_pin_count(const struct journal *j)
 {
@@ -138,7 +139,13 @@ void pins_prepare_undo(struct journal *j)
 static bool add_undo_pin(struct journal *j, struct journal_pins *pins)
 {
     struct journal_request request = {0};
+    uint32_t count = 0;
 
+    for (uint32_t i = pins->count; i-- > 0;) {
+        memcpy(request.name, pins->v[i].name, sizeof request.name);
+        if (journal_pin_is_undo(request.name) && ++count >= UNDO_PINS_MAX)
+            drop_pin(pins, &request);
+    }
     snprintf(request.name, sizeof request.name, JOURNAL_UNDO_PREFIX "%" PRIu64, j->undo.pin.checkpoint);
     j->undo.is_due = false;
     return add_pin(pins, j->undo.pin, &request);

@@ -23,6 +23,7 @@
 #define FIRST_PAUSE_MS 60000u
 #define LEASE_MS       5000u
 #define PATIENCE_MS    3600000u /* for one release */
+#define REGISTERS_MANY 6144u /* three quarters of what the masters accept; the trash gives way beyond them */
 
 /* An undo pin, or with the time 0 the leftover of a command. */
 struct entry {
@@ -43,6 +44,7 @@ struct trash_sweeper {
 
     struct register_call call;
     struct journal_register page[REGISTER_PAGE_MAX];
+    uint32_t listed; /* registers */
     uint32_t at; /* in the page, and then in the entries */
     struct root_read read;
     struct entry *entries;
@@ -122,7 +124,7 @@ static void release_next(struct trash_sweeper *s)
     }
     s->early_left -= is_early;
     if (is_early)
-        log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster is low on space",
+        log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room",
                     e->disk);
     loop_timer_set(&s->timer, start_release(s, e) == 0 ? PATIENCE_MS : 0);
 }
@@ -186,6 +188,7 @@ static void list_next(struct trash_sweeper *s)
     while (s->at < s->call.page_count) {
         const struct journal_register *reg = &s->page[s->at++];
 
+        s->early_left += ++s->listed > REGISTERS_MANY;
         s->read = (struct root_read){.id = reg->id, .arg = s, .done = on_root};
         if (reg->kind == JOURNAL_KIND_DISK && (reg->usage.pins > 0 || reg->name[0] == '\0' || disk_is_import(reg->name)) &&
             root_read_start(s->client.objects, &s->read) == 0)
@@ -214,7 +217,7 @@ static void begin_sweep(struct trash_sweeper *s)
     s->early_left = s->early_count;
     s->needs_room = false;
     s->state = SWEEP_LISTING;
-    s->count = 0;
+    s->count = s->listed = 0;
     read_page(s, 0);
 }
 

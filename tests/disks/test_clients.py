@@ -161,6 +161,6 @@ with ReplicaCluster(o.dfs).up() as s, Gateway(o.dfs, s.masters, ['-cacheMB=16'])
     disks = Disks(o.dfs, s.masters)
     gateway.start()
     run_cases(checks, [fio_verifies, qemu_io_reads_its_patterns, qemu_img_converts_and_compares, nbdinfo_describes_the_disk,
-                       nbdcopy_copies_in_and_out, block_status_follows_trims])
+                       nbdcopy_copies_in_and_out, block_status_follows_trims, backup_tools_see_the_changed_blocks])
     checks.ok('the gateway stops cleanly', gateway.end() == 0, gateway.last_log_text()[-3000:])
 checks.done()

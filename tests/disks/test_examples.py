@@ -47,6 +47,7 @@ def the_manual_copies_boots_and_clones_an_image(c):
                   commands('docs/disks.md', 'Snapshots and clones') +
                   'qemu-img compare debian.qcow2 monday.qcow2; qemu-img compare debian.qcow2 nbd://127.0.0.1/vm2\n' +
                   commands('docs/disks.md', 'Roll back and undo') + commands('docs/disks.md', 'Import, export and restore') +
+                  commands('docs/disks.md', 'Changed blocks') +
                   'qemu-img compare debian.qcow2 nbd://127.0.0.1/web1; qemu-img compare debian.qcow2 nbd://127.0.0.1/web2')
     c.ok('every command succeeds', 'the script has ended' in text, text)
     c.ok('QEMU has the disk', 'nbd://127.0.0.1:10809/vm1 (nbd)' in text, text)

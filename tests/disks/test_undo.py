@@ -11,7 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway, Rejected
-from kit.vdisk.history import journal_command, leaked_needles, wait_readable
+from kit.vdisk.history import journal_command, journal_needles, leaked_needles, wait_readable
 from kit.vdisk.interruption import run_until_response
 from kit.wait import eventually
 
@@ -139,6 +139,18 @@ def a_removed_disk_comes_back(c):
         r.nothing_is_left(c)
 
 
+def a_damaged_disk_can_be_rolled_back(c):
+    with rig() as r:
+        a, *_ = r.disk_with_history('vm')
+        server, = r.s.volume_servers()
+        server.delete(journal_needles([server], 'manifest')[-1].fid)
+        fails(c, r.disks.run('rollback', 'vm@a'), '-damaged')
+        r.disks.must('rollback', '-damaged', 'vm@a')
+        r.disks.purge('vm')
+        c.ok('it has the snapshot', r.read('vm') == a)
+        c.equal('no needle is missing', journal_command(o.dfs, r.s.masters, 'check')[0], 0)
+
+
 def the_trash_expires(c):
     with rig(f'-undoDays={20 / 86400}') as r:
         a, *_ = r.disk_with_history('vm')
@@ -181,5 +193,6 @@ def killed_commands_leave_the_old_state_or_the_new_one(c, command):
 
 checks = Checks()
 run_cases(checks, [a_rollback_keeps_all_snapshots_and_can_be_undone, a_removed_disk_comes_back, the_trash_expires,
+                   a_damaged_disk_can_be_rolled_back,
                    *((killed_commands_leave_the_old_state_or_the_new_one, x) for x in ('rollback', 'rename', 'rm', 'undo'))], at_once=7)
 checks.done()
