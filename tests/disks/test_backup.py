@@ -140,6 +140,33 @@ def an_interrupted_run_leaves_the_previous_state(c):
         c.equal('a later rebuild finds no disk of the interrupted run', names(disks), ['vm'])
 
 
+def a_rolled_back_disk_is_restored_without_the_trash(c):
+    directory, vm = temp_dir(), History(BLOCKS)
+    with cluster() as (s, disks, gateway):
+        states = {}
+        for name in 'vm', 'gone':
+            disks.create(name, SIZE)
+        disks.snapshot('gone@s')
+        with gateway.attach('vm') as disk:
+            for name in 'vm@a', 'vm@b':
+                states[name] = vm.write(disk, count=BLOCKS).state()
+                disks.snapshot(name)
+            vm.write(disk, count=BLOCKS)
+        disks.must('rollback', 'vm@a')
+        disks.must('rm', '-snapshots', 'gone')
+        backed_up(c, s, directory)
+    with restored(c, directory) as (s, disks, gateway, _):
+        c.ok('the disk and its snapshots are intact', [read(gateway, x) for x in ('vm', *states)] == [states['vm@a'], *states.values()])
+        c.equal('nothing can be undone', [disks.trash('undo', f'nbd://{x}')[0] for x in ('vm', 'gone')], [1, 1])
+        disks.must('rollback', 'vm@b')
+        for name in states:
+            disks.remove(name)
+        disks.purge('vm')
+        c.ok('it can be rolled back again', read(gateway, 'vm') == states['vm@b'])
+        disks.remove('vm')
+        c.equal('nothing is left', (disks.ls()['Removed'], live_needles(s.volume_nodes)), ([], {}))
+
+
 def a_broken_disk_keeps_its_previous_state(c):
     directory, broken, intact = temp_dir(), History(BLOCKS), History(BLOCKS, 2)
     with cluster() as (s, disks, gateway):
@@ -263,7 +290,7 @@ def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, restored_needle
 checks = Checks()
 run_cases(checks, [busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state,
                    a_broken_disk_keeps_its_previous_state, pins_belong_to_their_directory, a_removed_disk_is_freed_by_the_next_run,
-                   a_disk_that_has_lost_data_keeps_its_previous_state,
+                   a_disk_that_has_lost_data_keeps_its_previous_state, a_rolled_back_disk_is_restored_without_the_trash,
                    (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_this_restore),
                    (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_an_older_restore)], 2)
 checks.done()
