@@ -624,6 +624,8 @@ int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name)
     static const struct journal_ops ops = {.opened = close_when_opened, .closed = on_closed};
     int rc = journal_admin_prepare_name(a, name);
 
+    if (rc == 0)
+        rc = journal_admin_require_detached(a, id, a->overrides_attachment);
     while (rc == 0) {
         struct hold h = {.admin = a, .id = id};
         struct register_call now;
@@ -632,7 +634,7 @@ int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name)
             break;
         if (now.reg.name[0] == '\0')
             return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
-        const struct journal_open_options options = {.id = id, .next_epoch = now.reg.epoch + 1};
+        const struct journal_open_options options = {.id = id, .attachment = ATTACHMENT_EXCLUDE, .next_epoch = now.reg.epoch + 1};
         if ((rc = result(a, journal_open(&a->client, &options, &ops, &h, &h.journal), "")) != 0)
             break;
         journal_rename(h.journal, name);

@@ -25,8 +25,8 @@ struct journal_admin {
     uint32_t first_contact_ms;
     /* Lets a removal leave behind the needles that it cannot find or delete.  The caller may set it. */
     bool removes_damaged;
-    bool overrides_attachment; /* in a removal, as `force` in journal_admin_require_detached() */
-    bool skips_trash; /* so does that, and a cluster that is low on space.  The caller may set it */
+    bool overrides_attachment; /* in a removal, rollback or rename, as `force` in journal_admin_require_detached() */
+    bool skips_trash;          /* makes a removal permanent, as removes_damaged and a cluster that is low on space do */
     char error[JOURNAL_ADMIN_ERROR_MAX];
 
     /* private */

@@ -389,7 +389,6 @@ static int remove_disk(struct invocation *v)
     struct root_read r = {0};
     int rc = find_disk(v, &found);
 
-    v->admin.overrides_attachment = v->options->force;
     if (rc != 0 || (rc = cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove")) != 0)
         return rc;
     r.id = found.reg.id;
@@ -556,6 +555,7 @@ int disk_command(enum command_id cmd, const struct tool_options *o, int argc, ch
         return 2;
     rc = journal_admin_open(&v.admin, v.tool, o->server, o->timeout_ms);
     if (rc == 0) {
+        v.admin.overrides_attachment = o->force;
         rc = verbs[cmd].run(&v);
         journal_admin_close(&v.admin);
     }

@@ -84,9 +84,11 @@ int disk_roll_back(struct journal_admin *a, uint64_t id, const char *pin)
 {
     int rc;
 
-    do
-        rc = try_rollback(a, id, pin);
-    while (rc == DFS_ESTALE);
+    do {
+        rc = journal_admin_require_detached(a, id, a->overrides_attachment);
+        if (rc == 0)
+            rc = try_rollback(a, id, pin);
+    } while (rc == DFS_ESTALE);
     return rc;
 }
 
@@ -245,6 +247,7 @@ static int run(struct command *c, void (*act)(struct command *c, const char *nam
             return tool_usage(c->tool, "name disks as " DISK_SCHEME "vm1, without a host, a snapshot or any other subject");
     if (journal_admin_open(&c->admin, c->tool, c->o->server, c->o->timeout_ms) != 0)
         return tool_complain(c->tool, "%s", c->admin.error);
+    c->admin.overrides_attachment = c->o->force;
     if (argc == 0)
         act(c, NULL);
     for (int i = 0; i < argc; i++)

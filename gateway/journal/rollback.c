@@ -67,8 +67,11 @@ int journal_rollback_start(const struct journal_client *client, struct journal_r
                                            .request = ignore_request,
                                            .report = on_report,
                                            .closed = on_closed};
-    const struct journal_open_options options = {
-        .id = r->journal_id, .next_epoch = r->next_epoch, .skips_manifest = true, .sets_undo_pin = true};
+    const struct journal_open_options options = {.id = r->journal_id,
+                                                 .next_epoch = r->next_epoch,
+                                                 .attachment = ATTACHMENT_EXCLUDE,
+                                                 .skips_manifest = true,
+                                                 .sets_undo_pin = true};
     int rc = journal_open(client, &options, &ops, r, &r->journal);
 
     if (rc == 0)

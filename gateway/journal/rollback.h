@@ -21,7 +21,8 @@ struct journal_rollback {
     struct needle_set current;
     void *arg;
     /* Once, never inside the start.  DFS_EAGAIN: the journal may have a tail.  DFS_ETOOBIG: there is no room for the undo pin.
-     * DFS_EEXIST: another journal has the name of this removed one.  Those of journal_ops.closed(). */
+     * DFS_EDENIED: a guest has the disk.  DFS_EEXIST: another journal has the name of this removed one.  Those of
+     * journal_ops.closed(). */
     void (*done)(struct journal_rollback *r, int rc);
 
     char error[JOURNAL_ERROR_MAX];

@@ -243,7 +243,8 @@ static void list_step(void *arg)
     }
 }
 
-struct catalog_query *catalog_list(const struct journal_client *client, const char *disk, void (*each_name)(void *arg, const char *name),
+struct catalog_query *catalog_list(const struct journal_client *client, const char *disk,
+                                   void (*each_name)(void *arg, const char *name),
                                    void (*done)(void *arg, int rc, const char *error), void *arg)
 {
     struct catalog_query *q = query_new(client, REGISTER_PAGE_MAX, list_step, arg);

@@ -38,9 +38,10 @@ struct catalog_query *catalog_lookup(const struct journal_client *client, const 
                                      void *arg);
 
 /* A listing proceeds one disk at a time, so that it needs little memory.  It passes the disk and its snapshots to each_name(), and
- * then calls done(): with DFS_EAGAIN if catalog_list_more() may find more, and with 0 at the end.  If `disk` is not NULL, it passes only the
- * snapshots of that disk.  NULL: out of memory. */
-struct catalog_query *catalog_list(const struct journal_client *client, const char *disk, void (*each_name)(void *arg, const char *name),
+ * then calls done(): with DFS_EAGAIN if catalog_list_more() may find more, and with 0 at the end.  If `disk` is not NULL, it passes
+ * only the snapshots of that disk.  NULL: out of memory. */
+struct catalog_query *catalog_list(const struct journal_client *client, const char *disk,
+                                   void (*each_name)(void *arg, const char *name),
                                    void (*done)(void *arg, int rc, const char *error), void *arg);
 void catalog_list_more(struct catalog_query *q);
 

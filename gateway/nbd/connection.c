@@ -23,7 +23,7 @@
 #define CONNECTION_BUFFER_MIN (256u << 10)
 #define STEP_BYTES_MAX (1u << 20) /* that a connection receives, or sends, before the others get their turn */
 #define SEND_PIECES_MAX 256u
-#define EXTENTS_MAX 1024u /* of one context in a reply */
+#define EXTENTS_MAX           1024u /* of one context in a reply */
 #define LOOKUPS_MAX 4096u /* in the block map for one reply, so that it does not delay the loop */
 #define WATCH_MS 100u     /* how often a connection that is not being read is checked */
 /* A client that holds memory for which others wait must send or receive so many bytes within this time. */
@@ -385,6 +385,15 @@ static void on_export_lost(struct export_user *u)
     close_now(CONTAINER_OF(u, struct connection, export));
 }
 
+static void on_outgrown(struct export_user *u)
+{
+    struct connection *c = CONTAINER_OF(u, struct connection, export);
+
+    close_if_abandoned(c);
+    if (!c->has_disconnect)
+        finish(c);
+}
+
 static void on_base_lost(struct export_user *u)
 {
     close_now(CONTAINER_OF(u, struct connection, base));
@@ -418,7 +427,8 @@ static void queue_reply(struct request *r)
 
     if (r->error == NBD_OK)
         count_success(c->set->metrics, r);
-    r->reply_header_bytes = (uint32_t)nbd_reply_header(r->reply_header, &r->wire, &c->session, r->error, r->reply_data_bytes - r->second_chunk_bytes);
+    r->reply_header_bytes =
+        (uint32_t)nbd_reply_header(r->reply_header, &r->wire, &c->session, r->error, r->reply_data_bytes - r->second_chunk_bytes);
     if (TAILQ_EMPTY(&c->replies) && c->receiving == NULL)
         note_progress(c);
     TAILQ_INSERT_TAIL(&c->replies, r, entry);
@@ -586,7 +596,8 @@ static uint32_t capacity_for(const struct nbd_request *wire)
 {
     if (wire->command == NBD_CMD_READ || wire->command == NBD_CMD_WRITE)
         return buffer_capacity(wire->length);
-    return wire->command == NBD_CMD_BLOCK_STATUS ? buffer_capacity(2 * EXTENTS_MAX * NBD_EXTENT_BYTES + NBD_STATUS_HEADER_BYTES) : 0;
+    return wire->command == NBD_CMD_BLOCK_STATUS ? buffer_capacity(2 * EXTENTS_MAX * NBD_EXTENT_BYTES + NBD_STATUS_HEADER_BYTES)
+                                                 : 0;
 }
 
 static void add_payload(struct connection *c, uint32_t bytes)
@@ -802,6 +813,7 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     c->session = *session;
     c->step.run = run_step;
     c->export.lost = on_export_lost;
+    c->export.outgrown = on_outgrown;
     snprintf(c->client, sizeof c->client, "%s", client);
     TAILQ_INIT(&c->submitted);
     TAILQ_INIT(&c->replies);

@@ -31,7 +31,7 @@ void connections_init(struct connections *set, struct loop *loop, struct nbd_met
 /* No connection may be left. */
 void connections_release(struct connections *set);
 
-/* Takes the socket of a finished handshake, and shares its export, and the base of its dirty bitmap if the session has one.  client:
+/* Takes the socket of a finished handshake, and shares its export, and the base of its dirty bitmap if the session has one. client:
  * a name for the log; copied.  DFS_ENOMEM, and then the socket is untouched. */
 int connection_start(struct connections *set, struct sock *sock, const char *client, const struct nbd_session *session,
                      const struct export_user *export, const struct export_user *base);

@@ -351,6 +351,16 @@ static void on_release_requested(void *arg, bool is_for_guest)
     export_wake(e);
 }
 
+static void on_reconnect_requested(void *arg)
+{
+    struct export *e = arg;
+    struct export_user *u;
+
+    LIST_FOREACH (u, &e->users, entry)
+        if (u->outgrown != NULL && u->size_bytes < vdisk_size(e->disk))
+            u->outgrown(u);
+}
+
 static void on_closed(void *arg, int rc, const char *error)
 {
     struct export *e = arg;
@@ -391,6 +401,7 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
         .arg = e,
         .opened = on_opened,
         .release_requested = on_release_requested,
+        .reconnect_requested = on_reconnect_requested,
         .closed = on_closed,
     };
 

@@ -35,6 +35,8 @@ struct export_user {
     void (*attached)(struct export_user *u, int rc, const char *error);
     /* The disk is gone, all requests to it have ended, and the user is detached. */
     void (*lost)(struct export_user *u);
+    /* The disk is larger than size_bytes, and a tool wants the client to reconnect.  It must not detach.  May be NULL. */
+    void (*outgrown)(struct export_user *u);
 
     /* Valid after attached() has reported success. */
     uint64_t size_bytes;

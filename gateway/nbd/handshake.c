@@ -248,8 +248,8 @@ static bool parse_base(const struct export_name *export, struct bytes bitmap, st
     return out->parts.snapshot[0] != '\0' || export_name_parse(bytes_str(text), out);
 }
 
-/* A selection looks up no name; a snapshot that does not exist fails the opening.  The bitmaps of a disk are listed only on request,
- * because a disk that the gateway holds is served while the masters are down. */
+/* A selection looks up no name; a snapshot that does not exist fails the opening.  The bitmaps of a disk are listed only on
+ * request, because a disk that the gateway holds is served while the masters are down. */
 static void reply_meta_context(struct handshake *h)
 {
     const struct nbd_option *o = &h->option;

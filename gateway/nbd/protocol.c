@@ -10,8 +10,8 @@
 
 #define ALLOCATION_CONTEXT "base:allocation"
 #define ALLOCATION_CONTEXT_ID 1u
-#define BITMAP_PREFIX "qemu:dirty-bitmap:"
-#define BITMAP_CONTEXT_ID 2u
+#define BITMAP_PREFIX             "qemu:dirty-bitmap:"
+#define BITMAP_CONTEXT_ID         2u
 #define EXPORT_NAME_PADDING_BYTES 124u
 #define SIMPLE_REPLY_BYTES 16u
 #define CHUNK_HEADER_BYTES 20u

@@ -23,7 +23,7 @@
 #define FIRST_PAUSE_MS 60000u
 #define LEASE_MS       5000u
 #define PATIENCE_MS    3600000u /* for one release */
-#define REGISTERS_MANY 6144u /* three quarters of what the masters accept; the trash gives way beyond them */
+#define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash gives way beyond them */
 
 /* An undo pin, or with the time 0 the leftover of a command. */
 struct entry {
@@ -124,8 +124,7 @@ static void release_next(struct trash_sweeper *s)
     }
     s->early_left -= is_early;
     if (is_early)
-        log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room",
-                    e->disk);
+        log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room", e->disk);
     loop_timer_set(&s->timer, start_release(s, e) == 0 ? PATIENCE_MS : 0);
 }
 

@@ -121,7 +121,8 @@ static void report_retained(const struct cluster_check *e)
         finding_say(f.what, "%s of virtual disks %s %s for each replica, which counts as live data.",
                     phrase_count(disks->pins, "snapshot, clone or backup pin", "snapshots, clones or backup pins").text,
                     disks->pins == 1 ? "keeps" : "keep", phrase_bytes(disks->pinned_bytes).text);
-        finding_say(f.advice, "Remove the snapshots that you no longer need with `dfs nbd rm`, and what `dfs undo` could restore with "
+        finding_say(f.advice,
+                    "Remove the snapshots that you no longer need with `dfs nbd rm`, and what `dfs undo` could restore with "
                     "`dfs purge nbd://NAME`. To list the disks: %s",
                     advice_command("dfs nbd ls -master %s", e->master->self).text);
     }

@@ -100,11 +100,11 @@ struct journal_register {
 /* What a tool asks of a holder.  Requests are not logged and may be lost or repeated, so each is idempotent: the tool repeats it
  * until the committed root shows the effect. */
 enum journal_request_kind {
-    JOURNAL_REQUEST_PIN = 1, /* name: pin a checkpoint that covers all acknowledged records */
+    JOURNAL_REQUEST_PIN = 1,  /* name: pin a checkpoint that covers all acknowledged records */
     JOURNAL_REQUEST_COPY_PIN, /* name, source: a second pin of the same checkpoint */
-    JOURNAL_REQUEST_UNPIN,   /* name */
-    JOURNAL_REQUEST_RESIZE,  /* value: bytes.  With a name, the connections that know a smaller size are closed */
-    JOURNAL_REQUEST_RELEASE, /* honoured if the journal has no clients */
+    JOURNAL_REQUEST_UNPIN,    /* name */
+    JOURNAL_REQUEST_RESIZE,   /* value: bytes.  With a name, the connections that know a smaller size are closed */
+    JOURNAL_REQUEST_RELEASE,  /* honoured if the journal has no clients */
 };
 
 struct journal_request {

@@ -139,6 +139,22 @@ def a_removed_disk_comes_back(c):
         r.nothing_is_left(c)
 
 
+def the_guest_of_a_dead_gateway_is_protected(c, words, name):
+    with rig('-lease=2s') as r:
+        a, _, last = r.disk_with_history('vm')
+        r.disks.must('rollback', 'vm@a')
+        with r.gateway.attach('vm'):
+            r.gateway.kill()
+        command = r.disks.trash if words[0] == 'undo' else r.disks.run
+        fails(c, command(*words), 'attached')
+        c.equal('-force overrides that', command(*words, '-force')[0], 0)
+        with r.gateway.start().connect() as client, contextlib.suppress(Rejected):
+            client.greet().go('vm')
+            c.ok('the old guest is rejected', False)
+        with Gateway(o.dfs, r.s.masters).start() as r.gateway:
+            c.ok('another gateway has the result', r.read(name) == (last if words[0] == 'undo' else a))
+
+
 def a_damaged_disk_can_be_rolled_back(c):
     with rig() as r:
         a, *_ = r.disk_with_history('vm')
@@ -194,5 +210,7 @@ def killed_commands_leave_the_old_state_or_the_new_one(c, command):
 checks = Checks()
 run_cases(checks, [a_rollback_keeps_all_snapshots_and_can_be_undone, a_removed_disk_comes_back, the_trash_expires,
                    a_damaged_disk_can_be_rolled_back,
+                   *((the_guest_of_a_dead_gateway_is_protected, *x) for x in (
+                       (('rollback', 'vm@a'), 'vm'), (('rename', 'vm', 'new'), 'new'), (('undo', 'nbd://vm'), 'vm'))),
                    *((killed_commands_leave_the_old_state_or_the_new_one, x) for x in ('rollback', 'rename', 'rm', 'undo'))], at_once=7)
 checks.done()
