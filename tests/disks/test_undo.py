@@ -114,13 +114,13 @@ def a_rollback_keeps_all_snapshots_and_can_be_undone(c):
 
 
 def a_removed_disk_comes_back(c):
-    with rig('-lease=2s') as r:
+    with rig('-lease=2s') as r, contextlib.ExitStack() as stack:
         a, _, last = r.disk_with_history('vm')
         with r.gateway.attach('vm') as disk:
             disk.write(0, b'tail')
             r.gateway.kill()
-        c.ok('rm names the way back', 'dfs undo nbd://vm' in r.disks.must('rm', '-snapshots', 'vm'))
-        r.gateway.start()
+        c.ok('rm names the way back', 'dfs undo nbd://vm' in r.disks.must('rm', '-snapshots', '-force', 'vm'))
+        r.gateway = stack.enter_context(Gateway(o.dfs, r.s.masters).start())
         with contextlib.suppress(Rejected), r.gateway.connect('vm@a'):
             c.ok('its snapshots are not exported', False)
         r.disks.create('vm', SIZE)

@@ -21,16 +21,20 @@ static struct vdisk_request *submitted[SUBMITTED_MAX];
 static uint32_t submit_count, cancel_count;
 static uint64_t skipped_ns;
 
-void vdisk_submit(struct vdisk *d, struct vdisk_request *r)
+void export_submit(struct export_user *u, struct export_request *r)
 {
-    (void)d;
+    (void)u;
     assert_true(submit_count < SUBMITTED_MAX);
-    submitted[submit_count++] = r;
+    submitted[submit_count++] = &r->io;
 }
 
-void vdisk_cancel(struct vdisk *d, struct vdisk_request *r)
+bool export_is_same(const struct export_user *a, const struct export_user *b)
 {
-    (void)d;
+    return a->disk == b->disk;
+}
+
+void export_cancel(struct export_request *r)
+{
     (void)r;
     cancel_count++;
 }
@@ -84,7 +88,7 @@ static void settle(void)
 
 static void complete(uint32_t i, int rc)
 {
-    struct vdisk_request *r = submitted[i];
+    struct export_request *r = CONTAINER_OF(submitted[i], struct export_request, io);
 
     submitted[i] = NULL;
     r->done(r, rc);

@@ -944,7 +944,7 @@ static void roll_back(struct root_read *r, struct journal_pin pin)
 {
     static struct manifest before, target, after;
     static struct journal_needle needles[2][CELLS_MAX];
-    const struct journal_client client = {&objects, 1, "tool", JOURNAL_LEASE_MAX_MS};
+    const struct journal_client client = {&objects, 1, "tool", .lease_ms = JOURNAL_LEASE_MAX_MS};
     struct journal_rollback request = {1, r->reg.epoch + 1, pin.name, bytes_of(&target, manifest_bytes()), .done = on_rolled_back};
     uint64_t checkpoint = r->root.checkpoint;
     bool was_removed = r->root.is_removed;

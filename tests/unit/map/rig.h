@@ -90,7 +90,7 @@ static inline void start_opening(struct holder *h, uint64_t id)
 {
     static const struct map_events events = {.opened = on_opened, .closed = on_closed};
 
-    *h = (struct holder){.client = {&objects, id, "127.0.0.1:1", JOURNAL_LEASE_MAX_MS}};
+    *h = (struct holder){.client = {&objects, id, "127.0.0.1:1", .lease_ms = JOURNAL_LEASE_MAX_MS}};
     assert_int_equal(map_open(&h->client, &(struct journal_open_options){.name = "map"}, cache, &events, h, &h->map), 0);
 }
 

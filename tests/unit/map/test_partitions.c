@@ -122,7 +122,7 @@ static void start(struct gateway *g, uint64_t holder)
     struct partitions_options o = {&g->client, "s3", PARTITIONS, g != &tool ? &service : NULL, .peer_host = "127.0.0.1",
                                    .cache_bytes = 1u << 20};
 
-    *g = (struct gateway){.client = {&objects, holder, "127.0.0.1:1", JOURNAL_LEASE_MAX_MS}};
+    *g = (struct gateway){.client = {&objects, holder, "127.0.0.1:1", .lease_ms = JOURNAL_LEASE_MAX_MS}};
     assert_int_equal(partitions_new(&o, &g->p), 0);
     if (g != &tool)
         snprintf(g->client.address, sizeof g->client.address, "127.0.0.1:%u", http_server_port(g->p->server));
