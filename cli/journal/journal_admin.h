@@ -10,7 +10,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/map.h"
 #include "net/client/sync_client.h"

@@ -1,6 +1,6 @@
 /* A rollback is one checkpoint, whose user is this file.  It retires the needles that only the current checkpoint uses, and
  * revival.c does the opposite for those of the pin. */
-#include "gateway/journal/rollback.h"
+#include "gateway/journal/root_ops.h"
 
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-/* What tools do with journals that they do not hold: read a root, and create a journal.  pin_change.h changes pins.
+/* What tools do with journals that they do not hold: read a root, create one, and roll one back.  pin_change.h changes pins.
  *
  * The caller owns each operation, zeroes it, sets the fields above done(), and keeps it and what it points to until done().  A
  * start returns 0 if done() will be called, once and never inside the start; otherwise DFS_ENOMEM or DFS_EINVAL.  An operation
@@ -67,5 +67,33 @@ struct journal_create {
 int journal_create_start(const struct object_client *c, struct journal_create *create);
 /* Ends it without done(), as a crash would.  Does nothing if it is not running. */
 void journal_create_cancel(struct journal_create *create);
+
+/* The needles that a checkpoint uses and the journal owns, without the manifest. */
+struct needle_set {
+    struct journal_needle *v;
+    size_t count, cap;
+};
+
+/* Makes the checkpoint of a pin the current one again, in a single commit and without copying a needle.  That commit also sets an
+ * undo pin on the checkpoint that it replaces.  A removed journal gets its name back.  It waits out outages without a limit. */
+struct journal_rollback {
+    uint64_t journal_id;
+    uint64_t next_epoch;      /* one more than that of the released register from which the following fields were read */
+    const char *pin;          /* an undo pin is dropped by the same commit */
+    struct bytes manifest;    /* of the pin */
+    struct needle_set target; /* of the pin; it is sorted in place */
+    struct needle_set current;
+    void *arg;
+    /* DFS_EAGAIN: the journal may have a tail.  DFS_ETOOBIG: there is no room for the undo pin.
+     * DFS_EDENIED: a guest has the disk.  DFS_EEXIST: another journal has the name of this removed one.  Those of
+     * journal_ops.closed(). */
+    void (*done)(struct journal_rollback *r, int rc);
+
+    char error[JOURNAL_ERROR_MAX];
+    struct journal *journal; /* until done(); journal_abort() ends the rollback as a crash would */
+};
+
+/* Starts the rollback. */
+int journal_rollback_start(const struct journal_client *client, struct journal_rollback *r);
 
 #endif

@@ -11,7 +11,6 @@
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/repeated_call.h"
-#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"

@@ -134,7 +134,7 @@ def the_contexts_are_listed_and_combined(c):
 checks = Checks()
 with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters).start() as gateway:
     disks = Disks(o.dfs, s.masters)
+    seeds = range(SEED, SEED + int(os.getenv('SEEDS', '4')))
     run_cases(checks, [the_contexts_are_listed_and_combined,
-                       *((an_export_and_the_changed_blocks_give_the_later_snapshot, SEED + i) for i in range(int(os.getenv('SEEDS', 4))))],
-              at_once=5)
+                       *((an_export_and_the_changed_blocks_give_the_later_snapshot, seed) for seed in seeds)], at_once=5)
 checks.done()

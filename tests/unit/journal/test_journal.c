@@ -6,7 +6,6 @@
 #include <time.h>
 
 #include "gateway/journal/pin_change.h"
-#include "gateway/journal/rollback.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/state.h"
 #include "net/sys/clock.h"
